@@ -30,7 +30,7 @@ impl From<Budget> for Settings {
 }
 
 /// Computes a verdict for a live, stored or imported history.
-pub trait Judge: Send + Sync {
+pub trait Checker: Send + Sync {
     /// A short, stable name that selects the checker.
     fn name(&self) -> &'static str;
 
@@ -48,7 +48,7 @@ pub trait Judge: Send + Sync {
     }
 
     /// Returns a copy configured with these options, or `None` if the checker has no options.
-    fn with(&self, _options: &Opts) -> Option<Box<dyn Judge>> {
+    fn with(&self, _options: &Opts) -> Option<Box<dyn Checker>> {
         None
     }
 
@@ -58,14 +58,14 @@ pub trait Judge: Send + Sync {
 }
 
 /// Restricts a checker to the named operations of a mixed history.
-pub struct Part {
+pub struct FilteredChecker {
     /// The wrapped checker.
-    pub judge: Box<dyn Judge>,
+    pub judge: Box<dyn Checker>,
     /// The names of the operations to check.
     pub functions: Vec<&'static str>,
 }
 
-impl Judge for Part {
+impl Checker for FilteredChecker {
     fn name(&self) -> &'static str {
         self.judge.name()
     }
@@ -79,14 +79,14 @@ impl Judge for Part {
     }
 
     fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
-        let (part, numbers) = run.only(|operation| self.functions.contains(&operation.op.f.name()));
+        let (part, indices) = run.filter(|operation| self.functions.contains(&operation.op.f.name()));
         let mut report = self.judge.judge(&part, settings);
-        report.renumber(&numbers);
+        report.renumber(&indices);
         report
     }
 }
 
-impl<J: Judge + ?Sized> Judge for &J {
+impl<J: Checker + ?Sized> Checker for &J {
     fn name(&self) -> &'static str {
         (**self).name()
     }
@@ -103,7 +103,7 @@ impl<J: Judge + ?Sized> Judge for &J {
         (**self).options()
     }
 
-    fn with(&self, options: &Opts) -> Option<Box<dyn Judge>> {
+    fn with(&self, options: &Opts) -> Option<Box<dyn Checker>> {
         (**self).with(options)
     }
 

@@ -16,7 +16,7 @@ pub const OPERATIONS: &str = "operations checked";
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Coverage {
     /// The unit and what was done with it, in lower case: "keys read back".
-    pub what: String,
+    pub label: String,
     /// The number examined. Invariant: `examined <= total`.
     pub examined: usize,
     /// The total number.
@@ -32,17 +32,17 @@ impl Coverage {
 
 impl fmt::Display for Coverage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} of {} {}", self.examined, self.total, self.what)
+        write!(f, "{} of {} {}", self.examined, self.total, self.label)
     }
 }
 
 impl Report {
     /// Records that the checker examined `examined` of `total` items. `label` completes the phrase "80 of 100 ...", for
     /// example "keys read back". A second call with the same `label` replaces the first.
-    pub fn cover(&mut self, what: &str, examined: usize, total: usize) {
-        let name = what.replace(' ', "_");
-        self.figure(format_smolstr!("coverage.{name}.examined"), examined.min(total) as f64);
-        self.figure(format_smolstr!("coverage.{name}.total"), total as f64);
+    pub fn cover(&mut self, label: &str, examined: usize, total: usize) {
+        let name = label.replace(' ', "_");
+        self.set_metric(format_smolstr!("coverage.{name}.examined"), examined.min(total) as f64);
+        self.set_metric(format_smolstr!("coverage.{name}.total"), total as f64);
     }
 
     /// Records the coverage of a checker that either decides all of `total` operations or reaches no verdict.
@@ -58,7 +58,7 @@ impl Report {
         let measure = |(key, examined): (&smol_str::SmolStr, &f64)| {
             let name = key.strip_prefix("coverage.")?.strip_suffix(".examined")?;
             let total = self.figures.get(&format_smolstr!("coverage.{name}.total"))?;
-            Some(Coverage { what: name.replace('_', " "), examined: *examined as usize, total: *total as usize })
+            Some(Coverage { label: name.replace('_', " "), examined: *examined as usize, total: *total as usize })
         };
         self.figures.iter().filter_map(measure).collect()
     }

@@ -17,7 +17,7 @@ pub enum Initial {
 
 impl Initial {
     /// The explicit initial value of a key, or of the single object if `key` is `None`.
-    pub fn of(&self, key: Option<&Value>) -> Option<&Value> {
+    pub fn value_for(&self, key: Option<&Value>) -> Option<&Value> {
         match (self, key) {
             (Initial::Given(Value::Map(by_key)), Some(key)) => {
                 by_key.iter().find(|(known, _)| is_same(known, key)).map(|(_, value)| value)
@@ -25,6 +25,12 @@ impl Initial {
             (Initial::Given(value), _) => Some(value),
             _ => None,
         }
+    }
+
+    /// The released name of [`Self::value_for`].
+    #[doc(hidden)]
+    pub fn of(&self, key: Option<&Value>) -> Option<&Value> {
+        self.value_for(key)
     }
 }
 
@@ -48,11 +54,11 @@ impl std::str::FromStr for Initial {
             return value(text).map(Initial::Given);
         }
         let pair = |pair: &str| match pair.split_once('=') {
-            Some((key, held)) => Ok((value(key)?, value(held)?)),
+            Some((key, initial)) => Ok((value(key)?, value(initial)?)),
             None => Err(format!("{pair} is no key=value")),
         };
         let pairs = text.split(',').map(pair).collect::<Result<_, String>>()?;
-        Value::map(pairs).map(Initial::Given).map_err(|twice| format!("{twice} is there twice"))
+        Value::map(pairs).map(Initial::Given).map_err(|duplicate| format!("{duplicate} is there twice"))
     }
 }
 

@@ -1,6 +1,6 @@
 //! The interface between checkers and the rest of Duress.
 //!
-//! A [`Judge`] reads a [`Run`] and returns a [`Report`]; [`check_all`] combines several reports into [`Results`].
+//! A [`Checker`] reads a [`Run`] and returns a [`Report`]; [`check_all`] combines several reports into [`Results`].
 //! Checkers are pure and deterministic: they know nothing of targets, backends or rendering, and the number of threads
 //! never changes a report. Their only clock is the [`Budget`]'s deadline. Exhausting the budget makes a verdict
 //! [`Unknown`](Verdict::Unknown), never [`Invalid`](Verdict::Invalid).
@@ -27,11 +27,11 @@ pub mod text;
 pub mod values;
 
 pub use self::budget::{Budget, Deadline, Limit};
-pub use self::checker::{Judge, Part, Settings};
+pub use self::checker::{Checker, FilteredChecker, Settings};
 pub use self::coverage::Coverage;
 pub use self::initial::Initial;
 pub use self::lock_op::LockOp;
 pub use self::register_op::RegisterOp;
 pub use self::report::{Bar, Class, DeadEnd, Drawing, Report, Results, Table, Verdict};
 pub use self::run::{FaultSpan, Run, Span};
-pub use self::runner::{check_all, judge, of_the_workload, unfinished};
+pub use self::runner::{check_all, check_workload, run_checker, unfinished};

@@ -57,7 +57,7 @@ impl LockOp {
 
     /// Decodes a history operation. Returns `None` if it is not a lock operation.
     #[inline]
-    pub fn of(op: &Op) -> Option<LockOp> {
+    pub fn from_op(op: &Op) -> Option<LockOp> {
         let number = |name| op.value.get(name).and_then(Value::as_u64);
         match &op.f {
             Function::Acquire => Some(LockOp::Acquire { lease_ms: number(LEASE)? }),
@@ -70,5 +70,11 @@ impl LockOp {
             }
             _ => None,
         }
+    }
+
+    /// The released name of [`Self::from_op`].
+    #[doc(hidden)]
+    pub fn of(op: &Op) -> Option<LockOp> {
+        Self::from_op(op)
     }
 }

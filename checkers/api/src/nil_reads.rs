@@ -3,7 +3,7 @@
 //! Under Knossos's convention a successful read of `nil` is discarded. Reports count those reads, and a history is not
 //! valid if no other read remains or if it has no values at all.
 
-use duress_core::history::{Known, Operation, Outcome, Value};
+use duress_core::history::{KnownEffect, Operation, Outcome, Value};
 
 use crate::report::{Class, Report, Verdict};
 use crate::run::Run;
@@ -31,7 +31,7 @@ impl Reads {
         if self.used == 0 {
             downgrade(report, "Every read returned nil and was discarded: nothing to judge.");
         }
-        report.figure("discarded_reads", self.discarded as f64);
+        report.set_metric("discarded_reads", self.discarded as f64);
         report.explanation.retain(|line| !line.starts_with(NOTE));
         report.explanation.push(format!(
             "{NOTE}{} of {}. Use --nil-read unset if nil means that there was no value.",
@@ -44,9 +44,9 @@ impl Reads {
 /// Applies both rules to the report on a history.
 pub fn account(run: &Run<'_>, report: &mut Report) {
     let mut reads = Reads::default();
-    for read in run.operations.iter().filter(|operation| operation.op.f.reads() && operation.outcome == Outcome::Ok) {
-        match read.known(run.conventions) {
-            Known::Nothing => reads.discarded += 1,
+    for read in run.operations.iter().filter(|operation| operation.op.f.is_read() && operation.outcome == Outcome::Ok) {
+        match read.effect(run.conventions) {
+            KnownEffect::Nothing => reads.discarded += 1,
             _ => reads.used += 1,
         }
     }

@@ -6,7 +6,7 @@ use crate::text;
 
 /// The value that an operation writes: its argument, or the new value of a CAS.
 #[inline]
-pub fn sets(operation: &Operation) -> &Value {
+pub fn written_value(operation: &Operation) -> &Value {
     match (&operation.op.f, operation.op.value.as_sequence()) {
         (Function::Cas, Some([_, to])) => to,
         _ => &operation.op.value,
@@ -15,7 +15,7 @@ pub fn sets(operation: &Operation) -> &Value {
 
 /// The value that an operation observed: its result, or the expected value of a CAS.
 #[inline]
-pub fn saw(operation: &Operation) -> &Value {
+pub fn observed_value(operation: &Operation) -> &Value {
     match (&operation.op.f, operation.op.value.as_sequence()) {
         (Function::Cas, Some([from, _])) => from,
         _ => operation.result.as_ref().unwrap_or(&Value::Nil),
@@ -24,7 +24,7 @@ pub fn saw(operation: &Operation) -> &Value {
 
 /// Requires the result of an add to be a plain acknowledgement. A returned count would need checking too.
 #[inline]
-pub fn says_added(operation: &Operation) -> Result<(), String> {
+pub fn validate_add_result(operation: &Operation) -> Result<(), String> {
     let result = operation.result.as_ref().unwrap_or(&Value::Nil);
     match result {
         Value::Nil | Value::Bool(true) | Value::Text(_) | Value::Keyword(_) => Ok(()),
@@ -34,8 +34,8 @@ pub fn says_added(operation: &Operation) -> Result<(), String> {
 }
 
 /// The location of an operation: `line 4` or `lines 4 to 9` if imported, otherwise `c1 to n2, 1.204 s to 1.310 s`.
-pub fn lines(operation: &Operation) -> String {
-    text::place(operation).unwrap_or_else(|| operation.place())
+pub fn location(operation: &Operation) -> String {
+    text::location(operation).unwrap_or_else(|| operation.location())
 }
 
 /// Returns `true` for a lock acquisition, `false` for a release and `None` otherwise.
@@ -60,11 +60,11 @@ pub fn token(result: &Value) -> Option<i64> {
 
 /// Requires the result of a successful lock operation to be an acknowledgement: nil, the echoed argument, a success
 /// word or a token.
-pub fn says_done(operation: &Operation) -> Result<(), String> {
-    let (result, asked) = (operation.result.as_ref().unwrap_or(&Value::Nil), &operation.op.value);
+pub fn validate_lock_result(operation: &Operation) -> Result<(), String> {
+    let (result, argument) = (operation.result.as_ref().unwrap_or(&Value::Nil), &operation.op.value);
     let done = match result {
         Value::Nil | Value::Bool(true) => true,
-        _ if result == asked => true,
+        _ if result == argument => true,
         Value::Text(word) | Value::Keyword(word) => matches!(word.as_str(), "ok" | "OK" | "done"),
         // Some systems return 0 for failure.
         Value::Int(0) => false,

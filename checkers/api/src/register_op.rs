@@ -32,7 +32,7 @@ impl RegisterOp<Value> {
 impl<'a> RegisterOp<&'a Value> {
     /// Decodes a history operation. Returns `None` if it is not a register operation.
     #[inline]
-    pub fn of(op: &'a Op) -> Option<RegisterOp<&'a Value>> {
+    pub fn from_op(op: &'a Op) -> Option<RegisterOp<&'a Value>> {
         match (&op.f, &op.value) {
             (Function::Read | Function::Get, _) => Some(RegisterOp::Read),
             (Function::Write | Function::Put, value) => Some(RegisterOp::Write(value)),
@@ -46,11 +46,23 @@ impl<'a> RegisterOp<&'a Value> {
 
     /// The value written if the operation takes effect.
     #[inline]
-    pub fn sets(&self) -> Option<&'a Value> {
+    pub fn written_value(&self) -> Option<&'a Value> {
         match self {
             RegisterOp::Read => None,
             RegisterOp::Write(value) => Some(value),
             RegisterOp::Cas { to, .. } => Some(to),
         }
+    }
+
+    /// The released name of [`Self::from_op`].
+    #[doc(hidden)]
+    pub fn of(op: &'a Op) -> Option<RegisterOp<&'a Value>> {
+        Self::from_op(op)
+    }
+
+    /// The released name of [`Self::written_value`].
+    #[doc(hidden)]
+    pub fn sets(&self) -> Option<&'a Value> {
+        self.written_value()
     }
 }

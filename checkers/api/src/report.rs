@@ -170,23 +170,23 @@ impl Report {
     }
 
     /// Creates an `unknown` report for an unsupported operation at `location`.
-    pub fn unfit(checker: &str, place: &str, why: &str) -> Report {
-        let summary = format!("{} has no meaning for {checker}: {why}.", text::capital(place));
+    pub fn unsupported(checker: &str, location: &str, reason: &str) -> Report {
+        let summary = format!("{} has no meaning for {checker}: {reason}.", text::capitalize(location));
         let mut report = Report::unknown(checker, Class::Inconclusive, summary);
-        report.figure(Report::UNFIT, 1.0);
+        report.set_metric(Report::UNSUPPORTED, 1.0);
         report
     }
 
     /// The metric that marks an unsupported operation.
-    pub const UNFIT: &str = "unfit";
+    pub const UNSUPPORTED: &str = "unfit";
 
     /// Whether an unsupported operation prevented the check.
-    pub fn is_unfit(&self) -> bool {
-        self.figures.contains_key(Report::UNFIT)
+    pub fn is_unsupported(&self) -> bool {
+        self.figures.contains_key(Report::UNSUPPORTED)
     }
 
     /// Creates an `unknown` report for a history that never observes the state.
-    pub fn silent(checker: &str) -> Report {
+    pub fn no_observations(checker: &str) -> Report {
         Report::unknown(checker, Class::Inconclusive, "Nothing was read or taken out: nothing to judge.")
     }
 
@@ -197,20 +197,20 @@ impl Report {
     pub const OUT_OF_TIME: &str = "out_of_time";
 
     /// Creates an `unknown` report for searches that reached `limits`.
-    pub fn ran_out(checker: &str, limits: impl IntoIterator<Item = Limit>, how_far: &str) -> Report {
+    pub fn budget_exhausted(checker: &str, limits: impl IntoIterator<Item = Limit>, progress: &str) -> Report {
         let memory = limits.into_iter().any(|limit| limit == Limit::Memory);
-        let (limit, what) = if memory { (Limit::Memory, "memory") } else { (Limit::Time, "time") };
+        let (limit, resource) = if memory { (Limit::Memory, "memory") } else { (Limit::Time, "time") };
         let mut report =
-            Report::unknown(checker, Class::Inconclusive, format!("The search ran out of {what}: {how_far}."));
+            Report::unknown(checker, Class::Inconclusive, format!("The search ran out of {resource}: {progress}."));
         report.give_up(limit);
         report
     }
 
     /// Records that the checker reached `limit`.
     pub fn give_up(&mut self, limit: Limit) {
-        self.figure(Report::GIVEN_UP, 1.0);
+        self.set_metric(Report::GIVEN_UP, 1.0);
         if limit == Limit::Time {
-            self.figure(Report::OUT_OF_TIME, 1.0);
+            self.set_metric(Report::OUT_OF_TIME, 1.0);
         }
     }
 
@@ -230,14 +230,30 @@ impl Report {
     }
 
     /// Maps operation indices to those of another history.
-    pub fn renumber(&mut self, numbers: &[usize]) {
+    pub fn renumber(&mut self, indices: &[usize]) {
         let orders = self.orders.iter_mut().flat_map(|end| end.order.iter_mut().chain([&mut end.impossible]));
-        self.core.iter_mut().chain(orders).for_each(|at| *at = numbers[*at]);
+        self.core.iter_mut().chain(orders).for_each(|at| *at = indices[*at]);
     }
 
     /// Sets a metric.
-    pub fn figure(&mut self, name: impl Into<SmolStr>, value: f64) {
+    pub fn set_metric(&mut self, name: impl Into<SmolStr>, value: f64) {
         self.figures.insert(name.into(), value);
+    }
+
+    /// The released name of [`Self::UNSUPPORTED`].
+    #[doc(hidden)]
+    pub const UNFIT: &str = Self::UNSUPPORTED;
+
+    /// The released name of [`Self::is_unsupported`].
+    #[doc(hidden)]
+    pub fn is_unfit(&self) -> bool {
+        self.is_unsupported()
+    }
+
+    /// The released name of [`Self::set_metric`].
+    #[doc(hidden)]
+    pub fn figure(&mut self, name: impl Into<SmolStr>, value: f64) {
+        self.set_metric(name, value)
     }
 }
 
@@ -256,12 +272,18 @@ pub struct Results {
 
 impl Results {
     /// Combines reports. An empty list is `unknown`, because nothing was checked.
-    pub fn of(reports: Vec<Report>) -> Results {
+    pub fn from_reports(reports: Vec<Report>) -> Results {
         let Some(verdict) = reports.iter().map(|r| r.verdict).reduce(Verdict::merge) else {
             return Results { verdict: Verdict::Unknown, class: Some(Class::Inconclusive), reports };
         };
         let class = reports.iter().filter(|r| r.verdict == verdict).filter_map(|r| r.class).max();
         Results { verdict, class, reports }
+    }
+
+    /// The released name of [`Self::from_reports`].
+    #[doc(hidden)]
+    pub fn of(reports: Vec<Report>) -> Results {
+        Self::from_reports(reports)
     }
 }
 
@@ -280,9 +302,9 @@ pub struct DeadEnd {
 
 impl DeadEnd {
     /// Maps the operation indices, dropping unmapped operations.
-    pub fn renamed(mut self, name: impl Fn(usize) -> Option<usize>) -> Option<DeadEnd> {
-        self.order = self.order.into_iter().filter_map(&name).collect();
-        self.impossible = name(self.impossible)?;
+    pub fn map_indices(mut self, map: impl Fn(usize) -> Option<usize>) -> Option<DeadEnd> {
+        self.order = self.order.into_iter().filter_map(&map).collect();
+        self.impossible = map(self.impossible)?;
         Some(self)
     }
 }

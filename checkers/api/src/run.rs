@@ -4,8 +4,8 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use duress_core::history::{
-    Conventions, Event, EventKind, Evidence, FaultEvent, Format, Function, Header, Host, Imported, Known, Malformed,
-    Operation, Outcome, Phase, Process, Stage, Time, operations,
+    Conventions, Event, EventKind, Evidence, FaultEvent, Format, Function, Header, Host, Imported, KnownEffect,
+    Malformed, Operation, Outcome, Phase, Process, Stage, Time, operations,
 };
 use smol_str::SmolStr;
 
@@ -48,7 +48,7 @@ pub struct Span {
 }
 
 impl Span {
-    fn of(operation: &Operation) -> Span {
+    fn from_operation(operation: &Operation) -> Span {
         Span {
             invoked: operation.invoked.index as usize,
             completed: operation.completed.map(|moment| moment.index as usize),
@@ -90,20 +90,20 @@ pub struct Run<'a> {
 impl<'a> Run<'a> {
     /// Reads a history. `truncated`: its last line was cut off by a crash.
     pub fn new(events: &'a [Event], truncated: bool) -> Result<Run<'a>, Malformed> {
-        Ok(Run::of(events, Cow::Owned(operations(events)?), truncated))
+        Ok(Run::from_events(events, Cow::Owned(operations(events)?), truncated))
     }
 
     /// A history that was read from a file of any format. O(n).
     pub fn imported(history: &'a Imported) -> Run<'a> {
         let operations = Cow::Borrowed(&history.operations[..]);
         if history.format == Format::JsonLines {
-            let run = Run::of(&history.events, operations, history.truncated);
+            let run = Run::from_events(&history.events, operations, history.truncated);
             return Run { conventions: history.conventions, ..run };
         }
         let end = history.operations.iter().flat_map(|o| [Some(o.invoked), o.completed]).flatten();
         Run {
             events: &[],
-            spans: operations.iter().map(Span::of).collect(),
+            spans: operations.iter().map(Span::from_operation).collect(),
             operations,
             conventions: history.conventions,
             foreign: true,
@@ -118,12 +118,12 @@ impl<'a> Run<'a> {
         }
     }
 
-    fn of(events: &'a [Event], operations: Cow<'a, [Operation]>, truncated: bool) -> Run<'a> {
+    fn from_events(events: &'a [Event], operations: Cow<'a, [Operation]>, truncated: bool) -> Run<'a> {
         let mut run = Run {
             events,
-            spans: operations.iter().map(Span::of).collect(),
+            spans: operations.iter().map(Span::from_operation).collect(),
             operations,
-            conventions: Conventions::OWN,
+            conventions: Conventions::NATIVE,
             foreign: false,
             header: None,
             faults: Vec::new(),
@@ -185,7 +185,7 @@ impl<'a> Run<'a> {
     }
 
     /// The faults active at a given time.
-    pub fn faults_in_force(&self, at: Time) -> impl Iterator<Item = &FaultSpan> {
+    pub fn active_faults(&self, at: Time) -> impl Iterator<Item = &FaultSpan> {
         self.faults_during(at, at)
     }
 
@@ -198,20 +198,20 @@ impl<'a> Run<'a> {
     /// there are no probes.
     pub fn without_probes(&self) -> Option<(Run<'_>, Vec<usize>)> {
         let is_probe = |operation: &Operation| !self.foreign && operation.op.is_probe();
-        self.operations.iter().any(is_probe).then(|| self.only(|operation| !is_probe(operation)))
+        self.operations.iter().any(is_probe).then(|| self.filter(|operation| !is_probe(operation)))
     }
 
     /// Filters the operations and returns the original indices of those that remain.
-    pub fn only(&self, wanted: impl Fn(&Operation) -> bool) -> (Run<'_>, Vec<usize>) {
-        let kept: Vec<usize> = (0..self.operations.len()).filter(|at| wanted(&self.operations[*at])).collect();
-        let operations = kept.iter().map(|at| self.operations[*at].clone()).collect();
-        let spans = kept.iter().map(|at| self.spans[*at]).collect();
-        (Run { operations: Cow::Owned(operations), spans, ..self.clone() }, kept)
+    pub fn filter(&self, predicate: impl Fn(&Operation) -> bool) -> (Run<'_>, Vec<usize>) {
+        let indices: Vec<usize> = (0..self.operations.len()).filter(|at| predicate(&self.operations[*at])).collect();
+        let operations = indices.iter().map(|at| self.operations[*at].clone()).collect();
+        let spans = indices.iter().map(|at| self.spans[*at]).collect();
+        (Run { operations: Cow::Owned(operations), spans, ..self.clone() }, indices)
     }
 
     /// Marks operations that began before the excerpt as indeterminate, because the initial state may already include
     /// their effects. Returns `None` if there are none.
-    pub fn unsure_of_the_first(&self) -> Option<Run<'_>> {
+    pub fn with_indeterminate_prefix(&self) -> Option<Run<'_>> {
         if self.before.is_empty() {
             return None;
         }
@@ -248,17 +248,23 @@ impl<'a> Run<'a> {
 
     /// Whether any operation observes the state: a read, a removal or a successful CAS. Without one, no violation is
     /// detectable.
-    pub fn shows_something(&self) -> bool {
-        let shows = |operation: &Operation| {
+    pub fn observes_state(&self) -> bool {
+        let observes = |operation: &Operation| {
             let answered = matches!(operation.result, Some(duress_core::history::Value::Bool(_)));
-            operation.op.f == Function::Cas || answered || !operation.op.only_changes()
+            operation.op.f == Function::Cas || answered || !operation.op.is_write_only()
         };
-        let known = |operation: &Operation| matches!(operation.known(self.conventions), Known::Happened(_));
-        self.operations.iter().any(|operation| known(operation) && shows(operation))
+        let known = |operation: &Operation| matches!(operation.effect(self.conventions), KnownEffect::Happened(_));
+        self.operations.iter().any(|operation| known(operation) && observes(operation))
     }
 
     /// The `ok` operations and their indices.
     pub fn confirmed(&self) -> impl Iterator<Item = (usize, &Operation)> {
         self.operations.iter().enumerate().filter(|(_, operation)| operation.outcome == Outcome::Ok)
+    }
+
+    /// The released name of [`Self::active_faults`].
+    #[doc(hidden)]
+    pub fn faults_in_force(&self, at: Time) -> impl Iterator<Item = &FaultSpan> {
+        self.active_faults(at)
     }
 }

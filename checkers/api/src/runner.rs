@@ -5,28 +5,28 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use duress_core::history::{Outcome, Phase};
 
 use crate::budget::{Budget, Deadline};
-use crate::checker::{Judge, Settings};
+use crate::checker::{Checker, Settings};
 use crate::report::{Class, Report, Results};
 use crate::run::Run;
 use crate::{nil_reads, read_back, text};
 
 /// Runs one checker. A panic yields an unknown verdict of class [`Class::Infrastructure`].
-pub fn judge(checker: &dyn Judge, run: &Run<'_>, settings: &Settings) -> Report {
+pub fn run_checker(checker: &dyn Checker, run: &Run<'_>, settings: &Settings) -> Report {
     // The checker is not used again, so inconsistent state after a panic is unobservable.
     catch_unwind(AssertUnwindSafe(|| checker.judge(run, settings)))
-        .unwrap_or_else(|panic| crashed(checker.name(), panic.as_ref()))
+        .unwrap_or_else(|panic| panic_report(checker.name(), panic.as_ref()))
 }
 
 /// Runs all checkers in order under one shared time budget and combines their reports. A run with final reads also gets
 /// a `read-back` report. An [unfinished] run is never valid.
-pub fn check_all(run: &Run<'_>, judges: &[Box<dyn Judge>], settings: &Settings) -> Results {
+pub fn check_all(run: &Run<'_>, checkers: &[Box<dyn Checker>], settings: &Settings) -> Results {
     let deadline = Deadline::after(settings.budget.time);
-    let check = |one: &dyn Judge| {
+    let check = |one: &dyn Checker| {
         let budget = Budget { time: deadline.remaining(), ..settings.budget };
-        judge(one, run, &Settings { budget, ..settings.clone() })
+        run_checker(one, run, &Settings { budget, ..settings.clone() })
     };
-    let reports = judges.iter().map(|judge| check(judge.as_ref()));
-    Results::of(reports.chain(read_back::check(run)).chain(unfinished(run)).collect())
+    let reports = checkers.iter().map(|checker| check(checker.as_ref()));
+    Results::from_reports(reports.chain(read_back::check(run)).chain(unfinished(run)).collect())
 }
 
 /// Returns an `unknown` report if the run ended early or the target did not recover after healing. Returns `None`
@@ -36,48 +36,49 @@ pub fn unfinished(run: &Run<'_>) -> Option<Report> {
         return None;
     }
     if !run.complete {
-        let said = format!("The run was cut short after {}: what it would still have shown is not known.", run.end);
-        return Some(Report::unknown("complete", Class::Inconclusive, said));
+        let message = format!("The run was cut short after {}: what it would still have shown is not known.", run.end);
+        return Some(Report::unknown("complete", Class::Inconclusive, message));
     }
     // Recovery cannot be assessed without phases.
     run.phases.iter().find(|(phase, ..)| matches!(phase, Phase::Main | Phase::Recovery))?;
     let last = run.phases.iter().find(|(phase, ..)| *phase == Phase::Final).map(|(_, _, at)| *at);
-    let said = match last {
+    let message = match last {
         None => "not every node answered again".to_string(),
         Some(last) => {
-            let asked = run.operations.iter().zip(&run.spans).rev().take_while(|(_, span)| span.invoked > last);
-            let outcomes: Vec<Outcome> = asked.map(|(operation, _)| operation.outcome).collect();
+            let final_operations =
+                run.operations.iter().zip(&run.spans).rev().take_while(|(_, span)| span.invoked > last);
+            let outcomes: Vec<Outcome> = final_operations.map(|(operation, _)| operation.outcome).collect();
             if outcomes.is_empty() || outcomes.contains(&Outcome::Ok) {
                 return None;
             }
             format!("none of {} succeeded", text::count(outcomes.len(), "last question"))
         }
     };
-    let said = format!("Everything was healed, and {said}: what the target still holds is not known.");
-    Some(Report::unknown("complete", Class::Unavailable, said))
+    let message = format!("Everything was healed, and {message}: what the target still holds is not known.");
+    Some(Report::unknown("complete", Class::Unavailable, message))
 }
 
-fn crashed(checker: &str, panic: &(dyn std::any::Any + Send)) -> Report {
-    let said = panic
+fn panic_report(checker: &str, panic: &(dyn std::any::Any + Send)) -> Report {
+    let message = panic
         .downcast_ref::<String>()
         .map(String::as_str)
         .or_else(|| panic.downcast_ref::<&'static str>().copied())
         .unwrap_or("no message");
     let mut report = Report::unknown(checker, Class::Infrastructure, format!("The {checker} checker itself failed."));
-    report.explanation.push(format!("It panicked: {said}"));
+    report.explanation.push(format!("It panicked: {message}"));
     report.explanation.push("This is a fault of the harness; it says nothing about the target.".into());
     report
 }
 
 /// Checks the workload's operations, excluding the harness's probes.
-pub fn of_the_workload(history: &Run<'_>, judge: impl FnOnce(&Run<'_>) -> Report) -> Report {
+pub fn check_workload(history: &Run<'_>, check: impl FnOnce(&Run<'_>) -> Report) -> Report {
     let without_probes = history.without_probes();
     let own = without_probes.as_ref().map_or(history, |(own, _)| own);
-    let mut report = judge(own);
+    let mut report = check(own);
     nil_reads::account(own, &mut report);
     report.cover_operations(own.operations.len());
-    if let Some((_, numbers)) = &without_probes {
-        report.renumber(numbers);
+    if let Some((_, indices)) = &without_probes {
+        report.renumber(indices);
     }
     report
 }

@@ -26,19 +26,19 @@ pub fn between(from: Time, to: Time) -> Duration {
 }
 
 /// Capitalizes the first letter.
-pub fn capital(text: &str) -> String {
+pub fn capitalize(text: &str) -> String {
     let mut chars = text.chars();
     chars.next().map_or(String::new(), |first| first.to_uppercase().chain(chars).collect())
 }
 
 /// `1 write`, `2 writes`.
-pub fn count(n: usize, one: &str) -> String {
-    if n == 1 { format!("1 {one}") } else { format!("{n} {one}s") }
+pub fn count(n: usize, singular: &str) -> String {
+    if n == 1 { format!("1 {singular}") } else { format!("{n} {singular}s") }
 }
 
 /// Selects the singular or plural form: `was`, `were`.
-pub fn by_number(n: usize, one: &'static str, several: &'static str) -> &'static str {
-    if n == 1 { one } else { several }
+pub fn pluralize(n: usize, singular: &'static str, plural: &'static str) -> &'static str {
+    if n == 1 { singular } else { plural }
 }
 
 /// `a`, `a and b`, `a, b and c`; at most `limit` items by name and the others counted.
@@ -55,7 +55,7 @@ pub fn list<T: AsRef<str>>(items: &[T], limit: usize) -> String {
 }
 
 /// Describes the invoking process: `process 4 on c1`.
-pub fn who(operation: &Operation) -> String {
+pub fn invoker(operation: &Operation) -> String {
     match &operation.client {
         Some(client) => format!("process {} on {}", operation.process.0, client.host),
         None => format!("process {}", operation.process.0),
@@ -64,10 +64,10 @@ pub fn who(operation: &Operation) -> String {
 
 /// Describes an operation's route and interval: `c1 to n2, 1.204 s to 1.310 s`. Returns `None` for other tools'
 /// histories.
-pub fn place(operation: &Operation) -> Option<String> {
+pub fn location(operation: &Operation) -> Option<String> {
     let client = operation.client.as_ref()?;
     let node = operation.node.as_ref().unwrap_or(&client.node);
-    Some(format!("{} to {node}, {}", client.host, when(operation)))
+    Some(format!("{} to {node}, {}", client.host, interval(operation)))
 }
 
 /// Formats a source range: `lines 4 to 9`, `entries 4 to 9`, `line 4`.
@@ -80,17 +80,17 @@ pub fn lines(from: Moment, to: Moment) -> String {
 }
 
 /// Formats an operation's interval: `1.204 s to 1.310 s`.
-pub(crate) fn when(operation: &Operation) -> String {
-    match operation.ended() {
-        Some(end) => format!("{} to {end}", operation.began()),
-        None => format!("from {}", operation.began()),
+pub(crate) fn interval(operation: &Operation) -> String {
+    match operation.completed_at() {
+        Some(end) => format!("{} to {end}", operation.invoked_at()),
+        None => format!("from {}", operation.invoked_at()),
     }
 }
 
 /// Describes `n` unsupported operations, citing the first.
-pub fn unfit(what: &str, n: usize, first: &Operation) -> String {
-    let (have, place) = (if n == 1 { "has" } else { "have" }, first.invoked.place());
-    format!("{} {have} no meaning for {what}, the first at {place}: {}.", count(n, "operation"), first.op)
+pub fn unsupported(subject: &str, n: usize, first: &Operation) -> String {
+    let (have, location) = (if n == 1 { "has" } else { "have" }, first.invoked.location());
+    format!("{} {have} no meaning for {subject}, the first at {location}: {}.", count(n, "operation"), first.op)
 }
 
 /// Lists the faults active between two times, if any.
@@ -111,7 +111,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn spans_of_time_read_well() {
+    fn formats_durations() {
         let shown: Vec<String> = [800, 9_960, 120_000_000, 999_600_000, 2_140_000_000, 100_000_000_000]
             .map(|nanos| span(Duration::from_nanos(nanos)))
             .into();
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn lists_read_well() {
+    fn formats_lists() {
         assert_eq!(list::<&str>(&[], 3), "none");
         assert_eq!(list(&["a"], 3), "a");
         assert_eq!(list(&["a", "b", "c"], 3), "a, b and c");

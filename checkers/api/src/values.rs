@@ -8,12 +8,12 @@ use crate::initial::spellings;
 use crate::nil_reads::Reads;
 
 /// Non-negative integers below this bound use a direct lookup table.
-const TABLE: i64 = 1 << 22;
+const TABLE_LIMIT: i64 = 1 << 22;
 
 /// Assigns IDs to values in order of first use, starting at 1. Zero is `nil`.
-pub struct Values {
+pub struct ValueInterner {
     nil_read: NilRead,
-    /// Counts of the reads passed to [`Values::tells`].
+    /// Counts of the reads passed to [`ValueInterner::intern_read`].
     pub reads: Reads,
     table: Vec<u32>,
     others: HashMap<Value, u32>,
@@ -23,10 +23,10 @@ pub struct Values {
 /// The ID of `nil`.
 pub const NIL: u32 = 0;
 
-impl Values {
+impl ValueInterner {
     /// Creates an empty interner for a history with these conventions.
-    pub fn new(conventions: Conventions) -> Values {
-        Values {
+    pub fn new(conventions: Conventions) -> ValueInterner {
+        ValueInterner {
             nil_read: conventions.nil_read,
             reads: Reads::default(),
             table: Vec::new(),
@@ -37,36 +37,36 @@ impl Values {
 
     /// Interns a value read as part of a larger result. Returns `None` for a discarded `nil` read.
     #[inline]
-    pub fn tells(&mut self, value: &Value) -> Option<u32> {
+    pub fn intern_read(&mut self, value: &Value) -> Option<u32> {
         if value.is_nil() && self.nil_read == NilRead::Unknown {
             self.reads.discarded += 1;
             return None;
         }
         self.reads.used += 1;
-        Some(self.number(value))
+        Some(self.intern(value))
     }
 
     /// The IDs of all interned spellings of `name`, such as `x`, `"x"` and `:x`. Interns `name` if there are none.
-    pub fn named(&mut self, name: &Value) -> Vec<u32> {
-        let ids: Vec<u32> = spellings(name).iter().filter_map(|name| self.known(name)).collect();
-        if ids.is_empty() { vec![self.number(name)] } else { ids }
+    pub fn ids_for_name(&mut self, name: &Value) -> Vec<u32> {
+        let ids: Vec<u32> = spellings(name).iter().filter_map(|name| self.lookup(name)).collect();
+        if ids.is_empty() { vec![self.intern(name)] } else { ids }
     }
 
     /// The ID of an already interned value.
-    fn known(&self, value: &Value) -> Option<u32> {
+    fn lookup(&self, value: &Value) -> Option<u32> {
         match value {
             Value::Nil => Some(NIL),
-            Value::Int(int @ 0..TABLE) => self.table.get(*int as usize).copied().filter(|id| *id != NIL),
+            Value::Int(int @ 0..TABLE_LIMIT) => self.table.get(*int as usize).copied().filter(|id| *id != NIL),
             other => self.others.get(other).copied(),
         }
     }
 
     /// Interns a value. Equal values have equal IDs.
     #[inline]
-    pub fn number(&mut self, value: &Value) -> u32 {
+    pub fn intern(&mut self, value: &Value) -> u32 {
         match value {
             Value::Nil => NIL,
-            Value::Int(int @ 0..TABLE) => {
+            Value::Int(int @ 0..TABLE_LIMIT) => {
                 let at = *int as usize;
                 if self.table.len() <= at {
                     self.table.resize(at + 1, NIL);
@@ -96,15 +96,15 @@ pub const NONE: u32 = u32::MAX;
 const SPARSITY: usize = 2;
 
 /// Maps integer values to item indices.
-pub struct Index {
+pub struct ItemIndex {
     table: Vec<u32>,
     others: HashMap<i64, u32>,
 }
 
-impl Index {
+impl ItemIndex {
     /// An index for this many calls. Every slot starts as [`NONE`].
-    pub fn new(calls: usize) -> Index {
-        Index { table: vec![NONE; calls * SPARSITY + 64], others: HashMap::new() }
+    pub fn new(calls: usize) -> ItemIndex {
+        ItemIndex { table: vec![NONE; calls * SPARSITY + 64], others: HashMap::new() }
     }
 
     /// The slot of a value.

@@ -4,12 +4,12 @@
 
 use std::sync::OnceLock;
 
-use duress_checker_api::{Judge, Report, Settings, initial, isolation};
-use duress_core::history::packed::Compact;
+use duress_checker_api::{Checker, Report, Settings, initial, isolation};
+use duress_core::history::packed::CompactHistory;
 
 /// Every model, in the order in which they are listed.
-pub fn all() -> &'static [&'static dyn Judge] {
-    static ALL: OnceLock<Vec<&dyn Judge>> = OnceLock::new();
+pub fn all() -> &'static [&'static dyn Checker] {
+    static ALL: OnceLock<Vec<&dyn Checker>> = OnceLock::new();
     ALL.get_or_init(|| {
         [duress_linearizability::all(), duress_isolation::checker::all(), duress_invariants::all()].concat()
     })
@@ -17,13 +17,13 @@ pub fn all() -> &'static [&'static dyn Judge] {
 
 /// Returns the report of the container model `name` without expanding the history. `None` if the model, the history or
 /// the settings need the ordinary checker.
-pub fn check_packed(name: &str, history: &Compact, settings: &Settings) -> Option<Report> {
+pub fn check_packed(name: &str, history: &CompactHistory, settings: &Settings) -> Option<Report> {
     duress_linearizability::check_packed(name, history, settings)
         .or_else(|| duress_invariants::queues::check_packed(name, history, settings))
 }
 
 /// The model of a name.
-pub fn named(name: &str) -> Option<&'static dyn Judge> {
+pub fn named(name: &str) -> Option<&'static dyn Checker> {
     all().iter().copied().find(|model| model.name() == name)
 }
 

@@ -45,12 +45,13 @@ pub fn drains_out_of_order(history: &Imported) -> bool {
 }
 
 /// Makes the report unknown if `assumption` would lead to the opposite `verdict`.
-pub fn unless(report: Report, what: &str, verdict: Verdict) -> Report {
+pub fn unknown_if_ambiguous(report: Report, assumption: &str, verdict: Verdict) -> Report {
     if !matches!((report.verdict, verdict), (Verdict::Valid, Verdict::Invalid) | (Verdict::Invalid, Verdict::Valid)) {
         return report;
     }
     let (model, otherwise) = (&report.checker, report.verdict);
-    let summary = format!("It depends on whether {what}: {verdict} if so, else {otherwise}, as --model {model} says.");
+    let summary =
+        format!("It depends on whether {assumption}: {verdict} if so, else {otherwise}, as --model {model} says.");
     let unknown = Report::unknown("history", Class::Inconclusive, summary);
     Report { explanation: vec![format!("{model} says {otherwise}: {}", report.summary)], ..unknown }
 }

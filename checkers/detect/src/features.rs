@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use duress_core::history::{Function, Imported, Outcome, Process, Value};
 
 /// Alternative model names, of which the first registered one is used.
-type Kind = &'static [&'static str];
+type ModelAlternatives = &'static [&'static str];
 
 /// The function names and value shapes of a history.
-pub(crate) struct Look<'h> {
+pub(crate) struct HistoryFeatures<'h> {
     pub(crate) functions: BTreeSet<&'h str>,
     /// Some reads returned vectors, lists or sets.
     collections: bool,
@@ -21,7 +21,7 @@ pub(crate) struct Look<'h> {
     /// All written values are strings.
     texts: bool,
     /// A read returned a collection with an element that was never written.
-    strange: bool,
+    unwritten_elements: bool,
     /// Reads and writes carry versions: `[3 "value"]`.
     versions: bool,
     /// Values are lists of micro-operations.
@@ -39,18 +39,18 @@ pub(crate) struct Look<'h> {
     /// Locks are taken as `:read` or `:write`.
     modes: bool,
     /// A process acquired a lock that it already held.
-    again: bool,
+    reacquires: bool,
     /// Some operations are marked as final ones.
     finals: bool,
     /// All values are pairs.
     pairs: bool,
 }
 
-impl Look<'_> {
-    pub(crate) fn at(history: &Imported) -> Look<'_> {
+impl HistoryFeatures<'_> {
+    pub(crate) fn new(history: &Imported) -> HistoryFeatures<'_> {
         let operations = &history.operations;
         let reads = || {
-            let results = operations.iter().filter(|o| o.op.f.reads()).filter_map(|o| o.result.as_ref());
+            let results = operations.iter().filter(|o| o.op.f.is_read()).filter_map(|o| o.result.as_ref());
             results.filter(|result| **result != Value::Nil)
         };
         let written = || operations.iter().filter(|o| matches!(o.op.f, Function::Write | Function::Put));
@@ -71,14 +71,14 @@ impl Look<'_> {
         let version = |value: &Value| matches!(value.as_sequence(), Some([Value::Int(_), _]));
         let row = |value: &Value| value.as_sequence().is_some_and(|all| all.iter().all(|one| one.as_int().is_some()));
         let collections = reads().any(|result| result.as_elements().is_some());
-        Look {
+        HistoryFeatures {
             functions: operations.iter().map(|o| o.op.f.name()).collect(),
             collections,
             numbers: reads().any(|result| result.as_int().is_some()),
             maps: reads().any(|result| matches!(result, Value::Map(_))),
             rows: reads().next().is_some() && reads().all(row),
             texts: written().all(|o| matches!(o.op.value, Value::Text(_))),
-            strange: collections && {
+            unwritten_elements: collections && {
                 let written: BTreeSet<&Value> = written().map(|o| &o.op.value).collect();
                 reads().filter_map(Value::as_elements).flatten().any(|element| !written.contains(element))
             },
@@ -95,7 +95,7 @@ impl Look<'_> {
                 |result| duress_checker_api::operation::token(result).is_some() && !matches!(result, Value::Int(0 | 1)),
             ),
             modes: granted().any(|o| matches!(&o.op.value, Value::Keyword(mode) if mode == "read" || mode == "write")),
-            again: again(history),
+            reacquires: reacquires(history),
             finals: history.account.final_from.is_some(),
             pairs: operations.iter().all(|o| o.op.value.as_sequence().is_some_and(|pair| pair.len() == 2)),
             rewritten: operations.iter().any(|o| o.outcome == Outcome::Ok && o.completed.is_some())
@@ -112,8 +112,8 @@ impl Look<'_> {
     }
 
     /// Whether no operation observes the object's state.
-    pub(crate) fn says_nothing(&self) -> bool {
-        const ACTS: [&str; 15] = [
+    pub(crate) fn is_write_only(&self) -> bool {
+        const MUTATIONS: [&str; 15] = [
             "add",
             "append",
             "broadcast",
@@ -130,7 +130,7 @@ impl Look<'_> {
             "set",
             "write",
         ];
-        self.functions.iter().all(|function| ACTS.contains(function)) && !self.micro && !self.inserts_pairs()
+        self.functions.iter().all(|function| MUTATIONS.contains(function)) && !self.micro && !self.inserts_pairs()
     }
 
     /// Whether all operations are inserts of pairs, of which at most one may succeed.
@@ -139,7 +139,7 @@ impl Look<'_> {
     }
 
     /// The matching models, most likely first, and the reason for the match.
-    pub(crate) fn candidates(&self) -> (&'static [Kind], &'static str) {
+    pub(crate) fn candidates(&self) -> (&'static [ModelAlternatives], &'static str) {
         let only = |names: &[&str]| self.functions.iter().all(|function| names.contains(function));
         match () {
             _ if self.has("etcd") => (&[&["etcd"]], "the operations are etcd requests"),
@@ -188,7 +188,7 @@ impl Look<'_> {
             _ if self.has("take") => (&[&["bag"]], "elements are added and taken"),
             _ if self.modes => (&[&["rw-lock"]], "locks are taken to read or to write"),
             _ if self.tokens => (&[&["lock"]], "locks are granted with tokens"),
-            _ if self.locks => match self.again {
+            _ if self.locks => match self.reacquires {
                 true => (&[&["mutex"], &["reentrant-mutex"]], "there are acquisitions and releases"),
                 false => (&[&["mutex"], &["owned-mutex"]], "there are acquisitions and releases"),
             },
@@ -215,7 +215,7 @@ impl Look<'_> {
                 (&[&["bank"], &["register"]], "reads give rows of numbers, and nothing says what of")
             }
             _ if self.maps => (&[&["multi-register"], &["register"]], "reads give maps"),
-            _ if self.has("write") && self.collections && !self.strange => {
+            _ if self.has("write") && self.collections && !self.unwritten_elements => {
                 (&[&["comments"]], "values are written, and reads give collections of them")
             }
             _ if only(&["read", "write", "get", "put", "set", "delete"]) => {
@@ -242,7 +242,7 @@ fn rewritten(history: &Imported) -> bool {
 }
 
 /// Whether a process acquires a lock that it already holds.
-fn again(history: &Imported) -> bool {
+fn reacquires(history: &Imported) -> bool {
     let mut holds: BTreeMap<(Process, Option<&Value>), bool> = BTreeMap::new();
     history.operations.iter().filter(|operation| operation.outcome == Outcome::Ok).any(|operation| {
         let Some(takes) = duress_checker_api::operation::acquires(&operation.op.f) else { return false };

@@ -1,40 +1,44 @@
 //! Chooses the models that fit the operations of a history.
 
 use duress_catalog::models;
-use duress_checker_api::{Initial, Judge, Settings};
+use duress_checker_api::{Checker, Initial, Settings};
 use duress_core::history::Imported;
 
 use crate::capabilities::checks_levels;
 use crate::declared;
-use crate::features::Look;
+use crate::features::HistoryFeatures;
 
 /// The models inferred for a history.
-pub struct Guess {
+pub struct ModelInference {
     /// The models that fit, the likeliest first.
-    pub models: Vec<&'static dyn Judge>,
+    pub models: Vec<&'static dyn Checker>,
     /// The reason for choosing these models.
-    pub why: String,
+    pub reason: String,
     /// Whether no operation observes the object's state.
-    pub silent: bool,
+    pub write_only: bool,
 }
 
-impl Guess {
+impl ModelInference {
     /// Infers the models. If none fits, the error lists the available ones.
-    pub fn of(history: &Imported) -> Result<Guess, String> {
+    pub fn infer(history: &Imported) -> Result<ModelInference, String> {
         if history.operations.is_empty() {
-            return Ok(Guess { models: Vec::new(), why: String::new(), silent: false });
+            return Ok(ModelInference { models: Vec::new(), reason: String::new(), write_only: false });
         }
         if let Some(model) = declared::model(history).and_then(models::named) {
-            return Ok(Guess { models: vec![model], why: "the file names its model".into(), silent: false });
+            return Ok(ModelInference {
+                models: vec![model],
+                reason: "the file names its model".into(),
+                write_only: false,
+            });
         }
-        let look = Look::at(history);
-        if look.says_nothing() {
-            return Ok(Guess { models: Vec::new(), why: String::new(), silent: true });
+        let features = HistoryFeatures::new(history);
+        if features.is_write_only() {
+            return Ok(ModelInference { models: Vec::new(), reason: String::new(), write_only: true });
         }
-        let (kinds, why) = look.candidates();
+        let (kinds, reason) = features.candidates();
         let models: Vec<_> = kinds.iter().filter_map(|kind| kind.iter().find_map(|name| models::named(name))).collect();
         if models.is_empty() {
-            let functions: Vec<&str> = look.functions.iter().copied().take(10).collect();
+            let functions: Vec<&str> = features.functions.iter().copied().take(10).collect();
             let names: Vec<&str> = models::all().iter().map(|model| model.name()).collect();
             return Err(format!(
                 "no model is known for operations such as {}; choose one by --model: {}",
@@ -42,12 +46,12 @@ impl Guess {
                 names.join(", ")
             ));
         }
-        Ok(Guess { models, why: why.to_string(), silent: false })
+        Ok(ModelInference { models, reason: reason.to_string(), write_only: false })
     }
 
     /// Adapts the guess to what the command line says about the history: its initial state, its isolation level, or
     /// the permits of its locks.
-    pub fn given(mut self, settings: &Settings) -> Guess {
+    pub fn with_settings(mut self, settings: &Settings) -> ModelInference {
         let Settings { initial, isolation, permits, .. } = settings;
         if matches!(initial, Initial::Given(_)) && self.models.iter().any(|model| model.heeds(initial)) {
             self.models.retain(|model| model.heeds(initial));

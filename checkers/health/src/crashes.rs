@@ -1,13 +1,13 @@
 //! Detects exits of nodes and sidecars that were not requested and that no fault explains.
 
-use duress_checker_api::{Class, Judge, Report, Run, Settings, text};
+use duress_checker_api::{Checker, Class, Report, Run, Settings, text};
 use duress_core::history::observed::SidecarExit;
 use duress_core::history::{EventKind, Phase, Time};
 
 /// Checks that no node or sidecar exited unexpectedly. An exit after a disk failure or under a resource limit is
 /// expected, and so is any exit if the scenario says `ends: expected`.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct NodeEnds;
+pub struct UnexpectedExits;
 
 /// The fault kind under which the unexpected exit of a node is recorded.
 const EXIT: &str = "exit";
@@ -25,21 +25,21 @@ fn exits(run: &Run<'_>) -> Vec<(Time, String)> {
     });
     let mut exits: Vec<_> = nodes.chain(sidecars).collect();
     exits.sort_by_key(|(at, _)| *at);
-    for (at, what) in &mut exits {
-        what.push_str(&format!(" (at {})", text::span(at.duration())));
+    for (at, description) in &mut exits {
+        description.push_str(&format!(" (at {})", text::span(at.duration())));
     }
     exits
 }
 
 fn describe(SidecarExit { node, name, status, .. }: &SidecarExit) -> String {
-    let how = match status {
+    let cause = match status {
         129..=192 => format!("was killed by signal {}", status - 128),
         _ => format!("exited with status {status}"),
     };
-    format!("The sidecar {name} of {node} {how}; see nodes/{node}/{name}.log")
+    format!("The sidecar {name} of {node} {cause}; see nodes/{node}/{name}.log")
 }
 
-impl Judge for NodeEnds {
+impl Checker for UnexpectedExits {
     fn name(&self) -> &'static str {
         "node-ends"
     }
@@ -65,8 +65,8 @@ impl Judge for NodeEnds {
         };
         let nodes = run.header.as_ref().map_or(0, |header| header.nodes.len());
         report.cover("nodes watched", nodes, nodes);
-        report.figure("ends", exits.len() as f64);
-        report.explanation = exits.into_iter().skip(1).map(|(_, what)| what).collect();
+        report.set_metric("ends", exits.len() as f64);
+        report.explanation = exits.into_iter().skip(1).map(|(_, description)| description).collect();
         report
     }
 }

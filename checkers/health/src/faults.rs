@@ -1,10 +1,10 @@
 //! Checks that faults took effect. Otherwise a valid verdict would mean nothing.
 
-use duress_checker_api::{Class, FaultSpan, Judge, Report, Run, Settings, text};
+use duress_checker_api::{Checker, Class, FaultSpan, Report, Run, Settings, text};
 use duress_core::history::{Operation, Stage};
 
 /// The maximum number of problems in the explanation.
-const SHOWN: usize = 20;
+const MAX_LISTED: usize = 20;
 
 /// The metric by which evidence says that a disk fault hit disks that the target does not use.
 const UNUSED_DISKS: &str = "unused_disks";
@@ -14,9 +14,9 @@ const PATHS_LOST: &str = "paths_lost";
 /// Checks that each fault was shown by measurement to have taken effect and to have been healed,
 /// and that the workload was exercised under them.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct FaultsProven;
+pub struct FaultsVerified;
 
-impl Judge for FaultsProven {
+impl Checker for FaultsVerified {
     fn name(&self) -> &'static str {
         "faults-proven"
     }
@@ -28,20 +28,20 @@ impl Judge for FaultsProven {
     fn judge(&self, run: &Run<'_>, _: &Settings) -> Report {
         if run.faults.is_empty() {
             let mut report = Report::valid(self.name(), "No faults were injected.");
-            report.figure("faults", 0.0);
+            report.set_metric("faults", 0.0);
             report.cover("faults injected", 0, 0);
             return report;
         }
-        let doubts: Vec<String> = run.faults.iter().filter_map(doubt).collect();
+        let problems: Vec<String> = run.faults.iter().filter_map(verification_problem).collect();
         let exercised = exercised(run);
         let faults = text::count(run.faults.len(), "fault");
-        let mut report = if let Some(first) = doubts.first() {
-            let n = doubts.len();
-            let said = match run.faults.len() {
+        let mut report = if let Some(first) = problems.first() {
+            let n = problems.len();
+            let summary = match run.faults.len() {
                 1 => first.clone(),
                 _ => format!("{n} of {faults} not proven: {first}"),
             };
-            Report::unknown(self.name(), Class::Inconclusive, said)
+            Report::unknown(self.name(), Class::Inconclusive, summary)
         } else if exercised == 0 {
             Report::unknown(
                 self.name(),
@@ -53,17 +53,17 @@ impl Judge for FaultsProven {
             Report::valid(self.name(), format!("{faults} proven and healed; {ops} ran while one was in force."))
         };
         // The summary already shows a single problem.
-        report.explanation.extend(doubts.iter().take(SHOWN).filter(|_| doubts.len() > 1).cloned());
-        if doubts.len() > SHOWN {
-            report.explanation.push(format!("… and {} more.", doubts.len() - SHOWN));
+        report.explanation.extend(problems.iter().take(MAX_LISTED).filter(|_| problems.len() > 1).cloned());
+        if problems.len() > MAX_LISTED {
+            report.explanation.push(format!("… and {} more.", problems.len() - MAX_LISTED));
         }
         explain_losses(run, &mut report);
         let scheduled: Vec<&FaultSpan> = run.faults.iter().filter(|fault| is_scheduled(fault)).collect();
         let injected = scheduled.iter().filter(|fault| fault.start.is_some() && not_injected(fault).is_none());
         report.cover("faults injected", injected.count(), scheduled.len());
-        report.figure("faults", run.faults.len() as f64);
-        report.figure("unproven", doubts.len() as f64);
-        report.figure("operations_under_faults", exercised as f64);
+        report.set_metric("faults", run.faults.len() as f64);
+        report.set_metric("unproven", problems.len() as f64);
+        report.set_metric("operations_under_faults", exercised as f64);
         report
     }
 }
@@ -83,29 +83,33 @@ fn not_injected(fault: &FaultSpan) -> Option<(&str, &str)> {
 fn explain_losses(run: &Run<'_>, report: &mut Report) {
     let evidence = run.faults.iter().flat_map(|fault| &fault.evidence);
     let losses: Vec<_> = evidence.filter(|evidence| evidence.measured.contains_key(PATHS_LOST)).collect();
-    for loss in losses.iter().take(SHOWN) {
+    for loss in losses.iter().take(MAX_LISTED) {
         // The paths follow the results of the probes.
         let paths = loss.what.split_once("; unsynced changes lost: ").map_or(loss.what.as_str(), |(_, paths)| paths);
         report.explanation.push(format!("Fault {} (power-loss) lost unsynced changes: {paths}.", loss.fault));
     }
-    if losses.len() > SHOWN {
-        report.explanation.push(format!("The history has {} more such power losses.", losses.len() - SHOWN));
+    if losses.len() > MAX_LISTED {
+        report.explanation.push(format!("The history has {} more such power losses.", losses.len() - MAX_LISTED));
     }
 }
 
 /// The reason why a fault is unverified, if it is.
-fn doubt(fault: &FaultSpan) -> Option<String> {
+fn verification_problem(fault: &FaultSpan) -> Option<String> {
     let name = if fault.what.is_empty() { "(never applied)" } else { &fault.what };
     // The number of an unscheduled fault means nothing to the user.
     let scheduled = is_scheduled(fault);
-    let because = |why: String| {
-        Some(if scheduled { format!("fault {} ({name}) {why}", fault.fault) } else { format!("\"{name}\" {why}") })
+    let because = |reason: String| {
+        Some(if scheduled {
+            format!("fault {} ({name}) {reason}", fault.fault)
+        } else {
+            format!("\"{name}\" {reason}")
+        })
     };
     if !scheduled && fault.kind == "exit" {
         return Some(format!("{}, and no fault of the schedule had ended it.", name.trim_end_matches('.')));
     }
-    if let Some((kind, why)) = not_injected(fault) {
-        return Some(format!("fault {} ({kind}) was not injected: {why}.", fault.fault));
+    if let Some((kind, reason)) = not_injected(fault) {
+        return Some(format!("fault {} ({kind}) was not injected: {reason}.", fault.fault));
     }
     if fault.start.is_none() {
         return because("was never applied.".into());
@@ -147,9 +151,9 @@ fn exercised(run: &Run<'_>) -> usize {
         }
     }
     let under = |operation: &&Operation| {
-        let ended = operation.ended().unwrap_or(run.end);
+        let ended = operation.completed_at().unwrap_or(run.end);
         let before = union.partition_point(|(start, _)| *start <= ended);
-        before > 0 && union[before - 1].1 >= operation.began()
+        before > 0 && union[before - 1].1 >= operation.invoked_at()
     };
     run.operations.iter().filter(under).count()
 }

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use duress_checker_api::{Class, Judge, Report, Run, Settings, text};
+use duress_checker_api::{Checker, Class, Report, Run, Settings, text};
 use duress_core::plugin::{Opt, Opts};
 
 use crate::stats;
@@ -29,7 +29,7 @@ const MESSAGES: Opt =
     Opt::number("max_messages", 0.0..=1e9, 30.0, "How many messages nodes may send for each operation, on average.")
         .unset();
 
-impl Judge for ServiceLevel {
+impl Checker for ServiceLevel {
     fn name(&self) -> &'static str {
         "service-level"
     }
@@ -42,50 +42,52 @@ impl Judge for ServiceLevel {
         &[AVAILABLE, LATENCY, MESSAGES]
     }
 
-    fn with(&self, options: &Opts) -> Option<Box<dyn Judge>> {
+    fn with(&self, options: &Opts) -> Option<Box<dyn Checker>> {
         let (max_latency, max_messages) = (options.maybe_duration(LATENCY.name), options.maybe_number(MESSAGES.name));
-        let usual = (max_latency.is_none() && max_messages.is_none()).then_some(99.0);
-        let min_available = options.maybe_number(AVAILABLE.name).or(usual);
+        let fallback = (max_latency.is_none() && max_messages.is_none()).then_some(99.0);
+        let min_available = options.maybe_number(AVAILABLE.name).or(fallback);
         Some(Box::new(ServiceLevel { min_available, max_latency, max_messages }))
     }
 
     fn judge(&self, run: &Run<'_>, _: &Settings) -> Report {
         let service = stats::service(run);
         // For each limit: the measurement and whether it passes, and the limit as text.
-        let mut found: Vec<(Option<(String, bool)>, String)> = Vec::new();
-        if let Some(asked) = self.min_available {
-            let seen = service.availability.map(|share| share * 100.0);
-            let seen = seen.map(|percent| (format!("Available {percent:.1} % of the time"), percent >= asked));
-            found.push((seen, format!("{asked} % were asked for")));
+        let mut checks: Vec<(Option<(String, bool)>, String)> = Vec::new();
+        if let Some(limit) = self.min_available {
+            let measured = service.availability.map(|share| share * 100.0);
+            let measured = measured.map(|percent| (format!("Available {percent:.1} % of the time"), percent >= limit));
+            checks.push((measured, format!("{limit} % were asked for")));
         }
-        if let Some(asked) = self.max_latency {
-            let seen = service
+        if let Some(limit) = self.max_latency {
+            let measured = service
                 .longest
-                .map(|longest| (format!("The slowest operation took {}", text::span(longest)), longest <= asked));
-            found.push((seen, format!("{} were asked for", text::span(asked))));
+                .map(|longest| (format!("The slowest operation took {}", text::span(longest)), longest <= limit));
+            checks.push((measured, format!("{} were asked for", text::span(limit))));
         }
-        if let Some(asked) = self.max_messages {
-            let seen = service.messages.map(|each| (format!("{each:.1} messages for each operation"), each <= asked));
-            found.push((seen, format!("at most {asked} were asked for")));
+        if let Some(limit) = self.max_messages {
+            let measured =
+                service.messages.map(|each| (format!("{each:.1} messages for each operation"), each <= limit));
+            checks.push((measured, format!("at most {limit} were asked for")));
         }
-        let sentences = found.iter().filter_map(|(seen, asked)| Some(format!("{}; {asked}.", seen.as_ref()?.0)));
+        let sentences =
+            checks.iter().filter_map(|(measured, limit)| Some(format!("{}; {limit}.", measured.as_ref()?.0)));
         let summary = sentences.collect::<Vec<_>>().join(" ");
-        let mut report = if !run.complete && !found.is_empty() {
+        let mut report = if !run.complete && !checks.is_empty() {
             // The cause of the early end, such as a lost host, may have distorted the metrics.
             Report::unknown(self.name(), Class::Inconclusive, format!("Of a part of the run only. {summary}"))
-        } else if found.iter().flat_map(|(seen, _)| seen).any(|(_, kept)| !kept) {
+        } else if checks.iter().flat_map(|(measured, _)| measured).any(|(_, met)| !met) {
             Report { class: Some(Class::Unavailable), ..Report::invalid(self.name(), summary) }
-        } else if found.iter().any(|(seen, _)| seen.is_none()) {
-            let why = "The main phase is too short, or nothing was counted in it, to tell what was asked for.";
-            Report::unknown(self.name(), Class::Inconclusive, why)
-        } else if found.is_empty() {
+        } else if checks.iter().any(|(measured, _)| measured.is_none()) {
+            let reason = "The main phase is too short, or nothing was counted in it, to tell what was asked for.";
+            Report::unknown(self.name(), Class::Inconclusive, reason)
+        } else if checks.is_empty() {
             Report::valid(self.name(), "Nothing was asked for.")
         } else {
             Report::valid(self.name(), summary)
         };
-        report.cover("limits checked", found.iter().filter(|(seen, _)| seen.is_some()).count(), found.len());
+        report.cover("limits checked", checks.iter().filter(|(measured, _)| measured.is_some()).count(), checks.len());
         if let Some(share) = service.availability {
-            report.figure("available_percent", share * 100.0);
+            report.set_metric("available_percent", share * 100.0);
         }
         report
     }

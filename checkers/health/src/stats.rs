@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use duress_checker_api::{Class, Judge, Report, Run, Settings, Table, text};
+use duress_checker_api::{Checker, Class, Report, Run, Settings, Table, text};
 use duress_core::history::{EventKind, Host, Operation, Outcome, Phase, Time};
 use smol_str::{SmolStr, format_smolstr};
 
@@ -26,7 +26,7 @@ pub struct Stats {
     pub min_ok: u64,
 }
 
-impl Judge for Stats {
+impl Checker for Stats {
     fn name(&self) -> &'static str {
         "stats"
     }
@@ -51,20 +51,20 @@ impl Judge for Stats {
 
         // Probes and final reads do not count towards the minimum.
         let clients = || run.operations.iter().filter(|o| run.phase_at(o.invoked.index as usize) == Phase::Main);
-        let (worked, succeeded) = (clients().count(), clients().filter(|o| o.outcome == Outcome::Ok).count());
+        let (invoked, succeeded) = (clients().count(), clients().filter(|o| o.outcome == Outcome::Ok).count());
         let mut report = if (succeeded as u64) < self.min_ok {
-            let served = succeeded * 2 > worked;
+            let served = succeeded * 2 > invoked;
             let class = if served { Class::Inconclusive } else { Class::Unavailable };
             let needed = self.min_ok;
-            let said = if worked == 0 {
+            let problem = if invoked == 0 {
                 "No operation was asked for".into()
-            } else if succeeded == worked {
-                format!("Only {} came about", text::count(worked, "operation"))
+            } else if succeeded == invoked {
+                format!("Only {} came about", text::count(invoked, "operation"))
             } else {
-                let why = if served { String::new() } else { mostly(run) };
-                format!("Only {succeeded} of {} succeeded{why}", text::count(worked, "operation"))
+                let cause = if served { String::new() } else { common_error(run) };
+                format!("Only {succeeded} of {} succeeded{cause}", text::count(invoked, "operation"))
             };
-            Report::unknown(self.name(), class, format!("{said}; a verdict needs at least {needed}."))
+            Report::unknown(self.name(), class, format!("{problem}; a verdict needs at least {needed}."))
         } else {
             // Maelstrom defines availability differently, and has its own checker for it.
             let share = availability
@@ -76,8 +76,8 @@ impl Judge for Stats {
                 (Some(messages), None) => format!(", {messages:.1} messages each"),
                 (None, _) => String::new(),
             };
-            let took = rounds.map_or(String::new(), |(mean, most)| {
-                format!("; decided in {mean:.1} rounds on average, {most} at most")
+            let took = rounds.map_or(String::new(), |(mean, max)| {
+                format!("; decided in {mean:.1} rounds on average, {max} at most")
             });
             let all = text::count(total, "operation");
             Report::valid(
@@ -87,34 +87,34 @@ impl Judge for Stats {
         };
 
         for (name, value) in [("operations", total), ("ok", ok), ("fail", fail), ("info", info)] {
-            report.figure(name, value as f64);
+            report.set_metric(name, value as f64);
         }
         report.cover("operations counted", total, total);
-        report.figure("duration_s", run.end.seconds());
-        report.figure("throughput_per_s", throughput);
-        report.figure("longest_outage_ms", longest_outage(run, main).1.as_secs_f64() * 1e3);
+        report.set_metric("duration_s", run.end.seconds());
+        report.set_metric("throughput_per_s", throughput);
+        report.set_metric("longest_outage_ms", longest_outage(run, main).1.as_secs_f64() * 1e3);
         if let Some(messages) = messages {
-            report.figure("messages_per_operation", messages);
+            report.set_metric("messages_per_operation", messages);
         }
         if let Some(bytes) = bytes {
-            report.figure("bytes_per_operation", bytes);
+            report.set_metric("bytes_per_operation", bytes);
         }
-        if let Some((mean, most)) = rounds {
-            report.figure("rounds_mean", mean);
-            report.figure("rounds_most", most as f64);
+        if let Some((mean, max)) = rounds {
+            report.set_metric("rounds_mean", mean);
+            report.set_metric("rounds_most", max as f64);
         }
         if let Some(share) = availability.overall {
-            report.figure("availability", share);
+            report.set_metric("availability", share);
         }
         for (node, share) in &availability.by_node {
-            report.figure(format_smolstr!("availability_{node}"), *share);
+            report.set_metric(format_smolstr!("availability_{node}"), *share);
         }
         report.tables.push(operations_table(&kinds, &mut report.figures));
         alias_set_reads(run, &mut report.figures);
         report.tables.extend(errors_table(run));
         report.tables.extend(availability_table(run, &availability));
         report.tables.extend(recovery_table(&recoveries, &mut report.figures));
-        for never in recoveries.iter().filter(|recovery| recovery.took.is_none()) {
+        for never in recoveries.iter().filter(|recovery| recovery.duration.is_none()) {
             report.explanation.push(format!("Nothing succeeded after {} ({}).", never.after, never.at));
         }
         report
@@ -122,7 +122,7 @@ impl Judge for Stats {
 }
 
 /// The service metrics of the main phase. `None` means not measurable.
-pub(crate) struct Service {
+pub(crate) struct ServiceMetrics {
     /// Among the windows with a pending operation, the share with a successful one.
     pub availability: Option<f64>,
     /// The longest latency of an operation that succeeded.
@@ -131,11 +131,12 @@ pub(crate) struct Service {
     pub messages: Option<f64>,
 }
 
-pub(crate) fn service(run: &Run<'_>) -> Service {
+pub(crate) fn service(run: &Run<'_>) -> ServiceMetrics {
     let main = main_phase(run);
-    let began = run.confirmed().filter(|(_, operation)| (main.0..main.1).contains(&operation.began()));
-    let latencies = began.filter_map(|(_, operation)| Some(text::between(operation.began(), operation.ended()?)));
-    Service {
+    let began = run.confirmed().filter(|(_, operation)| (main.0..main.1).contains(&operation.invoked_at()));
+    let latencies =
+        began.filter_map(|(_, operation)| Some(text::between(operation.invoked_at(), operation.completed_at()?)));
+    ServiceMetrics {
         availability: availability(run, main).overall,
         longest: latencies.max(),
         messages: messages_each(run, main, throughput(run, main)),
@@ -145,7 +146,8 @@ pub(crate) fn service(run: &Run<'_>) -> Service {
 /// Successful operations per second in the main phase.
 fn throughput(run: &Run<'_>, main: (Time, Time)) -> f64 {
     let seconds = text::between(main.0, main.1).as_secs_f64();
-    let ended = run.confirmed().filter_map(|(_, o)| o.ended()).filter(|at| *at >= main.0 && *at < main.1).count();
+    let ended =
+        run.confirmed().filter_map(|(_, o)| o.completed_at()).filter(|at| *at >= main.0 && *at < main.1).count();
     if seconds > 0.0 { ended as f64 / seconds } else { 0.0 }
 }
 
@@ -155,8 +157,8 @@ fn messages_each(run: &Run<'_>, main: (Time, Time), throughput: f64) -> Option<f
 }
 
 /// How many messages or bytes nodes sent for each operation that succeeded.
-fn sent_each(run: &Run<'_>, what: &str, main: (Time, Time), throughput: f64) -> Option<f64> {
-    let each = sent(run, what, main)? / throughput;
+fn sent_each(run: &Run<'_>, counter: &str, main: (Time, Time), throughput: f64) -> Option<f64> {
+    let each = sent(run, counter, main)? / throughput;
     (each.is_finite() && each >= 0.05).then_some(each)
 }
 
@@ -166,29 +168,29 @@ fn rounds(run: &Run<'_>) -> Option<(f64, u64)> {
         EventKind::Fact(fact) if fact.what == ROUNDS => fact.value.as_u64(),
         _ => None,
     });
-    let (count, sum, most) = decided.fold((0, 0, 0), |(n, sum, most), rounds| (n + 1, sum + rounds, most.max(rounds)));
-    (count > 0).then(|| (sum as f64 / f64::from(count), most))
+    let (count, sum, max) = decided.fold((0, 0, 0), |(n, sum, max), rounds| (n + 1, sum + rounds, max.max(rounds)));
+    (count > 0).then(|| (sum as f64 / f64::from(count), max))
 }
 
 /// The operations of one kind.
 #[derive(Default)]
-struct Kind {
+struct FunctionStats {
     /// Latencies of those that succeeded, in nanoseconds, sorted.
     ok: Vec<u64>,
     fail: usize,
     info: usize,
 }
 
-fn kinds<'r>(run: &'r Run<'_>) -> BTreeMap<&'r str, Kind> {
-    let mut kinds: BTreeMap<&str, Kind> = BTreeMap::new();
+fn kinds<'r>(run: &'r Run<'_>) -> BTreeMap<&'r str, FunctionStats> {
+    let mut kinds: BTreeMap<&str, FunctionStats> = BTreeMap::new();
     // Probes never reach a Maelstrom node.
     let with_probes = !is_maelstrom(run);
     for operation in run.operations.iter().filter(|operation| with_probes || !operation.op.is_probe()) {
         let kind = kinds.entry(operation.op.name()).or_default();
         match operation.outcome {
             Outcome::Ok => {
-                let end = operation.ended().unwrap_or(operation.began());
-                kind.ok.push(end.0.saturating_sub(operation.began().0));
+                let end = operation.completed_at().unwrap_or(operation.invoked_at());
+                kind.ok.push(end.0.saturating_sub(operation.invoked_at().0));
             }
             Outcome::Fail => kind.fail += 1,
             Outcome::Info => kind.info += 1,
@@ -201,14 +203,14 @@ fn kinds<'r>(run: &'r Run<'_>) -> BTreeMap<&'r str, Kind> {
 }
 
 /// A sentence suffix that names the most frequent error.
-fn mostly(run: &Run<'_>) -> String {
+fn common_error(run: &Run<'_>) -> String {
     let mut errors: BTreeMap<String, usize> = BTreeMap::new();
     for error in run.operations.iter().filter_map(|operation| operation.error.as_ref()) {
-        let words = error.to_string();
-        *errors.entry(words.trim_matches([':', '"']).to_owned()).or_default() += 1;
+        let message = error.to_string();
+        *errors.entry(message.trim_matches([':', '"']).to_owned()).or_default() += 1;
     }
-    let most = errors.into_iter().max_by_key(|(_, count)| *count);
-    most.map_or_else(String::new, |(error, _)| format!(", mostly because of `{error}`"))
+    let max = errors.into_iter().max_by_key(|(_, count)| *count);
+    max.map_or_else(String::new, |(error, _)| format!(", mostly because of `{error}`"))
 }
 
 /// The nearest-rank percentile of sorted latencies, in thousandths.
@@ -219,21 +221,21 @@ fn percentile(sorted: &[u64], per_mille: usize) -> Option<Duration> {
 
 const PERCENTILES: [(&str, usize); 5] = [("p50", 500), ("p90", 900), ("p99", 990), ("p99.9", 999), ("max", 1000)];
 
-fn operations_table(kinds: &BTreeMap<&str, Kind>, figures: &mut BTreeMap<SmolStr, f64>) -> Table {
+fn operations_table(kinds: &BTreeMap<&str, FunctionStats>, metrics: &mut BTreeMap<SmolStr, f64>) -> Table {
     let mut columns: Vec<String> = ["operation", "ok", "fail", "info"].map(Into::into).into();
     columns.extend(PERCENTILES.map(|(name, _)| name.to_string()));
     let mut rows = Vec::new();
     for (name, kind) in kinds {
         let mut row = vec![name.to_string(), kind.ok.len().to_string(), kind.fail.to_string(), kind.info.to_string()];
-        for (which, per_mille) in PERCENTILES {
+        for (label, per_mille) in PERCENTILES {
             let latency = percentile(&kind.ok, per_mille);
             row.push(latency.map_or("-".into(), text::span));
             if let Some(latency) = latency {
-                figures.insert(format_smolstr!("{name}_{which}_ms"), latency.as_secs_f64() * 1e3);
+                metrics.insert(format_smolstr!("{name}_{label}_ms"), latency.as_secs_f64() * 1e3);
             }
         }
-        for (which, count) in [("ok", kind.ok.len()), ("fail", kind.fail), ("info", kind.info)] {
-            figures.insert(format_smolstr!("{name}_{which}"), count as f64);
+        for (label, count) in [("ok", kind.ok.len()), ("fail", kind.fail), ("info", kind.info)] {
+            metrics.insert(format_smolstr!("{name}_{label}"), count as f64);
         }
         rows.push(row);
     }
@@ -241,21 +243,21 @@ fn operations_table(kinds: &BTreeMap<&str, Kind>, figures: &mut BTreeMap<SmolStr
 }
 
 /// Repeats the `read_*` figures of a set as `elements_*`, the names under which they were first released.
-fn alias_set_reads(run: &Run<'_>, figures: &mut BTreeMap<SmolStr, f64>) {
+fn alias_set_reads(run: &Run<'_>, metrics: &mut BTreeMap<SmolStr, f64>) {
     let is_set = |name: &str| run.operations.iter().any(|one| one.op.name() == name && one.op.key.is_none());
     if is_set("add") && is_set("read") {
         let alias = |(name, value): (&SmolStr, &f64)| {
             Some((format_smolstr!("elements_{}", name.strip_prefix("read_")?), *value))
         };
-        let aliases: Vec<_> = figures.iter().filter_map(alias).collect();
-        figures.extend(aliases);
+        let aliases: Vec<_> = metrics.iter().filter_map(alias).collect();
+        metrics.extend(aliases);
     }
 }
 
 fn errors_table(run: &Run<'_>) -> Option<Table> {
     let mut errors: BTreeMap<(&str, Outcome), usize> = BTreeMap::new();
     for operation in run.operations.iter().filter(|o| o.outcome != Outcome::Ok) {
-        let unanswered = if operation.ended().is_none() { "never-completed" } else { "unnamed" };
+        let unanswered = if operation.completed_at().is_none() { "never-completed" } else { "unnamed" };
         *errors.entry((operation.error_name().unwrap_or(unanswered), operation.outcome)).or_default() += 1;
     }
     let rows: Vec<_> = errors.iter().map(|((e, o), n)| vec![e.to_string(), o.to_string(), n.to_string()]).collect();
@@ -265,7 +267,7 @@ fn errors_table(run: &Run<'_>) -> Option<Table> {
 
 /// Messages or bytes per second between nodes in the main phase, if they are counted. The counters are sampled
 /// periodically, and restart from zero in each incarnation.
-fn sent(run: &Run<'_>, what: &str, main: (Time, Time)) -> Option<f64> {
+fn sent(run: &Run<'_>, counter: &str, main: (Time, Time)) -> Option<f64> {
     struct Counted {
         since: Time,
         last: (Time, f64),
@@ -274,7 +276,7 @@ fn sent(run: &Run<'_>, what: &str, main: (Time, Time)) -> Option<f64> {
     let mut hosts: BTreeMap<&Host, Counted> = BTreeMap::new();
     for event in run.events.iter().filter(|event| (main.0..=main.1).contains(&event.time)) {
         let EventKind::Sample(sample) = &event.kind else { continue };
-        if sample.what != what {
+        if sample.what != counter {
             continue;
         }
         let (now, value) = (event.time, sample.value);
@@ -293,7 +295,7 @@ fn sent(run: &Run<'_>, what: &str, main: (Time, Time)) -> Option<f64> {
 fn main_phase(run: &Run<'_>) -> (Time, Time) {
     let start = run.phase_start(Phase::Main);
     let next = run.phases.iter().find(|(phase, ..)| *phase != Phase::Main).map(|(_, time, _)| *time);
-    let first = run.operations.first().map_or(Time(0), Operation::began);
+    let first = run.operations.first().map_or(Time(0), Operation::invoked_at);
     let start = start.unwrap_or(first);
     (start, next.unwrap_or(run.end).max(start))
 }
@@ -312,7 +314,7 @@ fn availability(run: &Run<'_>, (start, end): (Time, Time)) -> Availability {
     let mut overall = Vec::new();
     let mut by_node: BTreeMap<&Host, Vec<u64>> = BTreeMap::new();
     for (_, operation) in run.confirmed() {
-        let Some(at) = operation.ended().and_then(|at| at.0.checked_sub(start.0)) else { continue };
+        let Some(at) = operation.completed_at().and_then(|at| at.0.checked_sub(start.0)) else { continue };
         if at / window < windows {
             overall.push(at / window);
             if let Some(node) = &operation.node {
@@ -321,26 +323,26 @@ fn availability(run: &Run<'_>, (start, end): (Time, Time)) -> Availability {
         }
     }
     // A window without pending operations does not count as unavailable.
-    let mut wants: Vec<(u64, u64)> = Vec::new();
+    let mut demand: Vec<(u64, u64)> = Vec::new();
     for operation in run.operations.iter().filter(|o| !o.op.is_probe()) {
-        let place = |at: Time| at.0.saturating_sub(start.0) / window;
-        let to = operation.ended().map_or(windows, |at| place(at) + 1).min(windows);
-        if place(operation.began()) < to && operation.ended().is_none_or(|at| at >= start) {
-            wants.push((place(operation.began()), to));
+        let window_of = |at: Time| at.0.saturating_sub(start.0) / window;
+        let to = operation.completed_at().map_or(windows, |at| window_of(at) + 1).min(windows);
+        if window_of(operation.invoked_at()) < to && operation.completed_at().is_none_or(|at| at >= start) {
+            demand.push((window_of(operation.invoked_at()), to));
         }
     }
-    wants.sort_unstable();
-    let (mut wanted, mut through) = (0, 0);
-    for (from, to) in wants {
-        wanted += to.saturating_sub(from.max(through));
+    demand.sort_unstable();
+    let (mut demanded, mut through) = (0, 0);
+    for (from, to) in demand {
+        demanded += to.saturating_sub(from.max(through));
         through = through.max(to);
     }
     let share = |mut hit: Vec<u64>| {
         hit.sort_unstable();
         hit.dedup();
-        hit.len() as f64 / wanted.max(hit.len() as u64).max(1) as f64
+        hit.len() as f64 / demanded.max(hit.len() as u64).max(1) as f64
     };
-    if windows == 0 || wanted == 0 {
+    if windows == 0 || demanded == 0 {
         return Availability { overall: None, by_node: BTreeMap::new() };
     }
     let mut by_node: BTreeMap<Host, f64> = by_node.into_iter().map(|(node, hit)| (node.clone(), share(hit))).collect();
@@ -356,18 +358,18 @@ pub fn outage(run: &Run<'_>) -> (Time, Duration) {
 }
 
 fn longest_outage(run: &Run<'_>, (start, end): (Time, Time)) -> (Time, Duration) {
-    let mut succeeded: Vec<Time> = run.confirmed().filter_map(|(_, o)| o.ended()).collect();
+    let mut succeeded: Vec<Time> = run.confirmed().filter_map(|(_, o)| o.completed_at()).collect();
     succeeded.retain(|at| *at >= start && *at < end);
     succeeded.sort_unstable();
     let ends = succeeded.iter().copied().chain([end]);
     let begins = [start].into_iter().chain(succeeded.iter().copied());
-    let asked = |from: Time, to: Time| {
+    let outage_between = |from: Time, to: Time| {
         // The outage starts at the first invocation in the gap.
-        let first = run.operations.partition_point(|operation| operation.began() < from);
-        let first = run.operations.get(first).map(|operation| operation.began()).filter(|at| *at < to);
+        let first = run.operations.partition_point(|operation| operation.invoked_at() < from);
+        let first = run.operations.get(first).map(|operation| operation.invoked_at()).filter(|at| *at < to);
         first.map_or((from, Duration::ZERO), |first| (first, text::between(first, to)))
     };
-    begins.zip(ends).map(|(from, to)| asked(from, to)).max_by_key(|(_, length)| *length).unwrap_or_default()
+    begins.zip(ends).map(|(from, to)| outage_between(from, to)).max_by_key(|(_, length)| *length).unwrap_or_default()
 }
 
 fn availability_table(run: &Run<'_>, availability: &Availability) -> Option<Table> {
@@ -411,7 +413,7 @@ struct Recovery {
     after: String,
     at: Time,
     /// `None` if no operation succeeded afterwards.
-    took: Option<Duration>,
+    duration: Option<Duration>,
     /// Whether this is the final recovery, after all faults were healed.
     last: bool,
 }
@@ -420,16 +422,16 @@ struct Recovery {
 /// first completion of an operation that was invoked after that moment and succeeded.
 fn recoveries(run: &Run<'_>) -> Vec<Recovery> {
     let mut ok: Vec<&Operation> = run.confirmed().map(|(_, operation)| operation).collect();
-    ok.sort_by_key(|operation| operation.began());
+    ok.sort_by_key(|operation| operation.invoked_at());
     // Suffix minima of the completion times.
-    let mut earliest: Vec<Time> = ok.iter().map(|o| o.ended().unwrap_or(o.began())).collect();
+    let mut earliest: Vec<Time> = ok.iter().map(|o| o.completed_at().unwrap_or(o.invoked_at())).collect();
     for at in (1..earliest.len()).rev() {
         earliest[at - 1] = earliest[at - 1].min(earliest[at]);
     }
     let recovery = |after: String, at: Time, last: bool| {
-        let first = ok.partition_point(|o| o.began() < at);
+        let first = ok.partition_point(|o| o.invoked_at() < at);
         let took = earliest.get(first).map(|back| text::between(at, *back));
-        Recovery { after, at, took, last }
+        Recovery { after, at, duration: took, last }
     };
     let mut found: Vec<Recovery> = run
         .faults
@@ -442,15 +444,15 @@ fn recoveries(run: &Run<'_>) -> Vec<Recovery> {
     found
 }
 
-fn recovery_table(recoveries: &[Recovery], figures: &mut BTreeMap<SmolStr, f64>) -> Option<Table> {
+fn recovery_table(recoveries: &[Recovery], metrics: &mut BTreeMap<SmolStr, f64>) -> Option<Table> {
     let millis = |took: Duration| took.as_secs_f64() * 1e3;
-    if let Some(longest) = recoveries.iter().filter(|r| !r.last).filter_map(|r| r.took).max() {
-        figures.insert("longest_fault_recovery_ms".into(), millis(longest));
+    if let Some(longest) = recoveries.iter().filter(|r| !r.last).filter_map(|r| r.duration).max() {
+        metrics.insert("longest_fault_recovery_ms".into(), millis(longest));
     }
-    if let Some(took) = recoveries.iter().find(|r| r.last).and_then(|r| r.took) {
-        figures.insert("recovery_ms".into(), millis(took));
+    if let Some(took) = recoveries.iter().find(|r| r.last).and_then(|r| r.duration) {
+        metrics.insert("recovery_ms".into(), millis(took));
     }
-    let row = |r: &Recovery| vec![r.after.clone(), r.at.to_string(), r.took.map_or("never".into(), text::span)];
+    let row = |r: &Recovery| vec![r.after.clone(), r.at.to_string(), r.duration.map_or("never".into(), text::span)];
     let columns = ["after", "at", "first success within"].map(Into::into).into();
     (!recoveries.is_empty()).then(|| Table {
         title: "Recovery".into(),

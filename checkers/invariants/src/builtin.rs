@@ -1,6 +1,6 @@
 //! The list of checkers that work on any history.
 
-use duress_checker_api::Judge;
+use duress_checker_api::Checker;
 
 use crate::{
     bank, comments, consensus, consistency, counters, echo, exceptions, g2, kafka, locks, long_fork, queues, sets,
@@ -9,8 +9,8 @@ use crate::{
 
 /// Every checker of this crate that accepts imported histories, in listing order.
 #[inline(never)]
-pub fn all() -> &'static [&'static dyn Judge] {
-    const ALL: &[&dyn Judge] = &[
+pub fn all() -> &'static [&'static dyn Checker] {
+    const ALL: &[&dyn Checker] = &[
         &sets::final_read::SET_FINAL,
         &sets::full::SET_FULL,
         &counters::bounds::COUNTER_BOUNDS,
@@ -47,6 +47,6 @@ pub fn all() -> &'static [&'static dyn Judge] {
 }
 
 /// Looks up one of [`all`] by name.
-pub fn named(name: &str) -> Option<&'static dyn Judge> {
+pub fn named(name: &str) -> Option<&'static dyn Checker> {
     all().iter().copied().find(|checker| checker.name() == name)
 }

@@ -10,18 +10,18 @@ use std::collections::{HashMap, HashSet};
 use duress_checker_api::{Deadline, Run, Settings, text};
 use duress_core::history::{Function, Outcome, Value};
 
-use crate::describe::{of_key, some, told};
+use crate::describe::{describe_op, list_values, of_key};
 use crate::findings::Findings;
-use crate::invariant::{Judgement, Unfit};
+use crate::invariant::{InvariantChecker, UnsupportedInput};
 use crate::operations::{by_key, elements, end};
 
-pub(crate) const COMMENTS: Judgement = Judgement {
+pub(crate) const COMMENTS: InvariantChecker = InvariantChecker {
     name: "comments",
-    about: "who sees a write sees all that were over before it began: write id, read -> all ids",
-    judge,
+    description: "who sees a write sees all that were over before it began: write id, read -> all ids",
+    check,
 };
 
-fn judge(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unfit> {
+fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, UnsupportedInput> {
     let deadline = Deadline::after(settings.budget.time);
     let mut findings = Findings::default();
     let mut count = 0;
@@ -34,22 +34,25 @@ fn judge(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unfit> {
                 (Function::Write | Function::Add, Outcome::Fail) | (Function::Read, Outcome::Fail | Outcome::Info) => {}
                 (Function::Write | Function::Add, _) => {
                     if writes.insert(&operation.op.value, at).is_some() {
-                        return Err(Unfit::new(operation, format!("{} is written a second time", operation.op.value)));
+                        return Err(UnsupportedInput::new(
+                            operation,
+                            format!("{} is written a second time", operation.op.value),
+                        ));
                     }
                 }
                 (Function::Read, Outcome::Ok) => {
                     reads.extend(elements(history, operation)?.map(|elements| (at, elements)));
                 }
-                _ => return Err(Unfit::function(operation, "write and read")),
+                _ => return Err(UnsupportedInput::function(operation, "write and read")),
             }
         }
         // Successful writes in completion order.
-        let mut over: Vec<(u64, &Value)> = writes
+        let mut completed: Vec<(u64, &Value)> = writes
             .iter()
             .filter(|(_, at)| history.operations[**at].outcome == Outcome::Ok)
             .map(|(id, at)| (end(&history.operations[*at]), *id))
             .collect();
-        over.sort_unstable();
+        completed.sort_unstable();
         count += reads.len();
         for (at, elements) in reads {
             if findings.out_of_time(deadline) {
@@ -60,35 +63,40 @@ fn judge(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unfit> {
                 let add = &history.operations[*writes.get(id)?];
                 (add.invoked.index < end(operation)).then_some(add.invoked.index)
             };
-            let strange: Vec<&Value> = elements.iter().filter(|id| invoked(id).is_none()).collect();
-            if !strange.is_empty() {
-                let (ids, said) = (some(&strange), told(operation));
-                findings.wrong(format!("Nobody had written {ids}{}, which {said} shows.", of_key(key)), vec![at]);
+            let unexpected: Vec<&Value> = elements.iter().filter(|id| invoked(id).is_none()).collect();
+            if !unexpected.is_empty() {
+                let (ids, description) = (list_values(&unexpected), describe_op(operation));
+                findings.add_violation(
+                    format!("Nobody had written {ids}{}, which {description} shows.", of_key(key)),
+                    vec![at],
+                );
             }
-            let Some((place, last)) = elements.iter().filter_map(|id| Some((invoked(id)?, id))).max() else { continue };
-            let before = &over[..over.partition_point(|(over, _)| *over < place)];
+            let Some((position, last)) = elements.iter().filter_map(|id| Some((invoked(id)?, id))).max() else {
+                continue;
+            };
+            let before = &completed[..completed.partition_point(|(completed, _)| *completed < position)];
             let seen: HashSet<&Value> = elements.iter().collect();
             let missing: Vec<&Value> = before.iter().map(|(_, id)| *id).filter(|id| !seen.contains(id)).collect();
             if let Some(first) = missing.first() {
                 let (early, late) = (writes[*first], writes[last]);
                 let lines = vec![
-                    format!("{} was over before", told(&history.operations[early])),
-                    format!("{} began; yet", told(&history.operations[late])),
-                    format!("{} shows {last} without {}.", told(operation), some(&missing)),
+                    format!("{} was over before", describe_op(&history.operations[early])),
+                    format!("{} began; yet", describe_op(&history.operations[late])),
+                    format!("{} shows {last} without {}.", describe_op(operation), list_values(&missing)),
                 ];
-                let sentence = format!(
+                let message = format!(
                     "A read{} shows {last} and not {}, which was there before it.",
                     of_key(key),
-                    some(&missing)
+                    list_values(&missing)
                 );
-                findings.wrong_because(sentence, lines, vec![early, late, at]);
+                findings.add_explained_violation(message, lines, vec![early, late, at]);
             }
         }
     }
     if count == 0 {
-        findings.doubts.push("Nothing was read.".into());
+        findings.unknown_reasons.push("Nothing was read.".into());
     }
-    findings.figure("reads", count);
-    findings.fine = format!("{} show every write that came before one they show.", text::count(count, "read"));
+    findings.metric("reads", count);
+    findings.valid_summary = format!("{} show every write that came before one they show.", text::count(count, "read"));
     Ok(findings)
 }

@@ -9,18 +9,18 @@ use std::collections::HashMap;
 use duress_checker_api::{Run, Settings, text};
 use duress_core::history::{Outcome, Value};
 
-use crate::describe::{of_key, short, told};
+use crate::describe::{abbreviate, describe_op, of_key};
 use crate::findings::Findings;
-use crate::invariant::{Judgement, Unfit};
+use crate::invariant::{InvariantChecker, UnsupportedInput};
 use crate::operations::{by_key, end};
 
-pub(crate) const CONSENSUS: Judgement = Judgement {
+pub(crate) const CONSENSUS: InvariantChecker = InvariantChecker {
     name: "consensus",
-    about: "all are told the same value of a thing, and somebody proposed it: propose v -> decided",
-    judge,
+    description: "all are told the same value of a thing, and somebody proposed it: propose v -> decided",
+    check,
 };
 
-fn judge(history: &Run<'_>, _: &Settings) -> Result<Findings, Unfit> {
+fn check(history: &Run<'_>, _: &Settings) -> Result<Findings, UnsupportedInput> {
     let mut findings = Findings::default();
     let (mut decided, mut answers) = (0, 0);
     for (key, operations) in by_key(history) {
@@ -30,7 +30,7 @@ fn judge(history: &Run<'_>, _: &Settings) -> Result<Findings, Unfit> {
         for at in operations.iter().copied() {
             let operation = &history.operations[at];
             if operation.op.f.name() != "propose" {
-                return Err(Unfit::function(operation, "propose"));
+                return Err(UnsupportedInput::function(operation, "propose"));
             }
             proposed.entry(&operation.op.value).or_insert(at);
         }
@@ -43,15 +43,16 @@ fn judge(history: &Run<'_>, _: &Settings) -> Result<Findings, Unfit> {
             let value = operation.result.as_ref().unwrap_or(&Value::Nil);
             match proposed.get(value) {
                 _ if value.is_nil() => {}
-                None => findings.wrong(format!("{} was told what nobody proposed.", told(operation)), vec![at]),
+                None => findings
+                    .add_violation(format!("{} was told what nobody proposed.", describe_op(operation)), vec![at]),
                 Some(by) if history.operations[*by].invoked.index > end(operation) => {
                     let by = *by;
-                    let sentence = format!(
+                    let message = format!(
                         "{} was told what was proposed only later, by {}.",
-                        told(operation),
-                        told(&history.operations[by])
+                        describe_op(operation),
+                        describe_op(&history.operations[by])
                     );
-                    findings.wrong(sentence, vec![at, by]);
+                    findings.add_violation(message, vec![at, by]);
                 }
                 Some(_) => {}
             }
@@ -62,25 +63,26 @@ fn judge(history: &Run<'_>, _: &Settings) -> Result<Findings, Unfit> {
                 }
                 Some((other, _)) if other == value => {}
                 Some((other, by)) => {
-                    let name = |value: &Value| if value.is_nil() { "nothing".to_string() } else { short(value) };
-                    let sentence = format!(
+                    let name = |value: &Value| if value.is_nil() { "nothing".to_string() } else { abbreviate(value) };
+                    let message = format!(
                         "Two decisions{}: {} for {}, and {} for {}.",
                         of_key(key),
                         name(other),
-                        told(&history.operations[by]),
+                        describe_op(&history.operations[by]),
                         name(value),
-                        told(operation)
+                        describe_op(operation)
                     );
-                    findings.wrong(sentence, vec![by, at]);
+                    findings.add_violation(message, vec![by, at]);
                 }
             }
         }
     }
     if answers == 0 {
-        findings.doubts.push("Nothing was ever decided.".into());
+        findings.unknown_reasons.push("Nothing was ever decided.".into());
     }
-    findings.figure("decided", decided);
-    findings.figure("answers", answers);
-    findings.fine = format!("{} told the same of {}.", text::count(answers, "question"), text::count(decided, "thing"));
+    findings.metric("decided", decided);
+    findings.metric("answers", answers);
+    findings.valid_summary =
+        format!("{} told the same of {}.", text::count(answers, "question"), text::count(decided, "thing"));
     Ok(findings)
 }

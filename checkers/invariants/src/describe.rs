@@ -1,6 +1,6 @@
 //! Formats operations and values for reports.
 
-use duress_checker_api::operation::lines;
+use duress_checker_api::operation::location;
 use duress_checker_api::text;
 use duress_core::history::{Operation, Value};
 
@@ -10,34 +10,34 @@ pub(crate) fn of_key(key: Option<&Value>) -> String {
 }
 
 /// Describes an operation and its location: `process 3's add 5 (lines 4 to 9)`.
-pub(crate) fn told(operation: &Operation) -> String {
+pub(crate) fn describe_op(operation: &Operation) -> String {
     let value = match (&operation.op.value, &operation.result) {
         (Value::Nil, Some(Value::Nil) | None) => String::new(),
-        (Value::Nil, Some(result)) => format!(" -> {}", short(result)),
-        (argument, Some(result)) if argument != result && *result != Value::Nil && !operation.op.f.reads() => {
-            format!(" {} -> {}", short(argument), short(result))
+        (Value::Nil, Some(result)) => format!(" -> {}", abbreviate(result)),
+        (argument, Some(result)) if argument != result && *result != Value::Nil && !operation.op.f.is_read() => {
+            format!(" {} -> {}", abbreviate(argument), abbreviate(result))
         }
-        (_, Some(result)) if operation.op.f.reads() => format!(" -> {}", short(result)),
-        (argument, _) => format!(" {}", short(argument)),
+        (_, Some(result)) if operation.op.f.is_read() => format!(" -> {}", abbreviate(result)),
+        (argument, _) => format!(" {}", abbreviate(argument)),
     };
-    format!("process {}'s {}{value} ({})", operation.process.0, operation.op.f, lines(operation))
+    format!("process {}'s {}{value} ({})", operation.process.0, operation.op.f, location(operation))
 }
 
 /// Formats a value, truncated to fit in a sentence.
-pub(crate) fn short(value: &Value) -> String {
-    const LONGEST: usize = 60;
+pub(crate) fn abbreviate(value: &Value) -> String {
+    const MAX_CHARS: usize = 60;
     let text = value.to_string();
-    match text.char_indices().nth(LONGEST) {
+    match text.char_indices().nth(MAX_CHARS) {
         Some((end, _)) => format!("{}…", &text[..end]),
         None => text,
     }
 }
 
 /// Formats a sorted, truncated list of values.
-pub(crate) fn some(values: &[&Value]) -> String {
+pub(crate) fn list_values(values: &[&Value]) -> String {
     let mut values = values.to_vec();
     values.sort();
-    let names: Vec<String> = values.iter().take(13).map(|value| short(value)).collect();
+    let names: Vec<String> = values.iter().take(13).map(|value| abbreviate(value)).collect();
     let more = values.len() - names.len().min(12);
     if values.len() > names.len() || names.len() > 12 {
         return format!("{} and {more} more", names[..12].join(", "));

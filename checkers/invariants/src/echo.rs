@@ -5,35 +5,35 @@
 use duress_checker_api::{Run, Settings, text};
 use duress_core::history::{Outcome, Value};
 
-use crate::describe::told;
+use crate::describe::describe_op;
 use crate::findings::Findings;
-use crate::invariant::{Judgement, Unfit};
+use crate::invariant::{InvariantChecker, UnsupportedInput};
 
-pub(crate) const ECHO: Judgement =
-    Judgement { name: "echo", about: "Maelstrom's echo: what was sent comes back: echo x -> x", judge };
+pub(crate) const ECHO: InvariantChecker =
+    InvariantChecker { name: "echo", description: "Maelstrom's echo: what was sent comes back: echo x -> x", check };
 
-fn judge(history: &Run<'_>, _: &Settings) -> Result<Findings, Unfit> {
+fn check(history: &Run<'_>, _: &Settings) -> Result<Findings, UnsupportedInput> {
     let mut findings = Findings::default();
     let mut answered = 0;
     for (at, operation) in history.operations.iter().enumerate() {
         if operation.op.f.name() != "echo" {
-            return Err(Unfit::function(operation, "echo"));
+            return Err(UnsupportedInput::function(operation, "echo"));
         }
         let (Outcome::Ok, Some(result)) = (operation.outcome, &operation.result) else { continue };
         answered += 1;
         // Both the request and the reply may be wrapped in a message body.
         let body = |value: &'_ Value| value.get("echo").unwrap_or(value).clone();
-        let back = body(result);
-        if back != body(&operation.op.value) {
-            let what = if back.is_nil() { "Nothing" } else { "Something else" };
-            findings.wrong(format!("{what} came back: {}.", told(operation)), vec![at]);
+        let reply = body(result);
+        if reply != body(&operation.op.value) {
+            let subject = if reply.is_nil() { "Nothing" } else { "Something else" };
+            findings.add_violation(format!("{subject} came back: {}.", describe_op(operation)), vec![at]);
         }
     }
     if answered == 0 {
-        findings.doubts.push("Nothing ever came back.".into());
+        findings.unknown_reasons.push("Nothing ever came back.".into());
     }
-    findings.figure("answered", answered);
+    findings.metric("answered", answered);
     findings.coverage.push(("echoes compared", answered, history.operations.len()));
-    findings.fine = format!("{} came back as sent.", text::count(answered, "message"));
+    findings.valid_summary = format!("{} came back as sent.", text::count(answered, "message"));
     Ok(findings)
 }

@@ -9,40 +9,40 @@ use std::collections::BTreeMap;
 use duress_checker_api::{Run, Settings, Table, text};
 use duress_core::history::{Outcome, Value};
 
-use crate::describe::told;
+use crate::describe::describe_op;
 use crate::findings::Findings;
-use crate::invariant::{Judgement, Unfit};
+use crate::invariant::{InvariantChecker, UnsupportedInput};
 
-pub(crate) const EXCEPTIONS: Judgement = Judgement {
+pub(crate) const EXCEPTIONS: InvariantChecker = InvariantChecker {
     name: "exceptions",
-    about: "errors of indeterminate operations, grouped and counted: any operations",
-    judge,
+    description: "errors of indeterminate operations, grouped and counted: any operations",
+    check,
 };
 
 /// Maximum number of error kinds listed.
-const SHOWN: usize = 50;
+const MAX_LISTED: usize = 50;
 
 /// Maximum length of an error kind, in characters.
-const LONGEST: usize = 120;
+const MAX_KIND_CHARS: usize = 120;
 
-fn judge(history: &Run<'_>, _: &Settings) -> Result<Findings, Unfit> {
+fn check(history: &Run<'_>, _: &Settings) -> Result<Findings, UnsupportedInput> {
     let mut findings = Findings::default();
     // kind → (count, first operation)
     let mut kinds: BTreeMap<String, (usize, usize)> = BTreeMap::new();
-    let mut unended = 0;
+    let mut incomplete = 0;
     for (at, operation) in history.operations.iter().enumerate().filter(|(_, o)| o.outcome == Outcome::Info) {
         match &operation.error {
             Some(error) => kinds.entry(kind(error)).or_insert((0, at)).0 += 1,
-            None => unended += usize::from(operation.completed.is_none()),
+            None => incomplete += usize::from(operation.completed.is_none()),
         }
     }
     let mut kinds: Vec<(String, (usize, usize))> = kinds.into_iter().collect();
     kinds.sort_by(|(a, (m, _)), (b, (n, _))| n.cmp(m).then(a.cmp(b)));
     let total = kinds.iter().map(|(_, (n, _))| n).sum();
-    findings.figure("errors", total);
-    findings.figure("kinds", kinds.len());
-    findings.figure("never_completed", unended);
-    findings.fine = match kinds.first() {
+    findings.metric("errors", total);
+    findings.metric("kinds", kinds.len());
+    findings.metric("never_completed", incomplete);
+    findings.valid_summary = match kinds.first() {
         None => "No indeterminate operation has an error.".into(),
         Some((kind, (n, _))) => {
             let all = text::count(total, "indeterminate operation");
@@ -54,13 +54,13 @@ fn judge(history: &Run<'_>, _: &Settings) -> Result<Findings, Unfit> {
         }
     };
     let row = |(kind, (n, first)): &(String, (usize, usize))| {
-        vec![n.to_string(), kind.clone(), told(&history.operations[*first])]
+        vec![n.to_string(), kind.clone(), describe_op(&history.operations[*first])]
     };
     if !kinds.is_empty() {
         findings.tables.push(Table {
             title: "Errors".into(),
             columns: ["times", "error", "first"].map(Into::into).into(),
-            rows: kinds.iter().take(SHOWN).map(row).collect(),
+            rows: kinds.iter().take(MAX_LISTED).map(row).collect(),
         });
     }
     Ok(findings)
@@ -72,7 +72,7 @@ fn kind(error: &Value) -> String {
     let class = ["type", "class"].into_iter().find_map(|field| error.get(field));
     let text = class.unwrap_or(error).to_string();
     let mut name = String::new();
-    for c in text.chars().take(LONGEST) {
+    for c in text.chars().take(MAX_KIND_CHARS) {
         match c {
             '0'..='9' if name.ends_with('#') => {}
             '0'..='9' => name.push('#'),

@@ -6,12 +6,12 @@ use std::time::Duration;
 use duress_checker_api::{Class, Deadline, Limit, Report, Table, Verdict, text};
 
 /// Maximum number of violations listed.
-const SHOWN: usize = 5;
+const MAX_LISTED: usize = 5;
 
 /// A violation.
-pub(crate) struct Wrong {
+pub(crate) struct InvariantViolation {
     /// A one-sentence summary.
-    pub(crate) sentence: String,
+    pub(crate) summary: String,
     /// The explanation.
     pub(crate) lines: Vec<String>,
     /// The operations of the counterexample.
@@ -22,14 +22,14 @@ pub(crate) struct Wrong {
 #[derive(Default)]
 pub(crate) struct Findings {
     /// Violations, most important first.
-    pub(crate) wrong: Vec<Wrong>,
+    pub(crate) violations: Vec<InvariantViolation>,
     /// Reasons for an unknown verdict, which applies if there is no violation.
-    pub(crate) doubts: Vec<String>,
+    pub(crate) unknown_reasons: Vec<String>,
     /// The summary for a valid verdict.
-    pub(crate) fine: String,
+    pub(crate) valid_summary: String,
     /// Notes that do not affect the verdict.
     pub(crate) remarks: Vec<String>,
-    pub(crate) figures: BTreeMap<&'static str, f64>,
+    pub(crate) metrics: BTreeMap<&'static str, f64>,
     pub(crate) tables: Vec<Table>,
     /// Arguments for [`Report::cover`].
     pub(crate) coverage: Vec<(&'static str, usize, usize)>,
@@ -39,25 +39,25 @@ pub(crate) struct Findings {
 
 impl Findings {
     /// Adds a violation.
-    pub(crate) fn wrong(&mut self, sentence: impl Into<String>, core: Vec<usize>) {
-        self.wrong_because(sentence, Vec::new(), core);
+    pub(crate) fn add_violation(&mut self, summary: impl Into<String>, core: Vec<usize>) {
+        self.add_explained_violation(summary, Vec::new(), core);
     }
 
     /// Adds a violation with an explanation.
-    pub(crate) fn wrong_because(&mut self, sentence: impl Into<String>, lines: Vec<String>, core: Vec<usize>) {
-        self.wrong.push(Wrong { sentence: sentence.into(), lines, core });
+    pub(crate) fn add_explained_violation(&mut self, summary: impl Into<String>, lines: Vec<String>, core: Vec<usize>) {
+        self.violations.push(InvariantViolation { summary: summary.into(), lines, core });
     }
 
     /// Whether the report would show another violation, so that its explanation is worth building.
     pub(crate) fn shows_more(&self) -> bool {
-        self.wrong.len() < SHOWN
+        self.violations.len() < MAX_LISTED
     }
 
     /// Records that the check stopped at a limit of its budget. `progress` says how far it came.
     pub(crate) fn give_up(&mut self, limit: Limit, progress: &str) {
         if self.limit != Some(limit) {
             let resource = if limit == Limit::Time { "time" } else { "memory" };
-            self.doubts.insert(0, format!("The check ran out of {resource}: {progress}."));
+            self.unknown_reasons.insert(0, format!("The check ran out of {resource}: {progress}."));
             self.limit = Some(limit);
         }
     }
@@ -72,21 +72,21 @@ impl Findings {
     }
 
     /// Records a metric.
-    pub(crate) fn figure(&mut self, name: &'static str, value: usize) {
-        self.figures.insert(name, value as f64);
+    pub(crate) fn metric(&mut self, name: &'static str, value: usize) {
+        self.metrics.insert(name, value as f64);
     }
 
     /// Records latency quantiles as metrics and as a table row.
-    pub(crate) fn latencies(&mut self, what: &str, names: [&'static str; 3], mut nanos: Vec<u64>) {
+    pub(crate) fn latencies(&mut self, label: &str, names: [&'static str; 3], mut nanos: Vec<u64>) {
         nanos.sort_unstable();
         let Some(last) = nanos.last() else { return };
         let at = |per_mille: usize| nanos[(nanos.len() * per_mille).div_ceil(1000).max(1) - 1];
         let values = [at(500), at(990), *last];
         for (name, value) in names.into_iter().zip(values) {
-            self.figures.insert(name, value as f64 / 1e6);
+            self.metrics.insert(name, value as f64 / 1e6);
         }
         let columns = ["", "median", "p99", "longest"].map(Into::into).into();
-        let mut row = vec![what.to_string()];
+        let mut row = vec![label.to_string()];
         row.extend(values.map(|value| text::span(Duration::from_nanos(value))));
         match self.tables.last_mut() {
             Some(table) => table.rows.push(row),
@@ -96,36 +96,36 @@ impl Findings {
 
     /// Builds the report for the checker `name`.
     pub(crate) fn report(self, name: &str) -> Report {
-        let mut report = match (self.wrong.first(), self.doubts.first()) {
-            (Some(first), _) => Report::invalid(name, first.sentence.clone()),
-            (None, Some(doubt)) => Report::unknown(name, Class::Inconclusive, doubt.clone()),
-            (None, None) => Report::valid(name, self.fine),
+        let mut report = match (self.violations.first(), self.unknown_reasons.first()) {
+            (Some(first), _) => Report::invalid(name, first.summary.clone()),
+            (None, Some(reason)) => Report::unknown(name, Class::Inconclusive, reason.clone()),
+            (None, None) => Report::valid(name, self.valid_summary),
         };
-        if let Some(first) = self.wrong.first() {
+        if let Some(first) = self.violations.first() {
             report.core.clone_from(&first.core);
             report.core.sort_unstable();
             report.core.dedup();
         }
-        for (at, wrong) in self.wrong.iter().take(SHOWN).enumerate() {
+        for (at, violation) in self.violations.iter().take(MAX_LISTED).enumerate() {
             // The first violation is already the summary.
-            report.explanation.extend((at > 0).then(|| wrong.sentence.clone()));
-            report.explanation.extend(wrong.lines.iter().map(|line| format!("  {line}")));
+            report.explanation.extend((at > 0).then(|| violation.summary.clone()));
+            report.explanation.extend(violation.lines.iter().map(|line| format!("  {line}")));
         }
-        if self.wrong.len() > SHOWN {
-            report.explanation.push(format!("{} more.", text::count(self.wrong.len() - SHOWN, "violation")));
+        if self.violations.len() > MAX_LISTED {
+            report.explanation.push(format!("{} more.", text::count(self.violations.len() - MAX_LISTED, "violation")));
         }
-        let told = usize::from(report.verdict == Verdict::Unknown);
-        report.explanation.extend(self.doubts.iter().skip(told).take(SHOWN).cloned());
+        let in_summary = usize::from(report.verdict == Verdict::Unknown);
+        report.explanation.extend(self.unknown_reasons.iter().skip(in_summary).take(MAX_LISTED).cloned());
         report.explanation.extend(self.remarks);
-        if let Some(limit) = self.limit.filter(|_| self.wrong.is_empty()) {
+        if let Some(limit) = self.limit.filter(|_| self.violations.is_empty()) {
             report.give_up(limit);
         }
-        report.figure("violations", self.wrong.len() as f64);
-        for (name, value) in self.figures {
-            report.figure(name, value);
+        report.set_metric("violations", self.violations.len() as f64);
+        for (name, value) in self.metrics {
+            report.set_metric(name, value);
         }
-        for (what, examined, total) in self.coverage {
-            report.cover(what, examined, total);
+        for (label, examined, total) in self.coverage {
+            report.cover(label, examined, total);
         }
         report.tables = self.tables;
         report

@@ -9,26 +9,26 @@ use std::collections::BTreeMap;
 use duress_checker_api::{Run, Settings, text};
 use duress_core::history::{Outcome, Value};
 
-use crate::describe::told;
+use crate::describe::describe_op;
 use crate::findings::Findings;
-use crate::invariant::{Judgement, Unfit};
+use crate::invariant::{InvariantChecker, UnsupportedInput};
 
-pub(crate) const G2: Judgement = Judgement {
+pub(crate) const G2: InvariantChecker = InvariantChecker {
     name: "g2",
-    about: "Jepsen's G2: of the inserts of one key, each made only if there is none, one succeeds: insert [key [a b]]",
-    judge,
+    description: "Jepsen's G2: of the inserts of one key, each made only if there is none, one succeeds: insert [key [a b]]",
+    check,
 };
 
-fn judge(history: &Run<'_>, _: &Settings) -> Result<Findings, Unfit> {
+fn check(history: &Run<'_>, _: &Settings) -> Result<Findings, UnsupportedInput> {
     let mut findings = Findings::default();
     let mut keys: BTreeMap<&Value, Vec<usize>> = BTreeMap::new();
     for (at, operation) in history.operations.iter().enumerate() {
         if operation.op.f.name() != "insert" {
-            return Err(Unfit::function(operation, "insert"));
+            return Err(UnsupportedInput::function(operation, "insert"));
         }
         let key = match (&operation.op.key, operation.op.value.as_sequence()) {
             (Some(key), _) | (None, Some([key, _])) => key,
-            _ => return Err(Unfit::new(operation, format!("{} is no [key [a b]]", operation.op.value))),
+            _ => return Err(UnsupportedInput::new(operation, format!("{} is no [key [a b]]", operation.op.value))),
         };
         let inserted = keys.entry(key).or_default();
         inserted.extend((operation.outcome == Outcome::Ok).then_some(at));
@@ -36,20 +36,20 @@ fn judge(history: &Run<'_>, _: &Settings) -> Result<Findings, Unfit> {
     let legal = keys.values().filter(|inserts| inserts.len() == 1).count();
     for (key, inserts) in &keys {
         if let [first, second, ..] = inserts[..] {
-            let (a, b) = (told(&history.operations[first]), told(&history.operations[second]));
+            let (a, b) = (describe_op(&history.operations[first]), describe_op(&history.operations[second]));
             let n = text::count(inserts.len(), "insert");
-            findings.wrong(
+            findings.add_violation(
                 format!("{n} of key {key} succeeded, and neither saw the other: {a} and {b}."),
                 vec![first, second],
             );
         }
     }
-    if legal == 0 && findings.wrong.is_empty() {
-        findings.doubts.push("No insert succeeded.".into());
+    if legal == 0 && findings.violations.is_empty() {
+        findings.unknown_reasons.push("No insert succeeded.".into());
     }
-    findings.figure("key-count", keys.len());
-    findings.figure("legal-count", legal);
-    findings.figure("illegal-count", findings.wrong.len());
-    findings.fine = format!("{}, each with one insert at most.", text::count(keys.len(), "key"));
+    findings.metric("key-count", keys.len());
+    findings.metric("legal-count", legal);
+    findings.metric("illegal-count", findings.violations.len());
+    findings.valid_summary = format!("{}, each with one insert at most.", text::count(keys.len(), "key"));
     Ok(findings)
 }

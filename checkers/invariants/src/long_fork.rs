@@ -11,23 +11,23 @@ use std::collections::{BTreeMap, HashMap};
 use duress_checker_api::{Initial, Run, Settings, text};
 use duress_core::history::{Function, Operation, Outcome, Value};
 
-use crate::describe::{of_key, told};
+use crate::describe::{describe_op, of_key};
 use crate::findings::Findings;
-use crate::invariant::{Judgement, Unfit};
+use crate::invariant::{InvariantChecker, UnsupportedInput};
 use crate::operations::{self, by_key};
 
-pub(crate) const LONG_FORK: Judgement = Judgement {
+pub(crate) const LONG_FORK: InvariantChecker = InvariantChecker {
     name: "long-fork",
-    about: "no two reads see two writes in opposite orders: write [[:w k v]], read [[:r k v] ...], each key written once",
-    judge,
+    description: "no two reads see two writes in opposite orders: write [[:w k v]], read [[:r k v] ...], each key written once",
+    check,
 };
 
 /// A micro-operation: (is write, key, value).
 type Step<'h> = (bool, &'h Value, &'h Value);
 
-fn steps<'h>(operation: &'h Operation, value: &'h Value) -> Result<Vec<Step<'h>>, Unfit> {
+fn steps<'h>(operation: &'h Operation, value: &'h Value) -> Result<Vec<Step<'h>>, UnsupportedInput> {
     let step = |micro: &'h Value| match micro.as_sequence() {
-        Some([Value::Keyword(what) | Value::Text(what), key, value]) => match what.as_str() {
+        Some([Value::Keyword(kind) | Value::Text(kind), key, value]) => match kind.as_str() {
             "r" | "read" => Some((false, key, value)),
             "w" | "write" => Some((true, key, value)),
             _ => None,
@@ -35,40 +35,47 @@ fn steps<'h>(operation: &'h Operation, value: &'h Value) -> Result<Vec<Step<'h>>
         _ => None,
     };
     let micro = value.as_sequence();
-    let micro = micro.ok_or_else(|| Unfit::new(operation, format!("{value} is no list of [:r k v] and [:w k v]")))?;
-    let unknown = |micro| Unfit::new(operation, format!("{micro} is neither [:r key value] nor [:w key value]"));
+    let micro = micro
+        .ok_or_else(|| UnsupportedInput::new(operation, format!("{value} is no list of [:r k v] and [:w k v]")))?;
+    let unknown =
+        |micro| UnsupportedInput::new(operation, format!("{micro} is neither [:r key value] nor [:w key value]"));
     micro.iter().map(|micro| step(micro).ok_or_else(|| unknown(micro))).collect()
 }
 
-fn judge(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unfit> {
+fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, UnsupportedInput> {
     let mut findings = Findings::default();
     let mut count = 0;
     for (key, operations) in by_key(history) {
         // The write of each key, and each read's key-value pairs.
         let mut writes: HashMap<&Value, (usize, &Value)> = HashMap::new();
         let mut reads: Vec<(usize, Vec<(&Value, &Value)>)> = Vec::new();
-        let first = settings.initial.of(key).cloned().map_or(Initial::Usual, Initial::Given);
-        let is_initial = |register: &Value, value: &Value| first.of(Some(register)).unwrap_or(&Value::Nil) == value;
+        let first = settings.initial.value_for(key).cloned().map_or(Initial::Usual, Initial::Given);
+        let is_initial =
+            |register: &Value, value: &Value| first.value_for(Some(register)).unwrap_or(&Value::Nil) == value;
         for at in operations {
             let operation = &history.operations[at];
             if !matches!(operation.op.f, Function::Read | Function::Write | Function::Txn) {
-                return Err(Unfit::function(operation, "read, write and txn"));
+                return Err(UnsupportedInput::function(operation, "read, write and txn"));
             }
-            let asked = steps(operation, &operation.op.value)?;
-            if asked.iter().any(|(writes, ..)| *writes) {
-                let &[(true, written, value)] = &asked[..] else {
-                    return Err(Unfit::new(operation, "it does more than write one key"));
+            let requested = steps(operation, &operation.op.value)?;
+            if requested.iter().any(|(writes, ..)| *writes) {
+                let &[(true, written, value)] = &requested[..] else {
+                    return Err(UnsupportedInput::new(operation, "it does more than write one key"));
                 };
                 if operation.outcome == Outcome::Fail {
                     continue;
                 }
                 if is_initial(written, value) {
-                    return Err(Unfit::new(operation, format!("it writes {value}, the initial value of {written}")));
+                    return Err(UnsupportedInput::new(
+                        operation,
+                        format!("it writes {value}, the initial value of {written}"),
+                    ));
                 }
                 if let Some((earlier, _)) = writes.insert(written, (at, value)) {
-                    let place = history.operations[earlier].invoked.place();
-                    let why = format!("it writes {written}, which {place} does too: each key may be written once");
-                    return Err(Unfit::new(operation, why));
+                    let location = history.operations[earlier].invoked.location();
+                    let reason =
+                        format!("it writes {written}, which {location} does too: each key may be written once");
+                    return Err(UnsupportedInput::new(operation, reason));
                 }
             } else if let (Outcome::Ok, Some(result)) = (operation.outcome, &operation.result) {
                 let mut read: Vec<(&Value, &Value)> =
@@ -79,17 +86,17 @@ fn judge(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unfit> {
         }
         count += reads.len();
         for (at, read) in &reads {
-            let strange = read.iter().find(|(key, value)| {
+            let unexpected = read.iter().find(|(key, value)| {
                 let written = writes.get(*key).filter(|(_, written)| written == value);
                 !is_initial(key, value)
                     && written.is_none_or(|(add, _)| {
                         history.operations[*add].invoked.index > operations::end(&history.operations[*at])
                     })
             });
-            if let Some((register, value)) = strange {
-                let said = told(&history.operations[*at]);
-                findings.wrong(
-                    format!("Nobody had written {value} to {register}{}, which {said} shows.", of_key(key)),
+            if let Some((register, value)) = unexpected {
+                let description = describe_op(&history.operations[*at]);
+                findings.add_violation(
+                    format!("Nobody had written {value} to {register}{}, which {description} shows.", of_key(key)),
                     vec![*at],
                 );
             }
@@ -97,13 +104,13 @@ fn judge(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unfit> {
         forks(history, key, &reads, &writes, &is_initial, &mut findings);
     }
     if count == 0 {
-        findings.doubts.push("Nothing was read.".into());
+        findings.unknown_reasons.push("Nothing was read.".into());
     }
-    findings.figure("reads", count);
-    findings.fine = format!(
+    findings.metric("reads", count);
+    findings.valid_summary = format!(
         "{} {} on an order of the writes.",
         text::count(count, "read"),
-        text::by_number(count, "agrees", "agree")
+        text::pluralize(count, "agrees", "agree")
     );
     Ok(findings)
 }
@@ -126,7 +133,7 @@ fn forks(
     let mut owner: HashMap<&Value, usize> = HashMap::new();
     for (number, keys) in groups.keys().enumerate() {
         if let Some(shared) = keys.iter().find(|key| owner.insert(key, number).is_some_and(|other| other != number)) {
-            findings.doubts.push(format!("Reads of different groups of keys share {shared}{}.", of_key(key)));
+            findings.unknown_reasons.push(format!("Reads of different groups of keys share {shared}{}.", of_key(key)));
             break;
         }
     }
@@ -137,11 +144,11 @@ fn forks(
             let ((few, first), (many, second)) = (&pair[0], &pair[1]);
             let Some(only) = few.iter().find(|key| many.binary_search(key).is_err()) else { continue };
             let Some(other) = many.iter().find(|key| few.binary_search(key).is_err()) else { continue };
-            let (a, b) = (told(&history.operations[*first]), told(&history.operations[*second]));
+            let (a, b) = (describe_op(&history.operations[*first]), describe_op(&history.operations[*second]));
             let lines = vec![format!("{a} saw {only} and not {other}"), format!("{b} saw {other} and not {only}")];
             let adds = [only, other].into_iter().filter_map(|key| Some(writes.get(*key)?.0));
             let core = [*first, *second].into_iter().chain(adds).collect();
-            findings.wrong_because(
+            findings.add_explained_violation(
                 format!("A long fork{}: two reads saw {only} and {other} in opposite orders.", of_key(key)),
                 lines,
                 core,

@@ -3,38 +3,38 @@
 use std::collections::HashMap;
 
 use duress_checker_api::{Initial, Run};
-use duress_core::history::{Known, Operation, Value};
+use duress_core::history::{KnownEffect, Operation, Value};
 
-use crate::describe::short;
-use crate::invariant::Unfit;
+use crate::describe::abbreviate;
+use crate::invariant::UnsupportedInput;
 
 /// The elements that are known to have been there when the history began.
-pub(crate) fn given<'i>(initial: &'i Initial, key: Option<&Value>) -> &'i [Value] {
-    initial.of(key).and_then(Value::as_elements).unwrap_or_default()
+pub(crate) fn initial_elements<'i>(initial: &'i Initial, key: Option<&Value>) -> &'i [Value] {
+    initial.value_for(key).and_then(Value::as_elements).unwrap_or_default()
 }
 
 /// Whether an element may have been there when the history began.
-pub(crate) fn was_there(initial: &Initial, key: Option<&Value>, element: &Value) -> bool {
-    *initial == Initial::Any || given(initial, key).contains(element)
+pub(crate) fn may_be_initial(initial: &Initial, key: Option<&Value>, element: &Value) -> bool {
+    *initial == Initial::Any || initial_elements(initial, key).contains(element)
 }
 
 /// The result of a successful read, or `None` if it carries no information. An object that was never written may read
 /// as nil.
-pub(crate) fn shown<'h>(history: &Run<'_>, read: &'h Operation) -> Option<&'h Value> {
-    match read.known(history.conventions) {
-        Known::Happened(_) => read.result.as_ref(),
+pub(crate) fn read_result<'h>(history: &Run<'_>, read: &'h Operation) -> Option<&'h Value> {
+    match read.effect(history.conventions) {
+        KnownEffect::Happened(_) => read.result.as_ref(),
         _ => None,
     }
 }
 
 /// The elements that a successful read returned, treating nil as empty. `None` if the read carries no information.
-pub(crate) fn elements<'h>(history: &Run<'_>, read: &'h Operation) -> Result<Option<&'h [Value]>, Unfit> {
-    match shown(history, read) {
+pub(crate) fn elements<'h>(history: &Run<'_>, read: &'h Operation) -> Result<Option<&'h [Value]>, UnsupportedInput> {
+    match read_result(history, read) {
         None => Ok(None),
         Some(Value::Nil) => Ok(Some(&[])),
         Some(other) => match other.as_elements() {
             Some(elements) => Ok(Some(elements)),
-            None => Err(Unfit::new(read, format!("it read {}, no collection", short(other)))),
+            None => Err(UnsupportedInput::new(read, format!("it read {}, no collection", abbreviate(other)))),
         },
     }
 }
@@ -45,11 +45,11 @@ pub(crate) fn by_key<'r>(history: &'r Run<'_>) -> Vec<(Option<&'r Value>, Vec<us
     let mut keys: Vec<(Option<&Value>, Vec<usize>)> = Vec::new();
     for (at, operation) in history.operations.iter().enumerate() {
         let key = operation.op.key.as_ref();
-        let place = *known.entry(key).or_insert_with(|| {
+        let index = *known.entry(key).or_insert_with(|| {
             keys.push((key, Vec::new()));
             keys.len() - 1
         });
-        keys[place].1.push(at);
+        keys[index].1.push(at);
     }
     keys
 }

@@ -9,52 +9,53 @@ use std::collections::HashMap;
 use duress_checker_api::{Run, Settings, text};
 use duress_core::history::{Function, Outcome, Value};
 
-use crate::describe::told;
+use crate::describe::describe_op;
 use crate::findings::Findings;
-use crate::invariant::{Judgement, Unfit};
+use crate::invariant::{InvariantChecker, UnsupportedInput};
 
-pub(crate) const UNIQUE_IDS: Judgement =
-    Judgement { name: "unique-ids", about: "no id is given out twice: generate -> id", judge };
+pub(crate) const UNIQUE_IDS: InvariantChecker =
+    InvariantChecker { name: "unique-ids", description: "no id is given out twice: generate -> id", check };
 
-fn judge(history: &Run<'_>, _: &Settings) -> Result<Findings, Unfit> {
+fn check(history: &Run<'_>, _: &Settings) -> Result<Findings, UnsupportedInput> {
     let mut findings = Findings::default();
-    let mut given: HashMap<(Option<&Value>, &Value), usize> = HashMap::new();
-    let (mut acknowledged, mut duplicates, mut without) = (0, 0, 0);
+    let mut issued: HashMap<(Option<&Value>, &Value), usize> = HashMap::new();
+    let (mut acknowledged, mut duplicates, mut missing_id) = (0, 0, 0);
     let mut twice = std::collections::HashSet::new();
     for (at, operation) in history.operations.iter().enumerate() {
         if operation.op.f != Function::Generate {
-            return Err(Unfit::function(operation, "generate"));
+            return Err(UnsupportedInput::function(operation, "generate"));
         }
         let (Outcome::Ok, Some(id)) = (operation.outcome, &operation.result) else { continue };
         if id.is_nil() {
-            without += 1;
+            missing_id += 1;
             continue;
         }
         acknowledged += 1;
-        if let Some(first) = given.get(&(operation.op.key.as_ref(), id)) {
+        if let Some(first) = issued.get(&(operation.op.key.as_ref(), id)) {
             duplicates += 1;
             twice.insert((operation.op.key.as_ref(), id));
-            let (first, again) = (*first, told(operation));
-            let sentence = format!("Id {id} was given out twice: {} and {again}.", told(&history.operations[first]));
-            findings.wrong(sentence, vec![first, at]);
+            let (first, again) = (*first, describe_op(operation));
+            let message =
+                format!("Id {id} was given out twice: {} and {again}.", describe_op(&history.operations[first]));
+            findings.add_violation(message, vec![first, at]);
         } else {
-            given.insert((operation.op.key.as_ref(), id), at);
+            issued.insert((operation.op.key.as_ref(), id), at);
         }
     }
     if acknowledged == 0 {
-        findings.doubts.push("No id was ever given out.".into());
+        findings.unknown_reasons.push("No id was ever given out.".into());
     }
-    if without > 0 {
-        let n = text::count(without, "request");
-        findings.doubts.push(format!("{n} succeeded without an id: which was given out is not known."));
+    if missing_id > 0 {
+        let n = text::count(missing_id, "request");
+        findings.unknown_reasons.push(format!("{n} succeeded without an id: which was given out is not known."));
     }
-    findings.figure("attempted-count", history.operations.len());
-    findings.figure("acknowledged-count", acknowledged);
-    findings.figure("duplicated-count", twice.len());
-    findings.figure("attempted", history.operations.len());
-    findings.figure("acknowledged", acknowledged);
-    findings.figure("duplicates", duplicates);
-    findings.coverage.push(("ids compared", acknowledged, acknowledged + without));
-    findings.fine = format!("{}, each once.", text::count(acknowledged, "id"));
+    findings.metric("attempted-count", history.operations.len());
+    findings.metric("acknowledged-count", acknowledged);
+    findings.metric("duplicated-count", twice.len());
+    findings.metric("attempted", history.operations.len());
+    findings.metric("acknowledged", acknowledged);
+    findings.metric("duplicates", duplicates);
+    findings.coverage.push(("ids compared", acknowledged, acknowledged + missing_id));
+    findings.valid_summary = format!("{}, each once.", text::count(acknowledged, "id"));
     Ok(findings)
 }

@@ -8,16 +8,18 @@ use std::time::{Duration, Instant};
 
 use duress_core::history::Conventions;
 use duress_core::seed::Seed;
-use duress_formats::fast_path::{self, Numbers};
-use duress_formats::{Account, Format, Imported, write};
+use duress_formats::fast_path::{self, NumericOperations};
+use duress_formats::{Format, ImportMetadata, Imported, write};
 use duress_isolation::generate::{Options, generate};
-use duress_isolation::{History, Kind, Level, Levels, Limits, check_levels, operations, read_numbers};
+use duress_isolation::{
+    Level, Levels, Limits, TransactionHistory, TransactionKind, check_levels, operations, read_numbers,
+};
 
 /// A history and the level to check.
 struct Case {
     name: &'static str,
     options: fn() -> Options,
-    asked: Option<Level>,
+    requested: Option<Level>,
 }
 
 fn lists(transactions: u32, level: Level) -> Options {
@@ -27,7 +29,7 @@ fn lists(transactions: u32, level: Level) -> Options {
 /// One million operations: 200,000 transactions of 50 sessions on 10,000 keys.
 fn registers() -> Options {
     Options {
-        kind: Kind::Register,
+        kind: TransactionKind::Register,
         level: Level::StrictSerializable,
         transactions: 200_000,
         clients: 50,
@@ -39,22 +41,22 @@ fn registers() -> Options {
 }
 
 const CASES: &[Case] = &[
-    Case { name: "lists-1m-valid", options: || lists(1_000_000, Level::StrictSerializable), asked: None },
-    Case { name: "lists-1m-snapshots", options: || lists(1_000_000, Level::SnapshotIsolation), asked: None },
-    Case { name: "lists-1m-read-committed", options: || lists(1_000_000, Level::ReadCommitted), asked: None },
-    Case { name: "lists-4m-valid", options: || lists(4_000_000, Level::StrictSerializable), asked: None },
-    Case { name: "registers-read-committed", options: registers, asked: Some(Level::SessionMonotonicAtomicView) },
-    Case { name: "registers-read-atomic", options: registers, asked: Some(Level::SessionReadAtomic) },
-    Case { name: "registers-causal", options: registers, asked: Some(Level::Causal) },
+    Case { name: "lists-1m-valid", options: || lists(1_000_000, Level::StrictSerializable), requested: None },
+    Case { name: "lists-1m-snapshots", options: || lists(1_000_000, Level::SnapshotIsolation), requested: None },
+    Case { name: "lists-1m-read-committed", options: || lists(1_000_000, Level::ReadCommitted), requested: None },
+    Case { name: "lists-4m-valid", options: || lists(4_000_000, Level::StrictSerializable), requested: None },
+    Case { name: "registers-read-committed", options: registers, requested: Some(Level::SessionMonotonicAtomicView) },
+    Case { name: "registers-read-atomic", options: registers, requested: Some(Level::SessionReadAtomic) },
+    Case { name: "registers-causal", options: registers, requested: Some(Level::Causal) },
     Case {
         name: "registers-10k-serializable",
         options: || Options { transactions: 10_000, keys: 1_000, ..registers() },
-        asked: Some(Level::Serializable),
+        requested: Some(Level::Serializable),
     },
     Case {
         name: "registers-10k-snapshots",
         options: || Options { transactions: 10_000, keys: 1_000, level: Level::SnapshotIsolation, ..registers() },
-        asked: Some(Level::SnapshotIsolation),
+        requested: Some(Level::SnapshotIsolation),
     },
 ];
 
@@ -67,29 +69,29 @@ fn peak() -> u64 {
 }
 
 fn measure(case: &Case) {
-    let history: History = match generate(Seed(1), &(case.options)()) {
+    let history: TransactionHistory = match generate(Seed(1), &(case.options)()) {
         Ok(generated) => generated.history,
         Err(error) => return println!("{}: {error}", case.name),
     };
     let before = peak();
-    let asked = case.asked.map_or(Levels::ALL, Levels::of);
+    let requested = case.requested.map_or(Levels::ALL, Levels::single);
     let mut best = Duration::MAX;
-    let mut said = String::new();
+    let mut summary = String::new();
     for _ in 0..3 {
         let start = Instant::now();
-        if let Some(level) = case.asked.filter(|level| Level::Causal.implied().has(*level))
+        if let Some(level) = case.requested.filter(|level| Level::Causal.implied().contains(*level))
             && history.satisfies(level, None)
         {
-            (best, said) = (best.min(start.elapsed()), format!("holds {level}"));
+            (best, summary) = (best.min(start.elapsed()), format!("holds {level}"));
             continue;
         }
-        let report = check_levels(&history, asked, Limits::default(), false);
+        let report = check_levels(&history, requested, Limits::default(), false);
         best = best.min(start.elapsed());
         let names = |levels: Vec<Level>| levels.iter().map(|level| level.name()).collect::<Vec<_>>().join(", ");
-        said = format!("holds {}; violated {}", names(report.holds.strongest()), names(report.violated.weakest()));
+        summary = format!("holds {}; violated {}", names(report.holds.strongest()), names(report.violated.weakest()));
     }
     println!(
-        "{:<28} {:>9} txns {:>10} ops {:>8.0} ms {:>5} MiB (history {before}) {said}",
+        "{:<28} {:>9} txns {:>10} ops {:>8.0} ms {:>5} MiB (history {before}) {summary}",
         case.name,
         history.len(),
         history.micro_operations(),
@@ -107,14 +109,14 @@ fn read() {
     let micro = generated.micro_operations();
     let history = Imported {
         format: Format::Edn,
-        conventions: Conventions::of(Format::Edn),
+        conventions: Conventions::for_format(Format::Edn),
         operations: operations(&generated),
         nemesis: Vec::new(),
         entries: 0,
         independent: false,
         events: Vec::new(),
         truncated: false,
-        account: Account::default(),
+        account: ImportMetadata::default(),
     };
     let mut text = Vec::new();
     if let Err(error) = write(&history, Format::Edn, &mut text) {
@@ -128,8 +130,8 @@ fn read() {
             return println!("{READ}: it is not plain");
         };
         let middle = Instant::now();
-        let Numbers::Transactions(numbers) = &plain.history else { return };
-        let done = read_numbers(numbers, Kind::ListAppend).is_ok();
+        let NumericOperations::Transactions(numbers) = &plain.history else { return };
+        let done = read_numbers(numbers, TransactionKind::ListAppend).is_ok();
         let took = [middle - start, middle.elapsed()];
         if done && took.iter().sum::<Duration>() < best.iter().sum() {
             best = took;
@@ -142,8 +144,8 @@ fn read() {
 const READ: &str = "read-lists-1m";
 
 fn main() {
-    let asked: Vec<String> = std::env::args().skip(1).filter(|argument| !argument.starts_with("--")).collect();
-    if let [only, one] = &asked[..]
+    let requested: Vec<String> = std::env::args().skip(1).filter(|argument| !argument.starts_with("--")).collect();
+    if let [only, one] = &requested[..]
         && only == "only"
     {
         CASES.iter().filter(|case| case.name == one).for_each(measure);
@@ -152,10 +154,10 @@ fn main() {
         }
         return;
     }
-    let Ok(itself) = std::env::current_exe() else { return };
+    let Ok(exe) = std::env::current_exe() else { return };
     let names = CASES.iter().map(|case| case.name).chain([READ]);
-    for name in names.filter(|name| asked.is_empty() || asked.iter().any(|part| name.contains(part))) {
-        if Command::new(&itself).args(["only", name]).status().is_err() {
+    for name in names.filter(|name| requested.is_empty() || requested.iter().any(|part| name.contains(part))) {
+        if Command::new(&exe).args(["only", name]).status().is_err() {
             println!("{name}: it can't be run");
         }
     }

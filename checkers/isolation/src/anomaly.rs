@@ -2,23 +2,23 @@
 
 use duress_checker_api::isolation::{Level, Order, Phenomenon};
 
-use crate::graph::Why;
+use crate::graph::DependencyKind;
 use crate::history;
 
 /// An edge of a dependency cycle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Link {
+pub struct CycleEdge {
     /// The earlier transaction.
     pub from: u32,
     /// The later transaction.
     pub to: u32,
     /// The evidence for the edge.
-    pub because: Because,
+    pub because: EdgeEvidence,
 }
 
 /// The evidence that an edge's source precedes its target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Because {
+pub enum EdgeEvidence {
     /// The source wrote `earlier`, and the target overwrote it or appended after it.
     Overwrote {
         /// The source's version.
@@ -53,25 +53,31 @@ pub enum Because {
     },
 }
 
-impl Because {
+impl EdgeEvidence {
     /// The kind of edge.
-    pub const fn why(self) -> Why {
+    pub const fn kind(self) -> DependencyKind {
         match self {
-            Because::Overwrote { .. } => Why::Write,
-            Because::Read { .. } => Why::Read,
-            Because::Missed { .. } => Why::Anti,
-            Because::Session => Why::Session,
-            Because::RealTime => Why::RealTime,
-            Because::Forced { .. } => Why::Forced,
+            EdgeEvidence::Overwrote { .. } => DependencyKind::Write,
+            EdgeEvidence::Read { .. } => DependencyKind::Read,
+            EdgeEvidence::Missed { .. } => DependencyKind::Anti,
+            EdgeEvidence::Session => DependencyKind::Session,
+            EdgeEvidence::RealTime => DependencyKind::RealTime,
+            EdgeEvidence::Forced { .. } => DependencyKind::Forced,
         }
+    }
+
+    /// The released name of [`Self::kind`].
+    #[doc(hidden)]
+    pub const fn why(self) -> DependencyKind {
+        self.kind()
     }
 }
 
 /// The evidence for an anomaly.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Evidence {
+pub enum AnomalyEvidence {
     /// A dependency cycle.
-    Cycle(Vec<Link>),
+    Cycle(Vec<CycleEdge>),
     /// An illegal read.
     Read {
         /// The reading transaction.
@@ -92,21 +98,21 @@ pub enum Evidence {
     Together(Vec<u32>),
 }
 
-impl Evidence {
+impl AnomalyEvidence {
     /// The transactions involved, ascending.
     pub fn transactions(&self, writer: &[u32]) -> Vec<u32> {
         let mut all: Vec<u32> = match self {
-            Evidence::Cycle(links) => links
+            AnomalyEvidence::Cycle(links) => links
                 .iter()
                 .flat_map(|link| match link.because {
-                    Because::Overwrote { seen_by, .. } => [link.from, seen_by],
-                    Because::Forced { by, .. } => [link.from, by],
+                    EdgeEvidence::Overwrote { seen_by, .. } => [link.from, seen_by],
+                    EdgeEvidence::Forced { by, .. } => [link.from, by],
                     _ => [link.from, link.from],
                 })
                 .collect(),
-            Evidence::Read { reader, version } => vec![*reader, writer[*version as usize]],
-            Evidence::Pair { first, second, .. } => vec![*first, *second],
-            Evidence::Together(transactions) => transactions.clone(),
+            AnomalyEvidence::Read { reader, version } => vec![*reader, writer[*version as usize]],
+            AnomalyEvidence::Pair { first, second, .. } => vec![*first, *second],
+            AnomalyEvidence::Together(transactions) => transactions.clone(),
         };
         all.retain(|transaction| *transaction != history::NONE);
         all.sort_unstable();
@@ -125,18 +131,18 @@ pub struct Anomaly {
     /// The number of occurrences. For cycles: the strongly connected components in which this is the worst anomaly.
     pub count: usize,
     /// The smallest instance that was found.
-    pub evidence: Evidence,
+    pub evidence: AnomalyEvidence,
 }
 
 impl Anomaly {
     /// The name, with Elle's `-process` or `-realtime` suffix.
     pub fn name(&self) -> String {
-        let ending = match self.order {
+        let suffix = match self.order {
             Order::Free => "",
             Order::Session => "-process",
             Order::RealTime => "-realtime",
         };
-        format!("{}{ending}", self.phenomenon.name())
+        format!("{}{suffix}", self.phenomenon.name())
     }
 
     /// The weakest level that rules it out.

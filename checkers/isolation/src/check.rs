@@ -5,20 +5,20 @@ use std::time::{Duration, Instant};
 
 use duress_checker_api::isolation::{Level, Levels, Order, Phenomenon};
 
-use crate::anomaly::{self, Anomaly, Evidence};
-use crate::components::{Clock, Components};
-use crate::cycles::{Close, Cycle, EFFORT, OutOfTime, Shape, Tangle, Walk};
-use crate::facts::{Dependencies, Facts, Lasting};
-use crate::graph::{Graph, Mask, Why};
-use crate::history::{History, Kind};
+use crate::anomaly::{self, Anomaly, AnomalyEvidence};
+use crate::components::{Components, NodeTimes};
+use crate::cycles::{Cycle, CycleClosure, CycleSearch, CycleShape, CyclicSubgraph, MAX_EDGE_VISITS, OutOfTime};
+use crate::facts::{Dependencies, FixedDependencies, HistoryFacts};
+use crate::graph::{DependencyKind, EdgeMask, Graph};
+use crate::history::{TransactionHistory, TransactionKind};
 use crate::limits::{Bounds, Limits};
-use crate::orders::{self, Answer, Rule};
-use crate::weak::{self, Outcome, View};
+use crate::orders::{self, OrderResult, OrderRule};
+use crate::weak::{self, VisibilityRule, WeakLevelResult};
 use crate::{justify, subhistory};
 
 /// The levels and anomalies of a history.
 #[derive(Clone, Debug, Default)]
-pub struct Report {
+pub struct IsolationReport {
     /// The levels that hold.
     pub holds: Levels,
     /// The levels that are violated. Others could not be decided.
@@ -31,12 +31,12 @@ pub struct Report {
     /// [`Level::StrictSerializable`] holds.
     pub order: Option<Vec<u32>>,
     /// Why some levels could not be decided.
-    pub doubt: Option<Doubt>,
+    pub doubt: Option<UndecidedReason>,
 }
 
 /// Why a level could not be decided.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Doubt {
+pub enum UndecidedReason {
     /// The deadline passed.
     OutOfTime,
     /// The history has no real-time order.
@@ -46,11 +46,11 @@ pub enum Doubt {
 }
 
 /// Dependencies of all kinds.
-const ALL: Mask = Mask::of(&[Why::Write, Why::Read, Why::Anti]);
+const ALL: EdgeMask = EdgeMask::from_kinds(&[DependencyKind::Write, DependencyKind::Read, DependencyKind::Anti]);
 
 /// Checks a history against every level. `certify`: whether a serial order is wanted. O(n) in
 /// micro-operations and elements for histories without anomalies.
-pub fn check(history: &History, limits: Limits, certify: bool) -> Report {
+pub fn check(history: &TransactionHistory, limits: Limits, certify: bool) -> IsolationReport {
     check_levels(history, Levels::ALL, limits, certify)
 }
 
@@ -63,11 +63,16 @@ const MIN_SURVEY_TIME: Duration = Duration::from_millis(250);
 
 /// Decides the `requested` levels with the whole budget. A short history is then checked against all other levels,
 /// for a tenth as long again.
-pub(crate) fn check_requested(history: &History, requested: Levels, bounds: Bounds, certify: bool) -> Report {
+pub(crate) fn check_requested(
+    history: &TransactionHistory,
+    requested: Levels,
+    bounds: Bounds,
+    certify: bool,
+) -> IsolationReport {
     let start = Instant::now();
     let answer = check_within(history, requested, bounds, certify);
-    let decided = |report: &Report| report.holds.or(report.violated);
-    let out_of_time = |report: &Report| report.doubt == Some(Doubt::OutOfTime);
+    let decided = |report: &IsolationReport| report.holds.union(report.violated);
+    let out_of_time = |report: &IsolationReport| report.doubt == Some(UndecidedReason::OutOfTime);
     if decided(&answer) == Levels::ALL || out_of_time(&answer) || history.micro_operations() > MAX_SURVEY_STEPS {
         return answer;
     }
@@ -75,58 +80,64 @@ pub(crate) fn check_requested(history: &History, requested: Levels, bounds: Boun
     let survey = check_within(history, Levels::ALL, bounds, certify);
     // After the deadline, the survey's counterexamples may be less minimal than those of the answer.
     let in_time = !out_of_time(&survey) && !bounds.passed();
-    if in_time && decided(&survey).or(decided(&answer)) == decided(&survey) {
-        Report { doubt: answer.doubt, ..survey }
+    if in_time && decided(&survey).union(decided(&answer)) == decided(&survey) {
+        IsolationReport { doubt: answer.doubt, ..survey }
     } else {
         answer
     }
 }
 
 /// Checks the requested levels. Results for other levels are included where they are cheap.
-pub fn check_levels(history: &History, asked: Levels, limits: Limits, certify: bool) -> Report {
-    check_within(history, asked, limits.into(), certify)
+pub fn check_levels(history: &TransactionHistory, requested: Levels, limits: Limits, certify: bool) -> IsolationReport {
+    check_within(history, requested, limits.into(), certify)
 }
 
-pub(crate) fn check_within(history: &History, asked: Levels, limits: Bounds, certify: bool) -> Report {
-    let facts = Facts::new(history);
-    let mut check = Check { facts: &facts, asked, report: Report::default(), limits, effort: EFFORT };
+pub(crate) fn check_within(
+    history: &TransactionHistory,
+    requested: Levels,
+    limits: Bounds,
+    certify: bool,
+) -> IsolationReport {
+    let facts = HistoryFacts::new(history);
+    let mut check =
+        LevelCheck { facts: &facts, requested, report: IsolationReport::default(), limits, effort: MAX_EDGE_VISITS };
     check.report.committed = facts.committed.iter().filter(|committed| **committed).count();
     for anomaly in &facts.anomalies {
         check.violates(anomaly.level());
     }
     check.report.anomalies.clone_from(&facts.anomalies);
     // A weak level that holds needs no search for cycles.
-    let strongest = asked.strongest();
+    let strongest = requested.strongest();
     if strongest.iter().all(|level| weak::proves(&facts, *level, limits.until)) {
         strongest.into_iter().for_each(|level| check.holds(level));
     } else if let Err(OutOfTime) = check.cycles(certify) {
-        check.report.doubt = Some(Doubt::OutOfTime);
+        check.report.doubt = Some(UndecidedReason::OutOfTime);
     }
     check.report.anomalies.sort_by_key(|anomaly| (anomaly.level().rank(), anomaly.order, anomaly.phenomenon));
     check.report
 }
 
-struct Check<'f, 'h> {
-    facts: &'f Facts<'h>,
-    asked: Levels,
-    report: Report,
+struct LevelCheck<'f, 'h> {
+    facts: &'f HistoryFacts<'h>,
+    requested: Levels,
+    report: IsolationReport,
     limits: Bounds,
     effort: u64,
 }
 
-impl Check<'_, '_> {
+impl LevelCheck<'_, '_> {
     fn violates(&mut self, level: Level) {
-        self.report.violated = self.report.violated.or(level.implying());
+        self.report.violated = self.report.violated.union(level.implying());
     }
 
-    fn open(&self, level: Level) -> bool {
-        !self.report.violated.has(level) && !self.report.holds.has(level)
+    fn is_undecided(&self, level: Level) -> bool {
+        !self.report.violated.contains(level) && !self.report.holds.contains(level)
     }
 
     /// Records that a level and those it implies hold, unless it is already violated.
     fn holds(&mut self, level: Level) {
-        if !self.report.violated.has(level) {
-            self.report.holds = self.report.holds.or(level.implied());
+        if !self.report.violated.contains(level) {
+            self.report.holds = self.report.holds.union(level.implied());
         }
     }
 
@@ -135,34 +146,34 @@ impl Check<'_, '_> {
         let history = facts.history;
         // Anti-dependencies matter only above causal consistency.
         let weak = Level::Causal.implied();
-        let whole = self.asked.iter().any(|level| !weak.has(level));
+        let whole = self.requested.iter().any(|level| !weak.contains(level));
         let graph = match whole {
             true => Graph::new(facts.nodes(), &Dependencies(facts)),
-            false => Graph::new(facts.nodes(), &Lasting(facts)),
+            false => Graph::new(facts.nodes(), &FixedDependencies(facts)),
         };
         let (begins, ends) = facts.times();
-        let clock = Clock { begins: &begins, ends: &ends };
+        let clock = NodeTimes { begins: &begins, ends: &ends };
         let timed = Some(clock).filter(|_| history.timed);
-        let reasons = ALL.and(Why::Session);
+        let reasons = ALL.and(DependencyKind::Session);
         let components = Components::new(&graph, reasons, timed);
-        let clean = components.cycles == 0 && timed.is_none_or(|clock| !components.against_time(clock));
+        let clean = components.cycles == 0 && timed.is_none_or(|clock| !components.has_realtime_cycle(clock));
         // In lists only unread appends are unordered, and any serial order can order those.
-        if clean && whole && (history.kind == Kind::ListAppend || facts.known_orders()) {
+        if clean && whole && (history.kind == TransactionKind::ListAppend || facts.known_orders()) {
             self.holds(if history.timed { Level::StrictSerializable } else { Level::SessionSerializable });
-            if certify && self.report.holds.has(Level::Serializable) {
+            if certify && self.report.holds.contains(Level::Serializable) {
                 self.report.order = Some(serial(facts, &components));
             }
         }
         if !clean {
-            let nodes = components.entangled(&graph, reasons, timed);
+            let nodes = components.cyclic_nodes(&graph, reasons, timed);
             drop(components);
-            let tangle = Tangle::new(&graph, nodes, clock, self.limits.until);
+            let cyclic = CyclicSubgraph::new(&graph, nodes, clock, self.limits.until);
             // Test the common case first: if snapshots hold, no anomaly is worse than write skew.
-            let snapshots = whole && tangle.keeps_snapshots(history.timed)?;
+            let snapshots = whole && cyclic.keeps_snapshots(history.timed)?;
             let orders = [Order::Free, Order::Session, Order::RealTime];
-            let needed = self.asked.iter().map(Level::order).max().unwrap_or(Order::Free);
+            let needed = self.requested.iter().map(Level::order).max().unwrap_or(Order::Free);
             for order in orders.into_iter().take(if history.timed { 3 } else { 2 }).filter(|order| *order <= needed) {
-                self.shapes(&tangle, order, snapshots, whole)?;
+                self.shapes(&cyclic, order, snapshots, whole)?;
             }
         }
         drop(graph);
@@ -173,47 +184,55 @@ impl Check<'_, '_> {
             self.holds(level);
         }
         self.report.doubt = match () {
-            () if !self.asked.iter().any(|level| self.open(level)) => None,
-            () if !history.timed && self.asked.iter().all(|l| !self.open(l) || l.order() == Order::RealTime) => {
-                Some(Doubt::NoTimes)
+            () if !self.requested.iter().any(|level| self.is_undecided(level)) => None,
+            () if !history.timed
+                && self.requested.iter().all(|l| !self.is_undecided(l) || l.order() == Order::RealTime) =>
+            {
+                Some(UndecidedReason::NoTimes)
             }
-            () => Some(Doubt::Unordered),
+            () => Some(UndecidedReason::Unordered),
         };
         Ok(())
     }
 
     /// Searches for each cycle shape that would violate a further level. `snapshots`: every cycle is known to have
     /// adjacent anti-dependencies. `has_anti`: the graph includes anti-dependencies.
-    fn shapes(&mut self, tangle: &Tangle, order: Order, snapshots: bool, missed: bool) -> Result<(), OutOfTime> {
-        const SHAPES: [(Shape, Phenomenon); 5] = [
-            (Shape::Writes, Phenomenon::G0),
-            (Shape::Dependencies, Phenomenon::G1c),
-            (Shape::Single, Phenomenon::GSingle),
-            (Shape::Nonadjacent, Phenomenon::GNonadjacent),
-            (Shape::Any, Phenomenon::G2Item),
+    fn shapes(
+        &mut self,
+        cyclic: &CyclicSubgraph,
+        order: Order,
+        snapshots: bool,
+        has_anti: bool,
+    ) -> Result<(), OutOfTime> {
+        const SHAPES: [(CycleShape, Phenomenon); 5] = [
+            (CycleShape::Writes, Phenomenon::G0),
+            (CycleShape::Dependencies, Phenomenon::G1c),
+            (CycleShape::Single, Phenomenon::GSingle),
+            (CycleShape::Nonadjacent, Phenomenon::GNonadjacent),
+            (CycleShape::Any, Phenomenon::G2Item),
         ];
         // Each component is counted only under its worst shape.
         let whole = OnceCell::new();
-        let whole = |node: u32| whole.get_or_init(|| tangle.whole(order)).of(node) as usize;
-        let mut claimed = vec![false; tangle.graph.nodes() + 1];
-        for (shape, phenomenon) in SHAPES.into_iter().take(if missed { SHAPES.len() } else { 2 }) {
+        let whole = |node: u32| whole.get_or_init(|| cyclic.whole(order)).component_of(node) as usize;
+        let mut claimed = vec![false; cyclic.graph.nodes() + 1];
+        for (shape, phenomenon) in SHAPES.into_iter().take(if has_anti { SHAPES.len() } else { 2 }) {
             let level = phenomenon.level(order);
-            if order != Order::Free && self.report.violated.has(level) {
+            if order != Order::Free && self.report.violated.contains(level) {
                 continue;
             }
             let is_new = |group: &Vec<u32>| !claimed[whole(group[0])];
             let groups = match shape {
-                Shape::Any => tangle.groups(shape, order, &is_new)?,
+                CycleShape::Any => cyclic.groups(shape, order, &is_new)?,
                 _ if snapshots => Vec::new(),
-                _ => tangle.groups(shape, order, &is_new)?,
+                _ => cyclic.groups(shape, order, &is_new)?,
             };
             if groups.is_empty() {
                 // Weaker levels were already checked. The absence of a shape proves a level only if that shape
                 // characterizes the level.
                 let proves = match shape {
-                    Shape::Writes | Shape::Dependencies => order == Order::Free,
-                    Shape::Single => order != Order::RealTime,
-                    Shape::Nonadjacent | Shape::Any => true,
+                    CycleShape::Writes | CycleShape::Dependencies => order == Order::Free,
+                    CycleShape::Single => order != Order::RealTime,
+                    CycleShape::Nonadjacent | CycleShape::Any => true,
                 };
                 if proves && self.facts.known_orders() {
                     self.holds(level);
@@ -222,21 +241,21 @@ impl Check<'_, '_> {
             }
             self.violates(level);
             let groups: Vec<Vec<u32>> = groups.into_iter().filter(is_new).collect();
-            self.cycle(tangle, shape, order, &groups);
+            self.cycle(cyclic, shape, order, &groups);
             groups.iter().for_each(|group| claimed[whole(group[0])] = true);
         }
         Ok(())
     }
 
     /// Reports the smallest cycle in `groups`.
-    fn cycle(&mut self, tangle: &Tangle, shape: Shape, order: Order, groups: &[Vec<u32>]) {
+    fn cycle(&mut self, cyclic: &CyclicSubgraph, shape: CycleShape, order: Order, groups: &[Vec<u32>]) {
         // Small groups have small cycles.
-        const TRIED: usize = 32;
+        const MAX_GROUPS: usize = 32;
         let mut by_size: Vec<&Vec<u32>> = groups.iter().collect();
         by_size.sort_by_key(|group| group.len());
         let mut smallest: Option<Cycle> = None;
-        for group in by_size.into_iter().take(TRIED) {
-            let cycle = tangle.smallest(group, shape, order, &mut self.effort);
+        for group in by_size.into_iter().take(MAX_GROUPS) {
+            let cycle = cyclic.smallest(group, shape, order, &mut self.effort);
             if let Some(cycle) = cycle
                 && smallest.as_ref().is_none_or(|smallest| cycle.len() < smallest.len())
             {
@@ -247,48 +266,48 @@ impl Check<'_, '_> {
             }
         }
         if let Some(cycle) = smallest {
-            self.tell(justify::links(self.facts, &[], &cycle), groups.len());
+            self.report_cycle(justify::links(self.facts, &[], &cycle), groups.len());
         }
     }
 
-    fn tell(&mut self, links: Vec<anomaly::Link>, count: usize) {
-        let (phenomenon, order) = justify::name(&links);
-        let evidence = Evidence::Cycle(links);
+    fn report_cycle(&mut self, links: Vec<anomaly::CycleEdge>, count: usize) {
+        let (phenomenon, order) = justify::classify(&links);
+        let evidence = AnomalyEvidence::Cycle(links);
         self.report.anomalies.push(Anomaly { phenomenon, order, count, evidence });
     }
 
     /// Decides the levels between read committed and snapshots, where no cycle has done so.
     fn views(&mut self) -> Result<(), OutOfTime> {
         let levels = [
-            (Level::Causal, View::Causal, true, Phenomenon::CausalityViolation),
-            (Level::SessionReadAtomic, View::Atomic, true, Phenomenon::FracturedRead),
-            (Level::SessionMonotonicAtomicView, View::Monotonic, true, Phenomenon::NonMonotonicView),
-            (Level::ReadAtomic, View::Atomic, false, Phenomenon::FracturedRead),
-            (Level::MonotonicAtomicView, View::Monotonic, false, Phenomenon::NonMonotonicView),
+            (Level::Causal, VisibilityRule::Causal, true, Phenomenon::CausalityViolation),
+            (Level::SessionReadAtomic, VisibilityRule::Atomic, true, Phenomenon::FracturedRead),
+            (Level::SessionMonotonicAtomicView, VisibilityRule::Monotonic, true, Phenomenon::NonMonotonicView),
+            (Level::ReadAtomic, VisibilityRule::Atomic, false, Phenomenon::FracturedRead),
+            (Level::MonotonicAtomicView, VisibilityRule::Monotonic, false, Phenomenon::NonMonotonicView),
         ];
         for (level, view, sessions, phenomenon) in levels {
-            if !self.open(level) || !self.asked.has(level) {
+            if !self.is_undecided(level) || !self.requested.contains(level) {
                 continue;
             }
             let order = if sessions { Order::Session } else { Order::Free };
             let evidence = match weak::decide(self.facts, view, sessions, self.limits.until) {
-                Outcome::Holds => {
+                WeakLevelResult::Holds => {
                     self.holds(level);
                     continue;
                 }
-                Outcome::OutOfTime => return Err(OutOfTime),
-                Outcome::Missed { reader, writer, key } => {
-                    let way = self.way(writer, reader, sessions);
-                    justify::before_all(self.facts, reader, writer, key, way)
+                WeakLevelResult::OutOfTime => return Err(OutOfTime),
+                WeakLevelResult::Missed { reader, writer, key } => {
+                    let path = self.path(writer, reader, sessions);
+                    justify::stale_initial_read(self.facts, reader, writer, key, path)
                 }
-                Outcome::Cyclic { graph, forced } => {
-                    let components = Components::new(&graph, weak::EVERY, None);
-                    let starts = components.entangled(&graph, weak::EVERY, None);
-                    let here = |start: u32, node: u32| (start == node).then_some(Close::Here);
-                    let cycle = Walk::new(&graph, weak::EVERY, &starts, &mut self.effort)
+                WeakLevelResult::Cyclic { graph, forced } => {
+                    let components = Components::new(&graph, weak::ALL_KINDS, None);
+                    let starts = components.cyclic_nodes(&graph, weak::ALL_KINDS, None);
+                    let here = |start: u32, node: u32| (start == node).then_some(CycleClosure::AtStart);
+                    let cycle = CycleSearch::new(&graph, weak::ALL_KINDS, &starts, &mut self.effort)
                         .until(self.limits.until)
                         .shortest(here);
-                    Evidence::Cycle(justify::links(self.facts, &forced, &cycle.unwrap_or_default()))
+                    AnomalyEvidence::Cycle(justify::links(self.facts, &forced, &cycle.unwrap_or_default()))
                 }
             };
             self.violates(level);
@@ -304,48 +323,50 @@ impl Check<'_, '_> {
             return Ok(());
         }
         let levels = [
-            (Level::StrictSerializable, Rule::Serial, Phenomenon::NoSerialOrder),
-            (Level::StrongSnapshotIsolation, Rule::Snapshot, Phenomenon::NoSnapshots),
-            (Level::SessionSerializable, Rule::Serial, Phenomenon::NoSerialOrder),
-            (Level::SessionSnapshotIsolation, Rule::Snapshot, Phenomenon::NoSnapshots),
-            (Level::Serializable, Rule::Serial, Phenomenon::NoSerialOrder),
-            (Level::SnapshotIsolation, Rule::Snapshot, Phenomenon::NoSnapshots),
-            (Level::ParallelSnapshotIsolation, Rule::Dependent, Phenomenon::NoVersionOrder),
-            (Level::ConsistentView, Rule::Dependent, Phenomenon::NoVersionOrder),
+            (Level::StrictSerializable, OrderRule::Serial, Phenomenon::NoSerialOrder),
+            (Level::StrongSnapshotIsolation, OrderRule::Snapshot, Phenomenon::NoSnapshots),
+            (Level::SessionSerializable, OrderRule::Serial, Phenomenon::NoSerialOrder),
+            (Level::SessionSnapshotIsolation, OrderRule::Snapshot, Phenomenon::NoSnapshots),
+            (Level::Serializable, OrderRule::Serial, Phenomenon::NoSerialOrder),
+            (Level::SnapshotIsolation, OrderRule::Snapshot, Phenomenon::NoSnapshots),
+            (Level::ParallelSnapshotIsolation, OrderRule::Dependent, Phenomenon::NoVersionOrder),
+            (Level::ConsistentView, OrderRule::Dependent, Phenomenon::NoVersionOrder),
         ];
         for (level, rule, phenomenon) in levels {
-            if !self.open(level) || !self.asked.has(level) || (level.order() == Order::RealTime && !facts.history.timed)
+            if !self.is_undecided(level)
+                || !self.requested.contains(level)
+                || (level.order() == Order::RealTime && !facts.history.timed)
             {
                 continue;
             }
             match orders::decide(facts, rule, level.order(), self.limits) {
-                Answer::Holds(order) => {
+                OrderResult::Holds(order) => {
                     self.holds(level);
-                    if certify && rule == Rule::Serial && self.report.order.is_none() {
+                    if certify && rule == OrderRule::Serial && self.report.order.is_none() {
                         self.report.order = Some(order);
                     }
                 }
-                Answer::Fails(core) => {
+                OrderResult::Fails(core) => {
                     let evidence = subhistory::smallest(facts.history, core, rule, level.order(), self.limits);
                     self.violates(level);
-                    let (order, evidence) = (level.order(), Evidence::Together(evidence));
+                    let (order, evidence) = (level.order(), AnomalyEvidence::Together(evidence));
                     self.report.anomalies.push(Anomaly { phenomenon, order, count: 1, evidence });
                 }
-                Answer::OutOfTime => return Err(OutOfTime),
-                Answer::OutOfMemory => {}
+                OrderResult::OutOfTime => return Err(OutOfTime),
+                OrderResult::OutOfMemory => {}
             }
         }
         Ok(())
     }
 
     /// A shortest path of read and session edges between two transactions.
-    fn way(&mut self, from: u32, to: u32, sessions: bool) -> Cycle {
+    fn path(&mut self, from: u32, to: u32, sessions: bool) -> Cycle {
         let mut edges = Vec::new();
-        Dependencies(self.facts).each_lasting(sessions, |from, to, why| edges.push((from, to, why)));
-        edges.retain(|(.., why)| *why != Why::Write);
+        Dependencies(self.facts).each_fixed(sessions, |from, to, why| edges.push((from, to, why)));
+        edges.retain(|(.., why)| *why != DependencyKind::Write);
         let graph = Graph::new(self.facts.history.len(), &edges);
-        let arrives = |_: u32, node: u32| (node == to).then_some(Close::Here);
-        Walk::new(&graph, weak::EVERY, &[from], &mut self.effort)
+        let arrives = |_: u32, node: u32| (node == to).then_some(CycleClosure::AtStart);
+        CycleSearch::new(&graph, weak::ALL_KINDS, &[from], &mut self.effort)
             .until(self.limits.until)
             .shortest(arrives)
             .unwrap_or_default()
@@ -354,14 +375,14 @@ impl Check<'_, '_> {
 
 /// A serial order consistent with real time. Sorts by earliest reachable completion, which never decreases along a
 /// dependency or real-time edge.
-fn serial(facts: &Facts<'_>, components: &Components) -> Vec<u32> {
+fn serial(facts: &HistoryFacts<'_>, components: &Components) -> Vec<u32> {
     let mut order = components.order();
     order.retain(|node| facts.committed.get(*node as usize).copied().unwrap_or(false));
     order.sort_by_key(|node| components.earliest(*node));
     order
 }
 
-impl Facts<'_> {
+impl HistoryFacts<'_> {
     /// Whether every order of versions is known.
     pub(crate) fn known_orders(&self) -> bool {
         self.tails.is_empty()

@@ -7,19 +7,19 @@
 //! and closes a shorter cycle. So a real-time cycle exists exactly if a transaction reaches, through other edges, one
 //! that completed before it began. The same traversal computes each node's earliest reachable completion.
 
-use crate::graph::{Graph, Mask};
+use crate::graph::{EdgeMask, Graph};
 use crate::history::NONE;
 
 /// When nodes begin and end in real time.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Clock<'a> {
+pub(crate) struct NodeTimes<'a> {
     pub(crate) begins: &'a [u32],
     pub(crate) ends: &'a [u32],
 }
 
 /// Per-node traversal state.
 #[derive(Clone, Copy, Debug, Default)]
-struct Mark {
+struct NodeMark {
     /// Zero if unvisited. After the traversal, the component number in topological order.
     component: u32,
     /// The earliest completion among reachable nodes, including this one.
@@ -29,18 +29,18 @@ struct Mark {
 /// The strongly connected components of a graph.
 #[derive(Clone, Debug)]
 pub(crate) struct Components {
-    marks: Vec<Mark>,
+    marks: Vec<NodeMark>,
     /// How many components of two or more nodes there are.
     pub(crate) cycles: usize,
 }
 
 impl Components {
     /// Finds the components over the edge kinds in `reasons`. O(nodes + edges).
-    pub(crate) fn new(graph: &Graph, reasons: Mask, clock: Option<Clock<'_>>) -> Components {
+    pub(crate) fn new(graph: &Graph, reasons: EdgeMask, clock: Option<NodeTimes<'_>>) -> Components {
         let nodes = graph.nodes();
-        let mut marks: Vec<Mark> = match clock {
-            None => vec![Mark { component: 0, earliest: NONE }; nodes],
-            Some(clock) => clock.ends.iter().map(|end| Mark { component: 0, earliest: *end }).collect(),
+        let mut marks: Vec<NodeMark> = match clock {
+            None => vec![NodeMark { component: 0, earliest: NONE }; nodes],
+            Some(clock) => clock.ends.iter().map(|end| NodeMark { component: 0, earliest: *end }).collect(),
         };
         let mut cycles = 0;
         let mut index = 1u32;
@@ -61,7 +61,7 @@ impl Components {
                 let edges = graph.from(*node);
                 while let Some(edge) = edges.get(*next as usize) {
                     *next += 1;
-                    if !reasons.has(edge.why()) {
+                    if !reasons.has(edge.kind()) {
                         continue;
                     }
                     let other = marks[edge.to() as usize];
@@ -93,7 +93,7 @@ impl Components {
                         break;
                     }
                     waiting.pop();
-                    marks[other as usize] = Mark { component, earliest: own.earliest };
+                    marks[other as usize] = NodeMark { component, earliest: own.earliest };
                     index -= 1;
                     size += 1;
                 }
@@ -107,7 +107,7 @@ impl Components {
 
     /// A node's component. Numbers are at least 1 and in topological order.
     #[inline]
-    pub(crate) fn of(&self, node: u32) -> u32 {
+    pub(crate) fn component_of(&self, node: u32) -> u32 {
         self.marks[node as usize].component
     }
 
@@ -118,7 +118,7 @@ impl Components {
     }
 
     /// Whether some node reaches one that completed before it began.
-    pub(crate) fn against_time(&self, clock: Clock<'_>) -> bool {
+    pub(crate) fn has_realtime_cycle(&self, clock: NodeTimes<'_>) -> bool {
         clock.begins.iter().zip(&self.marks).any(|(begin, mark)| mark.earliest < *begin)
     }
 
@@ -131,33 +131,33 @@ impl Components {
 
     /// The nodes in topological order, with each component contiguous. O(nodes).
     pub(crate) fn order(&self) -> Vec<u32> {
-        let mut places = self.sizes();
+        let mut offsets = self.sizes();
         let mut sum = 0;
-        for place in &mut places {
-            (sum, *place) = (sum + *place, sum);
+        for offset in &mut offsets {
+            (sum, *offset) = (sum + *offset, sum);
         }
         let mut order = vec![0; self.marks.len()];
         for (node, mark) in self.marks.iter().enumerate() {
-            let place = &mut places[mark.component as usize];
-            order[*place as usize] = node as u32;
-            *place += 1;
+            let offset = &mut offsets[mark.component as usize];
+            order[*offset as usize] = node as u32;
+            *offset += 1;
         }
         order
     }
 
     /// The nodes on any cycle, also on those that real time closes, in ascending order.
-    pub(crate) fn entangled(&self, graph: &Graph, reasons: Mask, clock: Option<Clock<'_>>) -> Vec<u32> {
+    pub(crate) fn cyclic_nodes(&self, graph: &Graph, reasons: EdgeMask, clock: Option<NodeTimes<'_>>) -> Vec<u32> {
         let sizes = self.sizes();
-        let cyclic = |node: u32| sizes[self.of(node) as usize] > 1;
+        let cyclic = |node: u32| sizes[self.component_of(node) as usize] > 1;
         let Some(clock) = clock else { return (0..graph.nodes() as u32).filter(|node| cyclic(*node)).collect() };
         // The latest invocation among the nodes that reach each node.
         let mut latest = clock.begins.to_vec();
         let order = self.order();
-        for members in order.chunk_by(|a, b| self.of(*a) == self.of(*b)) {
+        for members in order.chunk_by(|a, b| self.component_of(*a) == self.component_of(*b)) {
             let last = members.iter().map(|node| latest[*node as usize]).max().unwrap_or(0);
             for node in members {
                 latest[*node as usize] = last;
-                for edge in graph.from(*node).iter().filter(|edge| reasons.has(edge.why())) {
+                for edge in graph.from(*node).iter().filter(|edge| reasons.has(edge.kind())) {
                     let other = &mut latest[edge.to() as usize];
                     *other = last.max(*other);
                 }

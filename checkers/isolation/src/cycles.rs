@@ -8,14 +8,14 @@ use std::time::Instant;
 
 use duress_checker_api::isolation::Order;
 
-use crate::components::{Clock, Components};
-use crate::graph::{Graph, Mask, Why};
+use crate::components::{Components, NodeTimes};
+use crate::graph::{DependencyKind, EdgeMask, Graph};
 use crate::history::NONE;
 use crate::weak::deadline::Deadline;
 
 /// Kinds of cycles, the worst first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Shape {
+pub(crate) enum CycleShape {
     /// Only writes.
     Writes,
     /// No anti-dependency.
@@ -29,63 +29,63 @@ pub(crate) enum Shape {
 }
 
 /// Transactions that are on cycles, and the edges between them.
-pub(crate) struct Tangle {
+pub(crate) struct CyclicSubgraph {
     pub(crate) graph: Graph,
     /// The nodes' numbers in the whole graph.
     pub(crate) origin: Vec<u32>,
     begins: Vec<u32>,
     ends: Vec<u32>,
     /// The doubled graph whose paths have no adjacent anti-dependencies.
-    apart: Graph,
+    nonadjacent: Graph,
     /// Node times for the doubled graphs.
-    halved_begins: Vec<u32>,
-    halved_ends: Vec<u32>,
+    doubled_begins: Vec<u32>,
+    doubled_ends: Vec<u32>,
     until: Option<Instant>,
 }
 
 /// The nodes of a cycle, each with the kind of its outgoing edge.
-pub(crate) type Cycle = Vec<(u32, Why)>;
+pub(crate) type Cycle = Vec<(u32, DependencyKind)>;
 
 /// The deadline passed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct OutOfTime;
 
 /// The edge kinds allowed for a shape and an order.
-fn mask(shape: Shape, order: Order) -> Mask {
+fn mask(shape: CycleShape, order: Order) -> EdgeMask {
     let mask = match shape {
-        Shape::Writes => Mask::of(&[Why::Write]),
-        Shape::Dependencies => Mask::of(&[Why::Write, Why::Read]),
-        _ => Mask::of(&[Why::Write, Why::Read, Why::Anti]),
+        CycleShape::Writes => EdgeMask::from_kinds(&[DependencyKind::Write]),
+        CycleShape::Dependencies => EdgeMask::from_kinds(&[DependencyKind::Write, DependencyKind::Read]),
+        _ => EdgeMask::from_kinds(&[DependencyKind::Write, DependencyKind::Read, DependencyKind::Anti]),
     };
     match order {
-        Order::Session => mask.and(Why::Session),
+        Order::Session => mask.and(DependencyKind::Session),
         // Real-time order implies session order.
         Order::Free | Order::RealTime => mask,
     }
 }
 
 /// How many edges may be followed to find the smallest cycles.
-pub(crate) const EFFORT: u64 = 100_000_000;
+pub(crate) const MAX_EDGE_VISITS: u64 = 100_000_000;
 
-impl Tangle {
+impl CyclicSubgraph {
     /// The subgraph induced by `nodes`. `clock` is indexed by the nodes of `whole`.
-    pub(crate) fn new(whole: &Graph, nodes: Vec<u32>, clock: Clock<'_>, until: Option<Instant>) -> Tangle {
-        let graph = whole.among(&nodes);
+    pub(crate) fn new(whole: &Graph, nodes: Vec<u32>, clock: NodeTimes<'_>, until: Option<Instant>) -> CyclicSubgraph {
+        let graph = whole.subgraph(&nodes);
         let begins: Vec<u32> = nodes.iter().map(|node| clock.begins[*node as usize]).collect();
         let ends: Vec<u32> = nodes.iter().map(|node| clock.ends[*node as usize]).collect();
         // A real-time edge is not an anti-dependency, so it leads from either copy to the even one.
-        let halved_begins = begins.iter().flat_map(|begin| [*begin, 0]).collect();
-        let halved_ends = ends.iter().flat_map(|end| [*end, *end]).collect();
-        let apart = graph.without_neighbours();
-        Tangle { graph, origin: nodes, begins, ends, apart, halved_begins, halved_ends, until }
+        let doubled_begins = begins.iter().flat_map(|begin| [*begin, 0]).collect();
+        let doubled_ends = ends.iter().flat_map(|end| [*end, *end]).collect();
+        let nonadjacent = graph.without_adjacent_anti();
+        CyclicSubgraph { graph, origin: nodes, begins, ends, nonadjacent, doubled_begins, doubled_ends, until }
     }
 
-    fn clock(&self) -> Clock<'_> {
-        Clock { begins: &self.begins, ends: &self.ends }
+    fn clock(&self) -> NodeTimes<'_> {
+        NodeTimes { begins: &self.begins, ends: &self.ends }
     }
 
-    fn clock_halved(&self) -> Clock<'_> {
-        Clock { begins: &self.halved_begins, ends: &self.halved_ends }
+    fn doubled_clock(&self) -> NodeTimes<'_> {
+        NodeTimes { begins: &self.doubled_begins, ends: &self.doubled_ends }
     }
 
     fn in_time(&self) -> Result<(), OutOfTime> {
@@ -97,16 +97,16 @@ impl Tangle {
 
     /// The strongly connected components over all dependency kinds.
     pub(crate) fn whole(&self, order: Order) -> Components {
-        Components::new(&self.graph, mask(Shape::Any, order), None)
+        Components::new(&self.graph, mask(CycleShape::Any, order), None)
     }
 
     /// Whether every cycle has two anti-dependencies in a row, with the order of sessions and, if there is one,
     /// of real time.
     pub(crate) fn keeps_snapshots(&self, timed: bool) -> Result<bool, OutOfTime> {
         self.in_time()?;
-        let clock = timed.then(|| self.clock_halved());
-        let components = Components::new(&self.apart, mask(Shape::Nonadjacent, Order::Session), clock);
-        Ok(components.cycles == 0 && clock.is_none_or(|clock| !components.against_time(clock)))
+        let clock = timed.then(|| self.doubled_clock());
+        let components = Components::new(&self.nonadjacent, mask(CycleShape::Nonadjacent, Order::Session), clock);
+        Ok(components.cycles == 0 && clock.is_none_or(|clock| !components.has_realtime_cycle(clock)))
     }
 
     /// The ascending nodes of each component with cycles of `shape`. Under real-time order they form one group. For a
@@ -114,14 +114,16 @@ impl Tangle {
     /// cycle without an anti-dependency.
     pub(crate) fn groups(
         &self,
-        shape: Shape,
+        shape: CycleShape,
         order: Order,
-        ask: &dyn Fn(&Vec<u32>) -> bool,
+        include: &dyn Fn(&Vec<u32>) -> bool,
     ) -> Result<Vec<Vec<u32>>, OutOfTime> {
         self.in_time()?;
-        if shape == Shape::Single && order != Order::RealTime {
+        if shape == CycleShape::Single && order != Order::RealTime {
             let mut found = Vec::new();
-            for group in self.groups(Shape::Nonadjacent, order, &|_| true)?.into_iter().filter(|group| ask(group)) {
+            for group in
+                self.groups(CycleShape::Nonadjacent, order, &|_| true)?.into_iter().filter(|group| include(group))
+            {
                 let nodes = self.with_single(&group, order)?;
                 if !nodes.is_empty() {
                     found.push(nodes);
@@ -130,38 +132,38 @@ impl Tangle {
             return Ok(found);
         }
         let reasons = mask(shape, order);
-        let halved = matches!(shape, Shape::Single | Shape::Nonadjacent);
+        let doubled = matches!(shape, CycleShape::Single | CycleShape::Nonadjacent);
         let layers;
         let graph = match shape {
-            Shape::Single => {
+            CycleShape::Single => {
                 layers = self.layers();
                 &layers
             }
-            Shape::Nonadjacent => &self.apart,
+            CycleShape::Nonadjacent => &self.nonadjacent,
             _ => &self.graph,
         };
-        let clock = Some(if halved { self.clock_halved() } else { self.clock() });
+        let clock = Some(if doubled { self.doubled_clock() } else { self.clock() });
         let clock = clock.filter(|_| order == Order::RealTime);
         let components = Components::new(graph, reasons, clock);
         if let Some(clock) = clock {
             // Nodes from which a real-time cycle starts.
             let late = |node: &u32| components.earliest(*node) < clock.begins[*node as usize];
             let late: Vec<u32> = (0..graph.nodes() as u32).filter(late).collect();
-            let late: Vec<u32> = late.into_iter().map(|node| if halved { node / 2 } else { node }).collect();
+            let late: Vec<u32> = late.into_iter().map(|node| if doubled { node / 2 } else { node }).collect();
             return Ok(if late.is_empty() { Vec::new() } else { vec![late] });
         }
         if components.cycles == 0 {
             return Ok(Vec::new());
         }
-        let mut nodes = components.entangled(graph, reasons, None);
-        nodes.sort_by_key(|node| components.of(*node));
+        let mut nodes = components.cyclic_nodes(graph, reasons, None);
+        nodes.sort_by_key(|node| components.component_of(*node));
         let original = |group: &[u32]| {
-            let mut group: Vec<u32> = group.iter().map(|node| if halved { node / 2 } else { *node }).collect();
+            let mut group: Vec<u32> = group.iter().map(|node| if doubled { node / 2 } else { *node }).collect();
             group.sort_unstable();
             group.dedup();
             group
         };
-        let grouped = nodes.chunk_by(|a, b| components.of(*a) == components.of(*b));
+        let grouped = nodes.chunk_by(|a, b| components.component_of(*a) == components.component_of(*b));
         let mut groups: Vec<Vec<u32>> = grouped.map(original).collect();
         groups.sort();
         Ok(groups)
@@ -170,13 +172,13 @@ impl Tangle {
     /// Some nodes whose write was missed by a transaction that depends on them. `group` must have no cycle without an
     /// anti-dependency.
     fn with_single(&self, group: &[u32], order: Order) -> Result<Vec<u32>, OutOfTime> {
-        let graph = self.graph.among(group);
-        let reasons = mask(Shape::Dependencies, order);
+        let graph = self.graph.subgraph(group);
+        let reasons = mask(CycleShape::Dependencies, order);
         let sorted = Components::new(&graph, reasons, None).order();
         // Anti-dependencies as (writer, reader).
         let mut missed: Vec<(u32, u32)> = Vec::new();
         for reader in 0..graph.nodes() as u32 {
-            let others = graph.from(reader).iter().filter(|edge| edge.why() == Why::Anti);
+            let others = graph.from(reader).iter().filter(|edge| edge.kind() == DependencyKind::Anti);
             missed.extend(others.map(|edge| (edge.to(), reader)));
         }
         missed.sort_unstable();
@@ -193,7 +195,7 @@ impl Tangle {
             for node in &sorted {
                 let own = reached[*node as usize];
                 if own != 0 {
-                    for edge in graph.from(*node).iter().filter(|edge| reasons.has(edge.why())) {
+                    for edge in graph.from(*node).iter().filter(|edge| reasons.has(edge.kind())) {
                         reached[edge.to() as usize] |= own;
                     }
                 }
@@ -213,32 +215,33 @@ impl Tangle {
 
     /// The smallest cycle of a shape that goes through one of some nodes, or a small one if finding the
     /// smallest takes too long; its nodes are numbered as in the whole graph.
-    pub(crate) fn smallest(&self, group: &[u32], shape: Shape, order: Order, effort: &mut u64) -> Option<Cycle> {
+    pub(crate) fn smallest(&self, group: &[u32], shape: CycleShape, order: Order, budget: &mut u64) -> Option<Cycle> {
         let reasons = mask(shape, order);
         let timed = order == Order::RealTime;
-        let halved = matches!(shape, Shape::Single | Shape::Nonadjacent);
-        let clock = if halved { self.clock_halved() } else { self.clock() };
+        let doubled = matches!(shape, CycleShape::Single | CycleShape::Nonadjacent);
+        let clock = if doubled { self.doubled_clock() } else { self.clock() };
         let in_time = |start: u32, node: u32| {
             let over = timed && clock.ends[node as usize] < clock.begins[start as usize];
-            over.then_some(Close::InTime)
+            over.then_some(CycleClosure::RealTime)
         };
-        let same = |start: u32, node: u32| (node == start).then_some(Close::Here).or_else(|| in_time(start, node));
+        let same =
+            |start: u32, node: u32| (node == start).then_some(CycleClosure::AtStart).or_else(|| in_time(start, node));
         let found = match shape {
-            Shape::Single => {
+            CycleShape::Single => {
                 let starts: Vec<u32> = group.iter().map(|node| node * 2).collect();
                 let either = |start: u32, node: u32| {
-                    (node | 1 == start | 1).then_some(Close::Here).or_else(|| in_time(start, node))
+                    (node | 1 == start | 1).then_some(CycleClosure::AtStart).or_else(|| in_time(start, node))
                 };
-                Walk::new(&self.layers(), reasons, &starts, effort).until(self.until).shortest(either)
+                CycleSearch::new(&self.layers(), reasons, &starts, budget).until(self.until).shortest(either)
             }
-            Shape::Nonadjacent => {
+            CycleShape::Nonadjacent => {
                 let starts: Vec<u32> = group.iter().flat_map(|node| [node * 2, node * 2 + 1]).collect();
-                Walk::new(&self.apart, reasons, &starts, effort).until(self.until).shortest(same)
+                CycleSearch::new(&self.nonadjacent, reasons, &starts, budget).until(self.until).shortest(same)
             }
-            _ => Walk::new(&self.graph, reasons, group, effort).until(self.until).shortest(same),
+            _ => CycleSearch::new(&self.graph, reasons, group, budget).until(self.until).shortest(same),
         };
-        let origin = |node: u32| self.origin[if halved { node / 2 } else { node } as usize];
-        found.map(|cycle| cycle.into_iter().map(|(node, why)| (origin(node), why)).collect())
+        let origin = |node: u32| self.origin[if doubled { node / 2 } else { node } as usize];
+        found.map(|cycle| cycle.into_iter().map(|(node, kind)| (origin(node), kind)).collect())
     }
 
     /// The graph whose paths have at most one anti-dependency: node 2n is n before that edge, 2n + 1 is n after it.
@@ -247,11 +250,11 @@ impl Tangle {
         let mut edges = Vec::with_capacity(graph.size() * 2);
         for node in 0..graph.nodes() as u32 {
             for edge in graph.from(node) {
-                let (to, why) = (edge.to() * 2, edge.why());
-                if why == Why::Anti {
-                    edges.push((node * 2, to + 1, why));
+                let (to, kind) = (edge.to() * 2, edge.kind());
+                if kind == DependencyKind::Anti {
+                    edges.push((node * 2, to + 1, kind));
                 } else {
-                    edges.extend([(node * 2, to, why), (node * 2 + 1, to + 1, why)]);
+                    edges.extend([(node * 2, to, kind), (node * 2 + 1, to + 1, kind)]);
                 }
             }
         }
@@ -261,55 +264,55 @@ impl Tangle {
 
 /// How a path closes into a cycle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Close {
+pub(crate) enum CycleClosure {
     /// The path returns to its start.
-    Here,
+    AtStart,
     /// A real-time edge leads from the path's end to its start.
-    InTime,
+    RealTime,
 }
 
 /// Breadth-first cycle search with an increasing depth limit.
-pub(crate) struct Walk<'a> {
+pub(crate) struct CycleSearch<'a> {
     graph: &'a Graph,
-    reasons: Mask,
+    reasons: EdgeMask,
     starts: &'a [u32],
-    effort: &'a mut u64,
+    budget: &'a mut u64,
     /// Per node: (parent, edge kind, number of the search that reached it).
-    from: Vec<(u32, Why, u32)>,
+    from: Vec<(u32, DependencyKind, u32)>,
     search: u32,
     deadline: Deadline,
 }
 
-impl<'a> Walk<'a> {
-    pub(crate) fn new(graph: &'a Graph, reasons: Mask, starts: &'a [u32], effort: &'a mut u64) -> Walk<'a> {
-        let from = vec![(NONE, Why::Via, 0); graph.nodes()];
-        Walk { graph, reasons, starts, effort, from, search: 0, deadline: Deadline::new(None) }
+impl<'a> CycleSearch<'a> {
+    pub(crate) fn new(graph: &'a Graph, reasons: EdgeMask, starts: &'a [u32], budget: &'a mut u64) -> CycleSearch<'a> {
+        let from = vec![(NONE, DependencyKind::Via, 0); graph.nodes()];
+        CycleSearch { graph, reasons, starts, budget, from, search: 0, deadline: Deadline::new(None) }
     }
 
     /// After `until`, the walk settles for the first cycle that it finds.
-    pub(crate) fn until(self, until: Option<Instant>) -> Walk<'a> {
-        Walk { deadline: Deadline::new(until), ..self }
+    pub(crate) fn until(self, until: Option<Instant>) -> CycleSearch<'a> {
+        CycleSearch { deadline: Deadline::new(until), ..self }
     }
 
     /// The shortest cycle through a start node. Tries lengths up to 4 everywhere first, then finds any cycle and
     /// improves on it while the budget lasts.
-    pub(crate) fn shortest(mut self, closes: impl Fn(u32, u32) -> Option<Close>) -> Option<Cycle> {
+    pub(crate) fn shortest(mut self, closes: impl Fn(u32, u32) -> Option<CycleClosure>) -> Option<Cycle> {
         let starts = self.starts;
-        for most in 2..=4 {
+        for max_len in 2..=4 {
             for start in starts {
-                if *self.effort == 0 {
+                if *self.budget == 0 {
                     break;
                 }
-                if let Some(cycle) = self.back(*start, most, true, &closes) {
+                if let Some(cycle) = self.search_from(*start, max_len, true, &closes) {
                     return Some(cycle);
                 }
             }
         }
         let mut best: Option<Cycle> = None;
         for start in starts {
-            let most = best.as_ref().map_or(usize::MAX, |best| best.len() - 1);
-            best = self.back(*start, most, best.is_some(), &closes).or(best);
-            if best.is_some() && *self.effort == 0 {
+            let max_len = best.as_ref().map_or(usize::MAX, |best| best.len() - 1);
+            best = self.search_from(*start, max_len, best.is_some(), &closes).or(best);
+            if best.is_some() && *self.budget == 0 {
                 break;
             }
         }
@@ -317,36 +320,36 @@ impl<'a> Walk<'a> {
     }
 
     /// A cycle through `start` with at most `max_len` nodes.
-    fn back(
+    fn search_from(
         &mut self,
         start: u32,
-        most: usize,
+        max_len: usize,
         limited: bool,
-        closes: &impl Fn(u32, u32) -> Option<Close>,
+        closes: &impl Fn(u32, u32) -> Option<CycleClosure>,
     ) -> Option<Cycle> {
         self.search += 1;
         let mut level = vec![start];
         let mut next = Vec::new();
         let mut depth = 0;
-        while !level.is_empty() && depth < most {
+        while !level.is_empty() && depth < max_len {
             depth += 1;
             for node in level.drain(..) {
-                for edge in self.graph.from(node).iter().filter(|edge| self.reasons.has(edge.why())) {
-                    *self.effort = self.effort.saturating_sub(1);
+                for edge in self.graph.from(node).iter().filter(|edge| self.reasons.has(edge.kind())) {
+                    *self.budget = self.budget.saturating_sub(1);
                     let to = edge.to();
                     let closed = closes(start, to);
-                    if let Some(close) = closed.filter(|close| depth < most || *close == Close::Here) {
-                        return Some(self.cycle(start, node, edge.why(), (to, close)));
+                    if let Some(close) = closed.filter(|close| depth < max_len || *close == CycleClosure::AtStart) {
+                        return Some(self.cycle(start, node, edge.kind(), (to, close)));
                     }
                     if self.from[to as usize].2 != self.search && to != start {
-                        self.from[to as usize] = (node, edge.why(), self.search);
+                        self.from[to as usize] = (node, edge.kind(), self.search);
                         next.push(to);
                     }
                 }
-                if *self.effort > 0 && self.deadline.passed(self.graph.from(node).len()) {
-                    *self.effort = 0;
+                if *self.budget > 0 && self.deadline.passed(self.graph.from(node).len()) {
+                    *self.budget = 0;
                 }
-                if limited && *self.effort == 0 {
+                if limited && *self.budget == 0 {
                     return None;
                 }
             }
@@ -355,16 +358,16 @@ impl<'a> Walk<'a> {
         None
     }
 
-    fn cycle(&self, start: u32, node: u32, why: Why, (last, close): (u32, Close)) -> Cycle {
+    fn cycle(&self, start: u32, node: u32, kind: DependencyKind, (last, close): (u32, CycleClosure)) -> Cycle {
         let mut cycle = Vec::new();
-        if close == Close::InTime {
-            cycle.push((last, Why::RealTime));
+        if close == CycleClosure::RealTime {
+            cycle.push((last, DependencyKind::RealTime));
         }
-        cycle.push((node, why));
+        cycle.push((node, kind));
         let mut at = node;
         while at != start {
-            let (from, why, _) = self.from[at as usize];
-            cycle.push((from, why));
+            let (from, kind, _) = self.from[at as usize];
+            cycle.push((from, kind));
             at = from;
         }
         cycle.reverse();

@@ -5,24 +5,24 @@ use std::collections::BTreeMap;
 use duress_checker_api::isolation::{KeyOrder, Phenomenon};
 use duress_core::history::Value;
 
-use crate::anomaly::{Anomaly, Because, Evidence, Link};
-use crate::history::{Kind, NONE};
+use crate::anomaly::{Anomaly, AnomalyEvidence, CycleEdge, EdgeEvidence};
+use crate::history::{NONE, TransactionKind};
 use crate::read::{Read, short};
 
 /// A diagram edge: (source, target, label).
 pub type Arrow = (usize, usize, String);
 
 /// Explains the anomalies of one history.
-pub struct Story<'a, 'h> {
+pub struct AnomalyExplainer<'a, 'h> {
     read: &'a Read<'h>,
     /// Formats a transaction's location, such as `lines 4 to 9`.
-    place: &'a dyn Fn(u32) -> String,
+    location: &'a dyn Fn(u32) -> String,
     /// Formats a transaction's micro-operations.
-    words: &'a dyn Fn(u32) -> String,
+    description: &'a dyn Fn(u32) -> String,
 }
 
 /// Formats a value without quotes or a keyword's colon.
-fn word(value: &Value) -> String {
+fn bare_name(value: &Value) -> String {
     match value {
         Value::Text(text) => text.to_string(),
         Value::Keyword(name) => name.to_string(),
@@ -32,7 +32,7 @@ fn word(value: &Value) -> String {
 
 /// A rendered anomaly.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Told {
+pub struct AnomalyExplanation {
     /// A one-line summary.
     pub headline: String,
     /// The transactions, followed by the steps of the proof.
@@ -41,17 +41,21 @@ pub struct Told {
     pub transactions: Vec<u32>,
 }
 
-impl<'a, 'h> Story<'a, 'h> {
+impl<'a, 'h> AnomalyExplainer<'a, 'h> {
     /// Creates an explainer with callbacks that locate and describe a transaction.
-    pub fn new(read: &'a Read<'h>, place: &'a dyn Fn(u32) -> String, words: &'a dyn Fn(u32) -> String) -> Self {
-        Story { read, place, words }
+    pub fn new(
+        read: &'a Read<'h>,
+        location: &'a dyn Fn(u32) -> String,
+        description: &'a dyn Fn(u32) -> String,
+    ) -> Self {
+        AnomalyExplainer { read, location, description }
     }
 
     /// The element and the set that a version stands for, if it does.
     fn element(&self, version: u32) -> Option<(String, String)> {
         let (_, key) = self.read.key(self.read.history.key_of[version as usize]);
         match key.as_sequence().filter(|_| self.read.sets)? {
-            [element, set] => Some((short(element), word(set))),
+            [element, set] => Some((short(element), bare_name(set))),
             _ => None,
         }
     }
@@ -59,8 +63,8 @@ impl<'a, 'h> Story<'a, 'h> {
     /// A key by its name.
     fn key(&self, key: u32) -> String {
         match self.read.key(key) {
-            (Some(object), key) => format!("{} of {}", word(&key), word(&object)),
-            (None, key) => word(&key),
+            (Some(object), key) => format!("{} of {}", bare_name(&key), bare_name(&object)),
+            (None, key) => bare_name(&key),
         }
     }
 
@@ -73,7 +77,7 @@ impl<'a, 'h> Story<'a, 'h> {
     }
 
     /// `5 of x`.
-    fn thing(&self, version: u32) -> String {
+    fn value_of_key(&self, version: u32) -> String {
         let (value, key) = self.element(version).unwrap_or_else(|| (self.value(version), self.key_of(version)));
         format!("{value} of {key}")
     }
@@ -84,100 +88,102 @@ impl<'a, 'h> Story<'a, 'h> {
             return format!("addition of {element} to {set}");
         }
         let verb = match self.read.history.kind {
-            Kind::ListAppend => "append",
-            Kind::Register => "write",
+            TransactionKind::ListAppend => "append",
+            TransactionKind::Register => "write",
         };
         format!("{verb} of {} to {}", self.value(version), self.key_of(version))
     }
 
     /// The nodes and edges of a cycle's diagram. Node names match the text explanation.
     pub fn draw(&self, anomaly: &Anomaly) -> Option<(Vec<String>, Vec<Arrow>)> {
-        let Evidence::Cycle(links) = &anomaly.evidence else { return None };
+        let AnomalyEvidence::Cycle(links) = &anomaly.evidence else { return None };
         let names = (1..=links.len()).map(|number| format!("T{number}")).collect();
-        let words = |link: &Link| match link.because {
-            Because::Read { version } => format!("was seen: {}", self.thing(version)),
-            Because::Missed { missed, .. } => format!("missed {}", self.thing(missed)),
-            Because::Overwrote { later, .. } => format!("came before {} of {}", self.value(later), self.key_of(later)),
-            Because::Session => "same session".to_string(),
-            Because::RealTime => "was over before".to_string(),
-            Because::Forced { version, .. } => {
+        let description = |link: &CycleEdge| match link.because {
+            EdgeEvidence::Read { version } => format!("was seen: {}", self.value_of_key(version)),
+            EdgeEvidence::Missed { missed, .. } => format!("missed {}", self.value_of_key(missed)),
+            EdgeEvidence::Overwrote { later, .. } => {
+                format!("came before {} of {}", self.value(later), self.key_of(later))
+            }
+            EdgeEvidence::Session => "same session".to_string(),
+            EdgeEvidence::RealTime => "was over before".to_string(),
+            EdgeEvidence::Forced { version, .. } => {
                 format!("must come before {} of {}", self.value(version), self.key_of(version))
             }
         };
-        let edge = |(at, link): (usize, &Link)| (at, (at + 1) % links.len(), words(link));
+        let edge = |(at, link): (usize, &CycleEdge)| (at, (at + 1) % links.len(), description(link));
         Some((names, links.iter().enumerate().map(edge).collect()))
     }
 
     /// Explains an anomaly.
-    pub fn tell(&self, anomaly: &Anomaly) -> Told {
+    pub fn explain(&self, anomaly: &Anomaly) -> AnomalyExplanation {
         let transactions = anomaly.evidence.transactions(&self.read.history.writer);
         // Number the cycle's transactions first, in cycle order, then any witnesses.
         let mut numbered: Vec<u32> = match &anomaly.evidence {
-            Evidence::Cycle(links) => links.iter().map(|link| link.from).collect(),
-            Evidence::Read { reader, .. } => vec![*reader],
-            Evidence::Pair { first, .. } => vec![*first],
-            Evidence::Together(transactions) => transactions.clone(),
+            AnomalyEvidence::Cycle(links) => links.iter().map(|link| link.from).collect(),
+            AnomalyEvidence::Read { reader, .. } => vec![*reader],
+            AnomalyEvidence::Pair { first, .. } => vec![*first],
+            AnomalyEvidence::Together(transactions) => transactions.clone(),
         };
-        let mut places: BTreeMap<u32, usize> =
+        let mut numbers: BTreeMap<u32, usize> =
             numbered.iter().copied().enumerate().rev().map(|(at, it)| (it, at)).collect();
         for transaction in &transactions {
-            places.entry(*transaction).or_insert_with(|| {
+            numbers.entry(*transaction).or_insert_with(|| {
                 numbered.push(*transaction);
                 numbered.len() - 1
             });
         }
         let name = |transaction: u32| {
-            let place = places.get(&transaction);
-            place.map_or_else(|| "nobody".to_string(), |place| format!("T{}", place + 1))
+            let location = numbers.get(&transaction);
+            location.map_or_else(|| "nobody".to_string(), |location| format!("T{}", location + 1))
         };
         let mut lines: Vec<String> = Vec::new();
         // Limit the number of transactions described for long cycles.
-        const MOST: usize = 12;
-        for transaction in numbered.iter().take(MOST) {
-            let (words, place) = ((self.words)(*transaction), (self.place)(*transaction));
-            lines.push(format!("{}: {words} ({place})", name(*transaction)));
+        const MAX_LISTED: usize = 12;
+        for transaction in numbered.iter().take(MAX_LISTED) {
+            let (description, location) = ((self.description)(*transaction), (self.location)(*transaction));
+            lines.push(format!("{}: {description} ({location})", name(*transaction)));
         }
-        if numbered.len() > MOST {
-            lines.push(format!("… and {} more", numbered.len() - MOST));
+        if numbered.len() > MAX_LISTED {
+            lines.push(format!("… and {} more", numbered.len() - MAX_LISTED));
         }
         match &anomaly.evidence {
-            Evidence::Cycle(links) => {
-                lines.extend(links.iter().take(MOST * 2).map(|link| format!("- {}", self.link(link, &name))));
-                if links.len() > MOST * 2 {
-                    lines.push(format!("- … and {} steps more, back to T1", links.len() - MOST * 2));
+            AnomalyEvidence::Cycle(links) => {
+                lines.extend(links.iter().take(MAX_LISTED * 2).map(|link| format!("- {}", self.link(link, &name))));
+                if links.len() > MAX_LISTED * 2 {
+                    lines.push(format!("- … and {} steps more, back to T1", links.len() - MAX_LISTED * 2));
                 }
             }
-            Evidence::Read { reader, version } => {
-                lines.push(format!("- {}", self.strange(anomaly, *reader, *version, &name)))
+            AnomalyEvidence::Read { reader, version } => {
+                lines.push(format!("- {}", self.illegal_read(anomaly, *reader, *version, &name)))
             }
-            Evidence::Pair { first, second, key } => {
+            AnomalyEvidence::Pair { first, second, key } => {
                 lines.push(format!("- {}", self.pair(anomaly.phenomenon, *first, *second, *key, &name)));
             }
-            Evidence::Together(_) => lines.push("- no order of their writes explains all of their reads".into()),
+            AnomalyEvidence::Together(_) => lines.push("- no order of their writes explains all of their reads".into()),
         }
         let times = match anomaly.count {
             1 => String::new(),
             count => format!(", {count} times"),
         };
-        let headline = format!("{}{times}: {}", anomaly.name(), anomaly.phenomenon.about());
-        Told { headline, lines, transactions }
+        let headline = format!("{}{times}: {}", anomaly.name(), anomaly.phenomenon.description());
+        AnomalyExplanation { headline, lines, transactions }
     }
 
-    fn link(&self, link: &Link, name: &dyn Fn(u32) -> String) -> String {
+    fn link(&self, link: &CycleEdge, name: &dyn Fn(u32) -> String) -> String {
         let (from, to) = (name(link.from), name(link.to));
         match link.because {
-            Because::Read { version } => format!("{to} observed {from}'s {}", self.write(version)),
-            Because::Missed { seen, missed } => {
+            EdgeEvidence::Read { version } => format!("{to} observed {from}'s {}", self.write(version)),
+            EdgeEvidence::Missed { seen, missed } => {
                 let found = match (seen, self.read.history.kind) {
                     _ if self.read.sets => "it was not there".to_string(),
-                    (NONE, Kind::ListAppend) => "it was empty".to_string(),
-                    (NONE, Kind::Register) => "it was unset".to_string(),
-                    (seen, Kind::ListAppend) => format!("it ended with {}", self.value(seen)),
-                    (seen, Kind::Register) => format!("it was {}", self.value(seen)),
+                    (NONE, TransactionKind::ListAppend) => "it was empty".to_string(),
+                    (NONE, TransactionKind::Register) => "it was unset".to_string(),
+                    (seen, TransactionKind::ListAppend) => format!("it ended with {}", self.value(seen)),
+                    (seen, TransactionKind::Register) => format!("it was {}", self.value(seen)),
                 };
                 format!("{from} did not see {to}'s {} ({found})", self.write(missed))
             }
-            Because::Overwrote { earlier, later, seen_by } => {
+            EdgeEvidence::Overwrote { earlier, later, seen_by } => {
                 let (write, earlier) = (self.write(later), self.value(earlier));
                 let shown = match seen_by {
                     NONE if self.read.history.key_order != KeyOrder::Unknown => "the assumed key order requires".into(),
@@ -186,9 +192,9 @@ impl<'a, 'h> Story<'a, 'h> {
                 };
                 format!("{to}'s {write} came after {from}'s {earlier}, as {shown}")
             }
-            Because::Session => format!("{from} came before {to} in their session"),
-            Because::RealTime => format!("{from} was over before {to} began"),
-            Because::Forced { by, version } => format!(
+            EdgeEvidence::Session => format!("{from} came before {to} in their session"),
+            EdgeEvidence::RealTime => format!("{from} was over before {to} began"),
+            EdgeEvidence::Forced { by, version } => format!(
                 "{from} must have come before {to}, for {by} saw {from}, which wrote {}, and yet read {to}'s {} there",
                 self.key_of(version),
                 self.value(version),
@@ -197,7 +203,7 @@ impl<'a, 'h> Story<'a, 'h> {
         }
     }
 
-    fn strange(&self, anomaly: &Anomaly, reader: u32, version: u32, name: &dyn Fn(u32) -> String) -> String {
+    fn illegal_read(&self, anomaly: &Anomaly, reader: u32, version: u32, name: &dyn Fn(u32) -> String) -> String {
         let (reader, value, key) = (name(reader), self.value(version), self.key_of(version));
         let writer = name(self.read.history.writer[version as usize]);
         match anomaly.phenomenon {
@@ -208,10 +214,10 @@ impl<'a, 'h> Story<'a, 'h> {
         }
     }
 
-    fn pair(&self, what: Phenomenon, first: u32, second: u32, key: u32, name: &dyn Fn(u32) -> String) -> String {
+    fn pair(&self, phenomenon: Phenomenon, first: u32, second: u32, key: u32, name: &dyn Fn(u32) -> String) -> String {
         let (first, second, key) = (name(first), name(second), self.key(key));
-        match what {
-            Phenomenon::IncompatibleOrder if self.read.history.kind == Kind::Register => {
+        match phenomenon {
+            Phenomenon::IncompatibleOrder if self.read.history.kind == TransactionKind::Register => {
                 format!("{second} read the initial state of {key} after {first} had read or written a later version")
             }
             Phenomenon::IncompatibleOrder => {
@@ -228,5 +234,11 @@ impl<'a, 'h> Story<'a, 'h> {
             Phenomenon::Internal => format!("{first} read {key} and did not find what it had written itself"),
             _ => format!("{first} read {key} twice and found different versions"),
         }
+    }
+
+    /// The released name of [`Self::explain`].
+    #[doc(hidden)]
+    pub fn tell(&self, anomaly: &Anomaly) -> AnomalyExplanation {
+        self.explain(anomaly)
     }
 }

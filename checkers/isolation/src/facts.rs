@@ -4,13 +4,13 @@ use std::ops::Range;
 
 use duress_checker_api::isolation::{Order, Phenomenon};
 
-use crate::anomaly::{Anomaly, Evidence};
-use crate::graph::{Edges, Why};
-use crate::history::{End, History, NONE, What};
+use crate::anomaly::{Anomaly, AnomalyEvidence};
+use crate::graph::{DependencyKind, Edges};
+use crate::history::{NONE, StepOp, TransactionHistory, TransactionOutcome};
 
 /// One key and one of its versions; of a read, [`NONE`] is the state before the first write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Touch {
+pub(crate) struct KeyVersion {
     pub(crate) key: u32,
     pub(crate) version: u32,
 }
@@ -20,56 +20,56 @@ pub(crate) const UNREAD: u32 = NONE - 1;
 
 /// The accesses of each transaction, in compressed rows.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Rows {
+pub(crate) struct AccessRows {
     first: Vec<u32>,
-    touches: Vec<Touch>,
+    accesses: Vec<KeyVersion>,
 }
 
-impl Rows {
-    pub(crate) fn with_capacity(rows: usize, touches: usize) -> Rows {
+impl AccessRows {
+    pub(crate) fn with_capacity(rows: usize, accesses: usize) -> AccessRows {
         let mut first = Vec::with_capacity(rows + 1);
         first.push(0);
-        Rows { first, touches: Vec::with_capacity(touches) }
+        AccessRows { first, accesses: Vec::with_capacity(accesses) }
     }
 
     #[inline]
-    pub(crate) fn push(&mut self, touch: Touch) {
-        self.touches.push(touch);
+    pub(crate) fn push(&mut self, access: KeyVersion) {
+        self.accesses.push(access);
     }
 
     /// The index of the next entry.
     #[inline]
-    pub(crate) fn place(&self) -> u32 {
-        self.touches.len() as u32
+    pub(crate) fn position(&self) -> u32 {
+        self.accesses.len() as u32
     }
 
     /// Replaces the version of an entry.
     #[inline]
-    pub(crate) fn replace(&mut self, place: u32, version: u32) {
-        self.touches[place as usize].version = version;
+    pub(crate) fn replace(&mut self, position: u32, version: u32) {
+        self.accesses[position as usize].version = version;
     }
 
     /// The entries of all transactions.
-    pub(crate) fn all(&self) -> &[Touch] {
-        &self.touches
+    pub(crate) fn all(&self) -> &[KeyVersion] {
+        &self.accesses
     }
 
     #[inline]
     pub(crate) fn end(&mut self) {
-        self.first.push(self.touches.len() as u32);
+        self.first.push(self.accesses.len() as u32);
     }
 
     /// Ends the current row and sorts it by key.
     #[inline]
     pub(crate) fn end_sorted(&mut self) {
         let from = self.first.last().map_or(0, |first| *first as usize);
-        if self.touches.len() - from > 1 {
-            self.touches[from..].sort_unstable_by_key(|touch| touch.key);
+        if self.accesses.len() - from > 1 {
+            self.accesses[from..].sort_unstable_by_key(|access| access.key);
         }
         self.end();
     }
 
-    /// The range of [`Rows::all`] that covers up to `count` transactions from `first`.
+    /// The range of [`AccessRows::all`] that covers up to `count` transactions from `first`.
     #[inline]
     pub(crate) fn range(&self, first: u32, count: usize) -> Range<usize> {
         let end = (first as usize + count).min(self.first.len() - 1);
@@ -77,16 +77,16 @@ impl Rows {
     }
 
     #[inline]
-    pub(crate) fn of(&self, transaction: u32) -> &[Touch] {
+    pub(crate) fn row(&self, transaction: u32) -> &[KeyVersion] {
         let (from, to) = (self.first[transaction as usize], self.first[transaction as usize + 1]);
-        &self.touches[from as usize..to as usize]
+        &self.accesses[from as usize..to as usize]
     }
 }
 
 /// Committed writes of a key whose relative order is unknown. Two proxy nodes represent them in the graph: the first
 /// leads to all writers except `updater`, the second to `updater`.
 #[derive(Clone, Debug)]
-pub(crate) struct Tail {
+pub(crate) struct UnorderedTail {
     pub(crate) key: u32,
     /// The last version that was read; [`NONE`] if the key was never seen with one.
     pub(crate) after: u32,
@@ -98,22 +98,22 @@ pub(crate) struct Tail {
 
 /// The facts derived from one history.
 #[derive(Clone, Debug)]
-pub(crate) struct Facts<'h> {
-    pub(crate) history: &'h History,
+pub(crate) struct HistoryFacts<'h> {
+    pub(crate) history: &'h TransactionHistory,
     /// Whether each transaction is known to have committed.
     pub(crate) committed: Vec<bool>,
     /// The external reads of committed transactions.
-    pub(crate) reads: Rows,
+    pub(crate) reads: AccessRows,
     /// Parallel to `reads`: the writer of the version read; [`NONE`] if there is none or it did not commit.
     pub(crate) sources: Vec<u32>,
     /// The final write of each key by each committed transaction.
-    pub(crate) writes: Rows,
+    pub(crate) writes: AccessRows,
     /// The committed successor of each version, if known.
     pub(crate) next: Vec<u32>,
     /// The first committed version of each key, where that is known.
     pub(crate) first: Vec<u32>,
     /// Sorted by key.
-    pub(crate) tails: Vec<Tail>,
+    pub(crate) tails: Vec<UnorderedTail>,
     /// Sorted pairs of an earlier and a later version that follow from the history's [`KeyOrder`](duress_checker_api::isolation::KeyOrder).
     pub(crate) assumed: Vec<(u32, u32)>,
     /// Each version's position in the longest list read of its key; [`NONE`] if it is in no such list.
@@ -124,7 +124,7 @@ pub(crate) struct Facts<'h> {
     pub(crate) anomalies: Vec<Anomaly>,
 }
 
-impl<'h> Facts<'h> {
+impl<'h> HistoryFacts<'h> {
     /// The writer of a version.
     #[inline]
     pub(crate) fn writer(&self, version: u32) -> u32 {
@@ -133,9 +133,9 @@ impl<'h> Facts<'h> {
 
     /// The version that follows one of a key.
     #[inline]
-    pub(crate) fn after(&self, touch: Touch) -> u32 {
-        match touch.version {
-            NONE => self.first[touch.key as usize],
+    pub(crate) fn after(&self, access: KeyVersion) -> u32 {
+        match access.version {
+            NONE => self.first[access.key as usize],
             version => self.next[version as usize],
         }
     }
@@ -148,7 +148,7 @@ impl<'h> Facts<'h> {
 
     /// The last version of `key` that a committed transaction wrote.
     pub(crate) fn final_write(&self, transaction: u32, key: u32) -> Option<u32> {
-        let writes = self.writes.of(transaction);
+        let writes = self.writes.row(transaction);
         writes.binary_search_by_key(&key, |write| write.key).ok().map(|at| writes[at].version)
     }
 
@@ -177,21 +177,21 @@ impl<'h> Facts<'h> {
     /// Every list that a transaction read, without its own appends at the end. The reader observed the writers
     /// of all these elements. Each list comes with the number of external reads that precede it.
     pub(crate) fn observed_lists(&self, reader: u32) -> impl Iterator<Item = (u32, &'h [u32])> {
-        let (history, reads) = (self.history, self.reads.of(reader));
+        let (history, reads) = (self.history, self.reads.row(reader));
         let mut external = 0;
         history.steps(reader).iter().filter_map(move |step| {
-            let What::List { from, length } = step.what else { return None };
+            let StepOp::List { from, length } = step.what else { return None };
             let list = history.list(from, length);
             let before = external as u32;
-            let touch = Touch { key: step.key, version: list.last().copied().unwrap_or(NONE) };
-            external += usize::from(reads.get(external) == Some(&touch));
+            let access = KeyVersion { key: step.key, version: list.last().copied().unwrap_or(NONE) };
+            external += usize::from(reads.get(external) == Some(&access));
             let own = list.iter().rev().take_while(|version| history.writer[**version as usize] == reader).count();
             Some((before, &list[..list.len() - own]))
         })
     }
 
     /// Counts an anomaly; the first instance of each kind is kept.
-    pub(crate) fn found(&mut self, phenomenon: Phenomenon, evidence: impl FnOnce() -> Evidence) {
+    pub(crate) fn record_anomaly(&mut self, phenomenon: Phenomenon, evidence: impl FnOnce() -> AnomalyEvidence) {
         match self.anomalies.iter_mut().find(|anomaly| anomaly.phenomenon == phenomenon) {
             Some(anomaly) => anomaly.count += 1,
             None => {
@@ -207,7 +207,7 @@ impl<'h> Facts<'h> {
     }
 
     /// Emits session-order edges. Indeterminate transactions have no successor, since they may take effect later.
-    pub(crate) fn each_session(&self, mut tell: impl FnMut(u32, u32)) {
+    pub(crate) fn each_session(&self, mut emit: impl FnMut(u32, u32)) {
         let mut last = vec![NONE; self.history.sessions as usize];
         for (at, transaction) in self.history.transactions.iter().enumerate() {
             if !self.committed[at] {
@@ -215,9 +215,9 @@ impl<'h> Facts<'h> {
             }
             let last = &mut last[transaction.session as usize];
             if *last != NONE {
-                tell(*last, at as u32);
+                emit(*last, at as u32);
             }
-            if transaction.end == End::Committed {
+            if transaction.end == TransactionOutcome::Committed {
                 *last = at as u32;
             }
         }
@@ -225,33 +225,33 @@ impl<'h> Facts<'h> {
 }
 
 /// The dependencies of a history whose versions' order is known, and its sessions.
-pub(crate) struct Dependencies<'f, 'h>(pub(crate) &'f Facts<'h>);
+pub(crate) struct Dependencies<'f, 'h>(pub(crate) &'f HistoryFacts<'h>);
 
 /// Session edges and the dependencies that hold under every version order. These suffice for levels up to causal.
-pub(crate) struct Lasting<'f, 'h>(pub(crate) &'f Facts<'h>);
+pub(crate) struct FixedDependencies<'f, 'h>(pub(crate) &'f HistoryFacts<'h>);
 
-impl Edges for Lasting<'_, '_> {
-    fn each(&self, tell: impl FnMut(u32, u32, Why)) {
-        Dependencies(self.0).each_lasting(true, tell);
+impl Edges for FixedDependencies<'_, '_> {
+    fn each(&self, emit: impl FnMut(u32, u32, DependencyKind)) {
+        Dependencies(self.0).each_fixed(true, emit);
     }
 }
 
 impl Edges for Dependencies<'_, '_> {
-    fn each(&self, mut tell: impl FnMut(u32, u32, Why)) {
+    fn each(&self, mut emit: impl FnMut(u32, u32, DependencyKind)) {
         let facts = self.0;
         for (version, next) in facts.next.iter().enumerate().filter(|(_, next)| **next != NONE) {
-            tell(facts.writer(version as u32), facts.writer(*next), Why::Write);
+            emit(facts.writer(version as u32), facts.writer(*next), DependencyKind::Write);
         }
-        self.each_assumed(&mut tell);
+        self.each_assumed(&mut emit);
         for at in (0..facts.history.len() as u32).filter(|at| facts.committed[*at as usize]) {
-            for read in facts.reads.of(at) {
-                facts.assumed_after(read.version).for_each(|later| tell(at, facts.writer(later), Why::Anti));
+            for read in facts.reads.row(at) {
+                facts.assumed_after(read.version).for_each(|later| emit(at, facts.writer(later), DependencyKind::Anti));
                 if read.version != NONE && facts.committed[facts.writer(read.version) as usize] {
-                    tell(facts.writer(read.version), at, Why::Read);
+                    emit(facts.writer(read.version), at, DependencyKind::Read);
                 }
                 let next = facts.after(*read);
                 if next != NONE {
-                    tell(at, facts.writer(next), Why::Anti);
+                    emit(at, facts.writer(next), DependencyKind::Anti);
                 }
             }
         }
@@ -263,56 +263,58 @@ impl Edges for Dependencies<'_, '_> {
             };
             for version in &tail.versions {
                 let writer = facts.writer(*version);
-                tell(if writer == updater { others + 1 } else { others }, writer, Why::Via);
+                emit(if writer == updater { others + 1 } else { others }, writer, DependencyKind::Via);
             }
             if tail.after != NONE {
                 let writer = facts.writer(tail.after);
                 if tail.versions.iter().any(|version| facts.writer(*version) == writer) {
                     // The writer is also in the tail, so the proxies would create a self-cycle.
-                    tail.versions.iter().for_each(|version| tell(writer, facts.writer(*version), Why::Write));
+                    tail.versions
+                        .iter()
+                        .for_each(|version| emit(writer, facts.writer(*version), DependencyKind::Write));
                 } else {
-                    tell(writer, others, Why::Write);
-                    tell(writer, others + 1, Why::Write);
+                    emit(writer, others, DependencyKind::Write);
+                    emit(writer, others + 1, DependencyKind::Write);
                 }
             }
         }
         if !facts.tails.is_empty() {
-            self.readers_of_tails(&mut tell);
+            self.readers_of_tails(&mut emit);
         }
-        facts.each_session(|earlier, later| tell(earlier, later, Why::Session));
+        facts.each_session(|earlier, later| emit(earlier, later, DependencyKind::Session));
     }
 }
 
 impl Dependencies<'_, '_> {
     /// Emits the read and write dependencies that hold under every version order.
-    pub(crate) fn each_lasting(&self, sessions: bool, mut tell: impl FnMut(u32, u32, Why)) {
+    pub(crate) fn each_fixed(&self, sessions: bool, mut emit: impl FnMut(u32, u32, DependencyKind)) {
         let facts = self.0;
         for (version, next) in facts.next.iter().enumerate().filter(|(_, next)| **next != NONE) {
-            tell(facts.writer(version as u32), facts.writer(*next), Why::Write);
+            emit(facts.writer(version as u32), facts.writer(*next), DependencyKind::Write);
         }
-        self.each_assumed(&mut tell);
+        self.each_assumed(&mut emit);
         for at in 0..facts.history.len() as u32 {
             for source in facts.sources_of(at).iter().filter(|source| **source != NONE) {
-                tell(*source, at, Why::Read);
+                emit(*source, at, DependencyKind::Read);
             }
         }
         for tail in facts.tails.iter().filter(|tail| tail.after != NONE) {
             let after = facts.writer(tail.after);
-            tail.versions.iter().for_each(|version| tell(after, facts.writer(*version), Why::Write));
+            tail.versions.iter().for_each(|version| emit(after, facts.writer(*version), DependencyKind::Write));
         }
         if sessions {
-            facts.each_session(|earlier, later| tell(earlier, later, Why::Session));
+            facts.each_session(|earlier, later| emit(earlier, later, DependencyKind::Session));
         }
     }
 
-    fn each_assumed(&self, mut tell: impl FnMut(u32, u32, Why)) {
+    fn each_assumed(&self, mut emit: impl FnMut(u32, u32, DependencyKind)) {
         for (earlier, later) in &self.0.assumed {
-            tell(self.0.writer(*earlier), self.0.writer(*later), Why::Write);
+            emit(self.0.writer(*earlier), self.0.writer(*later), DependencyKind::Write);
         }
     }
 
     /// Emits anti-dependencies from readers of a key's last ordered version to its tail.
-    fn readers_of_tails(&self, mut tell: impl FnMut(u32, u32, Why)) {
+    fn readers_of_tails(&self, mut emit: impl FnMut(u32, u32, DependencyKind)) {
         let facts = self.0;
         let mut tail_of = vec![NONE; facts.history.keys as usize];
         for (number, tail) in facts.tails.iter().enumerate() {
@@ -321,27 +323,27 @@ impl Dependencies<'_, '_> {
         // The latest transaction scanned that writes each tail's key.
         let mut writes = vec![NONE; facts.tails.len()];
         for at in (0..facts.history.len() as u32).filter(|at| facts.committed[*at as usize]) {
-            for write in facts.writes.of(at) {
+            for write in facts.writes.row(at) {
                 if let Some(writes) = writes.get_mut(tail_of[write.key as usize] as usize) {
                     *writes = at;
                 }
             }
-            for read in facts.reads.of(at) {
+            for read in facts.reads.row(at) {
                 let Some(tail) = facts.tails.get(tail_of[read.key as usize] as usize) else { continue };
                 if read.version != tail.after {
                     continue;
                 }
                 let others = (facts.history.len() + tail_of[read.key as usize] as usize * 2) as u32;
                 if tail.updater != NONE && facts.writer(tail.updater) == at {
-                    tell(at, others, Why::Anti);
+                    emit(at, others, DependencyKind::Anti);
                 } else if writes[tail_of[read.key as usize] as usize] == at {
                     // A second updater of the same version, already reported as a lost update.
                     if tail.updater != NONE {
-                        tell(at, others + 1, Why::Anti);
+                        emit(at, others + 1, DependencyKind::Anti);
                     }
                 } else {
-                    tell(at, others, Why::Anti);
-                    tell(at, others + 1, Why::Anti);
+                    emit(at, others, DependencyKind::Anti);
+                    emit(at, others + 1, DependencyKind::Anti);
                 }
             }
         }

@@ -4,15 +4,17 @@
 use duress_checker_api::isolation::Level;
 use duress_core::seed::Seed;
 
-use crate::history::{Builder, End, History, Kind, NONE, Transaction, What};
-use crate::notation::{self, Names};
+use crate::history::{
+    NONE, StepOp, Transaction, TransactionHistory, TransactionHistoryBuilder, TransactionKind, TransactionOutcome,
+};
+use crate::notation::{self, NotationInterner};
 use crate::planted::{PLANTED, Planted};
 
 /// Parameters of a generated history.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Options {
     /// The data type that transactions access.
-    pub kind: Kind,
+    pub kind: TransactionKind,
     /// The database's level: [`Level::StrictSerializable`], [`Level::SnapshotIsolation`] (with fresh snapshots) or
     /// [`Level::ReadCommitted`].
     pub level: Level,
@@ -44,7 +46,7 @@ impl Default for Options {
     /// 1,000 strictly serializable transactions on lists, of 10 clients on 10 keys at a time.
     fn default() -> Options {
         Options {
-            kind: Kind::ListAppend,
+            kind: TransactionKind::ListAppend,
             level: Level::StrictSerializable,
             transactions: 1_000,
             clients: 10,
@@ -65,11 +67,11 @@ impl Default for Options {
 pub const LEVELS: [Level; 3] = [Level::StrictSerializable, Level::SnapshotIsolation, Level::ReadCommitted];
 
 /// Maximum writes per key. Space for them is preallocated.
-const MOST_WRITES: u32 = 10_000;
+const MAX_WRITES_PER_KEY: u32 = 10_000;
 
 /// A transaction in progress.
 #[derive(Clone, Copy)]
-struct Open {
+struct OpenTransaction {
     number: u32,
     /// The start of the transaction's range of steps.
     from: u32,
@@ -79,7 +81,7 @@ struct Open {
 }
 
 /// A key's committed versions.
-struct Key {
+struct KeyVersions {
     /// The start of the key's range of elements.
     from: u32,
     length: u32,
@@ -87,11 +89,11 @@ struct Key {
     planned: u32,
 }
 
-struct Database<'o> {
+struct SimulatedDatabase<'o> {
     options: &'o Options,
     seed: Seed,
-    builder: Builder,
-    keys: Vec<Key>,
+    builder: TransactionHistoryBuilder,
+    keys: Vec<KeyVersions>,
     /// The keys in use.
     active: Vec<u32>,
     /// Cumulative weights of the active keys.
@@ -107,7 +109,7 @@ struct Database<'o> {
 #[derive(Clone, Debug)]
 pub struct Generated {
     /// The history.
-    pub history: History,
+    pub history: TransactionHistory,
     /// The first transaction of the planted anomaly, and the weakest level that it violates.
     pub planted: Option<(u32, Level)>,
 }
@@ -131,10 +133,10 @@ pub fn generate(seed: Seed, options: &Options) -> Result<Generated, String> {
         sum += libm::pow(f64::from(slot) + 1.0, -options.skew);
         sum
     };
-    let mut database = Database {
+    let mut database = SimulatedDatabase {
         options,
         seed: seed.derive("transactions"),
-        builder: Builder::new(options.kind, true),
+        builder: TransactionHistoryBuilder::new(options.kind, true),
         keys: Vec::new(),
         active: Vec::new(),
         chances: (0..slots).map(chance).collect(),
@@ -149,57 +151,57 @@ pub fn generate(seed: Seed, options: &Options) -> Result<Generated, String> {
     }
     let planted = database.run(planted);
     let mut history = database.builder.finish().map_err(|reused| format!("{reused:?}"))?;
-    if options.kind == Kind::Register {
+    if options.kind == TransactionKind::Register {
         history.elements = Vec::new();
     }
     Ok(Generated { history, planted })
 }
 
 /// The anomalies that histories of a kind can show.
-pub fn anomalies(kind: Kind) -> impl Iterator<Item = &'static Planted> {
-    PLANTED.iter().filter(move |planted| kind == Kind::ListAppend || planted.violates.1.is_some())
+pub fn anomalies(kind: TransactionKind) -> impl Iterator<Item = &'static Planted> {
+    PLANTED.iter().filter(move |planted| kind == TransactionKind::ListAppend || planted.violates.1.is_some())
 }
 
 /// The anomaly of a name, if histories of a kind can show it.
-fn find(name: &str, kind: Kind) -> Result<&'static Planted, String> {
+fn find(name: &str, kind: TransactionKind) -> Result<&'static Planted, String> {
     anomalies(kind).find(|planted| planted.name == name).ok_or_else(|| {
         let names: Vec<&str> = anomalies(kind).map(|planted| planted.name).collect();
         format!("the anomalies are {}", names.join(", "))
     })
 }
 
-impl Database<'_> {
-    fn decide(&self, what: u64, which: u32, step: u32) -> duress_core::seed::Decision {
-        self.seed.decide(&[what, which.into(), step.into()])
+impl SimulatedDatabase<'_> {
+    fn decide(&self, purpose: u64, index: u32, step: u32) -> duress_core::seed::Decision {
+        self.seed.decide(&[purpose, index.into(), step.into()])
     }
 
     fn key(&mut self) -> u32 {
         let from = self.builder.elements().len();
-        let most = self.options.writes_per_key.clamp(1, MOST_WRITES) as usize;
-        self.builder.elements().resize(from + most, NONE);
-        self.committed.resize(from + most, NONE);
-        self.keys.push(Key { from: from as u32, length: 0, planned: 0 });
+        let capacity = self.options.writes_per_key.clamp(1, MAX_WRITES_PER_KEY) as usize;
+        self.builder.elements().resize(from + capacity, NONE);
+        self.committed.resize(from + capacity, NONE);
+        self.keys.push(KeyVersions { from: from as u32, length: 0, planned: 0 });
         self.builder.key()
     }
 
     fn run(&mut self, planted: Option<&Planted>) -> Option<(u32, Level)> {
         let clients = self.options.clients.max(1);
         let mut sessions: Vec<u32> = (0..clients).collect();
-        let mut open: Vec<Option<Open>> = vec![None; clients as usize];
+        let mut open: Vec<Option<OpenTransaction>> = vec![None; clients as usize];
         // Planted transactions count towards the total.
         let own = planted.and_then(|planted| notation::parse(planted.transactions).ok()).map_or(0, |own| own.len());
         let mut left = self.options.transactions.saturating_sub(own as u32);
         let mut busy = 0;
         // Plant in the middle third, surrounded by other transactions.
         let planted_at = left / 3 + self.decide(0, 0, 0).below(u64::from(left / 3 + 1)) as u32;
-        let (mut planted, mut place) = (planted, None);
+        let (mut planted, mut position) = (planted, None);
         let mut turn = 0;
         while left > 0 || busy > 0 {
             if left <= planted_at
                 && let Some(planted) = planted.take()
             {
-                let registers = planted.violates.1.filter(|_| self.options.kind == Kind::Register);
-                place = Some((self.builder.len() as u32, registers.unwrap_or(planted.violates.0)));
+                let registers = planted.violates.1.filter(|_| self.options.kind == TransactionKind::Register);
+                position = Some((self.builder.len() as u32, registers.unwrap_or(planted.violates.0)));
                 self.plant(planted);
             }
             let client = self.decide(1, turn, 0).below(clients.into()) as usize;
@@ -220,10 +222,10 @@ impl Database<'_> {
                 None => {}
             }
         }
-        place
+        position
     }
 
-    fn begin(&mut self, session: u32) -> Open {
+    fn begin(&mut self, session: u32) -> OpenTransaction {
         let number = self.builder.len() as u32;
         let from = self.builder.steps().len() as u32;
         let steps = 1 + self.decide(2, number, 0).below(self.options.steps.max(1).into()) as u32;
@@ -232,25 +234,30 @@ impl Database<'_> {
             let slot = self.chances.partition_point(|sum| *sum <= point).min(self.active.len() - 1);
             let key = self.active[slot];
             if self.decide(4, number, step).chance(self.options.reads) {
-                self.builder.step(key, What::Unseen);
+                self.builder.step(key, StepOp::Unseen);
                 continue;
             }
             let version = self.builder.version(key);
-            self.builder.step(key, What::Write(version));
+            self.builder.step(key, StepOp::Write(version));
             let planned = &mut self.keys[key as usize].planned;
             *planned += 1;
-            if *planned >= self.options.writes_per_key.clamp(1, MOST_WRITES) {
+            if *planned >= self.options.writes_per_key.clamp(1, MAX_WRITES_PER_KEY) {
                 self.active[slot] = self.key();
             }
         }
-        self.builder.end(Transaction { session, end: End::Unknown, invoked: self.entries, completed: NONE });
+        self.builder.end(Transaction {
+            session,
+            end: TransactionOutcome::Unknown,
+            invoked: self.entries,
+            completed: NONE,
+        });
         self.entries += 1;
-        let open = Open { number, from, to: from + steps, snapshot: self.commits };
+        let open = OpenTransaction { number, from, to: from + steps, snapshot: self.commits };
         if self.options.level == Level::ReadCommitted {
             // Reads before the first write execute now, the others at commit.
             for at in open.from..open.to {
                 match self.builder.steps()[at as usize].what {
-                    What::Unseen => self.read(open, at, self.commits),
+                    StepOp::Unseen => self.read(open, at, self.commits),
                     _ => break,
                 }
             }
@@ -265,31 +272,31 @@ impl Database<'_> {
         times.iter().rev().skip_while(|time| **time > moment).count() as u32
     }
 
-    fn read(&mut self, open: Open, at: u32, moment: u32) {
+    fn read(&mut self, open: OpenTransaction, at: u32, moment: u32) {
         let key = self.builder.steps()[at as usize].key;
         let mut own = self.builder.steps()[open.from as usize..at as usize]
             .iter()
-            .filter(|step| step.key == key && matches!(step.what, What::Write(_)));
+            .filter(|step| step.key == key && matches!(step.what, StepOp::Write(_)));
         let (own, last) = (own.clone().count() as u32, own.next_back().map(|step| step.what));
         let (from, length) = (self.keys[key as usize].from, self.length(key, moment) + own);
-        let what = match (self.options.kind, last) {
-            (Kind::ListAppend, _) => What::List { from, length },
-            (Kind::Register, Some(What::Write(version))) => What::Read(version),
-            (Kind::Register, _) if length == 0 => What::Read(NONE),
-            (Kind::Register, _) => What::Read(self.builder.elements()[(from + length) as usize - 1]),
+        let op = match (self.options.kind, last) {
+            (TransactionKind::ListAppend, _) => StepOp::List { from, length },
+            (TransactionKind::Register, Some(StepOp::Write(version))) => StepOp::Read(version),
+            (TransactionKind::Register, _) if length == 0 => StepOp::Read(NONE),
+            (TransactionKind::Register, _) => StepOp::Read(self.builder.elements()[(from + length) as usize - 1]),
         };
-        self.builder.steps()[at as usize].what = what;
+        self.builder.steps()[at as usize].what = op;
     }
 
     /// Completes a transaction. Returns whether its outcome is indeterminate.
-    fn finish(&mut self, open: Open) -> bool {
+    fn finish(&mut self, open: OpenTransaction) -> bool {
         let now = self.entries;
         self.entries += 1;
         let unknown = self.decide(5, open.number, 0).chance(self.options.indeterminate);
         let writes: Vec<(u32, u32)> = self.builder.steps()[open.from as usize..open.to as usize]
             .iter()
             .filter_map(|step| match step.what {
-                What::Write(version) => Some((step.key, version)),
+                StepOp::Write(version) => Some((step.key, version)),
                 _ => None,
             })
             .collect();
@@ -299,17 +306,17 @@ impl Database<'_> {
             || self.decide(6, open.number, 0).chance(self.options.aborted)
             || (unknown && self.decide(7, open.number, 0).chance(0.5));
         let end = match (unknown, aborted) {
-            (true, _) => End::Unknown,
-            (false, true) => End::Aborted,
-            (false, false) => End::Committed,
+            (true, _) => TransactionOutcome::Unknown,
+            (false, true) => TransactionOutcome::Aborted,
+            (false, false) => TransactionOutcome::Committed,
         };
         let moment = if self.options.level == Level::SnapshotIsolation { open.snapshot } else { self.commits };
         for at in open.from..open.to {
             let step = self.builder.steps()[at as usize];
             match (end, step.what) {
-                (End::Committed, What::Unseen) => self.read(open, at, moment),
-                (End::Committed, _) | (_, What::Write(_)) => {}
-                _ => self.builder.steps()[at as usize].what = What::Unseen,
+                (TransactionOutcome::Committed, StepOp::Unseen) => self.read(open, at, moment),
+                (TransactionOutcome::Committed, _) | (_, StepOp::Write(_)) => {}
+                _ => self.builder.steps()[at as usize].what = StepOp::Unseen,
             }
         }
         if !aborted {
@@ -319,40 +326,41 @@ impl Database<'_> {
             }
             for (key, version) in writes {
                 let key = &mut self.keys[key as usize];
-                let place = (key.from + key.length) as usize;
+                let position = (key.from + key.length) as usize;
                 key.length += 1;
-                self.builder.elements()[place] = version;
-                self.committed[place] = self.commits;
+                self.builder.elements()[position] = version;
+                self.committed[position] = self.commits;
             }
         }
         let transaction = self.builder.transaction(open.number);
         transaction.end = end;
-        transaction.completed = if end == End::Unknown { NONE } else { now };
+        transaction.completed = if end == TransactionOutcome::Unknown { NONE } else { now };
         unknown
     }
 
     /// Plants an anomaly using fresh sessions and keys.
     fn plant(&mut self, planted: &Planted) {
-        let noted = notation::parse(planted.transactions).unwrap_or_default();
-        let mut names = Names::default();
+        let parsed = notation::parse(planted.transactions).unwrap_or_default();
+        let mut names = NotationInterner::default();
         let mut sessions: Vec<&str> = Vec::new();
         let keys = self.builder.keys();
-        for noted in &noted {
-            names.steps(&mut self.builder, self.options.kind, noted);
-            let session = sessions.iter().position(|other| *other == noted.session).unwrap_or_else(|| {
-                sessions.push(&noted.session);
+        for parsed in &parsed {
+            names.steps(&mut self.builder, self.options.kind, parsed);
+            let session = sessions.iter().position(|other| *other == parsed.session).unwrap_or_else(|| {
+                sessions.push(&parsed.session);
                 sessions.len() - 1
             });
-            let completed = if noted.outcome == End::Unknown { NONE } else { self.entries + noted.end };
+            let completed =
+                if parsed.outcome == TransactionOutcome::Unknown { NONE } else { self.entries + parsed.end };
             let session = self.sessions + session as u32;
-            let invoked = self.entries + noted.begin;
-            self.builder.end(Transaction { session, end: noted.outcome, invoked, completed });
+            let invoked = self.entries + parsed.begin;
+            self.builder.end(Transaction { session, end: parsed.outcome, invoked, completed });
         }
         self.sessions += sessions.len() as u32;
-        self.entries += noted.iter().map(|noted| noted.end + 1).max().unwrap_or(0);
+        self.entries += parsed.iter().map(|parsed| parsed.end + 1).max().unwrap_or(0);
         // Placeholders keep the key indices aligned.
         for _ in keys..self.builder.keys() {
-            self.keys.push(Key { from: 0, length: 0, planned: 0 });
+            self.keys.push(KeyVersions { from: 0, length: 0, planned: 0 });
         }
         self.committed.resize(self.builder.elements().len(), NONE);
     }

@@ -5,7 +5,7 @@ use crate::history::NONE;
 /// The kind of an edge between transactions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(u8)]
-pub enum Why {
+pub enum DependencyKind {
     /// The target overwrote or appended after the source's write (Adya's write dependency, ww).
     Write = 0,
     /// The target read the source's write (read dependency, wr).
@@ -24,26 +24,26 @@ pub enum Why {
 
 /// A set of edge kinds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Mask(u8);
+pub(crate) struct EdgeMask(u8);
 
-impl Mask {
-    pub(crate) const fn of(reasons: &[Why]) -> Mask {
-        let mut mask = 1 << Why::Via as u8;
+impl EdgeMask {
+    pub(crate) const fn from_kinds(kinds: &[DependencyKind]) -> EdgeMask {
+        let mut mask = 1 << DependencyKind::Via as u8;
         let mut at = 0;
-        while at < reasons.len() {
-            mask |= 1 << reasons[at] as u8;
+        while at < kinds.len() {
+            mask |= 1 << kinds[at] as u8;
             at += 1;
         }
-        Mask(mask)
+        EdgeMask(mask)
     }
 
     #[inline]
-    pub(crate) const fn has(self, why: Why) -> bool {
-        self.0 & (1 << why as u8) != 0
+    pub(crate) const fn has(self, kind: DependencyKind) -> bool {
+        self.0 & (1 << kind as u8) != 0
     }
 
-    pub(crate) const fn and(self, why: Why) -> Mask {
-        Mask(self.0 | 1 << why as u8)
+    pub(crate) const fn and(self, kind: DependencyKind) -> EdgeMask {
+        EdgeMask(self.0 | 1 << kind as u8)
     }
 }
 
@@ -52,12 +52,12 @@ impl Mask {
 pub(crate) struct Edge(u32);
 
 /// How many nodes a graph may have: an edge has 29 bits for them.
-pub(crate) const MOST: usize = 1 << 29;
+pub(crate) const MAX_NODES: usize = 1 << 29;
 
 impl Edge {
     #[inline]
-    fn new(to: u32, why: Why) -> Edge {
-        Edge(to << 3 | why as u32)
+    fn new(to: u32, kind: DependencyKind) -> Edge {
+        Edge(to << 3 | kind as u32)
     }
 
     #[inline]
@@ -66,22 +66,30 @@ impl Edge {
     }
 
     #[inline]
-    pub(crate) fn why(self) -> Why {
-        const REASONS: [Why; 8] =
-            [Why::Write, Why::Read, Why::Anti, Why::Session, Why::RealTime, Why::Forced, Why::Via, Why::Via];
-        REASONS[(self.0 & 7) as usize]
+    pub(crate) fn kind(self) -> DependencyKind {
+        const KINDS: [DependencyKind; 8] = [
+            DependencyKind::Write,
+            DependencyKind::Read,
+            DependencyKind::Anti,
+            DependencyKind::Session,
+            DependencyKind::RealTime,
+            DependencyKind::Forced,
+            DependencyKind::Via,
+            DependencyKind::Via,
+        ];
+        KINDS[(self.0 & 7) as usize]
     }
 }
 
 /// A repeatable source of edges. A graph iterates it once to count and once to store.
 pub(crate) trait Edges {
     /// Emits each edge as (from, to, kind).
-    fn each(&self, tell: impl FnMut(u32, u32, Why));
+    fn each(&self, emit: impl FnMut(u32, u32, DependencyKind));
 }
 
-impl Edges for Vec<(u32, u32, Why)> {
-    fn each(&self, mut tell: impl FnMut(u32, u32, Why)) {
-        self.iter().for_each(|(from, to, why)| tell(*from, *to, *why));
+impl Edges for Vec<(u32, u32, DependencyKind)> {
+    fn each(&self, mut emit: impl FnMut(u32, u32, DependencyKind)) {
+        self.iter().for_each(|(from, to, kind)| emit(*from, *to, *kind));
     }
 }
 
@@ -89,8 +97,8 @@ impl Edges for Vec<(u32, u32, Why)> {
 pub(crate) struct Reversed<'e, E>(pub(crate) &'e E);
 
 impl<E: Edges> Edges for Reversed<'_, E> {
-    fn each(&self, mut tell: impl FnMut(u32, u32, Why)) {
-        self.0.each(|from, to, why| tell(to, from, why));
+    fn each(&self, mut emit: impl FnMut(u32, u32, DependencyKind)) {
+        self.0.each(|from, to, kind| emit(to, from, kind));
     }
 }
 
@@ -104,21 +112,21 @@ pub(crate) struct Graph {
 impl Graph {
     /// Builds a graph in two passes, omitting self-loops.
     pub(crate) fn new(nodes: usize, edges: &impl Edges) -> Graph {
-        assert!(nodes <= MOST, "more than {MOST} nodes");
+        assert!(nodes <= MAX_NODES, "more than {MAX_NODES} nodes");
         let mut first = vec![0u32; nodes + 1];
         edges.each(|from, to, _| first[from as usize] += u32::from(from != to));
         let mut sum = 0;
-        for place in &mut first {
-            sum += *place;
-            *place = sum;
+        for offset in &mut first {
+            sum += *offset;
+            *offset = sum;
         }
         // Filled from the end of each row, so that the ends become the beginnings.
         let mut kept = vec![Edge::default(); sum as usize];
-        edges.each(|from, to, why| {
+        edges.each(|from, to, kind| {
             if from != to {
-                let place = &mut first[from as usize];
-                *place -= 1;
-                kept[*place as usize] = Edge::new(to, why);
+                let offset = &mut first[from as usize];
+                *offset -= 1;
+                kept[*offset as usize] = Edge::new(to, kind);
             }
         });
         Graph { first, edges: kept }
@@ -138,7 +146,7 @@ impl Graph {
     }
 
     /// The subgraph induced by `nodes`, renumbered in the given order.
-    pub(crate) fn among(&self, nodes: &[u32]) -> Graph {
+    pub(crate) fn subgraph(&self, nodes: &[u32]) -> Graph {
         let mut number = vec![NONE; self.nodes()];
         for (at, node) in nodes.iter().enumerate() {
             number[*node as usize] = at as u32;
@@ -148,7 +156,7 @@ impl Graph {
         first.push(0);
         for node in nodes {
             let kept = self.from(*node).iter().filter(|edge| number[edge.to() as usize] != NONE);
-            edges.extend(kept.map(|edge| Edge::new(number[edge.to() as usize], edge.why())));
+            edges.extend(kept.map(|edge| Edge::new(number[edge.to() as usize], edge.kind())));
             first.push(edges.len() as u32);
         }
         Graph { first, edges }
@@ -156,18 +164,18 @@ impl Graph {
 
     /// The graph of paths without adjacent anti-dependencies. Node 2n + 1 is n reached by an anti-dependency; node 2n
     /// is n reached otherwise.
-    pub(crate) fn without_neighbours(&self) -> Graph {
+    pub(crate) fn without_adjacent_anti(&self) -> Graph {
         let mut first = Vec::with_capacity(self.nodes() * 2 + 1);
         let mut edges = Vec::with_capacity(self.size() * 2);
         first.push(0);
         for node in 0..self.nodes() as u32 {
             for after in 0..2 {
                 for edge in self.from(node) {
-                    match edge.why() {
-                        Why::Anti if after == 1 => {}
-                        Why::Anti => edges.push(Edge::new(edge.to() * 2 + 1, Why::Anti)),
-                        Why::Via => edges.push(Edge::new(edge.to() * 2 + after, Why::Via)),
-                        why => edges.push(Edge::new(edge.to() * 2, why)),
+                    match edge.kind() {
+                        DependencyKind::Anti if after == 1 => {}
+                        DependencyKind::Anti => edges.push(Edge::new(edge.to() * 2 + 1, DependencyKind::Anti)),
+                        DependencyKind::Via => edges.push(Edge::new(edge.to() * 2 + after, DependencyKind::Via)),
+                        kind => edges.push(Edge::new(edge.to() * 2, kind)),
                     }
                 }
                 first.push(edges.len() as u32);

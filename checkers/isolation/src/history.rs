@@ -1,7 +1,7 @@
 //! Transaction histories encoded as integers in flat arrays.
 //!
 //! Keys and *versions* are numbered. A version is one value written to, or read from, one key. The analysis requires
-//! unique writes, so that every read identifies its writer; [`Builder::finish`] rejects other histories with
+//! unique writes, so that every read identifies its writer; [`TransactionHistoryBuilder::finish`] rejects other histories with
 //! [`Reused`]. [`decide`](crate::decide()) handles those by trying each possible writer.
 
 use std::ops::Range;
@@ -13,7 +13,7 @@ pub const NONE: u32 = u32::MAX;
 
 /// The data type that transactions access.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum TransactionKind {
     /// Lists, which are appended to and read whole. Reads reveal the order of appends.
     ListAppend,
     /// Registers. The order of writes must be inferred.
@@ -22,7 +22,7 @@ pub enum Kind {
 
 /// How a transaction ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum End {
+pub enum TransactionOutcome {
     /// The transaction committed.
     Committed,
     /// The transaction aborted, so its writes must not be visible.
@@ -33,21 +33,21 @@ pub enum End {
 
 /// One micro-operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Step {
+pub struct TransactionStep {
     /// The key.
     pub key: u32,
     /// The access to the key.
-    pub what: What,
+    pub what: StepOp,
 }
 
 /// The access that a micro-operation performs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum What {
+pub enum StepOp {
     /// Wrote, or appended, this version.
     Write(u32),
     /// Read a register: this version, or [`NONE`] where it was still unset.
     Read(u32),
-    /// Read a list, stored as a range of [`History::elements`].
+    /// Read a list, stored as a range of [`TransactionHistory::elements`].
     List {
         /// The index of the first element.
         from: u32,
@@ -64,7 +64,7 @@ pub struct Transaction {
     /// The session. Session order is the order in the history.
     pub session: u32,
     /// The outcome.
-    pub end: End,
+    pub end: TransactionOutcome,
     /// The history position of the invocation.
     pub invoked: u32,
     /// The position of the completion, or [`NONE`] if there is none or the transaction may take effect later.
@@ -73,14 +73,14 @@ pub struct Transaction {
 
 /// A history of transactions.
 #[derive(Clone, Debug)]
-pub struct History {
+pub struct TransactionHistory {
     /// The data type accessed.
-    pub kind: Kind,
+    pub kind: TransactionKind,
     /// The transactions, in the order of their invocations.
     pub transactions: Vec<Transaction>,
     /// Where each transaction's steps begin; one more than there are transactions.
     first: Vec<u32>,
-    steps: Vec<Step>,
+    steps: Vec<TransactionStep>,
     /// The elements of all lists that were read, as versions.
     pub elements: Vec<u32>,
     /// How many keys there are.
@@ -99,14 +99,14 @@ pub struct History {
     pub(crate) key_order: KeyOrder,
 }
 
-impl History {
+impl TransactionHistory {
     /// A transaction's steps, in their order.
     #[inline]
-    pub fn steps(&self, transaction: u32) -> &[Step] {
+    pub fn steps(&self, transaction: u32) -> &[TransactionStep] {
         &self.steps[self.range(transaction)]
     }
 
-    pub(crate) fn steps_mut(&mut self, transaction: u32) -> &mut [Step] {
+    pub(crate) fn steps_mut(&mut self, transaction: u32) -> &mut [TransactionStep] {
         let range = self.range(transaction);
         &mut self.steps[range]
     }
@@ -137,7 +137,7 @@ impl History {
         let mut last_writer = vec![NONE; self.keys as usize];
         for writer in 0..self.len() as u32 {
             for step in self.steps(writer).iter().rev() {
-                if let What::Write(version) = step.what {
+                if let StepOp::Write(version) = step.what {
                     intermediate[version as usize] =
                         std::mem::replace(&mut last_writer[step.key as usize], writer) == writer;
                 }
@@ -147,8 +147,8 @@ impl History {
     }
 
     /// Whether anything was read.
-    pub fn shows_something(&self) -> bool {
-        self.steps.iter().any(|step| matches!(step.what, What::Read(_) | What::List { .. }))
+    pub fn has_reads(&self) -> bool {
+        self.steps.iter().any(|step| matches!(step.what, StepOp::Read(_) | StepOp::List { .. }))
     }
 
     /// The elements of a list that was read.
@@ -169,6 +169,12 @@ impl History {
     pub fn precedes(&self, earlier: u32, later: u32) -> bool {
         self.timed && self.transactions[earlier as usize].completed < self.transactions[later as usize].invoked
     }
+
+    /// The released name of [`Self::has_reads`].
+    #[doc(hidden)]
+    pub fn shows_something(&self) -> bool {
+        self.has_reads()
+    }
 }
 
 /// A value written to a key twice, which makes reads ambiguous.
@@ -184,15 +190,15 @@ pub struct Reused {
 
 /// Builds a history one transaction at a time.
 #[derive(Clone, Debug)]
-pub struct Builder {
-    history: History,
+pub struct TransactionHistoryBuilder {
+    history: TransactionHistory,
     reused: Option<Reused>,
 }
 
-impl Builder {
-    /// An empty history. `timed`: see [`History::timed`].
-    pub fn new(kind: Kind, timed: bool) -> Builder {
-        let history = History {
+impl TransactionHistoryBuilder {
+    /// An empty history. `timed`: see [`TransactionHistory::timed`].
+    pub fn new(kind: TransactionKind, timed: bool) -> TransactionHistoryBuilder {
+        let history = TransactionHistory {
             kind,
             transactions: Vec::new(),
             first: vec![0],
@@ -206,7 +212,7 @@ impl Builder {
             commits: Vec::new(),
             key_order: KeyOrder::Unknown,
         };
-        Builder { history, reused: None }
+        TransactionHistoryBuilder { history, reused: None }
     }
 
     /// Adds a key.
@@ -222,9 +228,9 @@ impl Builder {
         self.history.key_of.len() as u32 - 1
     }
 
-    /// Adds a step to the transaction that [`Builder::end`] will end.
-    pub fn step(&mut self, key: u32, what: What) {
-        if let What::Write(version) = what {
+    /// Adds a step to the transaction that [`TransactionHistoryBuilder::end`] will end.
+    pub fn step(&mut self, key: u32, op: StepOp) {
+        if let StepOp::Write(version) = op {
             let again = self.history.transactions.len() as u32;
             let writer = &mut self.history.writer[version as usize];
             match *writer {
@@ -234,14 +240,14 @@ impl Builder {
                 }
             }
         }
-        self.history.steps.push(Step { key, what });
+        self.history.steps.push(TransactionStep { key, what: op });
     }
 
     /// Adds the read of a list.
     pub fn list(&mut self, key: u32, versions: &[u32]) {
         let from = self.history.elements.len() as u32;
         self.history.elements.extend_from_slice(versions);
-        self.step(key, What::List { from, length: versions.len() as u32 });
+        self.step(key, StepOp::List { from, length: versions.len() as u32 });
     }
 
     /// The storage for list elements.
@@ -250,7 +256,7 @@ impl Builder {
     }
 
     /// The steps so far.
-    pub(crate) fn steps(&mut self) -> &mut [Step] {
+    pub(crate) fn steps(&mut self) -> &mut [TransactionStep] {
         &mut self.history.steps
     }
 
@@ -289,12 +295,12 @@ impl Builder {
     }
 
     /// The history, in which a version may have several writes, and the first such version.
-    pub(crate) fn finish_with_repeats(self) -> (History, Option<Reused>) {
+    pub(crate) fn finish_with_repeats(self) -> (TransactionHistory, Option<Reused>) {
         (self.history, self.reused)
     }
 
     /// The history; or the first value that was given to a key twice.
-    pub fn finish(self) -> Result<History, Reused> {
+    pub fn finish(self) -> Result<TransactionHistory, Reused> {
         match self.reused {
             Some(reused) => Err(reused),
             None => Ok(self.history),

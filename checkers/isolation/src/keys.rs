@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 
 use duress_checker_api::isolation::{KeyOrder, Phenomenon};
 
-use crate::anomaly::Evidence;
-use crate::facts::Facts;
-use crate::history::{End, NONE};
+use crate::anomaly::AnomalyEvidence;
+use crate::facts::HistoryFacts;
+use crate::history::{NONE, TransactionOutcome};
 
 /// One transaction's use of one key.
 #[derive(Clone, Copy)]
@@ -23,7 +23,7 @@ struct Access {
 }
 
 /// Fills `facts.assumed`. O(accesses × concurrent transactions).
-pub(crate) fn assume(facts: &mut Facts<'_>) {
+pub(crate) fn assume(facts: &mut HistoryFacts<'_>) {
     let history = facts.history;
     if history.key_order == KeyOrder::Unknown {
         return;
@@ -47,7 +47,7 @@ pub(crate) fn assume(facts: &mut Facts<'_>) {
             for earlier in frontier.iter().filter(|earlier| precedes(earlier, access)) {
                 match (earlier.last, access.first) {
                     (NONE, _) => {}
-                    (_, NONE) => facts.found(Phenomenon::IncompatibleOrder, || Evidence::Pair {
+                    (_, NONE) => facts.record_anomaly(Phenomenon::IncompatibleOrder, || AnomalyEvidence::Pair {
                         first: earlier.transaction,
                         second: access.transaction,
                         key,
@@ -55,7 +55,7 @@ pub(crate) fn assume(facts: &mut Facts<'_>) {
                     pair => pairs.push(pair),
                 }
             }
-            if transaction.end == End::Committed {
+            if transaction.end == TransactionOutcome::Committed {
                 frontier.push(*access);
             }
         }
@@ -67,7 +67,7 @@ pub(crate) fn assume(facts: &mut Facts<'_>) {
 }
 
 /// The accesses of each key in the order of invocation. Adds the pairs of "writes follow reads" to `pairs`.
-fn accesses(facts: &Facts<'_>, pairs: &mut Vec<(u32, u32)>) -> Vec<Vec<Access>> {
+fn accesses(facts: &HistoryFacts<'_>, pairs: &mut Vec<(u32, u32)>) -> Vec<Vec<Access>> {
     let mut by_key: Vec<Vec<Access>> = vec![Vec::new(); facts.history.keys as usize];
     for transaction in 0..facts.history.len() as u32 {
         let mut access = |key: u32, first: u32, last: u32| {
@@ -76,7 +76,7 @@ fn accesses(facts: &Facts<'_>, pairs: &mut Vec<(u32, u32)>) -> Vec<Vec<Access>> 
                 accesses.push(Access { transaction, first, last });
             }
         };
-        for (read, source) in facts.reads.of(transaction).iter().zip(facts.sources_of(transaction)) {
+        for (read, source) in facts.reads.row(transaction).iter().zip(facts.sources_of(transaction)) {
             // Aborted and intermediate writes have no place in the version order.
             let is_installed = *source != NONE && facts.final_write(*source, read.key) == Some(read.version);
             if is_installed || read.version == NONE {
@@ -85,7 +85,7 @@ fn accesses(facts: &Facts<'_>, pairs: &mut Vec<(u32, u32)>) -> Vec<Vec<Access>> 
                 access(read.key, read.version, written.unwrap_or(read.version));
             }
         }
-        facts.writes.of(transaction).iter().for_each(|write| access(write.key, write.version, write.version));
+        facts.writes.row(transaction).iter().for_each(|write| access(write.key, write.version, write.version));
     }
     by_key
 }

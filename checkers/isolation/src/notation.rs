@@ -11,11 +11,13 @@
 
 use std::collections::BTreeMap;
 
-use crate::history::{Builder, End, History, Kind, NONE, Transaction, What};
+use crate::history::{
+    NONE, StepOp, Transaction, TransactionHistory, TransactionHistoryBuilder, TransactionKind, TransactionOutcome,
+};
 
 /// A parsed micro-operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Note {
+pub enum ParsedStep {
     /// Writes, or appends, a value to a key.
     Write(String, i64),
     /// Reads these values of a key.
@@ -24,7 +26,7 @@ pub enum Note {
 
 /// A parsed transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Noted {
+pub struct ParsedTransaction {
     /// The session name.
     pub session: String,
     /// The invocation time.
@@ -32,29 +34,29 @@ pub struct Noted {
     /// The completion time.
     pub end: u32,
     /// The outcome.
-    pub outcome: End,
+    pub outcome: TransactionOutcome,
     /// The micro-operations.
-    pub steps: Vec<Note>,
+    pub steps: Vec<ParsedStep>,
 }
 
 /// Reads transactions; the error says which line is wrong and why.
-pub fn parse(text: &str) -> Result<Vec<Noted>, String> {
+pub fn parse(text: &str) -> Result<Vec<ParsedTransaction>, String> {
     let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
-    let parsed: Result<Vec<Noted>, String> =
-        lines.map(|line| noted(line).map_err(|e| format!("{line}: {e}"))).collect();
+    let parsed: Result<Vec<ParsedTransaction>, String> =
+        lines.map(|line| transaction(line).map_err(|e| format!("{line}: {e}"))).collect();
     let mut parsed = parsed?;
-    parsed.sort_by_key(|noted| noted.begin);
+    parsed.sort_by_key(|transaction| transaction.begin);
     Ok(parsed)
 }
 
-fn noted(line: &str) -> Result<Noted, String> {
+fn transaction(line: &str) -> Result<ParsedTransaction, String> {
     let (head, steps) = line.split_once(':').ok_or("there is no colon")?;
     let (session, times) = head.trim().split_once(' ').ok_or("there are no times")?;
     let (begin, end) = times.trim().split_once('-').ok_or("times are begin-end")?;
     let (end, outcome) = match end.chars().last() {
-        Some('!') => (&end[..end.len() - 1], End::Aborted),
-        Some('?') => (&end[..end.len() - 1], End::Unknown),
-        _ => (end, End::Committed),
+        Some('!') => (&end[..end.len() - 1], TransactionOutcome::Aborted),
+        Some('?') => (&end[..end.len() - 1], TransactionOutcome::Unknown),
+        _ => (end, TransactionOutcome::Committed),
     };
     let number = |text: &str| text.trim().parse::<u32>().map_err(|_| format!("{text} is no time"));
     let value = |text: &str| text.trim().parse::<i64>().map_err(|_| format!("{text} is no value"));
@@ -66,48 +68,61 @@ fn noted(line: &str) -> Result<Noted, String> {
         let after = &rest[operator + 1..];
         if rest[operator..].starts_with('+') {
             let length = after.find(' ').unwrap_or(after.len());
-            parsed.push(Note::Write(key, value(&after[..length])?));
+            parsed.push(ParsedStep::Write(key, value(&after[..length])?));
             rest = after[length..].trim_start();
         } else {
             let inside = after.strip_prefix('[').ok_or("a read is x=[1 2]")?;
             let length = inside.find(']').ok_or("a read has no end")?;
             let values: Result<Vec<i64>, String> = inside[..length].split_whitespace().map(value).collect();
-            parsed.push(Note::Read(key, values?));
+            parsed.push(ParsedStep::Read(key, values?));
             rest = inside[length + 1..].trim_start();
         }
     }
-    Ok(Noted { session: session.to_string(), begin: number(begin)?, end: number(end)?, outcome, steps: parsed })
+    Ok(ParsedTransaction {
+        session: session.to_string(),
+        begin: number(begin)?,
+        end: number(end)?,
+        outcome,
+        steps: parsed,
+    })
 }
 
 /// Interns key names and values as ids.
 #[derive(Clone, Debug, Default)]
-pub struct Names {
+pub struct NotationInterner {
     keys: BTreeMap<String, u32>,
     versions: BTreeMap<(u32, i64), u32>,
 }
 
-impl Names {
+impl NotationInterner {
     /// Adds a transaction's steps to a history.
-    pub fn steps(&mut self, builder: &mut Builder, kind: Kind, noted: &Noted) {
-        for step in &noted.steps {
-            let (Note::Write(key, _) | Note::Read(key, _)) = step;
+    pub fn steps(
+        &mut self,
+        builder: &mut TransactionHistoryBuilder,
+        kind: TransactionKind,
+        transaction: &ParsedTransaction,
+    ) {
+        for step in &transaction.steps {
+            let (ParsedStep::Write(key, _) | ParsedStep::Read(key, _)) = step;
             let key = *self.keys.entry(key.clone()).or_insert_with(|| builder.key());
-            let mut version = |builder: &mut Builder, value: i64| {
+            let mut version = |builder: &mut TransactionHistoryBuilder, value: i64| {
                 *self.versions.entry((key, value)).or_insert_with(|| builder.version(key))
             };
             match (step, kind) {
-                (Note::Write(_, value), _) => {
+                (ParsedStep::Write(_, value), _) => {
                     let version = version(builder, *value);
-                    builder.step(key, What::Write(version));
+                    builder.step(key, StepOp::Write(version));
                 }
-                (Note::Read(..), _) if noted.outcome != End::Committed => builder.step(key, What::Unseen),
-                (Note::Read(_, values), Kind::ListAppend) => {
+                (ParsedStep::Read(..), _) if transaction.outcome != TransactionOutcome::Committed => {
+                    builder.step(key, StepOp::Unseen)
+                }
+                (ParsedStep::Read(_, values), TransactionKind::ListAppend) => {
                     let versions: Vec<u32> = values.iter().map(|value| version(builder, *value)).collect();
                     builder.list(key, &versions);
                 }
-                (Note::Read(_, values), Kind::Register) => {
+                (ParsedStep::Read(_, values), TransactionKind::Register) => {
                     let version = values.last().map_or(NONE, |value| version(builder, *value));
-                    builder.step(key, What::Read(version));
+                    builder.step(key, StepOp::Read(version));
                 }
             }
         }
@@ -115,18 +130,23 @@ impl Names {
 }
 
 /// The history of some transactions. The error says which value was written twice.
-pub fn history(kind: Kind, noted: &[Noted]) -> Result<History, String> {
-    let mut builder = Builder::new(kind, true);
-    let mut names = Names::default();
+pub fn history(kind: TransactionKind, transaction: &[ParsedTransaction]) -> Result<TransactionHistory, String> {
+    let mut builder = TransactionHistoryBuilder::new(kind, true);
+    let mut names = NotationInterner::default();
     let mut sessions: Vec<&str> = Vec::new();
-    for noted in noted {
-        names.steps(&mut builder, kind, noted);
-        let session = sessions.iter().position(|other| *other == noted.session).unwrap_or_else(|| {
-            sessions.push(&noted.session);
+    for transaction in transaction {
+        names.steps(&mut builder, kind, transaction);
+        let session = sessions.iter().position(|other| *other == transaction.session).unwrap_or_else(|| {
+            sessions.push(&transaction.session);
             sessions.len() - 1
         });
-        let completed = if noted.outcome == End::Committed { noted.end } else { NONE };
-        builder.end(Transaction { session: session as u32, end: noted.outcome, invoked: noted.begin, completed });
+        let completed = if transaction.outcome == TransactionOutcome::Committed { transaction.end } else { NONE };
+        builder.end(Transaction {
+            session: session as u32,
+            end: transaction.outcome,
+            invoked: transaction.begin,
+            completed,
+        });
     }
     builder.finish().map_err(|reused| format!("{reused:?}"))
 }

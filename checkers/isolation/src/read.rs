@@ -10,11 +10,14 @@ use std::hash::{BuildHasher, Hasher, RandomState};
 
 use duress_core::history::{Function, Operation, Outcome, Value, transactions};
 
-use crate::history::{Builder, End, History, Kind, NONE, Reused, Transaction, What};
+use crate::history::{
+    NONE, Reused, StepOp, Transaction, TransactionHistory, TransactionHistoryBuilder, TransactionKind,
+    TransactionOutcome,
+};
 
 /// An operation that isn't a transaction of this kind, and why.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Unfit {
+pub struct InvalidTransaction {
     /// The index of the operation.
     pub operation: usize,
     /// The reason, phrased to follow "… has no meaning: ".
@@ -25,8 +28,8 @@ pub struct Unfit {
 #[derive(Clone, Debug)]
 pub struct Read<'h> {
     /// The history. Its transactions are the operations, in their order.
-    pub history: History,
-    pub(crate) names: Names<'h>,
+    pub history: TransactionHistory,
+    pub(crate) names: OriginalValues<'h>,
     /// Whether registers stand for elements of sets: their keys are `[element set]`.
     pub(crate) sets: bool,
     /// Set while a value has several writes, or a write restores the initial value: the versions that equal the initial
@@ -37,25 +40,25 @@ pub struct Read<'h> {
 
 /// Maps key and version ids back to their original values.
 #[derive(Clone, Debug)]
-pub(crate) enum Names<'h> {
+pub(crate) enum OriginalValues<'h> {
     /// Borrowed values. Each key is paired with its object in multi-object histories.
     Values { keys: Vec<(Option<&'h Value>, &'h Value)>, values: Vec<&'h Value> },
     /// The ids of a packed history.
     Numbers { keys: &'h [u32], values: Vec<u32> },
 }
 
-impl Names<'_> {
+impl OriginalValues<'_> {
     /// Names a new version, which has the same value as `version`.
     pub(crate) fn repeat(&mut self, version: u32) {
         match self {
-            Names::Values { values, .. } => values.push(values[version as usize]),
-            Names::Numbers { values, .. } => values.push(values[version as usize]),
+            OriginalValues::Values { values, .. } => values.push(values[version as usize]),
+            OriginalValues::Numbers { values, .. } => values.push(values[version as usize]),
         }
     }
 }
 
 impl<'h> Read<'h> {
-    pub(crate) fn new(history: History, names: Names<'h>) -> Read<'h> {
+    pub(crate) fn new(history: TransactionHistory, names: OriginalValues<'h>) -> Read<'h> {
         Read { history, names, sets: false, repeats: None, skipped: Vec::new() }
     }
 
@@ -77,44 +80,44 @@ impl<'h> Read<'h> {
     /// The original (object, key). The object is set only in multi-object histories.
     pub(crate) fn key(&self, key: u32) -> (Option<Cow<'_, Value>>, Cow<'_, Value>) {
         match &self.names {
-            Names::Values { keys, .. } => {
+            OriginalValues::Values { keys, .. } => {
                 let (object, key) = keys[key as usize];
                 (object.map(Cow::Borrowed), Cow::Borrowed(key))
             }
-            Names::Numbers { keys, .. } => (None, Cow::Owned(transactions::value(keys[key as usize]))),
+            OriginalValues::Numbers { keys, .. } => (None, Cow::Owned(transactions::value(keys[key as usize]))),
         }
     }
 
     /// The value of a version.
     pub(crate) fn value(&self, version: u32) -> Cow<'_, Value> {
         match &self.names {
-            Names::Values { values, .. } => Cow::Borrowed(values[version as usize]),
-            Names::Numbers { values, .. } => Cow::Owned(transactions::value(values[version as usize])),
+            OriginalValues::Values { values, .. } => Cow::Borrowed(values[version as usize]),
+            OriginalValues::Numbers { values, .. } => Cow::Owned(transactions::value(values[version as usize])),
         }
     }
 }
 
 /// A multiplicative integer hash, randomly seeded so that input files cannot force collisions.
 #[derive(Clone)]
-pub(crate) struct Secret(u64);
+pub(crate) struct SeededHashBuilder(u64);
 
-impl Secret {
-    pub(crate) fn new() -> Secret {
-        Secret(RandomState::new().hash_one(0) | 1)
+impl SeededHashBuilder {
+    pub(crate) fn new() -> SeededHashBuilder {
+        SeededHashBuilder(RandomState::new().hash_one(0) | 1)
     }
 }
 
-pub(crate) struct Mixed(u64);
+pub(crate) struct MultiplyHasher(u64);
 
-impl BuildHasher for Secret {
-    type Hasher = Mixed;
+impl BuildHasher for SeededHashBuilder {
+    type Hasher = MultiplyHasher;
 
-    fn build_hasher(&self) -> Mixed {
-        Mixed(self.0)
+    fn build_hasher(&self) -> MultiplyHasher {
+        MultiplyHasher(self.0)
     }
 }
 
-impl Hasher for Mixed {
+impl Hasher for MultiplyHasher {
     fn write(&mut self, bytes: &[u8]) {
         for chunk in bytes.chunks(8) {
             let mut word = [0; 8];
@@ -143,19 +146,19 @@ impl Hasher for Mixed {
 
 /// Interns values per scope, with a fast path for integers.
 struct Numbers<'h> {
-    whole: HashMap<(u32, i64), u32, Secret>,
+    integers: HashMap<(u32, i64), u32, SeededHashBuilder>,
     others: HashMap<(u32, &'h Value), u32>,
 }
 
 impl<'h> Numbers<'h> {
     fn new() -> Numbers<'h> {
-        Numbers { whole: HashMap::with_hasher(Secret::new()), others: HashMap::new() }
+        Numbers { integers: HashMap::with_hasher(SeededHashBuilder::new()), others: HashMap::new() }
     }
 
     #[inline]
-    fn of(&mut self, scope: u32, value: &'h Value, new: impl FnOnce() -> u32) -> u32 {
+    fn intern(&mut self, scope: u32, value: &'h Value, new: impl FnOnce() -> u32) -> u32 {
         match value {
-            Value::Int(number) => *self.whole.entry((scope, *number)).or_insert_with(new),
+            Value::Int(number) => *self.integers.entry((scope, *number)).or_insert_with(new),
             other => *self.others.entry((scope, other)).or_insert_with(new),
         }
     }
@@ -168,32 +171,32 @@ type Initial<'a> = dyn Fn(Option<&Value>, &Value) -> Option<Value> + 'a;
 pub(crate) fn parts(micro: &Value) -> Option<(&str, &Value, &Value)> {
     static NIL: Value = Value::Nil;
     match micro.as_sequence()? {
-        [Value::Keyword(what) | Value::Text(what), key, value] => Some((what, key, value)),
-        [Value::Keyword(what) | Value::Text(what), key] if what == "r" || what == "read" => Some((what, key, &NIL)),
+        [Value::Keyword(verb) | Value::Text(verb), key, value] => Some((verb, key, value)),
+        [Value::Keyword(verb) | Value::Text(verb), key] if verb == "r" || verb == "read" => Some((verb, key, &NIL)),
         _ => None,
     }
 }
 
 /// Whether an operation is no transaction and neither writes nor returns data, such as an `:init`.
-pub(crate) fn is_bystander(operation: &Operation) -> bool {
+pub(crate) fn is_dataless(operation: &Operation) -> bool {
     let is_status = |result: &Value| matches!(result, Value::Nil | Value::Bool(_) | Value::Keyword(_) | Value::Text(_));
     let function = &operation.op.f;
     *function != Function::Txn
-        && !function.reads()
+        && !function.is_read()
         && !matches!(function, Function::Write | Function::Put)
         && function.name() != "delete"
         && operation.op.value.is_nil()
         && operation.result.as_ref().is_none_or(is_status)
 }
 
-struct Reader<'h, 'a> {
+struct TransactionEncoder<'h, 'a> {
     initial: &'a Initial<'a>,
     /// The initial value of each key.
     initials: Vec<Value>,
     /// Written versions that equal the initial value of their key.
     restoring: Vec<u32>,
-    builder: Builder,
-    kind: Kind,
+    builder: TransactionHistoryBuilder,
+    kind: TransactionKind,
     objects: Numbers<'h>,
     known_keys: Numbers<'h>,
     versions: Numbers<'h>,
@@ -209,17 +212,17 @@ enum Micro<'h> {
     Write(&'h Value, &'h Value),
 }
 
-impl<'h> Reader<'h, '_> {
+impl<'h> TransactionEncoder<'h, '_> {
     fn key(&mut self, object: Option<&'h Value>, key: &'h Value) -> u32 {
         let object_number = match object {
             None => 0,
             Some(value) => {
-                let next = self.objects.whole.len() + self.objects.others.len() + 1;
-                self.objects.of(0, value, || next as u32)
+                let next = self.objects.integers.len() + self.objects.others.len() + 1;
+                self.objects.intern(0, value, || next as u32)
             }
         };
         let (builder, keys, longest) = (&mut self.builder, &mut self.keys, &mut self.longest);
-        self.known_keys.of(object_number, key, || {
+        self.known_keys.intern(object_number, key, || {
             keys.push((object, key));
             longest.push((0, 0));
             self.initials.push((self.initial)(object, key).unwrap_or(Value::Nil));
@@ -230,23 +233,25 @@ impl<'h> Reader<'h, '_> {
     #[inline]
     fn version(&mut self, key: u32, value: &'h Value) -> u32 {
         let (builder, values) = (&mut self.builder, &mut self.values);
-        self.versions.of(key, value, || {
+        self.versions.intern(key, value, || {
             values.push(value);
             builder.version(key)
         })
     }
 
     fn micro(&self, micro: &'h Value) -> Result<Micro<'h>, String> {
-        if let Some((what, key, value)) = parts(micro) {
-            match (what, self.kind) {
+        if let Some((verb, key, value)) = parts(micro) {
+            match (verb, self.kind) {
                 ("r" | "read", _) => return Ok(Micro::Read(key, value)),
-                ("append", Kind::ListAppend) | ("w" | "write", Kind::Register) => return Ok(Micro::Write(key, value)),
+                ("append", TransactionKind::ListAppend) | ("w" | "write", TransactionKind::Register) => {
+                    return Ok(Micro::Write(key, value));
+                }
                 _ => {}
             }
         }
         let known = match self.kind {
-            Kind::ListAppend => "[:r key [values]] nor [:append key value]",
-            Kind::Register => "[:r key value] nor [:w key value]",
+            TransactionKind::ListAppend => "[:r key [values]] nor [:append key value]",
+            TransactionKind::Register => "[:r key value] nor [:w key value]",
         };
         Err(format!("{} is neither {known}", short(micro)))
     }
@@ -263,19 +268,19 @@ impl<'h> Reader<'h, '_> {
         let known = &self.builder.elements()[from as usize..(from + length) as usize];
         let shared = same(&self.values, known);
         if shared == items.len() {
-            self.builder.step(key, What::List { from, length: shared as u32 });
+            self.builder.step(key, StepOp::List { from, length: shared as u32 });
             return Ok(());
         }
-        let place = self.builder.elements().len();
-        if place + items.len() >= NONE as usize {
+        let offset = self.builder.elements().len();
+        if offset + items.len() >= NONE as usize {
             return Err("more than four thousand million elements were read".into());
         }
         // Extend the longest list in place if it ends the buffer.
-        let start = match shared == length as usize && (from + length) as usize == place {
+        let start = match shared == length as usize && (from + length) as usize == offset {
             true => from as usize,
             false => {
                 self.builder.elements().extend_from_within(from as usize..from as usize + shared);
-                place
+                offset
             }
         };
         for item in &items[shared..] {
@@ -285,49 +290,49 @@ impl<'h> Reader<'h, '_> {
         if items.len() > length as usize {
             self.longest[key as usize] = (start as u32, items.len() as u32);
         }
-        self.builder.step(key, What::List { from: start as u32, length: items.len() as u32 });
+        self.builder.step(key, StepOp::List { from: start as u32, length: items.len() as u32 });
         Ok(())
     }
 
     fn operation(&mut self, operation: &'h Operation) -> Result<(), String> {
-        let asked = operation.op.value.as_sequence();
-        let told = match (operation.outcome, &operation.result) {
+        let requested = operation.op.value.as_sequence();
+        let steps = match (operation.outcome, &operation.result) {
             // Without a result, the invocation fully describes a transaction that has no reads.
             (Outcome::Ok, Some(result)) if *result != Value::Nil => {
-                let told = result.as_sequence().ok_or("its result is no list of micro-operations")?;
-                if asked.is_some_and(|asked| !asked.is_empty() && asked.len() != told.len()) {
+                let steps = result.as_sequence().ok_or("its result is no list of micro-operations")?;
+                if requested.is_some_and(|requested| !requested.is_empty() && requested.len() != steps.len()) {
                     return Err("its result has another number of micro-operations than it was asked for".into());
                 }
-                told
+                steps
             }
-            _ => asked.ok_or("its value is no list of micro-operations")?,
+            _ => requested.ok_or("its value is no list of micro-operations")?,
         };
         let committed = operation.outcome == Outcome::Ok;
-        let silent = committed && operation.result.as_ref().is_none_or(Value::is_nil);
-        for micro in told {
+        let lacks_result = committed && operation.result.as_ref().is_none_or(Value::is_nil);
+        for micro in steps {
             match self.micro(micro)? {
                 Micro::Write(key, value) => {
                     let key = self.key(operation.op.key.as_ref(), key);
                     let version = self.version(key, value);
-                    if self.kind == Kind::Register && *value == self.initials[key as usize] {
+                    if self.kind == TransactionKind::Register && *value == self.initials[key as usize] {
                         self.restoring.push(version);
                     }
-                    self.builder.step(key, What::Write(version));
+                    self.builder.step(key, StepOp::Write(version));
                 }
-                Micro::Read(_, Value::Nil) if silent => {
+                Micro::Read(_, Value::Nil) if lacks_result => {
                     return Err("it was committed, but not said what it read".into());
                 }
                 Micro::Read(key, value) => {
                     let key = self.key(operation.op.key.as_ref(), key);
                     match (committed, self.kind, value) {
-                        (false, ..) => self.builder.step(key, What::Unseen),
-                        (true, Kind::ListAppend, list) => self.list(key, list)?,
-                        (true, Kind::Register, value) if *value == self.initials[key as usize] => {
-                            self.builder.step(key, What::Read(NONE));
+                        (false, ..) => self.builder.step(key, StepOp::Unseen),
+                        (true, TransactionKind::ListAppend, list) => self.list(key, list)?,
+                        (true, TransactionKind::Register, value) if *value == self.initials[key as usize] => {
+                            self.builder.step(key, StepOp::Read(NONE));
                         }
-                        (true, Kind::Register, value) => {
+                        (true, TransactionKind::Register, value) => {
                             let version = self.version(key, value);
-                            self.builder.step(key, What::Read(version));
+                            self.builder.step(key, StepOp::Read(version));
                         }
                     }
                 }
@@ -339,41 +344,45 @@ impl<'h> Reader<'h, '_> {
 
 /// Encodes operations as transactions. `timed`: whether their positions reflect real-time order. O(micro-operations +
 /// elements read).
-pub fn read<'h>(operations: &'h [Operation], kind: Kind, timed: bool) -> Result<Read<'h>, Unfit> {
+pub fn read<'h>(
+    operations: &'h [Operation],
+    kind: TransactionKind,
+    timed: bool,
+) -> Result<Read<'h>, InvalidTransaction> {
     let (read, reused) = number(operations, kind, timed, &|_, _| None)?;
     if let Some(version) = read.repeats.as_ref().and_then(|restoring| restoring.first()) {
-        let why = "it writes nil, which is what a register holds before the first write".into();
-        return Err(Unfit { operation: read.history.writer[*version as usize] as usize, why });
+        let reason = "it writes nil, which is what a register holds before the first write".into();
+        return Err(InvalidTransaction { operation: read.history.writer[*version as usize] as usize, why: reason });
     }
     let Some(Reused { version, first, again }) = reused else { return Ok(read) };
     let (value, line) = (short(&read.value(version)), operations[first as usize].invoked.line);
-    let why = format!("it writes {value} to a key that the transaction of line {line} already wrote it to");
-    Err(Unfit { operation: again as usize, why })
+    let reason = format!("it writes {value} to a key that the transaction of line {line} already wrote it to");
+    Err(InvalidTransaction { operation: again as usize, why: reason })
 }
 
 /// [`read()`] for histories that may write a value to a key more than once, which only [`decide`](crate::decide()) can
 /// check. `initial` gives the initial value of a register by object and key; `None` is `nil`.
 pub fn read_any<'h>(
     operations: &'h [Operation],
-    kind: Kind,
+    kind: TransactionKind,
     timed: bool,
     initial: &Initial<'_>,
-) -> Result<Read<'h>, Unfit> {
+) -> Result<Read<'h>, InvalidTransaction> {
     number(operations, kind, timed, initial).map(|(read, _)| read)
 }
 
 fn number<'h>(
     operations: &'h [Operation],
-    kind: Kind,
+    kind: TransactionKind,
     timed: bool,
     initial: &Initial<'_>,
-) -> Result<(Read<'h>, Option<Reused>), Unfit> {
+) -> Result<(Read<'h>, Option<Reused>), InvalidTransaction> {
     let mut skipped = Vec::new();
-    let mut reader = Reader {
+    let mut reader = TransactionEncoder {
         initial,
         initials: Vec::new(),
         restoring: Vec::new(),
-        builder: Builder::new(kind, timed),
+        builder: TransactionHistoryBuilder::new(kind, timed),
         kind,
         objects: Numbers::new(),
         known_keys: Numbers::new(),
@@ -384,41 +393,41 @@ fn number<'h>(
     };
     let mut sessions: HashMap<u64, u32> = HashMap::new();
     for (at, operation) in operations.iter().enumerate() {
-        let unfit = |why: String| Unfit { operation: at, why };
-        let is_skipped = is_bystander(operation);
+        let invalid = |reason: String| InvalidTransaction { operation: at, why: reason };
+        let is_skipped = is_dataless(operation);
         if is_skipped {
             skipped.push(at);
         } else {
-            reader.operation(operation).map_err(unfit)?;
+            reader.operation(operation).map_err(invalid)?;
         }
         let next = sessions.len() as u32;
         let session = *sessions.entry(operation.process.0).or_insert(next);
         let moment = |index: u64| u32::try_from(index).ok().filter(|index| *index != NONE);
-        let too_long = || unfit("the history has more than four thousand million entries".into());
+        let too_long = || invalid("the history has more than four thousand million entries".into());
         let invoked = moment(operation.invoked.index).ok_or_else(too_long)?;
         let (end, completed) = match (operation.outcome, operation.completed) {
-            _ if is_skipped => (End::Aborted, NONE),
-            (Outcome::Ok, Some(end)) => (End::Committed, moment(end.index).ok_or_else(too_long)?),
-            (Outcome::Ok, None) => (End::Committed, NONE),
-            (Outcome::Fail, _) => (End::Aborted, NONE),
-            (Outcome::Info, _) => (End::Unknown, NONE),
+            _ if is_skipped => (TransactionOutcome::Aborted, NONE),
+            (Outcome::Ok, Some(end)) => (TransactionOutcome::Committed, moment(end.index).ok_or_else(too_long)?),
+            (Outcome::Ok, None) => (TransactionOutcome::Committed, NONE),
+            (Outcome::Fail, _) => (TransactionOutcome::Aborted, NONE),
+            (Outcome::Info, _) => (TransactionOutcome::Unknown, NONE),
         };
         if let Some(committed) = operation.committed {
             reader.builder.committed(at as u32, committed);
         }
         reader.builder.end(Transaction { session, end, invoked, completed });
     }
-    let Reader { builder, keys, values, restoring, .. } = reader;
+    let TransactionEncoder { builder, keys, values, restoring, .. } = reader;
     let (history, reused) = builder.finish_with_repeats();
     let repeats = (reused.is_some() || !restoring.is_empty()).then_some(restoring);
-    Ok((Read { repeats, skipped, ..Read::new(history, Names::Values { keys, values }) }, reused))
+    Ok((Read { repeats, skipped, ..Read::new(history, OriginalValues::Values { keys, values }) }, reused))
 }
 
 /// Formats a value, truncated to fit in a sentence.
 pub(crate) fn short(value: &Value) -> String {
-    const LONGEST: usize = 60;
+    const MAX_CHARS: usize = 60;
     let text = value.to_string();
-    match text.char_indices().nth(LONGEST) {
+    match text.char_indices().nth(MAX_CHARS) {
         Some((end, _)) => format!("{}…", &text[..end]),
         None => text,
     }

@@ -4,17 +4,17 @@ use std::time::{Duration, Instant};
 
 use duress_checker_api::isolation::Order;
 
-use crate::facts::Facts;
-use crate::history::{Builder, History, NONE, What};
+use crate::facts::HistoryFacts;
+use crate::history::{NONE, StepOp, TransactionHistory, TransactionHistoryBuilder};
 use crate::limits::Bounds;
-use crate::orders::{Answer, Rule, decide};
+use crate::orders::{OrderResult, OrderRule, decide};
 
 /// The verdict is known before its counterexample is minimized, which gets this long or half of the time left.
 const MAX_SHRINK_TIME: Duration = Duration::from_secs(10);
 
 /// The subhistory of `transactions` (ascending), omitting reads from other transactions.
-fn part(history: &History, transactions: &[u32]) -> Option<History> {
-    let mut builder = Builder::new(history.kind, history.timed);
+fn part(history: &TransactionHistory, transactions: &[u32]) -> Option<TransactionHistory> {
+    let mut builder = TransactionHistoryBuilder::new(history.kind, history.timed);
     let mut keys = vec![NONE; history.keys as usize];
     let mut versions = vec![NONE; history.writer.len()];
     let inside = |version: u32| transactions.binary_search(&history.writer[version as usize]).is_ok();
@@ -25,7 +25,7 @@ fn part(history: &History, transactions: &[u32]) -> Option<History> {
                 *key = builder.key();
             }
             let key = *key;
-            let mut number = |builder: &mut Builder, version: u32| {
+            let mut number = |builder: &mut TransactionHistoryBuilder, version: u32| {
                 let number = &mut versions[version as usize];
                 if *number == NONE {
                     *number = builder.version(key);
@@ -33,16 +33,16 @@ fn part(history: &History, transactions: &[u32]) -> Option<History> {
                 *number
             };
             match step.what {
-                What::Write(version) => {
+                StepOp::Write(version) => {
                     let version = number(&mut builder, version);
-                    builder.step(key, What::Write(version));
+                    builder.step(key, StepOp::Write(version));
                 }
-                What::Read(NONE) => builder.step(key, What::Read(NONE)),
-                What::Read(version) if inside(version) => {
+                StepOp::Read(NONE) => builder.step(key, StepOp::Read(NONE)),
+                StepOp::Read(version) if inside(version) => {
                     let version = number(&mut builder, version);
-                    builder.step(key, What::Read(version));
+                    builder.step(key, StepOp::Read(version));
                 }
-                What::List { from, length } => {
+                StepOp::List { from, length } => {
                     let list = history.list(from, length);
                     if list.last().is_some_and(|last| !inside(*last)) {
                         continue;
@@ -51,7 +51,7 @@ fn part(history: &History, transactions: &[u32]) -> Option<History> {
                     let known: Vec<u32> = known.into_iter().map(|version| number(&mut builder, version)).collect();
                     builder.list(key, &known);
                 }
-                What::Read(_) | What::Unseen => {}
+                StepOp::Read(_) | StepOp::Unseen => {}
             }
         }
         builder.end(history.transactions[*transaction as usize]);
@@ -62,13 +62,19 @@ fn part(history: &History, transactions: &[u32]) -> Option<History> {
 }
 
 /// Shrinks `among`, or all transactions if it is empty, to a small subset with no valid order, within the time limit.
-pub(crate) fn smallest(history: &History, among: Vec<u32>, rule: Rule, order: Order, bounds: Bounds) -> Vec<u32> {
+pub(crate) fn smallest(
+    history: &TransactionHistory,
+    among: Vec<u32>,
+    rule: OrderRule,
+    order: Order,
+    bounds: Bounds,
+) -> Vec<u32> {
     let left = bounds.until.map_or(Duration::MAX, |until| until.saturating_duration_since(Instant::now()));
     let bounds = bounds.within(MAX_SHRINK_TIME.min(left / 2));
     let fails = |transactions: &[u32]| {
         let Some(part) = part(history, transactions) else { return false };
-        let facts = Facts::new(&part);
-        matches!(decide(&facts, rule, order, bounds), Answer::Fails(_))
+        let facts = HistoryFacts::new(&part);
+        matches!(decide(&facts, rule, order, bounds), OrderResult::Fails(_))
     };
     let all = || (0..history.len() as u32).collect::<Vec<u32>>();
     let mut core = if among.is_empty() || bounds.passed() || !fails(&among) { all() } else { among };

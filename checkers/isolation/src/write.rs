@@ -2,11 +2,11 @@
 
 use duress_core::history::{Function, Moment, Op, Operation, Outcome, Process, Value};
 
-use crate::history::{self, End, History, NONE, Step, What};
+use crate::history::{self, NONE, StepOp, TransactionHistory, TransactionOutcome, TransactionStep};
 
 /// The transactions as operations: keys are numbered from zero, the values of each key from one. Lines are
 /// counted as if every invocation and end had one. O(n log n).
-pub fn operations(history: &History) -> Vec<Operation> {
+pub fn operations(history: &TransactionHistory) -> Vec<Operation> {
     let mut next = vec![0i64; history.keys as usize];
     let value = |key: &u32| {
         next[*key as usize] += 1;
@@ -17,17 +17,17 @@ pub fn operations(history: &History) -> Vec<Operation> {
     let mut entries: Vec<u32> = history.transactions.iter().flat_map(ends).flatten().collect();
     entries.sort_unstable();
     let moment = |index: u32| {
-        let place = entries.partition_point(|entry| *entry < index);
-        Moment { index: place as u64, time_ns: Some(place as i64 * 1_000), line: place + 1 }
+        let position = entries.partition_point(|entry| *entry < index);
+        Moment { index: position as u64, time_ns: Some(position as i64 * 1_000), line: position + 1 }
     };
-    let written = |step: &Step, seen: bool| {
+    let written = |step: &TransactionStep, seen: bool| {
         let (verb, value) = match step.what {
-            What::Write(version) if history.kind == history::Kind::Register => {
+            StepOp::Write(version) if history.kind == history::TransactionKind::Register => {
                 ("w", Value::Int(values[version as usize]))
             }
-            What::Write(version) => ("append", Value::Int(values[version as usize])),
-            What::Read(version) if seen && version != NONE => ("r", Value::Int(values[version as usize])),
-            What::List { from, length } if seen => {
+            StepOp::Write(version) => ("append", Value::Int(values[version as usize])),
+            StepOp::Read(version) if seen && version != NONE => ("r", Value::Int(values[version as usize])),
+            StepOp::List { from, length } if seen => {
                 let elements = history.list(from, length).iter().map(|version| Value::Int(values[*version as usize]));
                 ("r", Value::Vector(elements.collect()))
             }
@@ -38,9 +38,9 @@ pub fn operations(history: &History) -> Vec<Operation> {
     let operation = |(at, transaction): (usize, &history::Transaction)| {
         let steps = history.steps(at as u32);
         let outcome = match transaction.end {
-            End::Committed => Outcome::Ok,
-            End::Aborted => Outcome::Fail,
-            End::Unknown => Outcome::Info,
+            TransactionOutcome::Committed => Outcome::Ok,
+            TransactionOutcome::Aborted => Outcome::Fail,
+            TransactionOutcome::Unknown => Outcome::Info,
         };
         let all = |seen: bool| Value::Vector(steps.iter().map(|step| written(step, seen)).collect());
         Operation {

@@ -9,20 +9,21 @@ use std::time::{Duration, Instant};
 use duress_checker_api::{Run, Settings};
 use duress_core::seed::Seed;
 use duress_linearizability::named;
-use duress_synth::{Request, imported};
+use duress_synth::{HistoryRequest, imported};
 use nix::time::{ClockId, clock_gettime};
 
 /// Processor time of all threads so far.
-fn on_processor() -> Duration {
+fn cpu_time() -> Duration {
     clock_gettime(ClockId::CLOCK_PROCESS_CPUTIME_ID).expect("every process has this clock").into()
 }
 
 fn main() {
-    let wanted = std::env::args().skip(1).find(|argument| !argument.starts_with('-')).unwrap_or_default();
-    let million = Request { operations: 1_000_000, clients: 10, ..Request::default() };
-    let kv = Request { operations: 1_700, clients: 50, keys: 10, ..Request::default() };
-    let with = |request: &Request, anomaly: &str| Request { anomaly: Some(anomaly.into()), ..request.clone() };
-    let pending = Request { indeterminate: 0.01, ..kv.clone() };
+    let filter = std::env::args().skip(1).find(|argument| !argument.starts_with('-')).unwrap_or_default();
+    let million = HistoryRequest { operations: 1_000_000, clients: 10, ..HistoryRequest::default() };
+    let kv = HistoryRequest { operations: 1_700, clients: 50, keys: 10, ..HistoryRequest::default() };
+    let with =
+        |request: &HistoryRequest, anomaly: &str| HistoryRequest { anomaly: Some(anomaly.into()), ..request.clone() };
+    let pending = HistoryRequest { indeterminate: 0.01, ..kv.clone() };
     let rows = [
         ("queue", million.clone()),
         ("queue", with(&million, "reordered")),
@@ -31,32 +32,32 @@ fn main() {
         ("priority-queue", million.clone()),
         ("priority-queue", with(&million, "reordered")),
         ("set", million.clone()),
-        ("cas-register", Request { keys: 1_000, values: Some(5), ..million.clone() }),
-        ("lock", Request { operations: 100_000, ..million.clone() }),
-        ("counter", Request { operations: 100_000, clients: 5, ..million.clone() }),
-        ("append-log", Request { operations: 10_000, ..million }),
+        ("cas-register", HistoryRequest { keys: 1_000, values: Some(5), ..million.clone() }),
+        ("lock", HistoryRequest { operations: 100_000, ..million.clone() }),
+        ("counter", HistoryRequest { operations: 100_000, clients: 5, ..million.clone() }),
+        ("append-log", HistoryRequest { operations: 10_000, ..million }),
         ("kv", kv.clone()),
         ("kv", with(&kv, "stale-get")),
         ("kv", with(&kv, "lost-append")),
         ("kv", pending),
     ];
     println!("{:<16} {:<12} {:>9} {:>10} {:>10}  verdict (label)", "model", "anomaly", "ops", "ms", "cpu ms");
-    for (name, request) in rows.iter().filter(|(name, _)| name.contains(&wanted)) {
-        let Ok(made) = imported(name, Seed(1), request) else { continue };
+    for (name, request) in rows.iter().filter(|(name, _)| name.contains(&filter)) {
+        let Ok(generated) = imported(name, Seed(1), request) else { continue };
         let Some(model) = named(name) else { continue };
-        let (mut least, mut processor) = (Duration::MAX, Duration::MAX);
+        let (mut best, mut processor) = (Duration::MAX, Duration::MAX);
         let mut verdict = String::new();
         let begun = Instant::now();
         for _ in 0..if request.operations > 10_000 { 3 } else { 20 } {
-            let (start, spent) = (Instant::now(), on_processor());
-            let report = model.judge(&Run::imported(&made.history), &Settings::default());
-            least = least.min(start.elapsed());
-            processor = processor.min(on_processor() - spent);
+            let (start, spent) = (Instant::now(), cpu_time());
+            let report = model.judge(&Run::imported(&generated.history), &Settings::default());
+            best = best.min(start.elapsed());
+            processor = processor.min(cpu_time() - spent);
             let unsearched = report.figures.get("parts_monitored").copied().unwrap_or_default();
             verdict = format!(
                 "{} ({:?}), {unsearched} parts without a search, core {}",
                 report.verdict,
-                made.label,
+                generated.label,
                 report.core.len()
             );
             if begun.elapsed() > Duration::from_secs(20) {
@@ -65,7 +66,7 @@ fn main() {
         }
         let anomaly = request.anomaly.as_deref().unwrap_or("-");
         let millis = |time: Duration| time.as_secs_f64() * 1e3;
-        let (wall, cpu) = (millis(least), millis(processor));
+        let (wall, cpu) = (millis(best), millis(processor));
         println!("{name:<16} {anomaly:<12} {:>9} {wall:>10.2} {cpu:>10.2}  {verdict}", request.operations);
     }
 }

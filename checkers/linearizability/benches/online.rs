@@ -10,7 +10,7 @@ use duress_checker_api::{Budget, RegisterOp};
 use duress_core::history::registers::{Action, History, PENDING};
 use duress_core::seed::Seed;
 use duress_linearizability::engine::online::Online;
-use duress_synth::{Options, registers};
+use duress_synth::{RegisterOptions, registers};
 use nix::time::{ClockId, clock_gettime};
 
 fn main() {
@@ -19,7 +19,7 @@ fn main() {
     for (name, keys, values) in
         [("1 key, values 0-4", 1, Some(5)), ("1 key, unique values", 1, None), ("100 keys, unique values", 100, None)]
     {
-        let options = Options { operations, keys, values, clients: 5, ..Options::default() };
+        let options = RegisterOptions { operations, keys, values, clients: 5, ..RegisterOptions::default() };
         let history = registers(Seed(1), &options).history;
         let (time, [early, late]) = feed(&history);
         let (rate, [early, late]) = (f64::from(operations) / time.as_secs_f64(), [early, late].map(|b| b as f64 / 1e3));
@@ -28,16 +28,16 @@ fn main() {
 }
 
 fn feed(history: &History) -> (Duration, [usize; 2]) {
-    let mut places = vec![0; history.operations.len() * 2];
+    let mut events = vec![0; history.operations.len() * 2];
     for (n, operation) in history.operations.iter().enumerate() {
-        places[operation.invoked as usize] = n as u32 * 2;
+        events[operation.invoked as usize] = n as u32 * 2;
         assert_ne!(operation.returned, PENDING);
-        places[operation.returned as usize] = n as u32 * 2 + 1;
+        events[operation.returned as usize] = n as u32 * 2 + 1;
     }
-    let start = on_processor();
+    let start = cpu_time();
     let mut online = Online::new(history.initial, Budget::default());
-    let mut most = [0; 2];
-    for (at, event) in places.iter().enumerate() {
+    let mut peak = [0; 2];
+    for (at, event) in events.iter().enumerate() {
         let n = event / 2;
         let operation = &history.operations[n as usize];
         let (op, seen) = match operation.action {
@@ -51,14 +51,14 @@ fn feed(history: &History) -> (Duration, [usize; 2]) {
             assert_eq!(online.ok(n.into(), seen), None, "it is valid");
         }
         if at % 1000 == 0 {
-            most[usize::from(at > places.len() / 10)] = most[usize::from(at > places.len() / 10)].max(online.bytes());
+            peak[usize::from(at > events.len() / 10)] = peak[usize::from(at > events.len() / 10)].max(online.bytes());
         }
     }
-    assert_eq!((online.undecided().count(), online.unjudged()), (0, 0));
-    (on_processor() - start, most)
+    assert_eq!((online.undecided().count(), online.unchecked()), (0, 0));
+    (cpu_time() - start, peak)
 }
 
 /// Processor time so far.
-fn on_processor() -> Duration {
+fn cpu_time() -> Duration {
     clock_gettime(ClockId::CLOCK_PROCESS_CPUTIME_ID).expect("every process has this clock").into()
 }

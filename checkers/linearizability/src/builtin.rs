@@ -1,6 +1,6 @@
 //! The list of built-in models.
 
-use duress_checker_api::Judge;
+use duress_checker_api::Checker;
 
 use crate::checker::Linearizable;
 use crate::models::{containers, locks};
@@ -8,15 +8,15 @@ use crate::objects::containers::Containers;
 use crate::objects::locks::Locks;
 use crate::objects::register::Registers;
 use crate::objects::{counter, etcd, kv, log, multi_register, set, versioned};
-use crate::registers::dispatch::Judged;
+use crate::registers::dispatch::RegisterDispatch;
 
 /// The checker of every built-in model, in listing order.
 // A static or an inlined function would compile every search again in the unit tests or in the caller.
 #[inline(never)]
-pub fn all() -> &'static [&'static dyn Judge] {
-    const ALL: &[&dyn Judge] = &[
-        &Judged(Registers { cas: false }),
-        &Judged(Registers { cas: true }),
+pub fn all() -> &'static [&'static dyn Checker] {
+    const ALL: &[&dyn Checker] = &[
+        &RegisterDispatch(Registers { cas: false }),
+        &RegisterDispatch(Registers { cas: true }),
         &Linearizable(versioned::VersionedRegisters),
         &Linearizable(multi_register::MultiRegisters),
         &Linearizable(Locks(locks::Discipline::Anyone)),
@@ -39,6 +39,6 @@ pub fn all() -> &'static [&'static dyn Judge] {
 }
 
 /// Looks up one of [`all`] by name.
-pub fn named(name: &str) -> Option<&'static dyn Judge> {
+pub fn named(name: &str) -> Option<&'static dyn Checker> {
     all().iter().copied().find(|checker| checker.name() == name)
 }

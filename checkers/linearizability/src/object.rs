@@ -3,15 +3,15 @@
 use std::hash::Hash;
 
 use duress_checker_api::Deadline;
-use duress_checker_api::values::Values;
-use duress_core::history::{Known, Operation, Value};
+use duress_checker_api::values::ValueInterner;
+use duress_core::history::{KnownEffect, Operation, Value};
 
-use crate::proofs::Proof;
-use crate::search::entry::{Entries, Found};
+use crate::proofs::ViolationProof;
+use crate::search::entry::{Entries, MonitorVerdict};
 use crate::search::{Entry, Outcome, SequentialSpec, forward};
 
 /// An operation as a call of an object.
-pub(crate) struct Call<S: SequentialSpec> {
+pub(crate) struct DecodedCall<S: SequentialSpec> {
     /// The operation.
     pub op: S::Op,
     /// The result, or `None` if the call is indeterminate.
@@ -20,15 +20,15 @@ pub(crate) struct Call<S: SequentialSpec> {
     pub passive: bool,
 }
 
-impl<S: SequentialSpec> Call<S> {
+impl<S: SequentialSpec> DecodedCall<S> {
     /// A call that may change the object.
     pub(crate) fn new(op: S::Op, ret: Option<S::Ret>) -> Self {
-        Call { op, ret, passive: false }
+        DecodedCall { op, ret, passive: false }
     }
 
     /// A read-only call.
-    pub(crate) fn look(op: S::Op, ret: S::Ret) -> Self {
-        Call { op, ret: Some(ret), passive: true }
+    pub(crate) fn read_only(op: S::Op, ret: S::Ret) -> Self {
+        DecodedCall { op, ret: Some(ret), passive: true }
     }
 }
 
@@ -42,17 +42,17 @@ pub(crate) type RetOf<O> = <<O as Object>::Spec as SequentialSpec>::Ret;
 pub(crate) type Op<O> = <<O as Object>::Spec as SequentialSpec>::Op;
 
 /// Calls that can be checked independently of all others.
-pub(crate) struct Part<S: SequentialSpec> {
+pub(crate) struct ObjectPartition<S: SequentialSpec> {
     /// The key, if the history has keys.
     pub key: Option<Value>,
     /// The calls, in the order of their invocations.
     pub entries: Vec<Entry<S::Op, S::Ret>>,
-    /// Each call's operation index in the history, or [`NOBODY`] for calls that set up the initial state.
+    /// Each call's operation index in the history, or [`SYNTHETIC`] for calls that set up the initial state.
     pub sources: Vec<u32>,
 }
 
 /// The source index of synthetic calls.
-pub(crate) const NOBODY: u32 = u32::MAX;
+pub(crate) const SYNTHETIC: u32 = u32::MAX;
 
 /// A sequential object that histories can be checked against.
 pub(crate) trait Object: Send + Sync {
@@ -68,7 +68,7 @@ pub(crate) trait Object: Send + Sync {
     fn name(&self) -> &'static str;
 
     /// A one-line description.
-    fn about(&self) -> &'static str;
+    fn description(&self) -> &'static str;
 
     /// The default initial state.
     fn initial(&self) -> Self::Spec;
@@ -79,18 +79,23 @@ pub(crate) trait Object: Send + Sync {
     }
 
     /// The operations that lead from the default state to `state`. Fails if `state` is invalid for this object.
-    fn begin(&self, state: &Value, _values: &mut Values) -> Result<Vec<Op<Self>>, String> {
+    fn setup_ops(&self, state: &Value, _values: &mut ValueInterner) -> Result<Vec<Op<Self>>, String> {
         Err(format!("it can't begin with {state}"))
     }
 
-    /// Like [`Object::begin`], for objects whose initial state depends on the calls made.
-    fn begin_part(&self, state: &Value, _: &Entries<Self::Spec>, values: &mut Values) -> Result<Vec<Op<Self>>, String> {
-        self.begin(state, values)
+    /// Like [`Object::setup_ops`], for objects whose initial state depends on the calls made.
+    fn partition_setup_ops(
+        &self,
+        state: &Value,
+        _: &Entries<Self::Spec>,
+        values: &mut ValueInterner,
+    ) -> Result<Vec<Op<Self>>, String> {
+        self.setup_ops(state, values)
     }
 
     /// Candidate prefixes for an unknown initial state: if any state explains the calls, one of these does. Returns
     /// `None` if they cannot be enumerated.
-    fn pasts(&self, _entries: &Entries<Self::Spec>) -> Option<Vec<Vec<Op<Self>>>> {
+    fn candidate_prefixes(&self, _entries: &Entries<Self::Spec>) -> Option<Vec<Vec<Op<Self>>>> {
         None
     }
 
@@ -100,12 +105,12 @@ pub(crate) trait Object: Send + Sync {
     }
 
     /// An operation missing from an excerpt that would explain a blocking call, and its display name.
-    fn unseen(&self, _call: &CallOf<Self>) -> Option<(Op<Self>, &'static str)> {
+    fn missing_operation(&self, _call: &CallOf<Self>) -> Option<(Op<Self>, &'static str)> {
         None
     }
 
-    /// Whether reads refine an unknown state after one of [`Object::pasts`]. If so, no call is passive.
-    fn learns(&self) -> bool {
+    /// Whether reads refine an unknown state after one of [`Object::candidate_prefixes`]. If so, no call is passive.
+    fn refines_on_read(&self) -> bool {
         false
     }
 
@@ -114,33 +119,33 @@ pub(crate) trait Object: Send + Sync {
     fn calls(
         &self,
         operation: &Operation,
-        known: Known<'_>,
-        values: &mut Values,
-        calls: &mut Vec<Call<Self::Spec>>,
+        known: KnownEffect<'_>,
+        values: &mut ValueInterner,
+        calls: &mut Vec<DecodedCall<Self::Spec>>,
     ) -> Result<(), String>;
 
     /// Splits one key's calls into independent partitions. By default there is one.
-    fn split(&self, part: Part<Self::Spec>) -> Vec<Part<Self::Spec>> {
+    fn split(&self, part: ObjectPartition<Self::Spec>) -> Vec<ObjectPartition<Self::Spec>> {
         vec![part]
     }
 
     /// Decides without a search, or returns `None` if that is not possible.
-    fn monitor(&self, _: &Entries<Self::Spec>) -> Option<Found> {
+    fn monitor(&self, _: &Entries<Self::Spec>) -> Option<MonitorVerdict> {
         None
     }
 
     /// Searches for an order. With `certify`, one is given with [`Outcome::Linearizable`].
     fn search(&self, entries: &Entries<Self::Spec>, deadline: Deadline, memory_bytes: usize, certify: bool) -> Outcome {
-        forward::either(self.initial(), entries, deadline, memory_bytes, certify)
+        forward::search_with_fallback(self.initial(), entries, deadline, memory_bytes, certify)
     }
 
     /// A short proof of a violation, if one is found. Only requested for non-linearizable calls.
-    fn proof(&self, _entries: &Entries<Self::Spec>) -> Option<Proof> {
+    fn proof(&self, _entries: &Entries<Self::Spec>) -> Option<ViolationProof> {
         None
     }
 
     /// Alternative results for a call, each with a call that wrote the value.
-    fn instead(&self, _entries: &Entries<Self::Spec>, _call: usize) -> Vec<(RetOf<Self>, Option<usize>)> {
+    fn alternative_results(&self, _entries: &Entries<Self::Spec>, _call: usize) -> Vec<(RetOf<Self>, Option<usize>)> {
         Vec::new()
     }
 
@@ -151,7 +156,7 @@ pub(crate) trait Object: Send + Sync {
     }
 
     /// Subsets of `calls`, smallest first, that are invalid only if `calls` is. Each drops the calls that completed
-    /// before a point where the state is known. At most [`crate::object::CUTS`].
+    /// before a point where the state is known. At most [`crate::object::MAX_CUTS`].
     fn cuts(&self, _entries: &Entries<Self::Spec>, _calls: &[usize]) -> Vec<Vec<usize>> {
         Vec::new()
     }
@@ -164,30 +169,30 @@ pub(crate) trait Object: Send + Sync {
 }
 
 /// How many calls began before an excerpt. They come first.
-pub(crate) fn early<T, R>(entries: &[Entry<T, R>]) -> usize {
+pub(crate) fn early_count<T, R>(entries: &[Entry<T, R>]) -> usize {
     entries.iter().take_while(|entry| entry.invoked == 0).count()
 }
 
-/// Prepends a sequential prefix to the calls. [Early](early) calls remain concurrent with the prefix.
-pub(crate) fn after<O: Object>(object: &O, past: &[Op<O>], entries: &Entries<O::Spec>) -> Vec<CallOf<O>> {
+/// Prepends a sequential prefix to the calls. [Early](early_count) calls remain concurrent with the prefix.
+pub(crate) fn with_prefix<O: Object>(object: &O, prefix: &[Op<O>], entries: &Entries<O::Spec>) -> Vec<CallOf<O>> {
     let mut state = object.initial();
-    let shift = past.len() as u64 * 2;
-    let done = (0..).zip(past).map(|(at, op)| {
+    let shift = prefix.len() as u64 * 2;
+    let done = (0..).zip(prefix).map(|(at, op)| {
         let returned = Some((at * 2 + 2, state.invoke(op)));
         Entry { op: op.clone(), invoked: at * 2 + 1, returned, passive: false }
     });
     let mut all: Vec<_> = entries.to_vec();
     for entry in &mut all {
         entry.invoked += if entry.invoked == 0 { 0 } else { shift };
-        entry.passive &= !object.learns();
+        entry.passive &= !object.refines_on_read();
         if let Some((end, _)) = &mut entry.returned {
             *end = end.saturating_add(shift);
         }
     }
-    let early = early(&all);
-    all.splice(early..early, done);
+    let early_count = early_count(&all);
+    all.splice(early_count..early_count, done);
     all
 }
 
 /// The maximum number of cuts tried.
-pub(crate) const CUTS: usize = 64;
+pub(crate) const MAX_CUTS: usize = 64;

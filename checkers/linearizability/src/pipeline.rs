@@ -2,7 +2,7 @@
 //!
 //! A history is linearizable if and only if each of its objects is (Herlihy and Wing, *Linearizability*, TOPLAS 1990,
 //! §3.3), so partitions are searched separately and in parallel. [`Partitions`] supplies the steps that depend on the
-//! model. Long register histories in compact form are searched by the engine, and join here at [`Totals`].
+//! model. Long register histories in compact form are searched by the engine, and join here at [`PartitionTotals`].
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -58,7 +58,7 @@ impl<'h> KeyIndex<'h> {
 
 /// The resources of one search.
 #[derive(Clone, Copy)]
-pub(crate) struct Limits {
+pub(crate) struct PartitionLimits {
     pub(crate) deadline: Deadline,
     pub(crate) memory: usize,
     /// Whether an independent verifier must confirm the result.
@@ -66,7 +66,7 @@ pub(crate) struct Limits {
 }
 
 /// The result for one partition. Calls are indices into it.
-pub(crate) enum Answer {
+pub(crate) enum PartitionVerdict {
     Valid,
     /// Valid according to a monitor, but the search for an order to certify ran out of budget.
     Uncertified,
@@ -81,27 +81,31 @@ pub(crate) enum Answer {
         limit: Limit,
     },
     /// Invalid from the default initial state, and undecidable from an unknown one.
-    Unfounded,
+    NeedsInitialState,
     /// Two methods disagree, which is a bug in the checker.
     Conflict(String),
 }
 
-impl Answer {
+impl PartitionVerdict {
     /// The answer of a search. With `certify`, `flaw` says why an order is not a linearization.
-    pub(crate) fn of(outcome: Outcome, certify: bool, flaw: impl FnOnce(&[usize]) -> Option<&'static str>) -> Answer {
+    pub(crate) fn from_outcome(
+        outcome: Outcome,
+        certify: bool,
+        flaw: impl FnOnce(&[usize]) -> Option<&'static str>,
+    ) -> PartitionVerdict {
         match outcome {
             Outcome::Linearizable { order } => match certify.then(|| flaw(&order)).flatten() {
-                Some(flaw) => Answer::Conflict(format!("the order that was found is not valid: {flaw}")),
-                None => Answer::Valid,
+                Some(flaw) => PartitionVerdict::Conflict(format!("the order that was found is not valid: {flaw}")),
+                None => PartitionVerdict::Valid,
             },
-            Outcome::NotLinearizable { stuck } => Answer::Invalid { core: None, stuck: Some(stuck) },
-            Outcome::Unknown { valid_up_to, limit } => Answer::Unknown { valid_up_to, limit },
+            Outcome::NotLinearizable { stuck } => PartitionVerdict::Invalid { core: None, stuck: Some(stuck) },
+            Outcome::Unknown { valid_up_to, limit } => PartitionVerdict::Unknown { valid_up_to, limit },
         }
     }
 }
 
 /// A minimized violation, ready for the report.
-pub(crate) struct Counterexample {
+pub(crate) struct RenderedViolation {
     pub(crate) sentence: String,
     pub(crate) lines: Vec<String>,
     /// The operations, as ascending indices into the history.
@@ -121,13 +125,13 @@ pub(crate) trait Partitions: Sync {
     fn size(&self, partition: usize) -> (usize, usize);
 
     /// Decides a partition. The flag says whether a monitor did so without a search.
-    fn search(&self, partition: usize, limits: Limits) -> (Answer, bool);
+    fn search(&self, partition: usize, limits: PartitionLimits) -> (PartitionVerdict, bool);
 
     /// The position in the history at which a call returned.
     fn returned_at(&self, partition: usize, call: usize) -> Option<u64>;
 
-    /// Minimizes and describes an [`Answer::Invalid`].
-    fn explain(&self, partition: usize, answer: &Answer, limits: Limits) -> Counterexample;
+    /// Minimizes and describes an [`PartitionVerdict::Invalid`].
+    fn explain(&self, partition: usize, answer: &PartitionVerdict, limits: PartitionLimits) -> RenderedViolation;
 }
 
 /// The terminology of a checker's reports.
@@ -140,7 +144,7 @@ pub(crate) enum Wording {
 }
 
 /// The results of all partitions, if none is invalid.
-pub(crate) struct Totals {
+pub(crate) struct PartitionTotals {
     pub(crate) partitions: usize,
     /// Calls that returned.
     pub(crate) completed: usize,
@@ -150,7 +154,7 @@ pub(crate) struct Totals {
     pub(crate) observed: bool,
 }
 
-impl Totals {
+impl PartitionTotals {
     /// The calls that the searches got past.
     pub(crate) fn checked(&self) -> usize {
         self.completed - self.undecided.iter().map(|(_, unchecked)| unchecked).sum::<usize>()
@@ -160,36 +164,37 @@ impl Totals {
         let registers = matches!(wording, Wording::Registers).then(|| text::count(self.partitions, "register"));
         if !self.undecided.is_empty() {
             let open = registers.map_or(String::new(), |all| format!("; {} of {all} undecided", self.undecided.len()));
-            let how_far = format!("valid up to operation {} of {}{open}", self.checked(), self.completed);
-            let mut report = Report::ran_out(checker, self.undecided.iter().map(|(limit, _)| *limit), &how_far);
+            let progress = format!("valid up to operation {} of {}{open}", self.checked(), self.completed);
+            let mut report =
+                Report::budget_exhausted(checker, self.undecided.iter().map(|(limit, _)| *limit), &progress);
             report.cover(coverage::OPERATIONS, self.checked(), self.completed);
             return report;
         }
         if self.completed == 0 {
-            let why = registers.map_or("No operation tells anything", |_| "No operation on a register succeeded");
-            return Report::unknown(checker, Class::Inconclusive, format!("{why}: nothing to judge."));
+            let reason = registers.map_or("No operation tells anything", |_| "No operation on a register succeeded");
+            return Report::unknown(checker, Class::Inconclusive, format!("{reason}: nothing to judge."));
         }
         if !self.observed {
-            return Report::silent(checker);
+            return Report::no_observations(checker);
         }
         let on = registers.map_or(String::new(), |all| format!(" on {all}"));
         let (operations, are) =
-            (text::count(self.completed, "operation"), text::by_number(self.completed, "is", "are"));
+            (text::count(self.completed, "operation"), text::pluralize(self.completed, "is", "are"));
         Report::valid(checker, format!("{operations}{on} {are} linearizable."))
     }
 }
 
 /// The report on a history, and the results behind it.
-pub(crate) struct Checked {
+pub(crate) struct PipelineResult {
     pub(crate) report: Report,
-    pub(crate) totals: Totals,
+    pub(crate) totals: PartitionTotals,
     /// The invalid partitions, in the order in which they failed.
     pub(crate) invalid: Vec<usize>,
     /// How many partitions needed no search.
     pub(crate) monitored: usize,
 }
 
-/// Checks every partition by `deadline`. `observed` is [`Totals::observed`].
+/// Checks every partition by `deadline`. `observed` is [`PartitionTotals::observed`].
 pub(crate) fn check(
     checker: &str,
     history: &dyn Partitions,
@@ -197,41 +202,41 @@ pub(crate) fn check(
     observed: bool,
     deadline: Deadline,
     settings: &Settings,
-) -> Checked {
+) -> PipelineResult {
     let grace = deadline.extended(MAX_GRACE.min(settings.budget.time / 4));
-    let limits = Limits { deadline, memory: settings.budget.memory_bytes, certify: settings.certify };
+    let limits = PartitionLimits { deadline, memory: settings.budget.memory_bytes, certify: settings.certify };
     let sizes: Vec<(usize, usize)> = (0..history.count()).map(|partition| history.size(partition)).collect();
-    let (answers, monitored): (Vec<Answer>, Vec<bool>) =
+    let (answers, monitored): (Vec<PartitionVerdict>, Vec<bool>) =
         search_all(&|partition, limits| history.search(partition, limits), &sizes, limits).into_iter().unzip();
 
     let completed = sizes.iter().map(|(_, completed)| completed).sum();
-    let mut totals = Totals { partitions: sizes.len(), completed, undecided: Vec::new(), observed };
+    let mut totals = PartitionTotals { partitions: sizes.len(), completed, undecided: Vec::new(), observed };
     let (mut invalid, mut progress, mut conflict, mut unfounded) = (Vec::new(), Vec::new(), None, None);
     for (partition, (answer, (_, completed))) in answers.iter().zip(&sizes).enumerate() {
         match answer {
-            Answer::Valid | Answer::Uncertified => {}
-            Answer::Invalid { .. } => invalid.push(partition),
-            Answer::Unknown { valid_up_to, limit } => {
+            PartitionVerdict::Valid | PartitionVerdict::Uncertified => {}
+            PartitionVerdict::Invalid { .. } => invalid.push(partition),
+            PartitionVerdict::Unknown { valid_up_to, limit } => {
                 totals.undecided.push((*limit, completed.saturating_sub(*valid_up_to)));
                 if progress.len() < MAX_NAMED {
                     let name = history.name(partition);
                     progress.push(format!("{name}: valid up to operation {valid_up_to} of {completed}."));
                 }
             }
-            Answer::Unfounded => unfounded = unfounded.or(Some(partition)),
-            Answer::Conflict(why) => conflict = conflict.or(Some(why)),
+            PartitionVerdict::NeedsInitialState => unfounded = unfounded.or(Some(partition)),
+            PartitionVerdict::Conflict(reason) => conflict = conflict.or(Some(reason)),
         }
     }
     invalid.sort_by_cached_key(|partition| failed_at(history, *partition, &answers[*partition]));
-    let mut report = if let Some(why) = conflict {
-        contradiction(checker, why)
+    let mut report = if let Some(reason) = conflict {
+        contradiction(checker, reason)
     } else if !invalid.is_empty() {
-        let limits = Limits { deadline: grace, memory: limits.memory / MEMORY_SHARES, ..limits };
+        let limits = PartitionLimits { deadline: grace, memory: limits.memory / MEMORY_SHARES, ..limits };
         violation(checker, history, wording, &invalid, &answers, limits)
     } else if let Some(partition) = unfounded {
-        let of = if sizes.len() > 1 { format!(" of {}", history.name(partition)) } else { String::new() };
+        let suffix = if sizes.len() > 1 { format!(" of {}", history.name(partition)) } else { String::new() };
         let summary = format!(
-            "The operations{of} have no order if it begins as usual, and {checker} can't tell whether they have one if \
+            "The operations{suffix} have no order if it begins as usual, and {checker} can't tell whether they have one if \
              it doesn't: say how it began (--initial)."
         );
         Report::unknown(checker, Class::Inconclusive, summary)
@@ -239,21 +244,21 @@ pub(crate) fn check(
         Report { explanation: progress, ..totals.report(checker, wording) }
     };
     if settings.certify && report.verdict == Verdict::Valid {
-        note_certified(&mut report, answers.iter().all(|answer| matches!(answer, Answer::Valid)));
+        note_certified(&mut report, answers.iter().all(|answer| matches!(answer, PartitionVerdict::Valid)));
     }
-    Checked { report, totals, invalid, monitored: monitored.into_iter().filter(|monitored| *monitored).count() }
+    PipelineResult { report, totals, invalid, monitored: monitored.into_iter().filter(|monitored| *monitored).count() }
 }
 
 /// Runs `search` on every partition within one budget. `sizes` are as in [`Partitions::size`].
 pub(crate) fn search_all(
-    search: &(dyn Fn(usize, Limits) -> (Answer, bool) + Sync),
+    search: &(dyn Fn(usize, PartitionLimits) -> (PartitionVerdict, bool) + Sync),
     sizes: &[(usize, usize)],
-    limits: Limits,
-) -> Vec<(Answer, bool)> {
+    limits: PartitionLimits,
+) -> Vec<(PartitionVerdict, bool)> {
     if let [_] = sizes {
         return vec![search(0, limits)];
     }
-    let share = Limits { memory: limits.memory / MEMORY_SHARES, ..limits };
+    let share = PartitionLimits { memory: limits.memory / MEMORY_SHARES, ..limits };
     let mut answers: Vec<_> = if sizes.iter().map(|(calls, _)| calls).sum::<usize>() <= MAX_SERIAL_CALLS {
         (0..sizes.len()).map(|partition| search(partition, share)).collect()
     } else {
@@ -266,18 +271,18 @@ pub(crate) fn search_all(
         numbered.into_iter().map(|(_, answer)| answer).collect()
     };
     for (partition, answer) in answers.iter_mut().enumerate() {
-        if matches!(answer.0, Answer::Unknown { limit: Limit::Memory, .. }) {
+        if matches!(answer.0, PartitionVerdict::Unknown { limit: Limit::Memory, .. }) {
             *answer = search(partition, limits);
         }
     }
     answers
 }
 
-fn failed_at(history: &dyn Partitions, partition: usize, answer: &Answer) -> u64 {
+fn failed_at(history: &dyn Partitions, partition: usize, answer: &PartitionVerdict) -> u64 {
     let end = |call: &usize| history.returned_at(partition, *call).unwrap_or(u64::MAX);
     match answer {
-        Answer::Invalid { core: Some((calls, _)), .. } => calls.iter().map(end).max().unwrap_or(u64::MAX),
-        Answer::Invalid { stuck: Some(stuck), .. } => end(stuck),
+        PartitionVerdict::Invalid { core: Some((calls, _)), .. } => calls.iter().map(end).max().unwrap_or(u64::MAX),
+        PartitionVerdict::Invalid { stuck: Some(stuck), .. } => end(stuck),
         _ => u64::MAX,
     }
 }
@@ -287,11 +292,11 @@ fn violation(
     history: &dyn Partitions,
     wording: Wording,
     invalid: &[usize],
-    answers: &[Answer],
-    limits: Limits,
+    answers: &[PartitionVerdict],
+    limits: PartitionLimits,
 ) -> Report {
     let (explained, named) = invalid.split_at(invalid.len().min(MAX_EXPLAINED));
-    let found: Vec<Counterexample> =
+    let found: Vec<RenderedViolation> =
         explained.par_iter().map(|partition| history.explain(*partition, &answers[*partition], limits)).collect();
     if found.iter().any(|one| one.has_order == Some(true)) {
         return contradiction(checker, "the operations of its counterexample have an order");
@@ -325,14 +330,15 @@ fn violation(
 }
 
 fn note_certified(report: &mut Report, confirmed: bool) {
-    report.figure("certified", f64::from(u8::from(confirmed)));
+    report.set_metric("certified", f64::from(u8::from(confirmed)));
     if !confirmed {
         report.explanation.push("Not certified: the verifier did not finish within the budget.".into());
     }
 }
 
-fn contradiction(checker: &str, why: &str) -> Report {
-    let mut report = Report::unknown(checker, Class::Infrastructure, format!("The checker contradicts itself: {why}."));
+fn contradiction(checker: &str, reason: &str) -> Report {
+    let mut report =
+        Report::unknown(checker, Class::Infrastructure, format!("The checker contradicts itself: {reason}."));
     report.explanation.push("This is a bug in the checker; it says nothing about the history.".into());
     report
 }

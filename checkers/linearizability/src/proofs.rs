@@ -16,19 +16,19 @@ use crate::search::entry::Entries;
 use crate::search::{Entry, Outcome};
 
 /// A non-linearizable set of calls and an explanation.
-pub(crate) struct Proof {
+pub(crate) struct ViolationProof {
     /// The calls, as indices.
     pub(crate) calls: Vec<usize>,
     /// The violation, phrased as the start of a sentence.
-    pub(crate) why: String,
+    pub(crate) reason: String,
 }
 
-impl Proof {
-    fn new(calls: impl IntoIterator<Item = usize>, why: impl Into<String>) -> Proof {
+impl ViolationProof {
+    fn new(calls: impl IntoIterator<Item = usize>, reason: impl Into<String>) -> ViolationProof {
         let mut calls: Vec<usize> = calls.into_iter().collect();
         calls.sort_unstable();
         calls.dedup();
-        Proof { calls, why: why.into() }
+        ViolationProof { calls, reason: reason.into() }
     }
 
     /// The equivalent search outcome: a failure no later than the last return of these calls.
@@ -39,20 +39,20 @@ impl Proof {
 }
 
 /// Longer lock histories do not try every call as a proof's start, which takes quadratic time.
-const LONGEST: usize = 4_000;
+const MAX_EXHAUSTIVE_CALLS: usize = 4_000;
 
 /// The number of calls before the first failure that are searched for a shorter proof.
-const NEAR: usize = 96;
+const LOOKBACK_CALLS: usize = 96;
 
 /// The maximum number of calls in a short proof.
-const SHORT: usize = 12;
+const MAX_PROOF_CALLS: usize = 12;
 
 /// After everything else.
 const NEVER: u64 = u64::MAX;
 
 /// Finds the earliest register violation of these kinds: a read of an unwritten or overwritten value, or more
 /// successful CAS operations from a value than writes of it. O(n log n).
-pub(crate) fn register(entries: &Entries<Register<u32>>) -> Option<Proof> {
+pub(crate) fn register(entries: &Entries<Register<u32>>) -> Option<ViolationProof> {
     let end = |at: usize| entries[at].returned.as_ref().map_or(NEVER, |(end, _)| *end);
     let sets = |at: usize| match (&entries[at].op, &entries[at].returned) {
         (RegisterOp::Write(value), _) => Some(*value),
@@ -60,14 +60,14 @@ pub(crate) fn register(entries: &Entries<Register<u32>>) -> Option<Proof> {
         (RegisterOp::Cas { to, .. }, _) => Some(*to),
         (RegisterOp::Read, _) => None,
     };
-    let saw = |at: usize| match (&entries[at].op, &entries[at].returned) {
+    let observed = |at: usize| match (&entries[at].op, &entries[at].returned) {
         (RegisterOp::Read, Some((_, RegisterRet::Value(value)))) => Some(*value),
         (RegisterOp::Cas { from, .. }, Some((_, RegisterRet::Done))) => Some(*from),
         _ => None,
     };
     let mut setters: BTreeMap<u32, Vec<usize>> = BTreeMap::new();
     let mut changes: Vec<(u64, usize, u32)> = Vec::new();
-    let mut looks: Vec<(u64, usize, u32)> = Vec::new();
+    let mut observations: Vec<(u64, usize, u32)> = Vec::new();
     // Successful cas that replaced a value.
     let mut taken: BTreeMap<u32, Vec<usize>> = BTreeMap::new();
     for at in 0..entries.len() {
@@ -75,15 +75,15 @@ pub(crate) fn register(entries: &Entries<Register<u32>>) -> Option<Proof> {
             setters.entry(value).or_default().push(at);
             changes.extend((end(at) != NEVER).then_some((end(at), at, value)));
         }
-        if let Some(value) = saw(at) {
-            looks.push((end(at), at, value));
+        if let Some(value) = observed(at) {
+            observations.push((end(at), at, value));
             if sets(at).is_some_and(|to| to != value) {
                 taken.entry(value).or_default().push(at);
             }
         }
     }
     changes.sort_unstable();
-    looks.sort_unstable();
+    observations.sort_unstable();
     // For each prefix of completed updates: the two invoked last that set different values.
     let mut latest: Vec<[Option<(u64, usize, u32)>; 2]> = Vec::with_capacity(changes.len());
     for (_, at, value) in &changes {
@@ -116,45 +116,53 @@ pub(crate) fn register(entries: &Entries<Register<u32>>) -> Option<Proof> {
         let set = match source {
             Some(source) => end(source),
             None if *value == NIL => 0,
-            None => return Some(Proof::new([*at], "a value was found that nobody had written")),
+            None => return Some(ViolationProof::new([*at], "a value was found that nobody had written")),
         };
-        let over = changes.partition_point(|(ended, ..)| *ended < entries[*at].invoked);
-        let last = latest.get(over.checked_sub(1)?)?;
+        let completed = changes.partition_point(|(ended, ..)| *ended < entries[*at].invoked);
+        let last = latest.get(completed.checked_sub(1)?)?;
         let (began, change, _) = last.iter().flatten().find(|(.., other)| other != value)?;
         let after = set != NEVER && (source.is_none() || *began > set);
         after.then(|| {
-            Proof::new(source.into_iter().chain([*change, *at]), "a value was found that had been replaced before")
+            ViolationProof::new(
+                source.into_iter().chain([*change, *at]),
+                "a value was found that had been replaced before",
+            )
         })
     };
-    let stale = looks.iter().find_map(|look| Some((look.0, replaced(look)?)));
+    let stale = observations.iter().find_map(|look| Some((look.0, replaced(look)?)));
     let twice = taken.iter().filter_map(|(value, taken)| {
         let setters = setters.get(value).map_or(&[][..], Vec::as_slice);
-        let there = setters.len() + usize::from(*value == NIL);
+        let occurrences = setters.len() + usize::from(*value == NIL);
         let mut taken = taken.clone();
         taken.sort_by_key(|at| end(*at));
-        taken.truncate(there + 1);
+        taken.truncate(occurrences + 1);
         let calls = taken.iter().chain(setters).copied();
-        let why = if there == 1 {
+        let reason = if occurrences == 1 {
             "a value that was there once was replaced by two cas".to_string()
         } else {
-            format!("a value that was there {there} times was replaced by {} cas", there + 1)
+            format!("a value that was there {occurrences} times was replaced by {} cas", occurrences + 1)
         };
-        let proof = Proof::new(calls, why);
-        (taken.len() > there && proof.calls.len() <= SHORT).then(|| (taken.last().map_or(0, |at| end(*at)), proof))
+        let proof = ViolationProof::new(calls, reason);
+        (taken.len() > occurrences && proof.calls.len() <= MAX_PROOF_CALLS)
+            .then(|| (taken.last().map_or(0, |at| end(*at)), proof))
     });
-    stale.into_iter().chain(twice).min_by_key(|(over, proof)| (*over, proof.calls.len())).map(|(_, proof)| proof)
+    stale
+        .into_iter()
+        .chain(twice)
+        .min_by_key(|(completed, proof)| (*completed, proof.calls.len()))
+        .map(|(_, proof)| proof)
 }
 
 /// The projection of a call onto one register of a larger object.
-pub(crate) type View = Entry<RegisterOp<u32>, RegisterRet<u32>>;
+pub(crate) type RegisterView = Entry<RegisterOp<u32>, RegisterRet<u32>>;
 
 /// Finds the earliest proof on any single register of a composite object. A linearization of the object projects to one
 /// of each register. `views` projects a call onto the registers that it accesses.
-pub(crate) fn side_by_side<'e, O: 'e, R: 'e>(
+pub(crate) fn per_register<'e, O: 'e, R: 'e>(
     entries: &'e [Entry<O, R>],
-    views: impl Fn(&'e Entry<O, R>) -> Vec<(u32, View)>,
-) -> Option<Proof> {
-    let mut registers: BTreeMap<u32, (Vec<usize>, Vec<View>)> = BTreeMap::new();
+    views: impl Fn(&'e Entry<O, R>) -> Vec<(u32, RegisterView)>,
+) -> Option<ViolationProof> {
+    let mut registers: BTreeMap<u32, (Vec<usize>, Vec<RegisterView>)> = BTreeMap::new();
     for (at, entry) in entries.iter().enumerate() {
         for (register, view) in views(entry) {
             let (calls, seen) = registers.entry(register).or_default();
@@ -163,70 +171,71 @@ pub(crate) fn side_by_side<'e, O: 'e, R: 'e>(
         }
     }
     let proofs = registers.into_values().filter_map(|(calls, seen)| {
-        let Proof { calls: found, why } = register(&seen)?;
-        let over = found.iter().filter_map(|at| seen[*at].returned.as_ref()).map(|(end, _)| *end).max();
-        Some((over, Proof::new(found.into_iter().map(|at| calls[at]), why)))
+        let ViolationProof { calls: found, reason } = register(&seen)?;
+        let completed = found.iter().filter_map(|at| seen[*at].returned.as_ref()).map(|(end, _)| *end).max();
+        Some((completed, ViolationProof::new(found.into_iter().map(|at| calls[at]), reason)))
     });
-    proofs.min_by_key(|(over, proof)| (*over, proof.calls.len())).map(|(_, proof)| proof)
+    proofs.min_by_key(|(completed, proof)| (*completed, proof.calls.len())).map(|(_, proof)| proof)
 }
 
 /// Finds an interval in which an unowned lock's definite acquisitions exceed its possible releases by at least two, or
 /// vice versa.
-pub(crate) fn lock(entries: &Entries<Lock>) -> Option<Proof> {
+pub(crate) fn lock(entries: &Entries<Lock>) -> Option<ViolationProof> {
     let end = |at: usize| entries[at].returned.as_ref().map_or(NEVER, |(end, _)| *end);
     let takes = |at: usize| matches!(entries[at].op, LockOp::Acquire(_));
-    let moments = moments(entries);
+    let sorted_events = sorted_events(entries);
     let since = |from: u64| {
         // [releases, acquires] that definitely and that possibly took effect since `from`.
-        let (mut sure, mut may) = ([0i64; 2], [0i64; 2]);
+        let (mut definite, mut possible) = ([0i64; 2], [0i64; 2]);
         for at in (0..entries.len()).filter(|at| entries[*at].invoked < from && end(*at) >= from) {
-            may[usize::from(takes(at))] += 1;
+            possible[usize::from(takes(at))] += 1;
         }
-        for (now, returns, at) in moments.iter().filter(|(now, ..)| *now >= from) {
+        for (now, returns, at) in sorted_events.iter().filter(|(now, ..)| *now >= from) {
             let kind = usize::from(takes(*at));
             match returns {
-                false => may[kind] += 1,
-                true => sure[kind] += i64::from(entries[*at].invoked >= from),
+                false => possible[kind] += 1,
+                true => definite[kind] += i64::from(entries[*at].invoked >= from),
             }
             if !returns {
                 continue;
             }
-            let (taken, given) = (sure[1] - may[0], sure[0] - may[1]);
+            let (taken, given) = (definite[1] - possible[0], definite[0] - possible[1]);
             // The lock starts free, so one excess release suffices.
             let least_given = if from == 0 { 1 } else { 2 };
             if taken >= 2 || given >= least_given {
-                let size = (sure[usize::from(taken >= 2)] + may[usize::from(taken < 2)]) as usize;
+                let size = (definite[usize::from(taken >= 2)] + possible[usize::from(taken < 2)]) as usize;
                 return Some((size, from, *now, taken >= 2));
             }
         }
         None
     };
     let whole = since(0);
-    let (until, most) = if entries.len() > LONGEST { (whole?.2, NEAR) } else { (NEVER, LONGEST) };
-    let starts = moments.iter().rev().filter(|(from, returns, _)| !returns && *from < until).take(most);
+    let (until, max_starts) =
+        if entries.len() > MAX_EXHAUSTIVE_CALLS { (whole?.2, LOOKBACK_CALLS) } else { (NEVER, MAX_EXHAUSTIVE_CALLS) };
+    let starts = sorted_events.iter().rev().filter(|(from, returns, _)| !returns && *from < until).take(max_starts);
     let (_, from, to, taken) = starts.filter_map(|(from, ..)| since(*from)).chain(whole).min()?;
-    let of = |at: &usize| match takes(*at) == taken {
+    let is_involved = |at: &usize| match takes(*at) == taken {
         true => entries[*at].invoked >= from && end(*at) <= to,
         false => entries[*at].invoked <= to && end(*at) >= from,
     };
-    let calls: Vec<usize> = (0..entries.len()).filter(of).collect();
+    let calls: Vec<usize> = (0..entries.len()).filter(is_involved).collect();
     let (acquires, releases) =
         (calls.iter().filter(|at| takes(**at)).count(), calls.iter().filter(|at| !takes(**at)).count());
     let times = |n: usize| if n == 1 { "once".to_string() } else { format!("{n} times") };
-    let did = |what: &str, n: usize| match n {
-        0 => format!("not {what}"),
-        n => format!("{what} at most {}", times(n)),
+    let describe = |verb: &str, n: usize| match n {
+        0 => format!("not {verb}"),
+        n => format!("{verb} at most {}", times(n)),
     };
-    let why = if taken {
-        format!("the lock was acquired {} and {} meanwhile", times(acquires), did("released", releases))
+    let reason = if taken {
+        format!("the lock was acquired {} and {} meanwhile", times(acquires), describe("released", releases))
     } else {
-        format!("the lock was released {} and {} meanwhile", times(releases), did("acquired", acquires))
+        format!("the lock was released {} and {} meanwhile", times(releases), describe("acquired", acquires))
     };
-    Some(Proof::new(calls, why))
+    Some(ViolationProof::new(calls, reason))
 }
 
 /// Finds a counter read outside the range reachable from the start or from an earlier read. O(n log n).
-pub(crate) fn counter(entries: &Entries<Counter>) -> Option<Proof> {
+pub(crate) fn counter(entries: &Entries<Counter>) -> Option<ViolationProof> {
     let end = |at: usize| entries[at].returned.as_ref().map_or(NEVER, |(end, _)| *end);
     let count = |at: usize| match &entries[at].returned {
         Some((end, CounterRet::Count(count))) => Some((*end, at, *count)),
@@ -243,19 +252,19 @@ pub(crate) fn counter(entries: &Entries<Counter>) -> Option<Proof> {
         for (at, entry) in among.iter().map(|at| (*at, &entries[*at])) {
             let CounterOp::Add(amount) = entry.op else { continue };
             let amount = i128::from(amount);
-            let sure = (first.is_none() || entry.invoked > from_sure) && end(at) < to_sure;
-            let may = entry.invoked <= to_may && (first.is_none() || end(at) >= from_may);
-            adds.extend((sure || may).then_some(at));
+            let definite = (first.is_none() || entry.invoked > from_sure) && end(at) < to_sure;
+            let possible = entry.invoked <= to_may && (first.is_none() || end(at) >= from_may);
+            adds.extend((definite || possible).then_some(at));
             low += if amount > 0 {
-                if sure { amount } else { 0 }
-            } else if may {
+                if definite { amount } else { 0 }
+            } else if possible {
                 amount
             } else {
                 0
             };
             high += if amount < 0 {
-                if sure { amount } else { 0 }
-            } else if may {
+                if definite { amount } else { 0 }
+            } else if possible {
                 amount
             } else {
                 0
@@ -264,20 +273,20 @@ pub(crate) fn counter(entries: &Entries<Counter>) -> Option<Proof> {
         if (low..=high).contains(&last.2) {
             return None;
         }
-        let can = if low == high { low.to_string() } else { format!("{low} to {high}") };
+        let range = if low == high { low.to_string() } else { format!("{low} to {high}") };
         let since = first.map_or(String::new(), |(.., count)| format!(" after {count} had been read"));
-        let why = format!("{} was read{since} where {can} was possible", last.2);
-        Some(Proof::new(first.map(|(_, at, _)| *at).into_iter().chain(adds).chain([last.1]), why))
+        let reason = format!("{} was read{since} where {range} was possible", last.2);
+        Some(ViolationProof::new(first.map(|(_, at, _)| *at).into_iter().chain(adds).chain([last.1]), reason))
     };
     let last = first_miscount(entries).and_then(|wrong| reads.iter().position(|read| read.1 == wrong));
     let mut among: Vec<usize> = (0..entries.len()).collect();
     let whole = last.and_then(|at| between(None, &reads[at], &among));
     let until = last.map_or(reads.len(), |at| at + 1);
-    let near = &reads[until.saturating_sub(NEAR)..until];
+    let near = &reads[until.saturating_sub(LOOKBACK_CALLS)..until];
     let (from, to) = (near.iter().map(|read| entries[read.1].invoked).min()?, near.last()?.0);
     among.retain(|at| end(*at) >= from && entries[*at].invoked <= to);
-    let shorter = near.iter().rev().take(NEAR / 2).flat_map(|read| {
-        let before = near.iter().rev().filter(|first| first.0 < entries[read.1].invoked).take(SHORT);
+    let shorter = near.iter().rev().take(LOOKBACK_CALLS / 2).flat_map(|read| {
+        let before = near.iter().rev().filter(|first| first.0 < entries[read.1].invoked).take(MAX_PROOF_CALLS);
         before.filter_map(|first| between(Some(first), read, &among))
     });
     whole.into_iter().chain(shorter).min_by_key(|proof| proof.calls.len())
@@ -286,31 +295,31 @@ pub(crate) fn counter(entries: &Entries<Counter>) -> Option<Proof> {
 /// The first read to return a count outside the range reachable from the start.
 fn first_miscount(entries: &Entries<Counter>) -> Option<usize> {
     // Sums of [increments, decrements] over invoked calls and over completed calls.
-    let (mut begun, mut over) = ([0i128; 2], [0i128; 2]);
+    let (mut started, mut completed) = ([0i128; 2], [0i128; 2]);
     let mut sure_at_call = BTreeMap::new();
-    for (_, returns, at) in moments(entries) {
+    for (_, returns, at) in sorted_events(entries) {
         match (entries[at].op, returns, entries[at].returned) {
-            (CounterOp::Add(amount), false, _) => begun[usize::from(amount < 0)] += i128::from(amount),
-            (CounterOp::Add(amount), true, _) => over[usize::from(amount < 0)] += i128::from(amount),
+            (CounterOp::Add(amount), false, _) => started[usize::from(amount < 0)] += i128::from(amount),
+            (CounterOp::Add(amount), true, _) => completed[usize::from(amount < 0)] += i128::from(amount),
             (_, true, Some((_, CounterRet::Count(count)))) => {
                 let [added, taken]: [i128; 2] = sure_at_call.remove(&at)?;
-                if !(added + begun[1]..=begun[0] + taken).contains(&count) {
+                if !(added + started[1]..=started[0] + taken).contains(&count) {
                     return Some(at);
                 }
             }
-            _ => _ = sure_at_call.insert(at, over),
+            _ => _ = sure_at_call.insert(at, completed),
         }
     }
     None
 }
 
 /// All invocations and returns in order, as (time, is return, call index).
-fn moments<O, R>(entries: &[Entry<O, R>]) -> Vec<(u64, bool, usize)> {
-    let mut moments = Vec::with_capacity(entries.len() * 2);
+fn sorted_events<O, R>(entries: &[Entry<O, R>]) -> Vec<(u64, bool, usize)> {
+    let mut sorted_events = Vec::with_capacity(entries.len() * 2);
     for (at, entry) in entries.iter().enumerate() {
-        moments.push((entry.invoked, false, at));
-        moments.extend(entry.returned.as_ref().map(|(end, _)| (*end, true, at)));
+        sorted_events.push((entry.invoked, false, at));
+        sorted_events.extend(entry.returned.as_ref().map(|(end, _)| (*end, true, at)));
     }
-    moments.sort_unstable();
-    moments
+    sorted_events.sort_unstable();
+    sorted_events
 }

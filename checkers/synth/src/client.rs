@@ -4,9 +4,9 @@ use duress_core::history::{Conventions, Format, Function, Imported, Moment, Oper
 use duress_core::seed::Seed;
 use duress_linearizability::search::SequentialSpec;
 
-use crate::proof::Ops;
+use crate::proof::KeyOperations;
 use crate::registers::Label;
-use crate::{Labelled, Named, Request};
+use crate::{AnomalyInfo, HistoryRequest, Labelled};
 
 /// The random decisions for one operation.
 pub(crate) struct Draws {
@@ -20,8 +20,8 @@ pub(crate) struct Draws {
 
 impl Draws {
     /// A number below `bound`, independent for each `key`.
-    pub(crate) fn below(&self, question: u64, bound: u64) -> u64 {
-        self.seed.decide(&[20 + question, self.number.into()]).below(bound)
+    pub(crate) fn below(&self, key: u64, bound: u64) -> u64 {
+        self.seed.decide(&[20 + key, self.number.into()]).below(bound)
     }
 
     /// Whether every value is used once.
@@ -39,24 +39,24 @@ impl Draws {
 }
 
 /// An operation as history values.
-pub(crate) struct Written {
+pub(crate) struct EncodedOp {
     pub(crate) function: Function,
     pub(crate) argument: Value,
     /// The result if the operation succeeds.
     pub(crate) result: Value,
 }
 
-impl Written {
-    pub(crate) fn new(function: Function, argument: Value, result: Value) -> Written {
-        Written { function, argument, result }
+impl EncodedOp {
+    pub(crate) fn new(function: Function, argument: Value, result: Value) -> EncodedOp {
+        EncodedOp { function, argument, result }
     }
 }
 
 /// A value that is larger than any written value.
-pub(crate) const FOREIGN: i64 = 1 << 40;
+pub(crate) const PHANTOM_VALUE: i64 = 1 << 40;
 
 /// A model for which histories can be generated.
-pub(crate) trait Sample: Sync {
+pub(crate) trait ModelSampler: Sync {
     /// The sequential specification.
     type Spec: SequentialSpec<Op: Clone> + Clone + PartialEq;
 
@@ -64,7 +64,7 @@ pub(crate) trait Sample: Sync {
     fn model(&self) -> &'static str;
 
     /// The anomalies that can be planted.
-    fn anomalies(&self) -> &'static [Named];
+    fn anomalies(&self) -> &'static [AnomalyInfo];
 
     /// The initial state.
     fn initial(&self) -> Self::Spec;
@@ -73,14 +73,14 @@ pub(crate) trait Sample: Sync {
     fn draw(&self, draws: &Draws, process: u64, held: u32, state: &Self::Spec) -> <Self::Spec as SequentialSpec>::Op;
 
     /// Encodes an operation. If `ret` is `None`, the encoded result is meaningless.
-    fn write(
+    fn encode(
         &self,
         op: &<Self::Spec as SequentialSpec>::Op,
         ret: Option<&<Self::Spec as SequentialSpec>::Ret>,
-    ) -> Written;
+    ) -> EncodedOp;
 
     /// Whether the operation can't be done now and has to wait.
-    fn waits(&self, _: &<Self::Spec as SequentialSpec>::Ret) -> bool {
+    fn blocks(&self, _: &<Self::Spec as SequentialSpec>::Ret) -> bool {
         false
     }
 
@@ -105,7 +105,7 @@ pub(crate) trait Sample: Sync {
     ) -> Option<<Self::Spec as SequentialSpec>::Ret>;
 
     /// Whether real-time order proves the anomaly, assuming unique values.
-    fn proves(&self, anomaly: &str, ops: &Ops<'_>, planted: usize) -> bool;
+    fn proves(&self, anomaly: &str, ops: &KeyOperations<'_>, planted: usize) -> bool;
 
     /// Whether the proof of this anomaly requires unique values.
     fn needs_unique(&self, anomaly: &str) -> bool {
@@ -118,34 +118,34 @@ pub(crate) trait Sample: Sync {
     }
 }
 
-/// The object-safe form of [`Sample`].
-pub(crate) trait Maker: Sync {
+/// The object-safe form of [`ModelSampler`].
+pub(crate) trait ErasedSampler: Sync {
     fn model(&self) -> &'static str;
-    fn anomalies(&self) -> &'static [Named];
-    fn make(&self, seed: Seed, request: &Request) -> Labelled;
+    fn anomalies(&self) -> &'static [AnomalyInfo];
+    fn generate(&self, seed: Seed, request: &HistoryRequest) -> Labelled;
 }
 
-impl<S: Sample> Maker for S {
+impl<S: ModelSampler> ErasedSampler for S {
     fn model(&self) -> &'static str {
-        Sample::model(self)
+        ModelSampler::model(self)
     }
 
-    fn anomalies(&self) -> &'static [Named] {
-        Sample::anomalies(self)
+    fn anomalies(&self) -> &'static [AnomalyInfo] {
+        ModelSampler::anomalies(self)
     }
 
-    fn make(&self, seed: Seed, request: &Request) -> Labelled {
-        Making::new(self, seed, request).run()
+    fn generate(&self, seed: Seed, request: &HistoryRequest) -> Labelled {
+        Generation::new(self, seed, request).run()
     }
 }
 
-type Op<S> = <<S as Sample>::Spec as SequentialSpec>::Op;
-type Ret<S> = <<S as Sample>::Spec as SequentialSpec>::Ret;
+type Op<S> = <<S as ModelSampler>::Spec as SequentialSpec>::Op;
+type Ret<S> = <<S as ModelSampler>::Spec as SequentialSpec>::Ret;
 
 /// The number of past states that are kept per object.
-const PAST: usize = 4;
+const MAX_PAST_STATES: usize = 4;
 
-struct Asked<S: Sample> {
+struct PendingOp<S: ModelSampler> {
     key: usize,
     op: Op<S>,
     /// The result, or `None` until the operation takes effect.
@@ -158,29 +158,29 @@ enum Client {
     Busy(usize),
 }
 
-struct Making<'s, S: Sample> {
+struct Generation<'s, S: ModelSampler> {
     sample: &'s S,
     seed: Seed,
-    request: &'s Request,
+    request: &'s HistoryRequest,
     objects: Vec<S::Spec>,
     /// For each object, its recent states and the operations that replaced them.
     past: Vec<Vec<(S::Spec, usize)>>,
-    asked: Vec<Asked<S>>,
+    invocations: Vec<PendingOp<S>>,
     operations: Vec<Operation>,
     entries: u64,
     planted: Option<usize>,
 }
 
-impl<'s, S: Sample> Making<'s, S> {
-    fn new(sample: &'s S, seed: Seed, request: &'s Request) -> Self {
+impl<'s, S: ModelSampler> Generation<'s, S> {
+    fn new(sample: &'s S, seed: Seed, request: &'s HistoryRequest) -> Self {
         let keys = request.keys.max(1) as usize;
-        Making {
+        Generation {
             sample,
             seed,
             request,
             objects: vec![sample.initial(); keys],
             past: vec![Vec::new(); keys],
-            asked: Vec::with_capacity(request.operations as usize),
+            invocations: Vec::with_capacity(request.operations as usize),
             operations: Vec::with_capacity(request.operations as usize),
             entries: 0,
             planted: None,
@@ -196,7 +196,7 @@ impl<'s, S: Sample> Making<'s, S> {
         let mut floating: Vec<usize> = Vec::new();
         let (mut step, mut busy) = (0u64, 0);
         let mut idle_steps = 0u32;
-        while (self.asked.len() as u32) < self.request.operations || busy > 0 {
+        while (self.invocations.len() as u32) < self.request.operations || busy > 0 {
             step += 1;
             let draw = self.seed.decide(&[1, step]).bits();
             if !floating.is_empty() && draw >> 54 == 0 {
@@ -205,23 +205,25 @@ impl<'s, S: Sample> Making<'s, S> {
                     floating.swap_remove(at);
                 }
             }
-            let who = ((u64::from(draw as u32) * clients as u64) >> 32) as usize;
-            match client[who] {
-                Client::Idle if (self.asked.len() as u32) < self.request.operations => {
-                    client[who] = Client::Busy(self.invoke(process[who], held[who]));
+            let slot = ((u64::from(draw as u32) * clients as u64) >> 32) as usize;
+            match client[slot] {
+                Client::Idle if (self.invocations.len() as u32) < self.request.operations => {
+                    client[slot] = Client::Busy(self.invoke(process[slot], held[slot]));
                     busy += 1;
                 }
                 Client::Idle => {}
-                Client::Busy(op) if self.asked[op].ret.is_some() => {
+                Client::Busy(op) if self.invocations[op].ret.is_some() => {
                     let outcome = Outcome::Ok;
                     self.complete(op, outcome);
-                    held[who] = held[who].saturating_add_signed(self.sample.grants(&self.asked[op].op));
-                    (client[who], busy, idle_steps) = (Client::Idle, busy - 1, 0);
+                    held[slot] = held[slot].saturating_add_signed(self.sample.grants(&self.invocations[op].op));
+                    (client[slot], busy, idle_steps) = (Client::Idle, busy - 1, 0);
                 }
                 Client::Busy(op) => {
                     let ended = if self.chance(3, op, self.request.failed) {
                         Some(Outcome::Fail)
-                    } else if self.lets_go(op, held[who]) && self.chance(4, op, self.request.indeterminate) {
+                    } else if self.may_be_indeterminate(op, held[slot])
+                        && self.chance(4, op, self.request.indeterminate)
+                    {
                         Some(Outcome::Info)
                     } else if self.effect(op) {
                         None
@@ -232,11 +234,11 @@ impl<'s, S: Sample> Making<'s, S> {
                     };
                     let Some(outcome) = ended else { continue };
                     self.complete(op, outcome);
-                    (client[who], busy, idle_steps) = (Client::Idle, busy - 1, 0);
+                    (client[slot], busy, idle_steps) = (Client::Idle, busy - 1, 0);
                     if outcome == Outcome::Info {
-                        process[who] += clients as u64;
-                        held[who] = 0;
-                        if self.sample.forced(&self.asked[op].op).unwrap_or_else(|| self.chance(5, op, 0.5)) {
+                        process[slot] += clients as u64;
+                        held[slot] = 0;
+                        if self.sample.forced(&self.invocations[op].op).unwrap_or_else(|| self.chance(5, op, 0.5)) {
                             floating.push(op);
                         }
                     }
@@ -247,14 +249,14 @@ impl<'s, S: Sample> Making<'s, S> {
     }
 
     /// Whether the operation may be indeterminate. Its process then retires, so it must not be left holding a lock.
-    fn lets_go(&self, op: usize, held: u32) -> bool {
-        let op = &self.asked[op].op;
+    fn may_be_indeterminate(&self, op: usize, held: u32) -> bool {
+        let op = &self.invocations[op].op;
         let takes_effect = self.sample.forced(op) == Some(true);
         held.saturating_add_signed(if takes_effect { self.sample.grants(op) } else { 0 }) == 0
     }
 
-    fn chance(&self, what: u64, op: usize, share: f64) -> bool {
-        share > 0.0 && self.seed.decide(&[what, op as u64]).chance(share)
+    fn chance(&self, key: u64, op: usize, share: f64) -> bool {
+        share > 0.0 && self.seed.decide(&[key, op as u64]).chance(share)
     }
 
     fn moment(&mut self) -> Moment {
@@ -264,26 +266,26 @@ impl<'s, S: Sample> Making<'s, S> {
     }
 
     fn invoke(&mut self, process: u64, held: u32) -> usize {
-        let number = self.asked.len();
+        let number = self.invocations.len();
         let keys = self.request.keys.max(1);
         let key = self.seed.decide(&[6, number as u64]).below(keys.into()) as usize;
         // A process that holds a lock stays on that key.
         let last = (held > 0).then(|| self.operations.iter().rposition(|o| o.process.0 == process)).flatten();
-        let key = last.map_or(key, |last| self.asked[last].key);
-        let Request { values, operations, .. } = *self.request;
+        let key = last.map_or(key, |last| self.invocations[last].key);
+        let HistoryRequest { values, operations, .. } = *self.request;
         let draws = Draws { seed: self.seed, number: number as u32, values, operations };
         let op = self.sample.draw(&draws, process, held, &self.objects[key]);
-        let written = self.sample.write(&op, None);
+        let encoded = self.sample.encode(&op, None);
         let invoked = self.moment();
         let name = match self.sample.format() {
             Format::Porcupine => Some(Value::Text(key.to_string().into())),
             _ => (keys > 1).then_some(Value::Int(key as i64)),
         };
-        self.asked.push(Asked { key, op, ret: None });
+        self.invocations.push(PendingOp { key, op, ret: None });
         self.operations.push(Operation {
             process: Process(process),
             client: None,
-            op: duress_core::history::Op { f: written.function, key: name, value: written.argument },
+            op: duress_core::history::Op { f: encoded.function, key: name, value: encoded.argument },
             result: None,
             invoked,
             completed: None,
@@ -298,8 +300,8 @@ impl<'s, S: Sample> Making<'s, S> {
 
     fn complete(&mut self, op: usize, outcome: Outcome) {
         let completed = Some(self.moment());
-        let asked = &self.asked[op];
-        let result = (outcome == Outcome::Ok).then(|| self.sample.write(&asked.op, asked.ret.as_ref()).result);
+        let pending = &self.invocations[op];
+        let result = (outcome == Outcome::Ok).then(|| self.sample.encode(&pending.op, pending.ret.as_ref()).result);
         let operation = &mut self.operations[op];
         (operation.completed, operation.outcome, operation.result) = (completed, outcome, result);
         operation.error = match outcome {
@@ -311,7 +313,7 @@ impl<'s, S: Sample> Making<'s, S> {
 
     /// Applies an operation. Returns false if it blocks.
     fn effect(&mut self, op: usize) -> bool {
-        let Asked { key, op: asked, .. } = &self.asked[op];
+        let PendingOp { key, op: input, .. } = &self.invocations[op];
         let (key, invoked) = (*key, self.operations[op].invoked.index);
         let late = op >= self.request.operations as usize / 2;
         let planting = self.request.anomaly.as_deref().filter(|_| late && self.planted.is_none());
@@ -320,25 +322,25 @@ impl<'s, S: Sample> Making<'s, S> {
             let over = |by: usize| self.operations[by].completed.is_some_and(|end| end.index < invoked);
             let older = self.past[key].iter().find(|(_, by)| over(*by)).map(|(state, _)| state);
             let mut state = before.clone();
-            if let Some(ret) = self.sample.deviate(anomaly, &mut state, older, asked) {
+            if let Some(ret) = self.sample.deviate(anomaly, &mut state, older, input) {
                 self.planted = Some(op);
                 self.objects[key] = state;
-                self.asked[op].ret = Some(ret);
+                self.invocations[op].ret = Some(ret);
                 return true;
             }
         }
-        let ret = self.objects[key].invoke(asked);
-        if self.sample.waits(&ret) {
+        let ret = self.objects[key].invoke(input);
+        if self.sample.blocks(&ret) {
             return false;
         }
         if let Some(before) = before.filter(|before| *before != self.objects[key]) {
             let past = &mut self.past[key];
             past.push((before, op));
-            if past.len() > PAST {
+            if past.len() > MAX_PAST_STATES {
                 past.remove(0);
             }
         }
-        self.asked[op].ret = Some(ret);
+        self.invocations[op].ret = Some(ret);
         true
     }
 
@@ -346,7 +348,7 @@ impl<'s, S: Sample> Making<'s, S> {
         let format = self.sample.format();
         let history = Imported {
             format,
-            conventions: Conventions::of(format),
+            conventions: Conventions::for_format(format),
             operations: self.operations,
             nemesis: Vec::new(),
             entries: self.entries,
@@ -359,7 +361,7 @@ impl<'s, S: Sample> Making<'s, S> {
             (None, _) | (_, None) => Label::Valid,
             (Some(anomaly), Some(planted)) => {
                 let unique = self.request.values.is_none() || !self.sample.needs_unique(anomaly);
-                let ops = Ops::of(&history, planted);
+                let ops = KeyOperations::for_operation(&history, planted);
                 if unique && self.sample.proves(anomaly, &ops, planted) { Label::Invalid } else { Label::Perhaps }
             }
         };

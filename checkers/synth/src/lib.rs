@@ -16,11 +16,11 @@ use duress_checker_api::isolation::Level;
 use duress_core::history::Imported;
 use duress_core::seed::Seed;
 
-pub use self::registers::{Anomaly, Generated, Label, Options, registers};
+pub use self::registers::{Generated, Label, RegisterAnomaly, RegisterOptions, registers};
 
 /// The parameters of a generated history.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Request {
+pub struct HistoryRequest {
     /// The number of operations.
     pub operations: u32,
     /// The number of clients. Each has at most one pending operation, not counting indeterminate ones.
@@ -43,10 +43,10 @@ pub struct Request {
     pub skew: f64,
 }
 
-impl Default for Request {
+impl Default for HistoryRequest {
     /// 1,000 operations of 5 clients on one object, every value used once, nothing wrong.
     fn default() -> Self {
-        Request {
+        HistoryRequest {
             operations: 1_000,
             clients: 5,
             keys: 1,
@@ -74,7 +74,7 @@ pub struct Labelled {
 
 /// A request that cannot be generated.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Unfit {
+pub enum GenerateError {
     /// The model is unsupported. Holds the supported models.
     Model(Vec<&'static str>),
     /// The anomaly is unknown. Holds the model's anomalies.
@@ -83,20 +83,20 @@ pub enum Unfit {
     Other(String),
 }
 
-impl std::fmt::Display for Unfit {
+impl std::fmt::Display for GenerateError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Unfit::Model(known) => write!(f, "histories can be generated of {}", known.join(", ")),
-            Unfit::Anomaly(known) => write!(f, "the model's anomalies are {}", known.join(", ")),
-            Unfit::Other(why) => f.write_str(why),
+            GenerateError::Model(known) => write!(f, "histories can be generated of {}", known.join(", ")),
+            GenerateError::Anomaly(known) => write!(f, "the model's anomalies are {}", known.join(", ")),
+            GenerateError::Other(reason) => f.write_str(reason),
         }
     }
 }
 
-impl std::error::Error for Unfit {}
+impl std::error::Error for GenerateError {}
 
 /// An anomaly's name and one-line description.
-pub type Named = (&'static str, &'static str);
+pub type AnomalyInfo = (&'static str, &'static str);
 
 /// The models of which histories can be generated, by name.
 pub fn models() -> Vec<&'static str> {
@@ -104,39 +104,40 @@ pub fn models() -> Vec<&'static str> {
 }
 
 /// The anomalies of a model, or `None` if the model is unsupported.
-pub fn anomalies(model: &str) -> Option<Vec<Named>> {
+pub fn anomalies(model: &str) -> Option<Vec<AnomalyInfo>> {
     let sample = samples::ALL.iter().find(|sample| sample.model() == model);
     sample.map(|sample| sample.anomalies().to_vec()).or_else(|| transactions::anomalies(model))
 }
 
 /// The maximum number of attempts to generate a provable anomaly.
-const ATTEMPTS: u64 = 24;
+const MAX_ATTEMPTS: u64 = 24;
 
 /// Larger histories get one attempt, because they always have a suitable operation.
 const LARGE: u32 = 100_000;
 
 /// Generates a history of a model, deterministically. With an anomaly, it retries until the anomaly is provable.
-pub fn imported(model: &str, seed: Seed, request: &Request) -> Result<Labelled, Unfit> {
+pub fn imported(model: &str, seed: Seed, request: &HistoryRequest) -> Result<Labelled, GenerateError> {
     if let Some((_, kind)) = transactions::MODELS.into_iter().find(|(name, _)| *name == model) {
-        return transactions::imported(kind, seed, request).map_err(Unfit::Other);
+        return transactions::imported(kind, seed, request).map_err(GenerateError::Other);
     }
-    let sample = samples::ALL.iter().find(|sample| sample.model() == model).ok_or_else(|| Unfit::Model(models()))?;
+    let sample =
+        samples::ALL.iter().find(|sample| sample.model() == model).ok_or_else(|| GenerateError::Model(models()))?;
     let names = || sample.anomalies().iter().map(|(name, _)| *name);
     if let Some(anomaly) = &request.anomaly
         && !names().any(|name| name == anomaly)
     {
-        return Err(Unfit::Anomaly(names().collect()));
+        return Err(GenerateError::Anomaly(names().collect()));
     }
-    let mut made = sample.make(seed, request);
-    let attempts = if request.anomaly.is_some() && request.operations <= LARGE { ATTEMPTS } else { 1 };
+    let mut generated = sample.generate(seed, request);
+    let attempts = if request.anomaly.is_some() && request.operations <= LARGE { MAX_ATTEMPTS } else { 1 };
     for attempt in 1..attempts {
-        if made.label == Label::Invalid {
+        if generated.label == Label::Invalid {
             break;
         }
-        let again = sample.make(Seed(seed.decide(&[9, attempt]).bits()), request);
-        if again.planted.is_some() && (made.planted.is_none() || again.label == Label::Invalid) {
-            made = again;
+        let retry = sample.generate(Seed(seed.decide(&[9, attempt]).bits()), request);
+        if retry.planted.is_some() && (generated.planted.is_none() || retry.label == Label::Invalid) {
+            generated = retry;
         }
     }
-    Ok(made)
+    Ok(generated)
 }

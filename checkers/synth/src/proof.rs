@@ -6,18 +6,18 @@ use std::collections::BTreeMap;
 use duress_core::history::{Function, Imported, Operation, Outcome, Value};
 
 /// The operations on one object.
-pub(crate) struct Ops<'h> {
+pub(crate) struct KeyOperations<'h> {
     history: &'h Imported,
     /// Their indices, ascending.
     at: Vec<usize>,
 }
 
-impl<'h> Ops<'h> {
+impl<'h> KeyOperations<'h> {
     /// The operations on the same object as `operation`.
-    pub(crate) fn of(history: &'h Imported, operation: usize) -> Ops<'h> {
+    pub(crate) fn for_operation(history: &'h Imported, operation: usize) -> KeyOperations<'h> {
         let key = &history.operations[operation].op.key;
         let at = (0..history.operations.len()).filter(|at| history.operations[*at].op.key == *key).collect();
-        Ops { history, at }
+        KeyOperations { history, at }
     }
 
     pub(crate) fn get(&self, at: usize) -> &'h Operation {
@@ -67,7 +67,7 @@ fn result(op: &Operation) -> Option<&Value> {
 type Cells = Vec<(Value, Value)>;
 
 /// Proves a stale or torn read of registers with unique values.
-pub(crate) fn overwritten(ops: &Ops<'_>, planted: usize, parts: fn(&Operation) -> (Cells, Cells)) -> bool {
+pub(crate) fn overwritten(ops: &KeyOperations<'_>, planted: usize, parts: fn(&Operation) -> (Cells, Cells)) -> bool {
     let planted = ops.get(planted);
     let mut writers: BTreeMap<(Value, Value), &Operation> = BTreeMap::new();
     let split: Vec<(&Operation, Cells, Cells)> = ops
@@ -111,8 +111,8 @@ pub(crate) fn transaction(op: &Operation) -> (Cells, Cells) {
     let steps = result(op).unwrap_or(&op.op.value).as_sequence().unwrap_or_default();
     for step in steps {
         match step.as_sequence() {
-            Some([Value::Keyword(what), _, Value::Nil]) if what == "r" => {}
-            Some([Value::Keyword(what), register, value]) if what == "r" => {
+            Some([Value::Keyword(kind), _, Value::Nil]) if kind == "r" => {}
+            Some([Value::Keyword(kind), register, value]) if kind == "r" => {
                 read.push((register.clone(), value.clone()))
             }
             Some([_, register, value]) => written.push((register.clone(), value.clone())),
@@ -123,18 +123,18 @@ pub(crate) fn transaction(op: &Operation) -> (Cells, Cells) {
 }
 
 /// Proves that a lock was granted while it was held.
-pub(crate) fn held(ops: &Ops<'_>, planted: usize, owned: bool) -> bool {
+pub(crate) fn held(ops: &KeyOperations<'_>, planted: usize, owned: bool) -> bool {
     let grant = ops.get(planted);
     let (from, to) = (grant.invoked.index, end(grant));
     let mut holds: BTreeMap<u64, i64> = BTreeMap::new();
     for op in ops.possible() {
         let owner = if owned { op.process.0 } else { 0 };
-        let surely = if owned { end(op) < from } else { end(op) <= to };
+        let definite = if owned { end(op) < from } else { end(op) <= to };
         if owned && op.process == grant.process {
             continue;
         }
         match op.op.f {
-            Function::Acquire if surely => *holds.entry(owner).or_default() += 1,
+            Function::Acquire if definite => *holds.entry(owner).or_default() += 1,
             Function::Release if op.invoked.index < to => *holds.entry(owner).or_default() -= 1,
             _ => {}
         }
@@ -143,7 +143,7 @@ pub(crate) fn held(ops: &Ops<'_>, planted: usize, owned: bool) -> bool {
 }
 
 /// Proves a release by a process that cannot have held the lock.
-pub(crate) fn not_held(ops: &Ops<'_>, planted: usize) -> bool {
+pub(crate) fn not_held(ops: &KeyOperations<'_>, planted: usize) -> bool {
     let release = ops.get(planted);
     let before = |op: &&Operation| op.process == release.process && op.invoked.index <= release.invoked.index;
     let acquired = ops.possible().filter(before).filter(|op| op.op.f == Function::Acquire).count();
@@ -151,7 +151,7 @@ pub(crate) fn not_held(ops: &Ops<'_>, planted: usize) -> bool {
 }
 
 /// Proves that a fencing token repeats, or is not above that of an earlier grant.
-pub(crate) fn old_token(ops: &Ops<'_>, planted: usize) -> bool {
+pub(crate) fn old_token(ops: &KeyOperations<'_>, planted: usize) -> bool {
     let grant = ops.get(planted);
     let token = |op: &Operation| result(op).and_then(Value::as_int);
     let others = ops.ok().filter(|op| op.op.f == Function::Acquire && !std::ptr::eq(*op, grant));
@@ -160,26 +160,26 @@ pub(crate) fn old_token(ops: &Ops<'_>, planted: usize) -> bool {
 }
 
 /// Proves that one of the next hundred reads is outside the bounds given by the definite and the possible adds.
-pub(crate) fn miscounted(ops: &Ops<'_>, planted: usize) -> bool {
+pub(crate) fn miscounted(ops: &KeyOperations<'_>, planted: usize) -> bool {
     let amount = |op: &Operation| op.op.value.as_int().unwrap_or_default();
     let adds = || ops.possible().filter(|op| op.op.f == Function::Add);
     ops.ok().filter(|op| op.op.f == Function::Read && !precedes(op, ops.get(planted))).take(100).any(|read| {
         let Some(count) = result(read).and_then(Value::as_int) else { return false };
-        let (mut least, mut most) = (0, 0);
+        let (mut min, mut max) = (0, 0);
         for add in adds().filter(|add| add.invoked.index < end(read)) {
-            let (amount, surely) = (amount(add), precedes(add, read));
-            least += if surely { amount } else { amount.min(0) };
-            most += if surely { amount } else { amount.max(0) };
+            let (amount, definite) = (amount(add), precedes(add, read));
+            min += if definite { amount } else { amount.min(0) };
+            max += if definite { amount } else { amount.max(0) };
         }
-        !(least..=most).contains(&count)
+        !(min..=max).contains(&count)
     })
 }
 
 /// Proves that a read of a set missed a completed add or remove.
-pub(crate) fn wrong_element(ops: &Ops<'_>, planted: usize) -> bool {
+pub(crate) fn wrong_element(ops: &KeyOperations<'_>, planted: usize) -> bool {
     let planted = ops.get(planted);
-    let sees = |look: &Operation, element: &Value| match (result(look), &look.op.f) {
-        (Some(Value::Bool(holds)), _) => (look.op.value == *element).then_some(*holds),
+    let sees = |read: &Operation, element: &Value| match (result(read), &read.op.f) {
+        (Some(Value::Bool(holds)), _) => (read.op.value == *element).then_some(*holds),
         (Some(all), Function::Read) => all.as_elements().map(|all| all.contains(element)),
         _ => None,
     };
@@ -187,13 +187,15 @@ pub(crate) fn wrong_element(ops: &Ops<'_>, planted: usize) -> bool {
     let removes = |op: &&Operation| is(op, &["remove"]);
     let changes = |op: &&Operation| adds(op) || removes(op);
     let ok: Vec<&Operation> = ops.ok().collect();
-    pairs_with(&ok, |op| std::ptr::eq(*op, planted)).any(|(look, change)| {
-        let there = adds(change);
-        let missed =
-            !changes(look) && changes(change) && precedes(change, look) && sees(look, &change.op.value) == Some(!there);
-        let mut others = ops.possible().filter(|op| if there { removes(op) } else { adds(op) });
+    pairs_with(&ok, |op| std::ptr::eq(*op, planted)).any(|(read, change)| {
+        let present = adds(change);
+        let missed = !changes(read)
+            && changes(change)
+            && precedes(change, read)
+            && sees(read, &change.op.value) == Some(!present);
+        let mut others = ops.possible().filter(|op| if present { removes(op) } else { adds(op) });
         let undoes = |op: &Operation| {
-            op.op.value == change.op.value && end(op) > change.invoked.index && op.invoked.index < end(look)
+            op.op.value == change.op.value && end(op) > change.invoked.index && op.invoked.index < end(read)
         };
         missed && !others.any(undoes)
     })
@@ -201,14 +203,14 @@ pub(crate) fn wrong_element(ops: &Ops<'_>, planted: usize) -> bool {
 
 /// The removal order of a container.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum First {
+pub(crate) enum RemovalOrder {
     Earlier,
     Later,
     Smaller,
 }
 
 /// Proves that an element of a container was removed twice, removed too early, or skipped.
-pub(crate) fn misplaced(ops: &Ops<'_>, planted: usize, first: First) -> bool {
+pub(crate) fn misplaced(ops: &KeyOperations<'_>, planted: usize, first: RemovalOrder) -> bool {
     let planted = ops.get(planted);
     let inserts = |op: &Operation| is(op, &["enqueue", "push", "insert"]);
     let mut removals: BTreeMap<&Value, &Operation> = BTreeMap::new();
@@ -241,9 +243,9 @@ pub(crate) fn misplaced(ops: &Ops<'_>, planted: usize, first: First) -> bool {
         let Some(value) = value.filter(|value| **value != Value::Nil) else { return precedes(kept, taken) };
         let Some(inserted) = insertions.get(value) else { return false };
         match first {
-            First::Earlier => precedes(kept, inserted),
-            First::Later => precedes(inserted, kept) && precedes(kept, taken),
-            First::Smaller => kept.op.value.as_int() < value.as_int() && precedes(kept, taken),
+            RemovalOrder::Earlier => precedes(kept, inserted),
+            RemovalOrder::Later => precedes(inserted, kept) && precedes(kept, taken),
+            RemovalOrder::Smaller => kept.op.value.as_int() < value.as_int() && precedes(kept, taken),
         }
     };
     if inserts(planted) {
@@ -257,7 +259,7 @@ pub(crate) fn misplaced(ops: &Ops<'_>, planted: usize, first: First) -> bool {
 }
 
 /// Proves that a log entry is missing from a read, or has inconsistent offsets.
-pub(crate) fn unlogged(ops: &Ops<'_>, planted: usize) -> bool {
+pub(crate) fn unlogged(ops: &KeyOperations<'_>, planted: usize) -> bool {
     let planted = ops.get(planted);
     let appends: Vec<&Operation> = ops.ok().filter(|op| op.op.f == Function::Append).collect();
     let offset = |op: &Operation| match result(op).and_then(Value::as_sequence) {
@@ -270,15 +272,16 @@ pub(crate) fn unlogged(ops: &Ops<'_>, planted: usize) -> bool {
             return true;
         }
     }
-    let place = |read: &[Value], value: &Value| read.iter().position(|element| element == value);
+    let position = |read: &[Value], value: &Value| read.iter().position(|element| element == value);
     let reads = || ops.ok().filter(|op| op.op.f == Function::Read);
     reads().any(|read| {
         let Some(elements) = result(read).and_then(Value::as_sequence) else { return false };
         let relevant = |append: &Operation| std::ptr::eq(read, planted) || std::ptr::eq(append, planted);
-        let unread = appends.iter().any(|a| relevant(a) && precedes(a, read) && place(elements, &a.op.value).is_none());
+        let unread =
+            appends.iter().any(|a| relevant(a) && precedes(a, read) && position(elements, &a.op.value).is_none());
         let swapped = std::ptr::eq(read, planted)
             && appends.iter().any(|a| {
-                let Some(at) = place(elements, &a.op.value) else { return false };
+                let Some(at) = position(elements, &a.op.value) else { return false };
                 offset(a).is_some_and(|offset| offset != at as i64)
             });
         unread || swapped
@@ -286,7 +289,7 @@ pub(crate) fn unlogged(ops: &Ops<'_>, planted: usize) -> bool {
 }
 
 /// Proves that a read misses a completed append.
-pub(crate) fn unread_append(ops: &Ops<'_>, planted: usize) -> bool {
+pub(crate) fn unread_append(ops: &KeyOperations<'_>, planted: usize) -> bool {
     let planted = ops.get(planted);
     let ok: Vec<&Operation> = ops.ok().collect();
     let puts: Vec<&Operation> = ops.possible().filter(|op| op.op.f == Function::Put).collect();

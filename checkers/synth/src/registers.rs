@@ -5,7 +5,7 @@ use duress_core::seed::Seed;
 
 /// The parameters of a generated register history.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Options {
+pub struct RegisterOptions {
     /// The number of operations.
     pub operations: u32,
     /// The number of clients. Each has at most one pending operation, not counting indeterminate ones.
@@ -21,13 +21,13 @@ pub struct Options {
     /// The share of operations that fail before they take effect. They aren't in the history.
     pub failed: f64,
     /// The anomaly to plant.
-    pub anomaly: Option<Anomaly>,
+    pub anomaly: Option<RegisterAnomaly>,
 }
 
-impl Default for Options {
+impl Default for RegisterOptions {
     /// 1,000 operations of 5 clients on one key, with values 0 to 4, a third of each kind.
     fn default() -> Self {
-        Options {
+        RegisterOptions {
             operations: 1_000,
             clients: 5,
             keys: 1,
@@ -42,7 +42,7 @@ impl Default for Options {
 
 /// An anomaly of registers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Anomaly {
+pub enum RegisterAnomaly {
     /// One read returned a value that had been overwritten before.
     StaleRead,
     /// One confirmed write never took effect.
@@ -82,49 +82,49 @@ enum Client {
 }
 
 /// Generates a history: a function of the seed and the options.
-pub fn registers(seed: Seed, options: &Options) -> Generated {
-    let mut making = Making {
+pub fn registers(seed: Seed, options: &RegisterOptions) -> Generated {
+    let mut generation = RegisterGeneration {
         seed,
         options,
         operations: Vec::with_capacity(options.operations as usize),
         held: vec![(0, None); options.keys.max(1) as usize],
-        fate: Vec::new(),
+        previous_writer: Vec::new(),
         lost: None,
         planted: None,
         certain: false,
     };
-    making.run();
-    let label = match (options.anomaly, making.planted) {
+    generation.run();
+    let label = match (options.anomaly, generation.planted) {
         (None, _) | (_, None) => Label::Valid,
-        (Some(_), Some(_)) if making.certain => Label::Invalid,
+        (Some(_), Some(_)) if generation.certain => Label::Invalid,
         _ => Label::Perhaps,
     };
-    let operations = making.operations;
+    let operations = generation.operations;
     let history = History { operations, keys: options.keys.max(1), initial: 0 };
-    Generated { history, label, planted: making.planted }
+    Generated { history, label, planted: generation.planted }
 }
 
-struct Making<'o> {
+struct RegisterGeneration<'o> {
     seed: Seed,
-    options: &'o Options,
+    options: &'o RegisterOptions,
     operations: Vec<Operation>,
     /// Each register's value, and which operation set it.
     held: Vec<(u32, Option<usize>)>,
     /// For each operation, the writer of the value that it read or overwrote.
-    fate: Vec<Option<usize>>,
+    previous_writer: Vec<Option<usize>>,
     /// The write that is lost.
     lost: Option<usize>,
     planted: Option<usize>,
     certain: bool,
 }
 
-impl Making<'_> {
+impl RegisterGeneration<'_> {
     fn run(&mut self) {
         let clients = self.options.clients.max(1) as usize;
         let mut client = vec![Client::Idle; clients];
         // Indeterminate operations that are yet to take effect.
         let mut floating: Vec<usize> = Vec::new();
-        let (mut started, mut step, mut place, mut busy) = (0, 0u64, 0u32, 0);
+        let (mut started, mut step, mut position, mut busy) = (0, 0u64, 0u32, 0);
         while started < self.options.operations || busy > 0 {
             step += 1;
             let draw = self.seed.decide(&[1, step]).bits();
@@ -132,46 +132,46 @@ impl Making<'_> {
                 let op = floating.swap_remove((draw % floating.len() as u64) as usize);
                 self.effect(op);
             }
-            let who = ((u64::from(draw as u32) * clients as u64) >> 32) as usize;
-            match client[who] {
+            let slot = ((u64::from(draw as u32) * clients as u64) >> 32) as usize;
+            match client[slot] {
                 Client::Idle if started < self.options.operations => {
                     started += 1;
-                    if let Some(op) = self.invoke(started, place) {
-                        place += 1;
+                    if let Some(op) = self.invoke(started, position) {
+                        position += 1;
                         busy += 1;
-                        client[who] = Client::Busy(op, false);
+                        client[slot] = Client::Busy(op, false);
                     }
                 }
                 Client::Idle => {}
                 Client::Busy(op, false) => {
                     let pending = self.chance(4, op, self.options.indeterminate);
                     if pending {
-                        client[who] = Client::Idle;
+                        client[slot] = Client::Idle;
                         busy -= 1;
                         if self.chance(5, op, 0.5) {
                             floating.push(op);
                         }
                     } else {
-                        client[who] = Client::Busy(op, true);
+                        client[slot] = Client::Busy(op, true);
                         self.effect(op);
                     }
                 }
                 Client::Busy(op, true) => {
-                    self.operations[op].returned = place;
-                    place += 1;
+                    self.operations[op].returned = position;
+                    position += 1;
                     busy -= 1;
-                    client[who] = Client::Idle;
+                    client[slot] = Client::Idle;
                     self.plant_at_return(op);
                 }
             }
         }
     }
 
-    fn chance(&self, what: u64, op: usize, share: f64) -> bool {
-        share > 0.0 && self.seed.decide(&[what, op as u64]).chance(share)
+    fn chance(&self, key: u64, op: usize, share: f64) -> bool {
+        share > 0.0 && self.seed.decide(&[key, op as u64]).chance(share)
     }
 
-    fn invoke(&mut self, number: u32, place: u32) -> Option<usize> {
+    fn invoke(&mut self, number: u32, position: u32) -> Option<usize> {
         if self.chance(3, number as usize, self.options.failed) {
             return None;
         }
@@ -190,19 +190,21 @@ impl Making<'_> {
         } else {
             Action::Write(value)
         };
-        self.operations.push(Operation { key, action, invoked: place, returned: PENDING });
-        self.fate.push(None);
+        self.operations.push(Operation { key, action, invoked: position, returned: PENDING });
+        self.previous_writer.push(None);
         Some(op)
     }
 
     fn effect(&mut self, op: usize) {
         let key = self.operations[op].key as usize;
         let (held, setter) = self.held[key];
-        self.fate[op] = setter;
+        self.previous_writer[op] = setter;
         let is_late = op >= self.options.operations as usize / 2;
         match &mut self.operations[op].action {
             Action::Read(value) => *value = held,
-            Action::Write(_) if self.options.anomaly == Some(Anomaly::LostWrite) && is_late && self.lost.is_none() => {
+            Action::Write(_)
+                if self.options.anomaly == Some(RegisterAnomaly::LostWrite) && is_late && self.lost.is_none() =>
+            {
                 self.lost = Some(op);
                 self.planted = Some(op);
             }
@@ -224,16 +226,18 @@ impl Making<'_> {
     fn plant_at_return(&mut self, op: usize) {
         let Action::Read(_) = self.operations[op].action else { return };
         let unique = self.options.values.is_none();
-        let setter = self.fate[op];
+        let setter = self.previous_writer[op];
         match self.options.anomaly {
-            Some(Anomaly::Phantom) if self.planted.is_none() && op >= self.options.operations as usize / 2 => {
+            Some(RegisterAnomaly::Phantom) if self.planted.is_none() && op >= self.options.operations as usize / 2 => {
                 self.operations[op].action = Action::Read(self.options.values.unwrap_or(u32::MAX / 2));
                 (self.planted, self.certain) = (Some(op), true);
             }
-            Some(Anomaly::StaleRead) if self.planted.is_none() && op >= self.options.operations as usize / 2 => {
+            Some(RegisterAnomaly::StaleRead)
+                if self.planted.is_none() && op >= self.options.operations as usize / 2 =>
+            {
                 // Return the previous value, if it had definitely been overwritten.
                 let Some(setter) = setter.filter(|setter| self.precedes(Some(*setter), op)) else { return };
-                let before = self.fate[setter];
+                let before = self.previous_writer[setter];
                 let old = before.map_or(0, |before| match self.operations[before].action {
                     Action::Write(to) | Action::Cas { to, .. } => to,
                     _ => 0,
@@ -244,12 +248,12 @@ impl Making<'_> {
                 self.operations[op].action = Action::Read(old);
                 (self.planted, self.certain) = (Some(op), unique);
             }
-            Some(Anomaly::LostWrite) => {
+            Some(RegisterAnomaly::LostWrite) => {
                 // The loss is proven when a later read returns the value that the write should have replaced.
                 let Some(lost) = self.lost else { return };
                 self.certain |= unique
                     && self.operations[lost].key == self.operations[op].key
-                    && setter == self.fate[lost]
+                    && setter == self.previous_writer[lost]
                     && self.precedes(setter, lost)
                     && self.precedes(Some(lost), op);
             }

@@ -4,22 +4,23 @@ use duress_checker_api::isolation::Level;
 use duress_core::history::{Conventions, Format, Imported};
 use duress_core::seed::Seed;
 use duress_isolation::generate::{self, Options};
-use duress_isolation::{Kind, operations};
+use duress_isolation::{TransactionKind, operations};
 
 use crate::registers::Label;
-use crate::{Labelled, Named, Request};
+use crate::{AnomalyInfo, HistoryRequest, Labelled};
 
 /// The models, by name.
-pub(crate) const MODELS: [(&str, Kind); 2] = [("list-append", Kind::ListAppend), ("rw-register", Kind::Register)];
+pub(crate) const MODELS: [(&str, TransactionKind); 2] =
+    [("list-append", TransactionKind::ListAppend), ("rw-register", TransactionKind::Register)];
 
 /// The anomalies of a transaction model.
-pub(crate) fn anomalies(model: &str) -> Option<Vec<Named>> {
+pub(crate) fn anomalies(model: &str) -> Option<Vec<AnomalyInfo>> {
     let (_, kind) = MODELS.into_iter().find(|(name, _)| *name == model)?;
     Some(generate::anomalies(kind).map(|planted| (planted.name, planted.about)).collect())
 }
 
 /// Generates a history. It is valid if every level holds, and invalid if the strongest doesn't.
-pub(crate) fn imported(kind: Kind, seed: Seed, request: &Request) -> Result<Labelled, String> {
+pub(crate) fn imported(kind: TransactionKind, seed: Seed, request: &HistoryRequest) -> Result<Labelled, String> {
     let options = Options {
         kind,
         level: request.level.unwrap_or(Level::StrictSerializable),
@@ -43,7 +44,7 @@ pub(crate) fn imported(kind: Kind, seed: Seed, request: &Request) -> Result<Labe
     };
     let history = Imported {
         format: Format::Edn,
-        conventions: Conventions::of(Format::Edn),
+        conventions: Conventions::for_format(Format::Edn),
         entries: (operations.len() + ends) as u64,
         operations,
         nemesis: Vec::new(),

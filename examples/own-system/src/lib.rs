@@ -43,7 +43,7 @@ impl Machine for Node {
         Node { me, config: config.clone(), registers: BTreeMap::new(), journal: Journal::default() }
     }
 
-    fn step(&mut self, input: Input<Node>, _now: Reading, effects: &mut Effects<Node>) {
+    fn step(&mut self, input: Input<Node>, _now: ClockReading, effects: &mut Effects<Node>) {
         match input {
             Input::Started { recovered } => {
                 self.registers = recovered.into_iter().map(|set| (set.key, set.value)).collect();
@@ -52,10 +52,10 @@ impl Machine for Node {
                 self.registers.insert(key, value);
             }
             Input::Request { id, request: op } => {
-                let here = self.me == PRIMARY || (op.f.reads() && self.config.reads_anywhere);
+                let here = self.me == PRIMARY || (op.f.is_read() && self.config.reads_anywhere);
                 let response = if !here {
                     Reply::refused(Disposition::Redirect(PRIMARY), "not-the-keeper")
-                } else if op.f.reads() {
+                } else if op.f.is_read() {
                     Reply::ok(self.registers.get(&op.key).cloned().unwrap_or_default())
                 } else {
                     let set = Set { key: op.key, value: op.value };
@@ -94,10 +94,10 @@ impl Target for Mirrors {
         OPTIONS
     }
 
-    fn facts(&self, options: &Opts) -> Result<Facts, Problem> {
+    fn facts(&self, options: &Opts) -> Result<TargetFacts, OptionError> {
         let groups = vec![Group::servers(options.integer("nodes") as u16)];
         let sticky = options.choice("reads") == "keeper";
-        Ok(Facts { groups, sticky, functions: (&["read", "write"]).into(), ..Facts::default() })
+        Ok(TargetFacts { groups, sticky, functions: (&["read", "write"]).into(), ..TargetFacts::default() })
     }
 }
 
@@ -110,7 +110,7 @@ impl Protocol for Node {
         Config { nodes: options.integer("nodes") as u16, reads_anywhere: options.choice("reads") == "anywhere" }
     }
 
-    fn request(_caller: Asker, op: &Op) -> Option<Op> {
+    fn request(_caller: RequestOrigin, op: &Op) -> Option<Op> {
         ["read", "write"].contains(&op.name()).then(|| op.clone())
     }
 

@@ -32,9 +32,9 @@ impl Target for RaftRs {
         OPTIONS
     }
 
-    fn facts(&self, options: &Opts) -> Result<Facts, Problem> {
+    fn facts(&self, options: &Opts) -> Result<TargetFacts, OptionError> {
         let nodes = options.integer("nodes") as u16;
-        Ok(Facts {
+        Ok(TargetFacts {
             groups: vec![Group::servers(nodes)],
             leads: true,
             elects: true,
@@ -44,7 +44,7 @@ impl Target for RaftRs {
             has_log: true,
             functions: FUNCTIONS.into(),
             promises: "every key is linearizable".into(),
-            ..Facts::default()
+            ..TargetFacts::default()
         })
     }
 }
@@ -58,7 +58,7 @@ impl Protocol for Node {
         Config { nodes: options.integer("nodes") as u16, send_before_sync: options.flag("send-before-sync") }
     }
 
-    fn request(_caller: Asker, op: &Op) -> Option<Op> {
+    fn request(_caller: RequestOrigin, op: &Op) -> Option<Op> {
         FUNCTIONS.contains(&op.name()).then(|| op.clone())
     }
 

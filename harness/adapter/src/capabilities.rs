@@ -4,43 +4,43 @@
 use std::os::unix::net::UnixStream;
 
 #[cfg(feature = "model-check")]
-use duress_core::plugin::Facts;
+use duress_core::plugin::TargetFacts;
 use duress_core::plugin::{Opts, Target};
 #[cfg(feature = "model-check")]
-use duress_model_check::Nodes;
+use duress_model_check::ModelNodes;
 #[cfg(feature = "runtime")]
 use duress_runtime::{NodeConfig, NodeError};
-use duress_sim::{Clients, Fleet};
+use duress_sim::{Clients, ErasedNodes};
 use thiserror::Error;
 
 #[cfg(feature = "runtime")]
-use crate::programs::AsPrograms;
+use crate::programs::ProgramAdapter;
 
 /// A target together with the means to run it.
-pub trait Kit: Send + Sync {
+pub trait TargetAdapter: Send + Sync {
     /// The target's name, options and guarantees.
     fn target(&self) -> &'static dyn Target;
 
     /// The state-machine adapter, if the nodes are state machines and can therefore be simulated.
-    fn machines(&self) -> Option<&dyn AsMachines> {
+    fn machines(&self) -> Option<&dyn MachineAdapter> {
         None
     }
 
     /// The program adapter, if the nodes are unmodified external programs.
     #[cfg(feature = "runtime")]
-    fn programs(&self) -> Option<&dyn AsPrograms> {
+    fn programs(&self) -> Option<&dyn ProgramAdapter> {
         None
     }
 
     /// Scenario templates for `duress init`.
-    fn starts(&self) -> &'static [Start] {
+    fn starts(&self) -> &'static [ScenarioTemplate] {
         &[]
     }
 }
 
 /// A scenario template.
 #[derive(Clone, Copy, Debug)]
-pub struct Start {
+pub struct ScenarioTemplate {
     /// The one-word name by which users select the template.
     pub kind: &'static str,
     /// A short description.
@@ -52,7 +52,7 @@ pub struct Start {
 }
 
 /// A target whose nodes are machines.
-pub trait AsMachines: Send + Sync {
+pub trait MachineAdapter: Send + Sync {
     /// Builds the machine configuration that is passed to node processes. Random choices derive from `seed`.
     fn config(&self, options: &Opts, seed: u64) -> serde_json::Value;
 
@@ -68,19 +68,24 @@ pub trait AsMachines: Send + Sync {
     /// # Panics
     /// If the target does not support model checking. Prefer [`try_explored`](Self::try_explored).
     #[cfg(feature = "model-check")]
-    fn explored(&self, options: &Opts, facts: &Facts, seed: u64) -> Box<dyn Nodes>;
+    fn explored(&self, options: &Opts, facts: &TargetFacts, seed: u64) -> Box<dyn ModelNodes>;
 
     /// The machines as the model checker sees them.
     ///
     /// # Errors
     /// If the target does not support model checking.
     #[cfg(feature = "model-check")]
-    fn try_explored(&self, options: &Opts, facts: &Facts, seed: u64) -> Result<Box<dyn Nodes>, NotModelCheckable> {
+    fn try_explored(
+        &self,
+        options: &Opts,
+        facts: &TargetFacts,
+        seed: u64,
+    ) -> Result<Box<dyn ModelNodes>, NotModelCheckable> {
         Ok(self.explored(options, facts, seed))
     }
 
     /// Creates the machines for the simulator.
-    fn simulated(&self) -> Box<dyn Simulated>;
+    fn simulated(&self) -> Box<dyn SimulatedTarget>;
 
     /// Whether the machines can be copied, as the `adversary` fault requires.
     fn is_cloneable(&self) -> bool {
@@ -89,9 +94,9 @@ pub trait AsMachines: Send + Sync {
 }
 
 /// Builds a target's simulated nodes in any configuration, reusing allocations between runs.
-pub trait Simulated: Send {
+pub trait SimulatedTarget: Send {
     /// Returns the type-erased nodes for a run.
-    fn fleet(&mut self, options: &Opts, seed: u64, clients: Clients) -> &mut dyn Fleet;
+    fn fleet(&mut self, options: &Opts, seed: u64, clients: Clients) -> &mut dyn ErasedNodes;
 }
 
 /// Model checking was requested for a target that does not support it.

@@ -1,6 +1,6 @@
 //! Target adapters, which connect a target to the simulator, the runtime and the model checker.
 //!
-//! The harness sees every target as a [`Kit`]. [`Machines`] implements that trait for any
+//! The harness sees every target as a [`TargetAdapter`]. [`Machines`] implements that trait for any
 //! [`Protocol`](duress_target_api::Protocol). Targets whose nodes are external programs implement `ProgramAdapter`.
 //!
 //! | feature | adds |
@@ -13,7 +13,7 @@ mod machines;
 #[cfg(feature = "runtime")]
 mod programs;
 
-pub use capabilities::{AsMachines, Kit, NotModelCheckable, Simulated, Start};
+pub use capabilities::{MachineAdapter, NotModelCheckable, ScenarioTemplate, SimulatedTarget, TargetAdapter};
 pub use machines::{Machines, OpaqueMachines};
 #[cfg(feature = "runtime")]
-pub use programs::{AsPrograms, Hosts, Image, Notice, Place, Program, Said};
+pub use programs::{HostAddresses, MonitorNotice, MonitorReport, NodeImage, NodePlacement, Program, ProgramAdapter};

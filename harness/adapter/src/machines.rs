@@ -5,20 +5,20 @@ use std::marker::PhantomData;
 use std::os::unix::net::UnixStream;
 
 #[cfg(feature = "model-check")]
-use duress_core::plugin::Facts;
+use duress_core::plugin::TargetFacts;
 use duress_core::plugin::{Opts, Target};
 #[cfg(feature = "model-check")]
-use duress_model_check::Nodes;
+use duress_model_check::ModelNodes;
 #[cfg(feature = "runtime")]
 use duress_runtime::{NodeConfig, NodeError};
-use duress_sim::{Clients, Fleet, Typed};
+use duress_sim::{Clients, ErasedNodes, TypedNodes};
 use duress_target_api::{CloneFn, ModelCheckable, Protocol};
 
 #[cfg(feature = "model-check")]
 use crate::capabilities::NotModelCheckable;
-use crate::capabilities::{AsMachines, Kit, Simulated};
+use crate::capabilities::{MachineAdapter, SimulatedTarget, TargetAdapter};
 
-/// The [`Kit`] for a state machine.
+/// The [`TargetAdapter`] for a state machine.
 pub struct Machines<P>(PhantomData<fn() -> P>);
 
 impl<P> Machines<P> {
@@ -37,17 +37,17 @@ impl<P> Machines<P> {
     }
 }
 
-impl<P: ModelCheckable> Kit for Machines<P> {
+impl<P: ModelCheckable> TargetAdapter for Machines<P> {
     fn target(&self) -> &'static dyn Target {
         P::target()
     }
 
-    fn machines(&self) -> Option<&dyn AsMachines> {
+    fn machines(&self) -> Option<&dyn MachineAdapter> {
         Some(self)
     }
 }
 
-impl<P: ModelCheckable> AsMachines for Machines<P> {
+impl<P: ModelCheckable> MachineAdapter for Machines<P> {
     fn config(&self, options: &Opts, seed: u64) -> serde_json::Value {
         config_json::<P>(options, seed)
     }
@@ -58,29 +58,29 @@ impl<P: ModelCheckable> AsMachines for Machines<P> {
     }
 
     #[cfg(feature = "model-check")]
-    fn explored(&self, options: &Opts, facts: &Facts, seed: u64) -> Box<dyn Nodes> {
-        Box::new(duress_model_check::Machines::<P>::new(&P::config(options, seed), facts))
+    fn explored(&self, options: &Opts, facts: &TargetFacts, seed: u64) -> Box<dyn ModelNodes> {
+        Box::new(duress_model_check::TypedModelNodes::<P>::new(&P::config(options, seed), facts))
     }
 
-    fn simulated(&self) -> Box<dyn Simulated> {
-        Box::new(Fleets { last: None, clone: Some(P::clone) })
+    fn simulated(&self) -> Box<dyn SimulatedTarget> {
+        Box::new(NodeCache { last: None, clone: Some(P::clone) })
     }
 }
 
 /// The adapter for a machine whose state cannot be copied or compared. See [`Machines::without_model_checking`].
 pub struct OpaqueMachines<P>(PhantomData<fn() -> P>);
 
-impl<P: Protocol> Kit for OpaqueMachines<P> {
+impl<P: Protocol> TargetAdapter for OpaqueMachines<P> {
     fn target(&self) -> &'static dyn Target {
         P::target()
     }
 
-    fn machines(&self) -> Option<&dyn AsMachines> {
+    fn machines(&self) -> Option<&dyn MachineAdapter> {
         Some(self)
     }
 }
 
-impl<P: Protocol> AsMachines for OpaqueMachines<P> {
+impl<P: Protocol> MachineAdapter for OpaqueMachines<P> {
     fn config(&self, options: &Opts, seed: u64) -> serde_json::Value {
         config_json::<P>(options, seed)
     }
@@ -91,17 +91,17 @@ impl<P: Protocol> AsMachines for OpaqueMachines<P> {
     }
 
     #[cfg(feature = "model-check")]
-    fn explored(&self, options: &Opts, facts: &Facts, seed: u64) -> Box<dyn Nodes> {
+    fn explored(&self, options: &Opts, facts: &TargetFacts, seed: u64) -> Box<dyn ModelNodes> {
         self.try_explored(options, facts, seed).unwrap_or_else(|error| panic!("{error}"))
     }
 
     #[cfg(feature = "model-check")]
-    fn try_explored(&self, _: &Opts, _: &Facts, _: u64) -> Result<Box<dyn Nodes>, NotModelCheckable> {
+    fn try_explored(&self, _: &Opts, _: &TargetFacts, _: u64) -> Result<Box<dyn ModelNodes>, NotModelCheckable> {
         Err(NotModelCheckable { target: P::target().name() })
     }
 
-    fn simulated(&self) -> Box<dyn Simulated> {
-        Box::new(Fleets::<P> { last: None, clone: None })
+    fn simulated(&self) -> Box<dyn SimulatedTarget> {
+        Box::new(NodeCache::<P> { last: None, clone: None })
     }
 
     fn is_cloneable(&self) -> bool {
@@ -114,20 +114,20 @@ fn config_json<P: Protocol>(options: &Opts, seed: u64) -> serde_json::Value {
 }
 
 /// Caches the nodes of the previous run for reuse.
-struct Fleets<P: Protocol> {
-    last: Option<Typed<P, Clients>>,
+struct NodeCache<P: Protocol> {
+    last: Option<TypedNodes<P, Clients>>,
     clone: CloneFn<P>,
 }
 
-impl<P: Protocol> Simulated for Fleets<P> {
-    fn fleet(&mut self, options: &Opts, seed: u64, clients: Clients) -> &mut dyn Fleet {
+impl<P: Protocol> SimulatedTarget for NodeCache<P> {
+    fn fleet(&mut self, options: &Opts, seed: u64, clients: Clients) -> &mut dyn ErasedNodes {
         let config = P::config(options, seed);
         match &mut self.last {
             Some(fleet) => {
                 fleet.configure(config, clients);
                 fleet
             }
-            empty => empty.insert(Typed::with_clone_fn(config, clients, self.clone)),
+            empty => empty.insert(TypedNodes::with_clone_fn(config, clients, self.clone)),
         }
     }
 }

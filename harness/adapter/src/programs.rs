@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 /// The hosts of a run.
 #[derive(Clone, Copy, Debug)]
-pub struct Hosts<'a> {
+pub struct HostAddresses<'a> {
     /// Every node with its address.
     pub nodes: &'a [(Host, Ipv4Addr)],
     /// The addresses of the client hosts.
@@ -25,9 +25,9 @@ pub struct Hosts<'a> {
 
 /// A node's position in the cluster and its data directory.
 #[derive(Clone, Copy, Debug)]
-pub struct Place<'a> {
+pub struct NodePlacement<'a> {
     /// All hosts, including this node's.
-    pub hosts: Hosts<'a>,
+    pub hosts: HostAddresses<'a>,
     /// The node's index in `hosts.nodes`.
     pub node: usize,
     /// The data directory, which is subject to disk faults. Its parent belongs to the harness and contains the node's
@@ -37,7 +37,7 @@ pub struct Place<'a> {
 
 /// The container image for a node's host.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Image {
+pub struct NodeImage {
     /// The node.
     pub node: Host,
     /// The image. Options for its container may follow a `#`, as in `redis:7#memory=1048576&cpus=0.5`.
@@ -65,14 +65,14 @@ pub struct Program {
     pub stop: i32,
     /// The timeout for a graceful shutdown.
     pub stops_within: Duration,
-    /// The configuration for [`AsPrograms::contained`], if the node runs its image's entrypoint instead of `program`.
+    /// The configuration for [`ProgramAdapter::contained`], if the node runs its image's entrypoint instead of `program`.
     pub contained: Option<serde_json::Value>,
 }
 
 /// A node monitor's report about its node.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Said {
+pub enum MonitorReport {
     /// The node is ready.
     Ready,
     /// The node's role and status.
@@ -83,11 +83,11 @@ pub enum Said {
     Sent(u64),
 }
 
-/// A node monitor's report about auxiliary commands. Sent on the same channel as [`Said`].
+/// A node monitor's report about auxiliary commands. Sent on the same channel as [`MonitorReport`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
-pub enum Notice {
+pub enum MonitorNotice {
     /// A setup command has started, and is retried for this long.
     SetupStarted(Duration),
     /// A setup command never succeeded, for this reason.
@@ -104,18 +104,18 @@ pub enum Notice {
 }
 
 /// A target whose nodes are programs.
-pub trait AsPrograms: Send + Sync {
+pub trait ProgramAdapter: Send + Sync {
     /// Returns the launch specification of a node, and creates any files that it needs besides its data.
     ///
     /// # Errors
     /// If the files cannot be created.
-    fn node(&self, options: &Opts, place: &Place<'_>) -> Result<Program, String>;
+    fn node(&self, options: &Opts, placement: &NodePlacement<'_>) -> Result<Program, String>;
 
     /// The image that each node requires. Empty if the nodes can run on any host.
     ///
     /// # Errors
     /// If the options do not determine the images.
-    fn images(&self, _options: &Opts) -> Result<Vec<Image>, String> {
+    fn images(&self, _options: &Opts) -> Result<Vec<NodeImage>, String> {
         Ok(Vec::new())
     }
 
@@ -126,25 +126,25 @@ pub trait AsPrograms: Send + Sync {
     }
 
     /// The configuration of client hosts that run `workload`. `hosts` has the nodes of all groups, and clients send
-    /// their operations to the first `serving` of them. The default passes those nodes to [`AsPrograms::clients`].
+    /// their operations to the first `serving` of them. The default passes those nodes to [`ProgramAdapter::clients`].
     ///
     /// # Errors
     /// If the options do not describe a valid client.
     fn workload_clients(
         &self,
         options: &Opts,
-        hosts: &Hosts<'_>,
+        hosts: &HostAddresses<'_>,
         serving: usize,
         _workload: &str,
     ) -> Result<serde_json::Value, String> {
-        self.clients(options, &Hosts { nodes: &hosts.nodes[..serving], clients: hosts.clients })
+        self.clients(options, &HostAddresses { nodes: &hosts.nodes[..serving], clients: hosts.clients })
     }
 
     /// The configuration with which client hosts reach these nodes.
     ///
     /// # Errors
     /// If the configuration cannot be written.
-    fn clients(&self, options: &Opts, hosts: &Hosts<'_>) -> Result<serde_json::Value, String>;
+    fn clients(&self, options: &Opts, hosts: &HostAddresses<'_>) -> Result<serde_json::Value, String>;
 
     /// Whether the client is tested with a write, a read and compare-and-sets before a register workload.
     fn tests_client(&self, _options: &Opts) -> bool {
@@ -155,7 +155,7 @@ pub trait AsPrograms: Send + Sync {
     fn may_end(&self, options: &Opts) -> bool;
 
     /// Called when a node's process has exited on its own, with status 0 if `success`. Returning true starts the node
-    /// again at once and records no failure. `data` is [`Place::data`]; `starting` is true until the workload begins.
+    /// again at once and records no failure. `data` is [`NodePlacement::data`]; `starting` is true until the workload begins.
     fn restarts(&self, _options: &Opts, _node: usize, _data: &Path, _success: bool, _starting: bool) -> bool {
         false
     }

@@ -28,7 +28,7 @@ pub(crate) fn draw(file: &Path, started: u64, from: Time, to: Time, diagram: &mu
         match block {
             Block::InterfaceDescription(block) => hosts.push(name(&block).unwrap_or_default()),
             Block::EnhancedPacket(block) => {
-                let Some(frame) = Frame::of(&block) else { continue };
+                let Some(frame) = Frame::parse(&block) else { continue };
                 let Some(host) = hosts.get(frame.port as usize) else { continue };
                 addresses.insert(frame.from, host.clone());
                 let at = Time(frame.at.saturating_sub(started));
@@ -74,7 +74,7 @@ struct Frame {
 }
 
 impl Frame {
-    fn of(block: &EnhancedPacketBlock<'_>) -> Option<Frame> {
+    fn parse(block: &EnhancedPacketBlock<'_>) -> Option<Frame> {
         let EnhancedPacketBlock { data, options, .. } = block;
         let at = u64::try_from(block.timestamp.as_nanos()).ok()?;
         // Only frames inbound at the fabric were sent by a host; the others are forged.
@@ -87,9 +87,9 @@ impl Frame {
         });
         // Ethernet, then IPv4.
         let packet = data.get(14..).filter(|_| data[12..14] == [8, 0])?;
-        let head = usize::from(packet.first()? & 15) * 4;
-        let whole = usize::from(u16::from_be_bytes(packet.get(2..4)?.try_into().ok()?));
-        let inner = packet.get(head..)?;
+        let header_length = usize::from(packet.first()? & 15) * 4;
+        let total_length = usize::from(u16::from_be_bytes(packet.get(2..4)?.try_into().ok()?));
+        let inner = packet.get(header_length..)?;
         let port = |at: usize| Some(u16::from_be_bytes(inner.get(at..at + 2)?.try_into().ok()?));
         let (kind, skipped) = match packet.get(9)? {
             6 => ("TCP", usize::from(inner.get(12)? >> 4) * 4),
@@ -97,10 +97,11 @@ impl Frame {
             17 if port(2)? != PROBE_PORT => ("UDP", 8),
             _ => return None,
         };
-        let bytes = whole.saturating_sub(head + skipped);
+        let bytes = total_length.saturating_sub(header_length + skipped);
         let text = match bytes {
             0 => String::new(),
-            _ => words(inner.get(skipped..).unwrap_or_default()).unwrap_or_else(|| format!("{kind}, {bytes} bytes")),
+            _ => text_preview(inner.get(skipped..).unwrap_or_default())
+                .unwrap_or_else(|| format!("{kind}, {bytes} bytes")),
         };
         let address = |at: usize| packet.get(at..at + 4)?.try_into().ok();
         Some(Frame { port: block.interface_id, at, lost, from: address(12)?, to: address(16)?, text })
@@ -108,7 +109,7 @@ impl Frame {
 }
 
 /// The start of the payload's first line, if the protocol is textual, like HTTP.
-fn words(payload: &[u8]) -> Option<String> {
+fn text_preview(payload: &[u8]) -> Option<String> {
     let line = payload.split(|byte| matches!(byte, b'\r' | b'\n')).next()?;
     let text = std::str::from_utf8(line.get(..line.len().min(40))?).ok()?;
     (text.len() > 3 && !text.contains(char::is_control)).then(|| text.to_owned())
@@ -119,18 +120,18 @@ mod tests {
     use super::*;
 
     /// Encodes a pcapng block with its leading and trailing length fields.
-    fn block(kind: u32, inside: &[u8]) -> Vec<u8> {
-        let length = (inside.len() as u32 + 12).to_le_bytes();
-        [&kind.to_le_bytes()[..], &length, inside, &length].concat()
+    fn block(kind: u32, body: &[u8]) -> Vec<u8> {
+        let length = (body.len() as u32 + 12).to_le_bytes();
+        [&kind.to_le_bytes()[..], &length, body, &length].concat()
     }
 
     fn interface(name: &str) -> Vec<u8> {
-        let mut inside = vec![1, 0, 0, 0, 0, 0, 0, 0, 2, 0, name.len() as u8, 0];
-        inside.extend(name.as_bytes());
-        inside.resize(inside.len().next_multiple_of(4), 0);
+        let mut body = vec![1, 0, 0, 0, 0, 0, 0, 0, 2, 0, name.len() as u8, 0];
+        body.extend(name.as_bytes());
+        body.resize(body.len().next_multiple_of(4), 0);
         // Timestamps are in nanoseconds (`if_tsresol` = 9), and the options end.
-        inside.extend([9, 0, 1, 0, 9, 0, 0, 0, 0, 0, 0, 0]);
-        block(1, &inside)
+        body.extend([9, 0, 1, 0, 9, 0, 0, 0, 0, 0, 0, 0]);
+        block(1, &body)
     }
 
     fn frame(port: u32, at: u64, lost: bool, from: u8, to: u8, payload: &[u8]) -> Vec<u8> {
@@ -142,24 +143,24 @@ mod tests {
         data.extend([0x50, 0, 0, 0, 0, 0, 0, 0]);
         data.extend(payload);
         let numbers = [port, (at >> 32) as u32, at as u32, data.len() as u32, data.len() as u32];
-        let mut inside: Vec<u8> = numbers.iter().flat_map(|number| number.to_le_bytes()).collect();
-        inside.extend(data);
-        inside.resize(inside.len().next_multiple_of(4), 0);
-        inside.extend([2, 0, 4, 0, 1, 0, 0, 0]);
+        let mut body: Vec<u8> = numbers.iter().flat_map(|number| number.to_le_bytes()).collect();
+        body.extend(data);
+        body.resize(body.len().next_multiple_of(4), 0);
+        body.extend([2, 0, 4, 0, 1, 0, 0, 0]);
         if lost {
-            inside.extend(b"\x01\0\x08\0dropped:");
+            body.extend(b"\x01\0\x08\0dropped:");
         }
-        inside.extend([0; 4]);
-        block(6, &inside)
+        body.extend([0; 4]);
+        block(6, &body)
     }
 
     #[test]
-    fn frames_become_arrows_and_rubbish_ends_the_reading() {
+    fn draws_frames_and_stops_at_truncated_block() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("capture.pcapng");
         let answer = frame(1, 1_100, true, 2, 1, b"HTTP/1.1 200 OK\r\n");
         let lost = |svg: &str| svg.matches('\u{2717}').count();
-        let whole = [
+        let capture = [
             // The section header: little-endian, version 1.0, unknown length.
             block(0x0a0d_0d0a, &[[0x4d, 0x3c, 0x2b, 0x1a, 1, 0, 0, 0], [0xff; 8]].concat()),
             interface("n1"),
@@ -171,7 +172,7 @@ mod tests {
         ]
         .concat();
         for cut in [0, 1, 7, answer.len() - 1] {
-            std::fs::write(&file, &whole[..whole.len() - cut]).unwrap();
+            std::fs::write(&file, &capture[..capture.len() - cut]).unwrap();
             let mut diagram = Diagram::new(vec!["n1".into(), "n2".into()]);
             draw(&file, 1_000, Time(0), Time(1_000), &mut diagram).unwrap();
             let svg = diagram.svg(Time(0), Time(1_000), true);

@@ -4,23 +4,23 @@ use std::time::Duration;
 
 use duress_checker_api::{FaultSpan, Verdict};
 use duress_core::history::Time;
-use duress_core::plugin::{Facts, Usual, Value};
-use duress_engine::{Judged, RunDir, program};
+use duress_core::plugin::{OptionDefault, TargetFacts, Value};
+use duress_engine::{RunDir, RunResults, program};
 use duress_fault::Kind;
 use duress_health::stats;
 use duress_report::text::shell_path;
 use duress_scenario::{Faults, Scenario};
 
 /// Shorter outages are not reported.
-const LONG: Duration = Duration::from_secs(1);
+const MIN_REPORTED_OUTAGE: Duration = Duration::from_secs(1);
 
 /// A note to show with the verdict, if one applies.
 ///
 /// For an invalid run, the note names an assumption that the run may have broken. For a valid run, it explains why one
 /// run is weak evidence for this configuration and suggests stronger checks, or it reports an outage.
-pub fn caveat(judged: &Judged, directory: &RunDir, scenario: &Scenario) -> Option<String> {
+pub fn caveat(checked: &RunResults, directory: &RunDir, scenario: &Scenario) -> Option<String> {
     let facts = scenario.target.facts();
-    if judged.results.verdict == Verdict::Invalid && facts.synchronous {
+    if checked.results.verdict == Verdict::Invalid && facts.synchronous {
         if scenario.faults != Faults::None {
             return Some(format!(
                 "It assumes that {}. What faults beyond that do to it is their price.",
@@ -34,25 +34,25 @@ pub fn caveat(judged: &Judged, directory: &RunDir, scenario: &Scenario) -> Optio
             ));
         }
     }
-    if let Some(price) = price_of_lies(scenario, &[]).filter(|_| judged.results.verdict == Verdict::Invalid) {
-        return Some(price);
+    if let Some(note) = fault_model_caveat(scenario, &[]).filter(|_| checked.results.verdict == Verdict::Invalid) {
+        return Some(note);
     }
-    let caveat = facts.caveat().filter(|_| judged.results.verdict == Verdict::Valid);
+    let caveat = facts.caveat().filter(|_| checked.results.verdict == Verdict::Valid);
     let name = program::name();
-    let proves_little = caveat.map(|caveat| {
+    let single_run_note = caveat.map(|caveat| {
         format!(
             "One run proves little here: {caveat}. `{name} hunt {}` tries thousands, and `{name} model {}` every state of a tiny cluster.",
             shell_path(&directory.scenario()),
-            asked_of_model(scenario)
+            model_arguments(scenario)
         )
     });
-    proves_little.or_else(|| price_of_waiting(judged, facts))
+    single_run_note.or_else(|| outage_caveat(checked, facts))
 }
 
 /// The `model` arguments that select this target and its non-default options.
-fn asked_of_model(scenario: &Scenario) -> String {
+fn model_arguments(scenario: &Scenario) -> String {
     let chosen = scenario.target.options().iter().filter_map(|(option, value)| match (value, option.usual) {
-        (Value::Name(name), Usual::Name(usual)) if *name != usual => {
+        (Value::Name(name), OptionDefault::Name(default)) if *name != default => {
             Some(format!(" --set target.{}={name}", option.name))
         }
         _ => None,
@@ -62,16 +62,16 @@ fn asked_of_model(scenario: &Scenario) -> String {
 
 /// Describes an outage during a fault, for a target without a quorum. Such a target waits for all nodes, so the outage
 /// violates no guarantee.
-fn price_of_waiting(judged: &Judged, facts: &Facts) -> Option<String> {
+fn outage_caveat(checked: &RunResults, facts: &TargetFacts) -> Option<String> {
     if facts.quorum.is_some() || facts.assumes.is_empty() {
         return None;
     }
-    let run = judged.run()?;
+    let run = checked.run()?;
     let (from, length) = stats::outage(&run);
     let until = Time(from.0 + length.as_nanos() as u64);
-    let holds =
+    let overlaps =
         |fault: &&FaultSpan| fault.start.is_some_and(|start| start < until) && fault.end.is_none_or(|end| end > from);
-    let fault = run.faults.iter().find(holds).filter(|_| length >= LONG)?;
+    let fault = run.faults.iter().find(overlaps).filter(|_| length >= MIN_REPORTED_OUTAGE)?;
     Some(format!(
         "Nobody was served for {:.1} s from {from}, with a fault in force: {}. It assumes that {}.",
         length.as_secs_f64(),
@@ -82,19 +82,19 @@ fn price_of_waiting(judged: &Judged, facts: &Facts) -> Option<String> {
 
 /// States the target's relevant assumption if the scenario or `extra_kinds` includes Byzantine faults or disk faults
 /// that damage synced data.
-pub fn price_of_lies(scenario: &Scenario, also: &[Kind]) -> Option<String> {
-    let mut kinds = also.to_vec();
+pub fn fault_model_caveat(scenario: &Scenario, extra_kinds: &[Kind]) -> Option<String> {
+    let mut kinds = extra_kinds.to_vec();
     match &scenario.faults {
         Faults::None => {}
         Faults::Planned(plan) => kinds.extend(&plan.kinds),
         Faults::Scripted(faults) => kinds.extend(faults.iter().map(|timed| timed.fault.kind())),
     }
     if kinds.contains(&Kind::Byzantine) {
-        let stands = match scenario.target.facts().liars {
+        let assumption = match scenario.target.facts().liars {
             0 => "It assumes that no node lies".to_owned(),
-            liars => format!("It is made for {liars} of its nodes, at most, that may lie"),
+            max_byzantine => format!("It is made for {max_byzantine} of its nodes, at most, that may lie"),
         };
-        return Some(format!("{stands}. What lies beyond that do to it is their price."));
+        return Some(format!("{assumption}. What lies beyond that do to it is their price."));
     }
     let disks = kinds.iter().find(|kind| matches!(kind, Kind::BitFlip | Kind::SyncLies))?;
     Some(format!("It assumes that what was synced stays as it is. What {} does to it is its price.", disks.name()))

@@ -10,17 +10,17 @@ use duress_hunt::{BUDGET, Case, Repro};
 use duress_report::diagram::Diagram;
 use duress_sim::SimRun;
 
-use crate::messages::{around, draw, finished};
+use crate::messages::{annotated_svg, draw, window_around};
 use crate::{counterexample, messages};
 
 /// Draws the run directory, hunt directory or repro file at `path`. `from` and `to` default to the time around the
 /// violation.
 pub fn render(engine: &Engine, path: &Path, from: Option<Duration>, to: Option<Duration>) -> Result<Drawing, Failure> {
-    let chosen = |found: (Time, Time)| (from.map_or(found.0, Time::from), to.map_or(found.1, Time::from));
-    match Ran::find(engine, path)? {
-        Ran::Real(directory) => captured(engine, &directory, chosen),
-        Ran::Simulated(directory) => simulated(engine, &directory, chosen),
-        Ran::Finding(repro) => finding(engine, &repro, chosen),
+    let select_window = |default: (Time, Time)| (from.map_or(default.0, Time::from), to.map_or(default.1, Time::from));
+    match DiagramSource::find(engine, path)? {
+        DiagramSource::Real(directory) => captured(engine, &directory, select_window),
+        DiagramSource::Simulated(directory) => simulated(engine, &directory, select_window),
+        DiagramSource::Finding(repro) => finding(engine, &repro, select_window),
     }
 }
 
@@ -37,45 +37,49 @@ pub struct Drawing {
 }
 
 /// The input of a diagram.
-enum Ran {
+enum DiagramSource {
     Finding(Box<Repro>),
     Simulated(RunDir),
     Real(RunDir),
 }
 
-impl Ran {
-    fn find(engine: &Engine, path: &Path) -> Result<Ran, Failure> {
+impl DiagramSource {
+    fn find(engine: &Engine, path: &Path) -> Result<DiagramSource, Failure> {
         if path.join("hunt.json").is_file() {
-            return Ran::finding(engine, &replay::finding_in(path)?);
+            return DiagramSource::finding(engine, &replay::finding_in(path)?);
         }
         if path.is_file() {
-            return Ran::finding(engine, path);
+            return DiagramSource::finding(engine, path);
         }
         match check::find_run(path)? {
-            Some(directory) if directory.is_simulated() => Ok(Ran::Simulated(directory)),
-            Some(directory) => Ok(Ran::Real(directory)),
+            Some(directory) if directory.is_simulated() => Ok(DiagramSource::Simulated(directory)),
+            Some(directory) => Ok(DiagramSource::Real(directory)),
             None => Err(Failure::Usage(format!("{} is neither a finding nor a run", path.display()))),
         }
     }
 
-    fn finding(engine: &Engine, file: &Path) -> Result<Ran, Failure> {
+    fn finding(engine: &Engine, file: &Path) -> Result<DiagramSource, Failure> {
         let repro = Repro::parse(&files::read(file)?, &file.display().to_string(), &engine.definitions());
-        Ok(Ran::Finding(Box::new(repro.map_err(|error| Failure::Usage(error.to_string()))?)))
+        Ok(DiagramSource::Finding(Box::new(repro.map_err(|error| Failure::Usage(error.to_string()))?)))
     }
 }
 
 /// Draws a repro. It stores no history, so if its trace differs, the new run is drawn and labelled as different.
-fn finding(engine: &Engine, repro: &Repro, chosen: impl Fn((Time, Time)) -> (Time, Time)) -> Result<Drawing, Failure> {
-    assemble::can_be_simulated(engine, &repro.case.scenario)?;
+fn finding(
+    engine: &Engine,
+    repro: &Repro,
+    select_window: impl Fn((Time, Time)) -> (Time, Time),
+) -> Result<Drawing, Failure> {
+    assemble::require_simulatable(engine, &repro.case.scenario)?;
     let run = simulator(engine).simulate(&repro.case);
-    let (from, to) = chosen(moments(engine, &repro.case, &run));
+    let (from, to) = select_window(default_window(engine, &repro.case, &run));
     let (mut diagram, _) = messages::simulate(engine, &repro.case, from, to);
     let mismatch = trace::repro_mismatch(repro, &run);
     if let Some(mismatch) = &mismatch {
         engine.warn(&format!("warning: {mismatch}. The diagram shows the new run."));
         diagram.note(to, "THIS RUN DIFFERS from the stored finding");
     }
-    let svg = finished(diagram, &run.events, from, to, true);
+    let svg = annotated_svg(diagram, &run.events, from, to, true);
     Ok(Drawing { from, to, svg, same_run: Some(mismatch.is_none()) })
 }
 
@@ -83,30 +87,30 @@ fn finding(engine: &Engine, repro: &Repro, chosen: impl Fn((Time, Time)) -> (Tim
 fn simulated(
     engine: &Engine,
     directory: &RunDir,
-    chosen: impl Fn((Time, Time)) -> (Time, Time),
+    select_window: impl Fn((Time, Time)) -> (Time, Time),
 ) -> Result<Drawing, Failure> {
     let scenario = scenario::stored(engine, directory)?;
     if let Some((case, run)) = trace::repeat(engine, directory, &scenario, &check::history(directory)?.events) {
-        let (from, to) = chosen(moments(engine, &case, &run));
+        let (from, to) = select_window(default_window(engine, &case, &run));
         return Ok(Drawing { from, to, svg: draw(engine, &case, from, to, true), same_run: Some(true) });
     }
     engine.warn(&format!(
         "warning: {}. The diagram shows the stored operations and faults, without messages.",
         trace::mismatch(directory)
     ));
-    let judged = check::check(engine, directory, &scenario, &check::budget_of(&scenario).into(), |_| Ok(()))?;
-    let run = judged.run().ok_or_else(|| Failure::Usage("its history makes no sense".into()))?;
-    let (from, to) = chosen(counterexample::window(&run, &judged.results.reports));
+    let checked = check::check(engine, directory, &scenario, &check::budget_of(&scenario).into(), |_| Ok(()))?;
+    let run = checked.run().ok_or_else(|| Failure::Usage("its history makes no sense".into()))?;
+    let (from, to) = select_window(counterexample::window(&run, &checked.results.reports));
     let mut diagram = messages::operations(scenario.host_names(), run.events);
     diagram.note(to, "Stored history only: no messages are shown");
-    Ok(Drawing { from, to, svg: finished(diagram, run.events, from, to, true), same_run: Some(false) })
+    Ok(Drawing { from, to, svg: annotated_svg(diagram, run.events, from, to, true), same_run: Some(false) })
 }
 
 /// Draws a real run from its packet capture.
 fn captured(
     engine: &Engine,
     directory: &RunDir,
-    chosen: impl Fn((Time, Time)) -> (Time, Time),
+    select_window: impl Fn((Time, Time)) -> (Time, Time),
 ) -> Result<Drawing, Failure> {
     if !directory.capture().is_file() {
         return Err(Failure::Usage(format!(
@@ -116,28 +120,29 @@ fn captured(
         )));
     }
     let scenario = scenario::stored(engine, directory)?;
-    let judged = check::check(engine, directory, &scenario, &check::budget_of(&scenario).into(), |_| Ok(()))?;
-    let run = judged.run().ok_or_else(|| Failure::Usage("its history makes no sense".into()))?;
-    let (from, to) = chosen(counterexample::window(&run, &judged.results.reports));
+    let checked = check::check(engine, directory, &scenario, &check::budget_of(&scenario).into(), |_| Ok(()))?;
+    let run = checked.run().ok_or_else(|| Failure::Usage("its history makes no sense".into()))?;
+    let (from, to) = select_window(counterexample::window(&run, &checked.results.reports));
     let mut diagram = Diagram::new(scenario.node_names().into_iter().chain(scenario.client_names()).collect());
     let started = run.header.as_ref().map_or(0, |header| header.started_unix_ms) * 1_000_000;
     crate::capture::draw(&directory.capture(), started, from, to, &mut diagram)
         .map_err(|e| Failure::infrastructure("can't read the capture", e))?;
-    Ok(Drawing { from, to, svg: finished(diagram, run.events, from, to, true), same_run: None })
+    Ok(Drawing { from, to, svg: annotated_svg(diagram, run.events, from, to, true), same_run: None })
 }
 
 /// The interval around the violation, or else around the workload's first operation.
-fn moments(engine: &Engine, case: &Case, run: &SimRun) -> (Time, Time) {
+fn default_window(engine: &Engine, case: &Case, run: &SimRun) -> (Time, Time) {
     let checkers = simulator(engine).checkers(&case.scenario);
-    let judgement = duress_hunt::judge(run, &checkers, &BUDGET);
-    let core = judgement.violations.iter().map(|violation| &violation.core).find(|core| !core.is_empty());
-    let asked = |event: &Event| matches!(&event.kind, EventKind::Invoke(invocation) if !invocation.op.is_probe());
-    match (core, run.events.iter().position(asked)) {
+    let outcome = duress_hunt::check_run(run, &checkers, &BUDGET);
+    let core = outcome.violations.iter().map(|violation| &violation.core).find(|core| !core.is_empty());
+    let is_workload_invocation =
+        |event: &Event| matches!(&event.kind, EventKind::Invoke(invocation) if !invocation.op.is_probe());
+    match (core, run.events.iter().position(is_workload_invocation)) {
         (None, Some(first)) => {
-            let (_, to) = around(&run.events, &[first]);
+            let (_, to) = window_around(&run.events, &[first]);
             // Remove the margin, to exclude the next operation.
             (run.events[first].time, Time(to.0.saturating_sub(1_000_001)))
         }
-        (core, _) => around(&run.events, core.map_or(&[], |core| core)),
+        (core, _) => window_around(&run.events, core.map_or(&[], |core| core)),
     }
 }

@@ -10,22 +10,22 @@ use serde_json::{Value, json};
 use zip::write::SimpleFileOptions;
 use zip::{CompressionMethod, ZipWriter};
 
-use crate::collect::{From, Part};
+use crate::collect::{Part, PartSource};
 use crate::mask::Mask;
 use crate::open::{MANIFEST, PLAIN_FORMAT, PORTABLE_FORMAT};
-use crate::portable::Portable;
+use crate::portable::PortableScenario;
 
 /// Everything that goes into one bundle.
 pub(crate) struct Contents {
     pub(crate) parts: Vec<Part>,
     /// The scenario and its files, if the target consists of programs.
-    pub(crate) portable: Option<Portable>,
+    pub(crate) portable: Option<PortableScenario>,
     pub(crate) mask: Mask,
     pub(crate) simulated: bool,
 }
 
 /// A file of a bundle, for the listing.
-pub struct Listed {
+pub struct BundleEntry {
     /// The path within the archive.
     pub name: String,
     /// The uncompressed size.
@@ -37,7 +37,7 @@ pub struct Listed {
 /// A zip archive that records the size and hash of each file.
 struct Writer<W: Write + Seek> {
     zip: ZipWriter<W>,
-    listed: Vec<Listed>,
+    listed: Vec<BundleEntry>,
     files: serde_json::Map<String, Value>,
 }
 
@@ -63,7 +63,7 @@ impl<W: Write + Seek> Writer<W> {
             entry["executable"] = true.into();
         }
         self.files.insert(name.into(), entry);
-        self.listed.push(Listed { name: name.into(), bytes, masked });
+        self.listed.push(BundleEntry { name: name.into(), bytes, masked });
         Ok(())
     }
 }
@@ -74,7 +74,7 @@ fn options() -> SimpleFileOptions {
 
 impl Contents {
     /// Writes the archive, and returns its listing and the writer.
-    pub(crate) fn write<W: Write + Seek>(&self, to: W) -> io::Result<(Vec<Listed>, W)> {
+    pub(crate) fn write<W: Write + Seek>(&self, to: W) -> io::Result<(Vec<BundleEntry>, W)> {
         let mut writer = Writer { zip: ZipWriter::new(to), listed: Vec::new(), files: serde_json::Map::new() };
         for part in &self.parts {
             writer.add(&part.name, false, &|sink| self.copy(part, sink))?;
@@ -132,10 +132,10 @@ impl Contents {
 }
 
 /// The end of a file, from the start of a line.
-fn tail(from: &From) -> io::Result<Box<dyn BufRead + '_>> {
+fn tail(from: &PartSource) -> io::Result<Box<dyn BufRead + '_>> {
     match from {
-        From::Text(text) => Ok(Box::new(text.as_bytes())),
-        From::File(path, limit) => {
+        PartSource::Text(text) => Ok(Box::new(text.as_bytes())),
+        PartSource::File(path, limit) => {
             let mut file = File::open(path)?;
             let skipped = file.metadata()?.len().saturating_sub(*limit);
             file.seek(SeekFrom::Start(skipped))?;

@@ -4,21 +4,21 @@ use std::path::{Path, PathBuf};
 
 use duress_engine::simulation::{simulator, trace};
 use duress_engine::{Engine, Failure, RunDir, assemble, check, files, node_logs, program, scenario};
-use duress_hunt::{BUDGET, Case, Repro, judge};
+use duress_hunt::{BUDGET, Case, Repro, check_run};
 
 /// Larger files are truncated to their tail.
-const LONGEST: u64 = 1 << 30;
+const MAX_FILE_BYTES: u64 = 1 << 30;
 /// The same limit for each node's log.
-const LOG: u64 = 16 << 20;
+const MAX_LOG_BYTES: u64 = 16 << 20;
 
 /// A file of a bundle.
 pub(crate) struct Part {
     /// The path within the archive.
     pub(crate) name: String,
-    pub(crate) from: From,
+    pub(crate) from: PartSource,
 }
 
-pub(crate) enum From {
+pub(crate) enum PartSource {
     File(PathBuf, u64),
     Text(String),
 }
@@ -45,20 +45,22 @@ type Gathered = (String, Vec<Part>, Option<Repro>);
 pub(crate) fn gather(engine: &Engine, from: &Path) -> Result<Gathered, Failure> {
     if from.is_file() {
         let repro = read_repro(engine, from)?;
-        let part = Part { name: "finding.repro.yaml".into(), from: From::File(from.into(), LONGEST) };
+        let part = Part { name: "finding.repro.yaml".into(), from: PartSource::File(from.into(), MAX_FILE_BYTES) };
         let mut parts = vec![part];
         parts.extend(
-            stored_history(from)
-                .map(|path| Part { name: "finding.history.jsonl".into(), from: From::File(path, LONGEST) }),
+            stored_history(from).map(|path| Part {
+                name: "finding.history.jsonl".into(),
+                from: PartSource::File(path, MAX_FILE_BYTES),
+            }),
         );
         return Ok((repro.case.scenario.name.clone(), parts, Some(repro)));
     }
     let directory = run_directory(from)?;
     let mut parts = Vec::new();
-    let mut add = |name: String, path: PathBuf, most: u64| {
+    let mut add = |name: String, path: PathBuf, max_bytes: u64| {
         // A link anywhere in the path of a received run could lead to any file of this machine.
         if path.canonicalize().is_ok_and(|real| real == path && real.is_file()) {
-            parts.push(Part { name, from: From::File(path, most) });
+            parts.push(Part { name, from: PartSource::File(path, max_bytes) });
         }
     };
     for name in [
@@ -74,30 +76,30 @@ pub(crate) fn gather(engine: &Engine, from: &Path) -> Result<Gathered, Failure> 
         "duress.log",
         RunDir::CAPTURE,
     ] {
-        add(name.into(), directory.path().join(name), LONGEST);
+        add(name.into(), directory.path().join(name), MAX_FILE_BYTES);
     }
-    let inside = |folder: PathBuf| {
+    let list_folder = |folder: PathBuf| {
         let mut entries: Vec<PathBuf> =
             std::fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path()).collect();
         entries.sort();
         entries.into_iter().filter_map(|path| Some((path.file_name()?.to_str()?.to_owned(), path)))
     };
     for log in node_logs::list(&directory, []) {
-        add(format!("nodes/{}/{}", log.node, log.file), log.path, LOG);
+        add(format!("nodes/{}/{}", log.node, log.file), log.path, MAX_LOG_BYTES);
     }
     let mut first = None;
-    for (name, path) in inside(directory.path().into()).filter(|(name, _)| name.ends_with(".repro.yaml")) {
+    for (name, path) in list_folder(directory.path().into()).filter(|(name, _)| name.ends_with(".repro.yaml")) {
         first = first.or(Some(read_repro(engine, &path)?));
         if let Some(history) = stored_history(&path) {
-            add(name.replace(".repro.yaml", ".history.jsonl"), history, LONGEST);
+            add(name.replace(".repro.yaml", ".history.jsonl"), history, MAX_FILE_BYTES);
         }
-        add(name, path, LONGEST);
+        add(name, path, MAX_FILE_BYTES);
     }
     if first.is_none() && directory.is_simulated() && directory.history().is_file() {
         // Simulate the run again to produce a repro that replays exactly on other machines.
-        first = simulated(engine, &directory)?;
+        first = repro_from_simulation(engine, &directory)?;
         parts.extend(
-            first.iter().map(|repro| Part { name: "run.repro.yaml".into(), from: From::Text(repro.to_yaml()) }),
+            first.iter().map(|repro| Part { name: "run.repro.yaml".into(), from: PartSource::Text(repro.to_yaml()) }),
         );
     }
     let name = scenario::stored(engine, &directory)?.name;
@@ -114,7 +116,7 @@ fn stored_history(repro: &Path) -> Option<PathBuf> {
 fn read_repro(engine: &Engine, path: &Path) -> Result<Repro, Failure> {
     let repro = Repro::parse(&files::read(path)?, &path.display().to_string(), &engine.definitions());
     let repro = repro.map_err(|error| Failure::Usage(error.to_string()))?;
-    assemble::can_be_simulated(engine, &repro.case.scenario)?;
+    assemble::require_simulatable(engine, &repro.case.scenario)?;
     if let Some(mismatch) = trace::repro_mismatch(&repro, &simulator(engine).simulate(&repro.case)) {
         engine.warn(&format!("warning: {}: {mismatch}. The file is packed as it is.", path.display()));
     }
@@ -122,18 +124,18 @@ fn read_repro(engine: &Engine, path: &Path) -> Result<Repro, Failure> {
 }
 
 /// A repro of a simulated run. `None` if the run has no violation, or if this version simulates a different run.
-fn simulated(engine: &Engine, directory: &RunDir) -> Result<Option<Repro>, Failure> {
+fn repro_from_simulation(engine: &Engine, directory: &RunDir) -> Result<Option<Repro>, Failure> {
     let history = check::history(directory).map(|stored| stored.events).unwrap_or_default();
     let Some((case, _)) = trace::repeat(engine, directory, &scenario::stored(engine, directory)?, &history) else {
         engine.warn(&format!("warning: {}. The stored files are packed without a repro.", trace::mismatch(directory)));
         return Ok(None);
     };
     // A repro file does not count bytes, which is part of the trace.
-    let case = Case { weighs: false, ..case };
+    let case = Case { counts_bytes: false, ..case };
     let mut simulator = simulator(engine);
     let run = simulator.simulate(&case);
     let checkers = simulator.checkers(&case.scenario);
-    let first = judge(&run, &checkers, &BUDGET).violations.into_iter().next();
+    let first = check_run(&run, &checkers, &BUDGET).violations.into_iter().next();
     Ok(first.map(|violation| Repro {
         version: program::version(),
         property: violation.property,

@@ -7,7 +7,7 @@ pub(crate) const MARK: &str = "__MASKED_";
 
 /// The location of one credential.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Found {
+pub(crate) struct CredentialMatch {
     pub(crate) range: Range<usize>,
     /// The option or key that introduces it, such as `--requirepass`.
     pub(crate) name: String,
@@ -15,13 +15,13 @@ pub(crate) struct Found {
     pub(crate) is_variable: bool,
 }
 
-impl Found {
-    pub(crate) fn new(range: Range<usize>, name: &str) -> Found {
-        Found { range, name: name.to_owned(), is_variable: false }
+impl CredentialMatch {
+    pub(crate) fn new(range: Range<usize>, name: &str) -> CredentialMatch {
+        CredentialMatch { range, name: name.to_owned(), is_variable: false }
     }
 
-    fn shifted(self, by: usize) -> Found {
-        Found { range: self.range.start + by..self.range.end + by, ..self }
+    fn shifted(self, by: usize) -> CredentialMatch {
+        CredentialMatch { range: self.range.start + by..self.range.end + by, ..self }
     }
 }
 
@@ -95,10 +95,10 @@ pub(crate) fn is_literal(value: &str, hint: Hint) -> bool {
 }
 
 /// The credential in the whole `value` of a variable, header or option called `name`.
-pub(crate) fn in_value(name: &str, value: &str) -> Option<Found> {
+pub(crate) fn in_value(name: &str, value: &str) -> Option<CredentialMatch> {
     let start = scheme_length(value);
     let range = start..value.trim_end().len().max(start);
-    is_literal(&value[range.clone()], hint(name)?).then(|| Found::new(range, name))
+    is_literal(&value[range.clone()], hint(name)?).then(|| CredentialMatch::new(range, name))
 }
 
 /// The length of a leading HTTP authentication scheme, with its space.
@@ -108,30 +108,32 @@ fn scheme_length(value: &str) -> usize {
 }
 
 /// All credentials in a text of any number of lines. The ranges may overlap.
-pub(crate) fn in_text(text: &str, syntax: Syntax) -> Vec<Found> {
+pub(crate) fn in_text(text: &str, syntax: Syntax) -> Vec<CredentialMatch> {
     let mut found = private_keys(text);
     let mut offset = 0;
     for line in text.split_inclusive('\n') {
         let in_line = url_passwords(line).into_iter().chain(assignments(line, syntax)).chain(command(line, syntax));
-        found.extend(in_line.map(|one| one.shifted(offset)));
+        found.extend(in_line.map(|credential| credential.shifted(offset)));
         offset += line.len();
     }
     found
 }
 
 /// PEM blocks that hold a private key.
-fn private_keys(text: &str) -> Vec<Found> {
+fn private_keys(text: &str) -> Vec<CredentialMatch> {
     const END: &str = "PRIVATE KEY-----";
     let mut ends = text.match_indices(END).map(|(at, _)| at + END.len());
     let mut found = Vec::new();
     while let (Some(header), Some(footer)) = (ends.next(), ends.next()) {
-        found.extend(text[..header].rfind("-----BEGIN ").map(|start| Found::new(start..footer, "private key")));
+        found.extend(
+            text[..header].rfind("-----BEGIN ").map(|start| CredentialMatch::new(start..footer, "private key")),
+        );
     }
     found
 }
 
 /// The passwords in `scheme://user:password@host`, and in Go's `user:password@tcp(host)`.
-fn url_passwords(line: &str) -> Vec<Found> {
+fn url_passwords(line: &str) -> Vec<CredentialMatch> {
     let is_delimiter = |c: char| c.is_whitespace() || "/\"'".contains(c);
     let in_urls = line.match_indices("://").filter_map(|(at, _)| {
         let authority = line[at + 3..].split(is_delimiter).next()?;
@@ -145,12 +147,12 @@ fn url_passwords(line: &str) -> Vec<Found> {
         in_urls.chain(in_dsns).filter_map(|user| Some(user.start + line[user.clone()].find(':')? + 1..user.end));
     passwords
         .filter(|range| is_literal(&line[range.clone()], Hint::Password))
-        .map(|at| Found::new(at, "URL password"))
+        .map(|at| CredentialMatch::new(at, "URL password"))
         .collect()
 }
 
 /// The values in `name=value`, `name: value` and `"name": "value"`.
-fn assignments(line: &str, syntax: Syntax) -> Vec<Found> {
+fn assignments(line: &str, syntax: Syntax) -> Vec<CredentialMatch> {
     let is_name = |c: char| c.is_ascii_alphanumeric() || "_-.".contains(c);
     let (mut found, mut done) = (Vec::new(), 0);
     // Quotes are counted up to `counted`, to know whether a name is inside a string literal.
@@ -187,7 +189,7 @@ fn assignments(line: &str, syntax: Syntax) -> Vec<Found> {
         };
         if is_literal(&line[range.clone()], hint) {
             done = range.end;
-            found.push(Found::new(range, name));
+            found.push(CredentialMatch::new(range, name));
         }
     }
     found
@@ -239,12 +241,13 @@ pub(crate) fn words(line: &str) -> Vec<Range<usize>> {
 }
 
 /// The credentials in a line that is a command or a directive such as `requirepass x`.
-fn command(line: &str, syntax: Syntax) -> Vec<Found> {
+fn command(line: &str, syntax: Syntax) -> Vec<CredentialMatch> {
     let ranges = words(line);
     let words: Vec<&str> = ranges.iter().map(|range| &line[range.clone()]).collect();
     let is_quoted = |index: usize| line[..ranges[index].start].ends_with(['"', '\'']);
     let arguments = in_arguments(&words).into_iter().filter(|(index, _)| syntax != Syntax::Code || is_quoted(*index));
-    let mut found: Vec<Found> = arguments.map(|(index, one)| one.shifted(ranges[index].start)).collect();
+    let mut found: Vec<CredentialMatch> =
+        arguments.map(|(index, credential)| credential.shifted(ranges[index].start)).collect();
     for (index, word) in words.iter().enumerate() {
         let previous = index.checked_sub(1).map_or("", |previous| words[previous]);
         let is_directive = syntax == Syntax::Config && index == 1 && words.len() == 2 && !word.starts_with(['=', ':']);
@@ -257,17 +260,19 @@ fn command(line: &str, syntax: Syntax) -> Vec<Found> {
         let is_identified_by =
             is_identified_by && words[..index].iter().rev().take(4).any(|word| word.eq_ignore_ascii_case("identified"));
         if (is_password || is_identified_by) && is_literal(word, Hint::Password) {
-            found.push(Found::new(ranges[index].clone(), if is_password { previous } else { "password" }));
+            found.push(CredentialMatch::new(ranges[index].clone(), if is_password { previous } else { "password" }));
         } else if is_quoted(index) && word.contains(' ') {
             // A quoted word cannot contain its own kind of quote unescaped, so this recursion is shallow.
-            found.extend(command(word, Syntax::Prose).into_iter().map(|one| one.shifted(ranges[index].start)));
+            found.extend(
+                command(word, Syntax::Prose).into_iter().map(|credential| credential.shifted(ranges[index].start)),
+            );
         }
     }
     found
 }
 
 /// The credentials among a command's arguments, each with the index of its word.
-pub(crate) fn in_arguments(words: &[&str]) -> Vec<(usize, Found)> {
+pub(crate) fn in_arguments(words: &[&str]) -> Vec<(usize, CredentialMatch)> {
     const PROGRAMS: [&str; 10] =
         ["redis", "valkey", "keydb", "mysql", "mariadb", "mongo", "sshpass", "curl", "etcdctl", "rabbitmq"];
     let mut found = Vec::new();
@@ -276,7 +281,7 @@ pub(crate) fn in_arguments(words: &[&str]) -> Vec<(usize, Found)> {
         let mut add = |index: usize, start: usize, name: &str, hint: Hint| {
             let value = words.get(index).and_then(|word| word.get(start..)).unwrap_or_default();
             if is_literal(value, hint) && (start > 0 || !value.starts_with("--")) {
-                found.push((index, Found::new(start..start + value.len(), name)));
+                found.push((index, CredentialMatch::new(start..start + value.len(), name)));
             }
         };
         let file_name = word.rsplit('/').next().unwrap_or(word);

@@ -6,13 +6,13 @@ use std::path::Path;
 use duress_checker_api::{Results, Verdict};
 use duress_engine::simulation::{simulator, trace};
 use duress_engine::{Engine, program, scenario};
-use duress_hunt::{BUDGET, Repro, counterexample, judge};
+use duress_hunt::{BUDGET, Repro, check_run, counterexample};
 use duress_report::text::{markdown, shell_path, shell_word};
 use duress_scenario::Scenario;
 use serde_yaml::Value;
 
 use crate::mask::Mask;
-use crate::portable::Portable;
+use crate::portable::PortableScenario;
 
 /// Maximum number of lines shown of a checker's explanation.
 const MAX_LINES: usize = 30;
@@ -36,7 +36,7 @@ pub(crate) struct Issue<'a> {
     pub(crate) scenario: &'a Scenario,
     pub(crate) repro: Option<&'a Repro>,
     pub(crate) results: Option<&'a Results>,
-    pub(crate) portable: Option<&'a Portable>,
+    pub(crate) portable: Option<&'a PortableScenario>,
     pub(crate) mask: &'a Mask,
     pub(crate) simulated: bool,
 }
@@ -46,8 +46,8 @@ impl Issue<'_> {
     pub(crate) fn text(&self, file: &Path) -> String {
         let Issue { scenario, repro, .. } = *self;
         let mut reports = self.results.into_iter().flat_map(|results| &results.reports);
-        let broken = reports.find(|report| report.verdict == Verdict::Invalid);
-        let summary = repro.map(|repro| &repro.summary).or(broken.map(|report| &report.summary));
+        let failed_report = reports.find(|report| report.verdict == Verdict::Invalid);
+        let summary = repro.map(|repro| &repro.summary).or(failed_report.map(|report| &report.summary));
         let (system, details) = self.system();
         let headline = format!("{system}: {}", summary.map_or("no violation was found", String::as_str));
         let mut text = format!("# {}\n\n## What was tested\n\n", self.inline(&headline));
@@ -61,8 +61,8 @@ impl Issue<'_> {
         let _ = writeln!(text, "Scenario {}.\n", self.inline(&run));
         self.block(&mut text, &details);
 
-        let property = repro.map(|repro| repro.property.name()).or(broken.map(|report| &*report.checker));
-        let _ = writeln!(text, "## What was expected\n\n{}\n", wanted(property.unwrap_or_default()));
+        let property = repro.map(|repro| repro.property.name()).or(failed_report.map(|report| &*report.checker));
+        let _ = writeln!(text, "## What was expected\n\n{}\n", explain_property(property.unwrap_or_default()));
         let facts = scenario.target.facts();
         for (label, claim) in [("promises", &facts.promises), ("assumes", &facts.assumes)] {
             if !claim.is_empty() {
@@ -70,7 +70,7 @@ impl Issue<'_> {
             }
         }
         text.push_str("## What happened\n\n");
-        match (repro, broken) {
+        match (repro, failed_report) {
             (Some(repro), _) => self.counterexample(&mut text, repro),
             (None, Some(report)) => self.block(&mut text, &report.explanation),
             (None, None) => text.push_str("No checker found a violation. `results.json` has their verdicts.\n\n"),
@@ -96,7 +96,7 @@ impl Issue<'_> {
         let needs_images = self.scenario.target.kind() == "compose" || self.scenario.hosts.image.is_some();
         let world = if needs_images { " --world docker" } else { "" };
         // The scenario configures both the cluster and its clients, so any value works as a password.
-        let required = self.portable.into_iter().flat_map(Portable::required).zip(1..);
+        let required = self.portable.into_iter().flat_map(PortableScenario::required).zip(1..);
         let variables: String =
             required.map(|(secret, number)| format!("{0}=\"${{{0}:-stand-in-{number}}}\" ", secret.variable)).collect();
         format!("{variables}{name} replay {file}{consent}{world} --times 10")
@@ -143,7 +143,7 @@ impl Issue<'_> {
     fn system(&self) -> (String, Vec<String>) {
         let target = &self.scenario.target;
         let Some(portable) = self.portable else {
-            return (target.kind().into(), vec![format!("{}: {}", target.kind(), target.plug.about())]);
+            return (target.kind().into(), vec![format!("{}: {}", target.kind(), target.plugin.about())]);
         };
         let masked: Value = duress_yaml::from_str(&portable.scenario).unwrap_or_default();
         let project: Value =
@@ -174,9 +174,9 @@ impl Issue<'_> {
             let _ = writeln!(text, "{}\n\n{}\n", self.inline(&repro.summary), self.inline(&note));
             return;
         }
-        let judgement = judge(&run, &simulator.checkers(&repro.case.scenario), &BUDGET);
-        let violation = judgement.of(&repro.property);
-        for point in counterexample::story(&run.events, violation.map_or(&[][..], |violation| &violation.core)) {
+        let outcome = check_run(&run, &simulator.checkers(&repro.case.scenario), &BUDGET);
+        let violation = outcome.violation_of(&repro.property);
+        for point in counterexample::render(&run.events, violation.map_or(&[][..], |violation| &violation.core)) {
             let _ = writeln!(text, "{}", self.inline(&point));
         }
         text.push_str("\nThe checker's explanation:\n\n");
@@ -209,7 +209,7 @@ fn program_name<'a>(command: &[&'a str]) -> Option<&'a str> {
 }
 
 /// Explains a property to readers who do not know its name.
-fn wanted(property: &str) -> &'static str {
+fn explain_property(property: &str) -> &'static str {
     match property {
         "linearizable" => {
             "That every operation takes effect at one moment between question and answer, for all clients alike."

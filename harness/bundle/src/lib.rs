@@ -20,7 +20,7 @@ mod secrets;
 #[cfg(test)]
 mod tests;
 
-pub use archive::Listed;
-pub use open::{Bundled, is_bundle, open};
-pub use pack::{Bundle, Source};
+pub use archive::BundleEntry;
+pub use open::{BundleContent, is_bundle, open};
+pub use pack::{Bundle, BundleSource};
 pub use restore::restore;

@@ -17,7 +17,7 @@ const DATA: [&str; 2] = ["key", "value"];
 
 /// The details of the machine on which a bundle is made.
 #[derive(Default)]
-pub(crate) struct Machine {
+pub(crate) struct HostDetails {
     pub(crate) directory: String,
     pub(crate) home: String,
     pub(crate) name: String,
@@ -25,12 +25,12 @@ pub(crate) struct Machine {
     pub(crate) variables: Vec<(String, String)>,
 }
 
-impl Machine {
-    pub(crate) fn this() -> Machine {
+impl HostDetails {
+    pub(crate) fn current() -> HostDetails {
         let name = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
         let variables =
             std::env::vars_os().filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
-        Machine {
+        HostDetails {
             directory: std::env::current_dir().unwrap_or_default().display().to_string(),
             home: std::env::home_dir().unwrap_or_default().display().to_string(),
             name: name.trim().to_owned(),
@@ -49,7 +49,7 @@ pub(crate) struct Mask {
 }
 
 impl Mask {
-    pub(crate) fn new(secrets: &Secrets, machine: &Machine) -> Result<Mask, BuildError> {
+    pub(crate) fn new(secrets: &Secrets, machine: &HostDetails) -> Result<Mask, BuildError> {
         let (mut patterns, mut replacements) = (Vec::new(), Vec::new());
         let mut add = |value: &str, replacement: &str| {
             for spelling in spellings(value).into_iter().filter(|spelling| is_distinctive(spelling)) {
@@ -143,7 +143,7 @@ impl Mask {
                 Some(_) if tag.contains("application/json") => self.json(content),
                 Some(_) => (content.to_owned(), 0),
                 None if tag == "<pre>" && content.starts_with("name: ") && content.contains("\ntarget:") => {
-                    (scenario.map_or_else(|| content.to_owned(), |scenario| escape(scenario)), 0)
+                    (scenario.map_or_else(|| content.to_owned(), escape), 0)
                 }
                 None => match self.text(&unescape(content)) {
                     (_, 0) => (content.to_owned(), 0),

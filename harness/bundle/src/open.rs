@@ -25,7 +25,7 @@ const MAX_DOCUMENT_BYTES: u64 = 16 << 20;
 const MAX_ENTRIES: usize = 10_000;
 
 /// The replayable content of a bundle.
-pub enum Bundled {
+pub enum BundleContent {
     /// A finding that replays exactly: the contents and name of its repro file.
     Finding(Vec<u8>, String),
     /// A real run: its scenario, and the checkers that found a violation.
@@ -36,8 +36,8 @@ pub enum Bundled {
 
 /// Whether a file is an archive.
 pub fn is_bundle(path: &Path) -> bool {
-    let mut begin = [0; 4];
-    File::open(path).and_then(|mut file| file.read_exact(&mut begin)).is_ok() && begin == *b"PK\x03\x04"
+    let mut magic = [0; 4];
+    File::open(path).and_then(|mut file| file.read_exact(&mut magic)).is_ok() && magic == *b"PK\x03\x04"
 }
 
 /// An open bundle.
@@ -102,19 +102,20 @@ impl Archive {
 }
 
 /// Reads a bundle's replayable content, and the Duress version that wrote it.
-pub fn open(path: &Path) -> Result<(Bundled, String), Failure> {
+pub fn open(path: &Path) -> Result<(BundleContent, String), Failure> {
     let mut archive = Archive::open(path)?;
     let version =
         archive.manifest["duress"].as_str().unwrap_or("?").chars().filter(|c| !c.is_control()).take(40).collect();
     let repro = archive.names().find(|name| name.ends_with(".repro.yaml") && !name.starts_with(FOLDER));
     if let Some(name) = repro {
-        return Ok((Bundled::Finding(archive.read(&name, MAX_DOCUMENT_BYTES)?, name), version));
+        return Ok((BundleContent::Finding(archive.read(&name, MAX_DOCUMENT_BYTES)?, name), version));
     }
     let scenario = archive.read("scenario.yaml", MAX_DOCUMENT_BYTES)?;
     let results = archive.read("results.json", MAX_DOCUMENT_BYTES).ok();
     let results = results.and_then(|text| serde_json::from_slice::<Results>(&text).ok());
     let reports = results.into_iter().flat_map(|results| results.reports);
-    let broken = reports.filter(|report| report.verdict == Verdict::Invalid).map(|report| report.checker.to_string());
-    let bundled = if archive.manifest["simulated"] == true { Bundled::Simulation } else { Bundled::Run };
-    Ok((bundled(scenario, broken.collect()), version))
+    let failed_checkers =
+        reports.filter(|report| report.verdict == Verdict::Invalid).map(|report| report.checker.to_string());
+    let bundled = if archive.manifest["simulated"] == true { BundleContent::Simulation } else { BundleContent::Run };
+    Ok((bundled(scenario, failed_checkers.collect()), version))
 }

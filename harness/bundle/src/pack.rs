@@ -9,15 +9,15 @@ use duress_engine::{Engine, Failure, RunDir, scenario};
 use duress_hunt::Repro;
 use duress_scenario::Scenario;
 
-use crate::archive::{Contents, Listed};
-use crate::collect::{From, Part, gather, is_simulated, run_directory};
+use crate::archive::{BundleEntry, Contents};
+use crate::collect::{Part, PartSource, gather, is_simulated, run_directory};
 use crate::issue::Issue;
-use crate::mask::{Machine, Mask};
-use crate::portable::Portable;
+use crate::mask::{HostDetails, Mask};
+use crate::portable::PortableScenario;
 use crate::secrets::Secrets;
 
 /// A run, a hunt or a finding that is about to be bundled.
-pub struct Source {
+pub struct BundleSource {
     scenario: Scenario,
     default_name: PathBuf,
     parts: Vec<Part>,
@@ -25,16 +25,16 @@ pub struct Source {
     simulated: bool,
 }
 
-impl Source {
+impl BundleSource {
     /// Reads the directory of a run or a hunt, or a repro file.
-    pub fn open(engine: &Engine, path: &Path) -> Result<Source, Failure> {
+    pub fn open(engine: &Engine, path: &Path) -> Result<BundleSource, Failure> {
         let (name, parts, repro) = gather(engine, path)?;
         let scenario = match &repro {
             Some(repro) => repro.case.scenario.clone(),
             None => scenario::stored(engine, &run_directory(path)?)?,
         };
         let default_name = PathBuf::from(format!("duress-{name}.zip"));
-        Ok(Source { scenario, default_name, parts, repro, simulated: is_simulated(path) })
+        Ok(BundleSource { scenario, default_name, parts, repro, simulated: is_simulated(path) })
     }
 
     /// The file name to use if the user gives none.
@@ -45,19 +45,19 @@ impl Source {
     /// Masks credentials and composes `ISSUE.md` for a bundle at `output`, where `-` stands for an unnamed stream.
     /// `include_files` also packs the files that the scenario refers to.
     pub fn pack(self, engine: &Engine, output: &Path, include_files: bool) -> Result<Bundle, Failure> {
-        let Source { scenario, default_name, mut parts, repro, simulated } = self;
+        let BundleSource { scenario, default_name, mut parts, repro, simulated } = self;
         let results = parts.iter().find(|part| part.name == "results.json").and_then(|part| match &part.from {
-            From::File(path, _) => serde_json::from_slice(&std::fs::read(path).ok()?).ok(),
-            From::Text(text) => serde_json::from_str(text).ok(),
+            PartSource::File(path, _) => serde_json::from_slice(&std::fs::read(path).ok()?).ok(),
+            PartSource::Text(text) => serde_json::from_str(text).ok(),
         });
         let is_stdout = output.as_os_str() == "-";
         let has_programs = engine.target_of(&scenario)?.programs().is_some();
-        let portable = has_programs.then(|| Portable::new(&scenario.to_yaml(), include_files)).transpose();
+        let portable = has_programs.then(|| PortableScenario::new(&scenario.to_yaml(), include_files)).transpose();
         let portable = portable.map_err(|e| Failure::infrastructure("can't mask the scenario", e))?;
         let no_secrets = Secrets::default();
         let secrets = portable.as_ref().map_or(&no_secrets, |portable| &portable.secrets);
-        let mask =
-            Mask::new(secrets, &Machine::this()).map_err(|e| Failure::infrastructure("can't mask the run", e))?;
+        let mask = Mask::new(secrets, &HostDetails::current())
+            .map_err(|e| Failure::infrastructure("can't mask the run", e))?;
         if secrets.iter().next().is_some() && parts.extract_if(.., |part| part.name == RunDir::CAPTURE).count() > 0 {
             engine.warn(&format!(
                 "warning: {} is left out, because credentials in captured frames can't be masked",
@@ -75,7 +75,7 @@ impl Source {
         };
         let attachment = output.file_name().filter(|_| !is_stdout).map_or(&*default_name, Path::new);
         let command = issue.command(output);
-        parts.push(Part { name: "ISSUE.md".into(), from: From::Text(issue.text(attachment)) });
+        parts.push(Part { name: "ISSUE.md".into(), from: PartSource::Text(issue.text(attachment)) });
         let contents = Contents { parts, portable, mask, simulated };
         Ok(Bundle { scenario, replay_command: command, contents })
     }
@@ -102,16 +102,16 @@ impl Bundle {
     }
 
     /// Builds the archive in memory and copies it to `stream`. Returns the archive's listing.
-    pub fn write(&self, stream: &mut dyn Write) -> io::Result<Vec<Listed>> {
-        let (listed, whole) = self.contents.write(io::Cursor::new(Vec::new()))?;
-        stream.write_all(whole.get_ref()).map(|()| listed)
+    pub fn write(&self, stream: &mut dyn Write) -> io::Result<Vec<BundleEntry>> {
+        let (listed, buffer) = self.contents.write(io::Cursor::new(Vec::new()))?;
+        stream.write_all(buffer.get_ref()).map(|()| listed)
     }
 
     /// Writes the archive to a file, a pipe or a device. Returns the archive's listing.
-    pub fn save(&self, output: &Path) -> io::Result<Vec<Listed>> {
+    pub fn save(&self, output: &Path) -> io::Result<Vec<BundleEntry>> {
         // `/dev/stdout` may lead to a regular file, and must not be replaced.
         let is_descriptor = ["/dev/stdout", "/dev/fd", "/proc"].iter().any(|start| output.starts_with(start));
-        if is_descriptor || output.metadata().is_ok_and(|there| !there.is_file()) {
+        if is_descriptor || output.metadata().is_ok_and(|metadata| !metadata.is_file()) {
             return self.write(&mut File::options().write(true).open(output)?);
         }
         // The bundle gets its name only when it is complete. `create_new` never follows a link.

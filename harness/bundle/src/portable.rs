@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use serde_yaml::Value;
 
-use crate::detect::{Found, Hint};
+use crate::detect::{CredentialMatch, Hint};
 use crate::files::Files;
 use crate::secrets::{Secret, Secrets, splice, token};
 use crate::{detect, files, secrets};
@@ -14,7 +14,7 @@ use crate::{detect, files, secrets};
 const MAX_CREDENTIALS: usize = 200;
 
 /// One file of the bundle, ready to be written.
-pub(crate) struct Packed {
+pub(crate) struct PackedFile {
     pub(crate) name: String,
     pub(crate) bytes: Vec<u8>,
     pub(crate) is_executable: bool,
@@ -24,20 +24,20 @@ pub(crate) struct Packed {
 
 /// A scenario with everything that `replay` needs.
 #[derive(Default)]
-pub(crate) struct Portable {
+pub(crate) struct PortableScenario {
     /// The masked scenario.
     pub(crate) scenario: String,
     /// The number of credentials masked in the scenario.
     pub(crate) masked: usize,
-    pub(crate) files: Vec<Packed>,
+    pub(crate) files: Vec<PackedFile>,
     /// Paths that the scenario needs and that are not in the bundle.
     pub(crate) external: BTreeSet<PathBuf>,
     pub(crate) secrets: Secrets,
 }
 
-impl Portable {
+impl PortableScenario {
     /// Converts the resolved YAML of a scenario whose target consists of programs.
-    pub(crate) fn new(yaml: &str, pack_files: bool) -> Result<Portable, serde_yaml::Error> {
+    pub(crate) fn new(yaml: &str, pack_files: bool) -> Result<PortableScenario, serde_yaml::Error> {
         let mut scenario: Value = duress_yaml::from_str(yaml)?;
         let here = scenario.get_mut("target").and_then(|target| target.get_mut("here")).map(std::mem::take);
         let here = here.as_ref().and_then(Value::as_str);
@@ -69,7 +69,7 @@ impl Portable {
         }
         withhold_unmaskable(&mut files, &secrets);
 
-        let rewrite = |text: &str, found: &[Found]| {
+        let rewrite = |text: &str, found: &[CredentialMatch]| {
             let masks = secrets.edits(text, found);
             let count = splice(text, masks.clone()).1;
             (splice(text, [masks, files.edits(text)].concat()).0, count)
@@ -86,10 +86,10 @@ impl Portable {
             let rewritten = input.text().map(|text| rewrite(text, &find(path, text)));
             let (bytes, masked) =
                 rewritten.map_or_else(|| (input.bytes.clone(), 0), |(text, count)| (text.into(), count));
-            Packed { name: files.name(path), bytes, is_executable: input.is_executable, masked }
+            PackedFile { name: files.name(path), bytes, is_executable: input.is_executable, masked }
         };
         let packed = files.packed.iter().map(pack).collect();
-        Ok(Portable {
+        Ok(PortableScenario {
             scenario: serde_yaml::to_string(&scenario)?,
             masked,
             files: packed,
@@ -102,19 +102,19 @@ impl Portable {
     pub(crate) fn required(&self) -> impl Iterator<Item = &Secret> {
         self.secrets.iter().filter(|secret| {
             let token = token(&secret.variable);
-            let in_file = |file: &Packed| file.masked > 0 && String::from_utf8_lossy(&file.bytes).contains(&token);
+            let in_file = |file: &PackedFile| file.masked > 0 && String::from_utf8_lossy(&file.bytes).contains(&token);
             self.scenario.contains(&token) || self.files.iter().any(in_file)
         })
     }
 }
 
 /// The credentials in a file. A Compose secret, or one word in a file such as `password.txt`, is one as a whole.
-fn in_file(path: &Path, text: &str, is_secret: bool) -> Vec<Found> {
+fn in_file(path: &Path, text: &str, is_secret: bool) -> Vec<CredentialMatch> {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     let content = text.trim_end();
     let is_one_word = !content.contains(char::is_whitespace) && detect::is_literal(content, Hint::Password);
     if is_secret && !content.is_empty() || is_one_word && detect::hint(&name).is_some() {
-        return vec![Found::new(0..content.len(), &name)];
+        return vec![CredentialMatch::new(0..content.len(), &name)];
     }
     detect::in_text(text, files::syntax(path))
 }

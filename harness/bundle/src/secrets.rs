@@ -9,7 +9,7 @@ use std::ops::Range;
 use serde_yaml::Value;
 
 use crate::detect;
-use crate::detect::{Found, Hint, MARK, Syntax};
+use crate::detect::{CredentialMatch, Hint, MARK, Syntax};
 
 /// Default passwords, and words of histories and reports. They mean something else nearly everywhere they occur.
 const COMMON: &str = "admin append async data default duress enqueue dequeue etcd example fail false guest info invalid \
@@ -66,7 +66,7 @@ impl Secrets {
     }
 
     /// Records the credential `found` in `text`, a part of `file`.
-    pub(crate) fn add(&mut self, text: &str, found: &Found, file: &str) {
+    pub(crate) fn add(&mut self, text: &str, found: &CredentialMatch, file: &str) {
         let value = &text[found.range.clone()];
         if self.iter().any(|secret| secret.value == value) {
             return;
@@ -84,7 +84,7 @@ impl Secrets {
     }
 
     /// The edits that mask `text`: the credentials `found` by position, and distinctive ones wherever they occur.
-    pub(crate) fn edits(&self, text: &str, found: &[Found]) -> Vec<(Range<usize>, String)> {
+    pub(crate) fn edits(&self, text: &str, found: &[CredentialMatch]) -> Vec<(Range<usize>, String)> {
         let mut edits = Vec::new();
         for secret in self.iter() {
             let at_positions =
@@ -98,7 +98,7 @@ impl Secrets {
 }
 
 /// Receives a string of a scenario with the credentials in it, and may change the string.
-pub(crate) type Visitor<'a> = dyn FnMut(&mut String, Vec<Found>) + 'a;
+pub(crate) type Visitor<'a> = dyn FnMut(&mut String, Vec<CredentialMatch>) + 'a;
 
 /// Visits every free-form string of a resolved scenario, including those of an embedded Compose project.
 pub(crate) fn visit(scenario: &mut Value, visitor: &mut Visitor<'_>) {
@@ -140,7 +140,7 @@ fn visit_value(value: &mut Value, path: &mut Vec<String>, visitor: &mut Visitor<
 
 fn visit_string(text: &mut String, path: &[String], has_positional_login: bool, visitor: &mut Visitor<'_>) {
     let path: Vec<&str> = path.iter().map(String::as_str).collect();
-    let whole = |name: &str| Found::new(0..text.trim_end().len(), name);
+    let whole = |name: &str| CredentialMatch::new(0..text.trim_end().len(), name);
     let own = match path[..] {
         ["target", "kind" | "ends" | "serves" | "topology" | "latency_dist"] => return,
         ["target", "file"] => return visit_compose(text, visitor),
@@ -153,7 +153,11 @@ fn visit_string(text: &mut String, path: &[String], has_positional_login: bool, 
                 other => other,
             };
             let found = detect::in_value(name_for_hint, text);
-            found.map(|found| Found { name: name.into(), is_variable: found.range == (0..text.len()), ..found })
+            found.map(|found| CredentialMatch {
+                name: name.into(),
+                is_variable: found.range == (0..text.len()),
+                ..found
+            })
         }
         [.., "client" | "sentinel", "login"] => login(text, has_positional_login),
         [.., name] => detect::in_value(name, text),
@@ -165,7 +169,7 @@ fn visit_string(text: &mut String, path: &[String], has_positional_login: bool, 
 }
 
 /// The password in `user password`, `token`, `AUTH [user] password`, `HELLO 3 AUTH user password` or a connection string.
-fn login(text: &str, is_positional: bool) -> Option<Found> {
+fn login(text: &str, is_positional: bool) -> Option<CredentialMatch> {
     let words = detect::words(text);
     let auth = words.iter().position(|word| text[word.clone()].eq_ignore_ascii_case("auth"));
     let password = match auth {
@@ -176,7 +180,7 @@ fn login(text: &str, is_positional: bool) -> Option<Found> {
         Some(auth) => words.get(auth + 2).or(words.get(auth + 1))?.clone(),
         None => connection_password(text)?,
     };
-    detect::is_literal(&text[password.clone()], Hint::Password).then(|| Found::new(password, "login"))
+    detect::is_literal(&text[password.clone()], Hint::Password).then(|| CredentialMatch::new(password, "login"))
 }
 
 /// The unquoted password of a connection string. It ends only at white space, so it may contain quotes and commas.

@@ -13,10 +13,10 @@ use zip::write::SimpleFileOptions;
 use zip::{ZipArchive, ZipWriter};
 
 use crate::archive::Contents;
-use crate::collect::{From, Part};
-use crate::mask::{Machine, Mask};
+use crate::collect::{Part, PartSource};
+use crate::mask::{HostDetails, Mask};
 use crate::open::Archive;
-use crate::portable::Portable;
+use crate::portable::PortableScenario;
 use crate::restore;
 
 /// A project folder, and the bundle of a run in it.
@@ -42,12 +42,12 @@ impl Fixture {
 
     /// Bundles `scenario` with `records`, and returns the text of every file in the bundle.
     fn pack(&self, scenario: &str, records: &[(&str, &str)]) -> BTreeMap<String, String> {
-        let portable = Portable::new(&scenario.replace("ROOT", self.root.to_str().unwrap()), true).unwrap();
-        let machine = Machine { name: "read".into(), home: "/home/ada".into(), ..Machine::default() };
+        let portable = PortableScenario::new(&scenario.replace("ROOT", self.root.to_str().unwrap()), true).unwrap();
+        let machine = HostDetails { name: "read".into(), home: "/home/ada".into(), ..HostDetails::default() };
         let mask = Mask::new(&portable.secrets, &machine).unwrap();
         let records = [("scenario.yaml", "")].iter().chain(records);
         let parts =
-            records.map(|(name, text)| Part { name: (*name).into(), from: From::Text((*text).into()) }).collect();
+            records.map(|(name, text)| Part { name: (*name).into(), from: PartSource::Text((*text).into()) }).collect();
         let contents = Contents { parts, portable: Some(portable), mask, simulated: false };
         contents.write(File::create(self.root.join("b.zip")).unwrap()).unwrap();
         let mut zip = ZipArchive::new(File::open(self.root.join("b.zip")).unwrap()).unwrap();

@@ -1,15 +1,15 @@
 //! Refuses options that the reader or the chosen checkers would not obey.
 
 use duress_checker_api::isolation::{KeyOrder, Levels};
-use duress_checker_api::{Judge, Settings};
-use duress_core::history::{Failed, Format, Imported, NilRead};
+use duress_checker_api::{Checker, Settings};
+use duress_core::history::{FailureSemantics, Format, Imported, NilRead};
 use duress_detect::{checks_levels, has_option};
 use duress_formats::{Field, Keys, Order};
 
 use crate::{Error, ReadOptions};
 
 /// Fails unless the isolation options and `--permits`, where given, each reach at least one of `checkers`.
-pub(crate) fn require_obeyed(checkers: &[&dyn Judge], settings: &Settings) -> Result<(), Error> {
+pub(crate) fn require_obeyed(checkers: &[&dyn Checker], settings: &Settings) -> Result<(), Error> {
     if Some(settings.isolation) == Levels::named("none") {
         return Err(Error::Usage("the isolation level `none` checks nothing unless anomalies are prohibited".into()));
     }
@@ -37,7 +37,7 @@ pub(crate) fn require_obeyed(checkers: &[&dyn Judge], settings: &Settings) -> Re
 }
 
 /// The error for a flag that only other checkers than the chosen ones obey.
-pub(crate) fn refusal(flag: &str, obeyed_by: &str, checkers: &[&dyn Judge]) -> Error {
+pub(crate) fn refusal(flag: &str, obeyed_by: &str, checkers: &[&dyn Checker]) -> Error {
     let names: Vec<&str> = checkers.iter().map(|checker| checker.name()).collect();
     Error::Usage(format!(
         "{flag} applies to {obeyed_by}, but this input is checked by {}; leave {flag} out or choose a --model",
@@ -55,7 +55,7 @@ pub(crate) fn require_obeyed_by_reader(reading: &ReadOptions, name: &str, format
         ("--map", reading.columns.0.iter().any(|(field, _)| !(has_fields || has_maps && *field == Field::Time))),
         ("--keys independent", has_own_keys && reading.keys == Keys::Independent),
         ("--nil-read unknown", has_sessions && reading.nil_read == Some(NilRead::Unknown)),
-        ("--failed assert", has_sessions && reading.failed == Some(Failed::Assert)),
+        ("--failed assert", has_sessions && reading.failed == Some(FailureSemantics::Assert)),
     ];
     match ignored.iter().find(|(_, is_ignored)| *is_ignored) {
         Some((flag, _)) => Err(Error::Usage(format!("{name}: {flag} does not apply to the {} format", format.name()))),

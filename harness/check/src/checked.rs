@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use duress_checker_api::{Budget, Report, Results};
-use duress_core::history::packed::Compact;
+use duress_core::history::packed::CompactHistory;
 use duress_core::history::{Format, Imported};
 
 use crate::input::{ReadHistory, history_of};
@@ -18,7 +18,7 @@ pub struct ModelCheck {
     /// The reason for choosing the model, if it was inferred.
     pub guess: Option<String>,
     /// The time spent checking.
-    pub took: Duration,
+    pub elapsed: Duration,
 }
 
 /// A history and the results of checking it.
@@ -27,11 +27,11 @@ pub struct CheckedHistory {
     /// The verdict and the reports.
     pub results: Results,
     /// The input. Its history is `None` if the time budget ended while it was being read.
-    pub read: ReadHistory<Option<Arc<Compact>>>,
+    pub read: ReadHistory<Option<Arc<CompactHistory>>>,
     /// The operations that reports cite, if the history is packed.
     cited: Imported,
     /// Maps the index of a cited operation to its index in [`CheckedHistory::cited`]. Empty if both are the same.
-    pub places: BTreeMap<usize, usize>,
+    pub cited_indices: BTreeMap<usize, usize>,
     /// The model behind each report.
     pub models: Vec<ModelCheck>,
     /// The limits that applied.
@@ -40,12 +40,13 @@ pub struct CheckedHistory {
 
 impl CheckedHistory {
     pub(crate) fn new(
-        read: ReadHistory<Option<Arc<Compact>>>,
+        read: ReadHistory<Option<Arc<CompactHistory>>>,
         checked: Vec<(Report, ModelCheck)>,
         budget: Budget,
     ) -> Self {
         let (reports, models): (Vec<Report>, _) = checked.into_iter().unzip();
-        let (mut cited, mut places) = (Imported { format: Format::Edn, ..history_of(Vec::new()) }, BTreeMap::new());
+        let (mut cited, mut cited_indices) =
+            (Imported { format: Format::Edn, ..history_of(Vec::new()) }, BTreeMap::new());
         if let Some(history) = read.history.as_ref().filter(|history| history.is_packed()) {
             let orders = reports.iter().flat_map(|report| &report.orders);
             let in_orders = orders.flat_map(|end| end.order.iter().chain([&end.impossible]));
@@ -53,14 +54,14 @@ impl CheckedHistory {
                 reports.iter().flat_map(|report| &report.core).chain(in_orders).copied().collect();
             numbers.sort_unstable();
             numbers.dedup();
-            places.extend(numbers.iter().copied().zip(0..));
+            cited_indices.extend(numbers.iter().copied().zip(0..));
             cited = history.select(numbers).history;
         }
-        CheckedHistory { results: Results::of(reports), read, cited, places, models, budget }
+        CheckedHistory { results: Results::from_reports(reports), read, cited, cited_indices, models, budget }
     }
 
     /// The history with at least the operations that reports cite.
     pub fn cited(&self) -> &Imported {
-        self.read.history.as_deref().filter(|whole| !whole.is_packed()).map_or(&self.cited, Compact::expanded)
+        self.read.history.as_deref().filter(|whole| !whole.is_packed()).map_or(&self.cited, CompactHistory::expanded)
     }
 }

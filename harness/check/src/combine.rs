@@ -2,55 +2,59 @@
 
 use duress_catalog::models;
 use duress_checker_api::{Class, Report, Verdict};
-use duress_detect::Guess;
+use duress_detect::ModelInference;
 
 use crate::ModelCheck;
 
 /// Returns the verdict that all models agree on, or an unknown report that lists their verdicts.
-pub(crate) fn combine(guess: &Guess, mut judged: Vec<(Report, ModelCheck)>) -> (Report, ModelCheck) {
-    let nothing = |why: &str| {
-        let judgement = ModelCheck { model: "none".into(), guess: Some(why.into()), took: Default::default() };
-        (Report::unknown("history", Class::Inconclusive, format!("{}: nothing to judge.", capital(why))), judgement)
+pub(crate) fn combine(guess: &ModelInference, mut reports: Vec<(Report, ModelCheck)>) -> (Report, ModelCheck) {
+    let inconclusive = |reason: &str| {
+        let model_check = ModelCheck { model: "none".into(), guess: Some(reason.into()), elapsed: Default::default() };
+        (
+            Report::unknown("history", Class::Inconclusive, format!("{}: nothing to judge.", capitalize(reason))),
+            model_check,
+        )
     };
-    if judged.is_empty() {
-        return nothing(if guess.silent {
+    if reports.is_empty() {
+        return inconclusive(if guess.write_only {
             "nothing was read or taken out"
         } else {
             "there is no operation of a client"
         });
     }
-    if judged.iter().any(|(report, _)| !report.is_unfit()) {
-        judged.retain(|(report, _)| !report.is_unfit());
+    if reports.iter().any(|(report, _)| !report.is_unsupported()) {
+        reports.retain(|(report, _)| !report.is_unsupported());
     }
-    let verdicts = || judged.iter().map(|(report, _)| report.verdict);
+    let verdicts = || reports.iter().map(|(report, _)| report.verdict);
     let invalid = verdicts().filter(|verdict| *verdict == Verdict::Invalid).count();
     // A model that exhausted its budget might still have found a violation.
-    if let (0, Some(at)) = (invalid, judged.iter().position(|(report, _)| report.gave_up())) {
-        return judged.swap_remove(at);
+    if let (0, Some(at)) = (invalid, reports.iter().position(|(report, _)| report.gave_up())) {
+        return reports.swap_remove(at);
     }
-    if invalid == 0 || invalid == judged.len() {
+    if invalid == 0 || invalid == reports.len() {
         // A definite verdict takes precedence over an unknown one.
         let at = verdicts().position(|verdict| verdict != Verdict::Unknown).unwrap_or(0);
-        return judged.swap_remove(at);
+        return reports.swap_remove(at);
     }
-    let says = judged.iter().map(|(report, _)| format!("{} says {}", report.checker, report.verdict));
-    let says: Vec<String> = says.collect();
-    let choices: Vec<String> = judged.iter().map(|(report, _)| format!("--model {}", report.checker)).collect();
-    let summary = format!("It depends on what this is: {}. Choose by {}.", says.join(", "), choices.join(" or "));
+    let descriptions = reports.iter().map(|(report, _)| format!("{} says {}", report.checker, report.verdict));
+    let descriptions: Vec<String> = descriptions.collect();
+    let choices: Vec<String> = reports.iter().map(|(report, _)| format!("--model {}", report.checker)).collect();
+    let summary =
+        format!("It depends on what this is: {}. Choose by {}.", descriptions.join(", "), choices.join(" or "));
     let mut report = Report::unknown("history", Class::Inconclusive, summary);
-    for (one, _) in &judged {
-        let about = models::named(&one.checker).map_or("", |model| model.about());
-        report.explanation.push(format!("{} ({about}) says {}: {}", one.checker, one.verdict, one.summary));
+    for (one, _) in &reports {
+        let description = models::named(&one.checker).map_or("", |model| model.about());
+        report.explanation.push(format!("{} ({description}) says {}: {}", one.checker, one.verdict, one.summary));
     }
-    let judgement = ModelCheck {
-        model: judged.iter().map(|(report, _)| report.checker.as_str()).collect::<Vec<_>>().join(" or "),
-        guess: Some(guess.why.clone()),
-        took: judged.iter().map(|(_, judgement)| judgement.took).sum(),
+    let model_check = ModelCheck {
+        model: reports.iter().map(|(report, _)| report.checker.as_str()).collect::<Vec<_>>().join(" or "),
+        guess: Some(guess.reason.clone()),
+        elapsed: reports.iter().map(|(_, model_check)| model_check.elapsed).sum(),
     };
-    (report, judgement)
+    (report, model_check)
 }
 
-fn capital(text: &str) -> String {
+fn capitalize(text: &str) -> String {
     let mut chars = text.chars();
     chars.next().map_or(String::new(), |first| first.to_uppercase().chain(chars).collect())
 }

@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use duress_core::history::packed::{Compact, Outline};
-use duress_core::history::{Account, Conventions, Format, Imported, Operation};
+use duress_core::history::packed::{CompactHistory, OperationOutline};
+use duress_core::history::{Conventions, Format, ImportMetadata, Imported, Operation};
 use duress_formats::compact::{self, Reopen};
 use duress_formats::{Order, ReadError, merge, open_directory};
 
@@ -24,7 +24,7 @@ pub enum Input {
     /// The contents of a history file.
     Bytes(Arc<[u8]>),
     /// Operations in memory, in the order of their invocations. The indices of their moments define real-time order.
-    History(Arc<Compact>),
+    History(Arc<CompactHistory>),
     /// The logs of several clients, to be merged by their timestamps.
     Merged(Vec<Input>),
 }
@@ -70,14 +70,14 @@ pub(crate) fn history_of(operations: Vec<Operation>) -> Imported {
     let last = operations.iter().map(|operation| operation.completed.unwrap_or(operation.invoked).index).max();
     Imported {
         format: Format::Json,
-        conventions: Conventions::OWN,
+        conventions: Conventions::NATIVE,
         operations,
         nemesis: Vec::new(),
         entries: last.map_or(0, |last| last.saturating_add(1)),
         independent: false,
         events: Vec::new(),
         truncated: false,
-        account: Account::default(),
+        account: ImportMetadata::default(),
     }
 }
 
@@ -91,7 +91,7 @@ pub struct ReadHistory<H = Imported> {
     /// The length of the input in bytes, if known.
     pub bytes: Option<u64>,
     /// The time spent reading.
-    pub took: Duration,
+    pub elapsed: Duration,
 }
 
 impl Input {
@@ -119,12 +119,13 @@ impl Input {
     /// # Errors
     /// If the input is unreadable or malformed, or an option does not apply to its format.
     pub fn read(&self, reading: &ReadOptions) -> Result<ReadHistory, Error> {
-        let ReadHistory { name, history, bytes, took } = self.read_compact(reading)?;
-        let history = Arc::try_unwrap(history).map_or_else(|shared| shared.expanded().clone(), Compact::into_expanded);
-        Ok(ReadHistory { name, history, bytes, took })
+        let ReadHistory { name, history, bytes, elapsed } = self.read_compact(reading)?;
+        let history =
+            Arc::try_unwrap(history).map_or_else(|shared| shared.expanded().clone(), CompactHistory::into_expanded);
+        Ok(ReadHistory { name, history, bytes, elapsed })
     }
 
-    pub(crate) fn read_compact(&self, reading: &ReadOptions) -> Result<ReadHistory<Arc<Compact>>, Error> {
+    pub(crate) fn read_compact(&self, reading: &ReadOptions) -> Result<ReadHistory<Arc<CompactHistory>>, Error> {
         match self {
             Input::Path(path) => read_path(&locate(path)?.into_history_path(), reading),
             Input::Stdin => read_text(&self.name(), &|| Ok(Box::new(io::stdin().lock())), None, reading),
@@ -134,14 +135,14 @@ impl Input {
             Input::History(history) => {
                 applicable::require_obeyed_in_memory(reading, history.sample())?;
                 require_ordered(history)?;
-                Ok(ReadHistory { name: self.name(), history: history.clone(), bytes: None, took: Duration::ZERO })
+                Ok(ReadHistory { name: self.name(), history: history.clone(), bytes: None, elapsed: Duration::ZERO })
             }
             Input::Merged(inputs) => read_merged(inputs, reading),
         }
     }
 }
 
-fn read_path(path: &Path, reading: &ReadOptions) -> Result<ReadHistory<Arc<Compact>>, Error> {
+fn read_path(path: &Path, reading: &ReadOptions) -> Result<ReadHistory<Arc<CompactHistory>>, Error> {
     let name = path.display().to_string();
     let open = || -> io::Result<Box<dyn Read>> {
         if path.is_dir() {
@@ -159,17 +160,17 @@ fn read_text(
     open: Reopen<'_>,
     length: Option<u64>,
     reading: &ReadOptions,
-) -> Result<ReadHistory<Arc<Compact>>, Error> {
+) -> Result<ReadHistory<Arc<CompactHistory>>, Error> {
     let start = Instant::now();
     let from = open().map_err(|error| Error::Usage(format!("can't read {error}")))?;
     let history = compact::read(from, length.and(Some(open)), reading).map_err(|error| unreadable(name, &error))?;
     applicable::require_obeyed_by_reader(reading, name, history.sample().format)?;
     let bytes = length.filter(|length| *length > 0);
-    Ok(ReadHistory { name: name.into(), history: Arc::new(history), bytes, took: start.elapsed() })
+    Ok(ReadHistory { name: name.into(), history: Arc::new(history), bytes, elapsed: start.elapsed() })
 }
 
 /// Reads several histories and merges them in the order of their times.
-fn read_merged(inputs: &[Input], reading: &ReadOptions) -> Result<ReadHistory<Arc<Compact>>, Error> {
+fn read_merged(inputs: &[Input], reading: &ReadOptions) -> Result<ReadHistory<Arc<CompactHistory>>, Error> {
     if reading.order == Order::Text {
         let message = "several histories can only be put in order by their times: leave --order text out";
         return Err(Error::Usage(message.to_string()));
@@ -185,14 +186,14 @@ fn read_merged(inputs: &[Input], reading: &ReadOptions) -> Result<ReadHistory<Ar
         histories.push((read.name, read.history));
     }
     let history = Arc::new(merge(histories).map_err(Error::Usage)?.into());
-    Ok(ReadHistory { name: names.join(", "), history, bytes, took: start.elapsed() })
+    Ok(ReadHistory { name: names.join(", "), history, bytes, elapsed: start.elapsed() })
 }
 
 /// Verifies the order that readers guarantee and checkers rely on.
-fn require_ordered(history: &Compact) -> Result<(), Error> {
+fn require_ordered(history: &CompactHistory) -> Result<(), Error> {
     let mut previous = None;
     for at in 0..history.counts().operations {
-        let Outline { invoked, completed, .. } = history.outline(at);
+        let OperationOutline { invoked, completed, .. } = history.outline(at);
         if previous.replace(invoked.index) >= Some(invoked.index) {
             return Err(Error::Usage(format!("operation {at} must be invoked after operation {}", at - 1)));
         }

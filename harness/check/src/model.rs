@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use duress_checker_api::Judge;
+use duress_checker_api::Checker;
 
 use crate::Error;
 
@@ -13,14 +13,14 @@ pub struct Model(Origin);
 
 #[derive(Clone)]
 enum Origin {
-    BuiltIn(&'static dyn Judge),
-    Static(&'static dyn Judge),
-    Owned(Arc<dyn Judge>),
+    BuiltIn(&'static dyn Checker),
+    Static(&'static dyn Checker),
+    Owned(Arc<dyn Checker>),
 }
 
 impl Model {
     /// Wraps the caller's own checker.
-    pub fn new(checker: impl Judge + 'static) -> Model {
+    pub fn new(checker: impl Checker + 'static) -> Model {
         Model(Origin::Owned(Arc::new(checker)))
     }
 
@@ -36,7 +36,7 @@ impl Model {
     ///
     /// # Errors
     /// If no checker has this name.
-    pub fn among(name: &str, registry: &[&'static dyn Judge]) -> Result<Model, Error> {
+    pub fn among(name: &str, registry: &[&'static dyn Checker]) -> Result<Model, Error> {
         let plugin = || registry.iter().copied().find(|checker| checker.name() == name).map(Model::from);
         duress_catalog::named(name).map(Model::built_in).or_else(plugin).ok_or_else(|| {
             let names: Vec<&str> = registry.iter().map(|checker| checker.name()).collect();
@@ -49,7 +49,7 @@ impl Model {
         self.checker().name()
     }
 
-    pub(crate) fn built_in(checker: &'static dyn Judge) -> Model {
+    pub(crate) fn built_in(checker: &'static dyn Checker) -> Model {
         Model(Origin::BuiltIn(checker))
     }
 
@@ -58,7 +58,7 @@ impl Model {
         matches!(self.0, Origin::BuiltIn(_)).then(|| self.name())
     }
 
-    pub(crate) fn checker(&self) -> &dyn Judge {
+    pub(crate) fn checker(&self) -> &dyn Checker {
         match &self.0 {
             Origin::BuiltIn(checker) | Origin::Static(checker) => *checker,
             Origin::Owned(checker) => checker.as_ref(),
@@ -66,8 +66,8 @@ impl Model {
     }
 }
 
-impl From<&'static dyn Judge> for Model {
-    fn from(checker: &'static dyn Judge) -> Model {
+impl From<&'static dyn Checker> for Model {
+    fn from(checker: &'static dyn Checker) -> Model {
         Model(Origin::Static(checker))
     }
 }

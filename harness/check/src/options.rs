@@ -4,8 +4,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use duress_checker_api::isolation::Levels;
-use duress_checker_api::{Budget, Initial, Judge, Settings};
-use duress_core::history::{Failed, Format, NilRead};
+use duress_checker_api::{Budget, Checker, Initial, Settings};
+use duress_core::history::{FailureSemantics, Format, NilRead};
 use duress_formats::Order;
 
 use crate::{Error, Model, ReadOptions, applicable};
@@ -61,7 +61,7 @@ impl Options {
         let contradicting = [
             ("--format", format.is_some_and(|format| format != Format::JsonLines)),
             ("--nil-read unknown", *nil_read == Some(NilRead::Unknown)),
-            ("--failed assert", *failed == Some(Failed::Assert)),
+            ("--failed assert", *failed == Some(FailureSemantics::Assert)),
             ("--order time", *order == Order::Time),
             ("--excerpt", *excerpt),
         ];
@@ -78,7 +78,7 @@ impl Options {
     }
 
     /// Refuses the options that none of a stored run's own checkers would obey.
-    pub fn require_obeyed_by(&self, checkers: &[&dyn Judge]) -> Result<(), Error> {
+    pub fn require_obeyed_by(&self, checkers: &[&dyn Checker]) -> Result<(), Error> {
         if self.initial.as_ref().is_some_and(|initial| !checkers.iter().any(|checker| checker.heeds(initial))) {
             return Err(applicable::refusal("--initial", "models that can start from that state", checkers));
         }

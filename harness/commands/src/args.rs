@@ -89,7 +89,7 @@ fn seed(text: &str) -> Result<u64, String> {
 #[derive(Debug, Args)]
 pub(crate) struct RunArgs {
     #[command(flatten)]
-    pub(crate) asked: ScenarioArgs,
+    pub(crate) scenario_args: ScenarioArgs,
     /// Duration of the workload [default: 30s]
     #[arg(long, value_name = "DURATION")]
     pub(crate) time: Option<String>,

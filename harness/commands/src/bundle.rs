@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
-use duress_bundle::{Bundle, Listed, Source};
+use duress_bundle::{Bundle, BundleEntry, BundleSource};
 use duress_engine::Failure;
 
 use crate::console;
@@ -40,7 +40,7 @@ pub(crate) struct BundleArgs {
 }
 
 pub(crate) fn bundle(args: &BundleArgs) -> Result<ExitCode, Failure> {
-    let source = Source::open(engine(), &args.from)?;
+    let source = BundleSource::open(engine(), &args.from)?;
     let output = args.output.as_deref().unwrap_or(source.default_name()).to_owned();
     let is_stdout = output.as_os_str() == "-";
     if args.json && !args.dry_run && is_stdout {
@@ -55,7 +55,7 @@ pub(crate) fn bundle(args: &BundleArgs) -> Result<ExitCode, Failure> {
     let listed = listed.map_err(|e| Failure::infrastructure(&format!("can't write {}", output.display()), e))?;
     if args.json {
         let file =
-            |file: &Listed| json::FileRow { name: file.name.to_string(), bytes: file.bytes, masked: file.masked };
+            |file: &BundleEntry| json::FileRow { name: file.name.to_string(), bytes: file.bytes, masked: file.masked };
         let files: Vec<_> = listed.iter().map(file).collect();
         let written = (!args.dry_run).then(|| output.to_string_lossy());
         let masked = bundle.masked();
@@ -77,8 +77,8 @@ pub(crate) fn bundle(args: &BundleArgs) -> Result<ExitCode, Failure> {
     Ok(ExitCode::SUCCESS)
 }
 
-fn print_listing(bundle: &Bundle, listed: &[Listed]) {
-    for Listed { name, bytes, masked } in listed {
+fn print_listing(bundle: &Bundle, listed: &[BundleEntry]) {
+    for BundleEntry { name, bytes, masked } in listed {
         let masked = if *masked > 0 { format!("  {masked} masked") } else { String::new() };
         println!("{:>10.1} KiB  {name}{masked}", *bytes as f64 / 1024.0);
     }

@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 use duress_engine::Failure;
-use duress_operate::cleanup::{Outcome, clean_up};
+use duress_operate::cleanup::{CleanupOutcome, clean_up};
 
 use crate::console;
 use crate::json;
@@ -34,7 +34,7 @@ pub(crate) struct CleanupArgs {
 #[derive(Default)]
 struct Tally {
     undone: usize,
-    over: usize,
+    already_clean: usize,
     failed: usize,
     /// The rows for JSON output. `None` if each outcome is printed immediately as text.
     found: Option<Vec<json::LeftoverRow>>,
@@ -42,46 +42,48 @@ struct Tally {
 
 pub(crate) fn run(args: &CleanupArgs) -> Result<ExitCode, Failure> {
     let mut tally = Tally { found: args.json.then(Vec::new), ..Tally::default() };
-    clean_up(args.dry_run, &mut |what, outcome| tally.tell(what, outcome, args.dry_run))?;
+    clean_up(args.dry_run, &mut |description, outcome| tally.record(description, outcome, args.dry_run))?;
     if let Some(found) = tally.found.take() {
         console::json(None, &json::CleanupOutput { dry_run: args.dry_run, found });
     }
     if tally.failed > 0 {
         return Err(Failure::Infrastructure(format!("{} could not be undone", tally.failed)));
     }
-    if tally.undone + tally.over == 0 && !args.json {
+    if tally.undone + tally.already_clean == 0 && !args.json {
         println!("nothing is left behind");
     }
     Ok(ExitCode::SUCCESS)
 }
 
 impl Tally {
-    fn tell(&mut self, what: &str, outcome: Outcome, dry: bool) {
-        let (became, why) = match outcome {
-            Outcome::Undone => {
+    fn record(&mut self, description: &str, outcome: CleanupOutcome, dry_run: bool) {
+        let (status, reason) = match outcome {
+            CleanupOutcome::Undone => {
                 self.undone += 1;
-                (if dry { "would undo" } else { "undone" }, None)
+                (if dry_run { "would undo" } else { "undone" }, None)
             }
-            Outcome::Over(why) => {
-                self.over += 1;
-                ("over already", Some(why))
+            CleanupOutcome::AlreadyClean(reason) => {
+                self.already_clean += 1;
+                ("over already", Some(reason))
             }
-            Outcome::Left(why) => ("left alone", Some(why)),
-            Outcome::Failed(why) => {
+            CleanupOutcome::Skipped(reason) => ("left alone", Some(reason)),
+            CleanupOutcome::Failed(reason) => {
                 self.failed += 1;
-                ("FAILED", Some(why))
+                ("FAILED", Some(reason))
             }
         };
         match &mut self.found {
             Some(found) => {
-                let became = became.to_lowercase().replace(' ', "-");
+                let status = status.to_lowercase().replace(' ', "-");
                 found.push(json::LeftoverRow {
-                    what: what.to_string(),
-                    became: became.to_string(),
-                    why: why.as_ref().map(ToString::to_string),
+                    what: description.to_string(),
+                    became: status.to_string(),
+                    why: reason.as_ref().map(ToString::to_string),
                 });
             }
-            None => println!("{became}: {what}{}", why.map_or_else(String::new, |why| format!(": {why}"))),
+            None => {
+                println!("{status}: {description}{}", reason.map_or_else(String::new, |reason| format!(": {reason}")))
+            }
         }
     }
 }

@@ -39,22 +39,22 @@ fn command() -> clap::Command {
         .bin_name(program::name())
         .version(program::version().leak() as &'static str);
     // A value parser gives a better error for a negative number than "unknown option `-1`".
-    flowing(command).mut_subcommands(|command| flowing(command).allow_negative_numbers(true))
+    joined(command).mut_subcommands(|command| joined(command).allow_negative_numbers(true))
 }
 
 /// Joins the source lines of the paragraphs after a command's options, so that they wrap to the terminal's width.
-fn flowing(command: clap::Command) -> clap::Command {
+fn joined(command: clap::Command) -> clap::Command {
     // `ansi()` skips stripping styles. The text has none, and scanning for them dominates startup time.
     let Some(text) = command.get_after_help().map(|text| text.ansi().to_string()) else { return command };
     let is_prose = |line: &str| line.starts_with(|first: char| !first.is_whitespace()) && !line.ends_with(':');
-    let mut flowing = String::new();
+    let mut joined = String::new();
     let mut before = "";
     for line in text.lines() {
-        flowing += if is_prose(before) && is_prose(line) { " " } else { "\n" };
-        flowing += line;
+        joined += if is_prose(before) && is_prose(line) { " " } else { "\n" };
+        joined += line;
         before = line;
     }
-    command.after_help(flowing.trim_start().to_owned())
+    command.after_help(joined.trim_start().to_owned())
 }
 
 /// Prints the completion script for a shell.
@@ -161,14 +161,14 @@ pub(crate) enum Command {
     /// Stop a cluster and check its history
     Down(cluster::down::DownArgs),
     /// List long-running clusters
-    Ps(cluster::args::Form),
+    Ps(cluster::args::OutputArgs),
     /// Select the default cluster
     #[command(subcommand)]
-    Context(cluster::context::Context),
+    Context(cluster::context::ContextCommand),
     /// Show a cluster's nodes, links, clocks and faults
     Status(cluster::status::StatusArgs),
     /// Show a live full-screen view of a cluster, with keys to inject and heal faults
-    Top(cluster::args::Which),
+    Top(cluster::args::ClusterArgs),
     /// Show a cluster's faults, role changes and phases
     Events(cluster::events::EventsArgs),
     /// Show the logs of a cluster's nodes
@@ -177,34 +177,34 @@ pub(crate) enum Command {
     Record(cluster::record::RecordArgs),
     /// Read and write a cluster's registers
     #[command(subcommand)]
-    Kv(cluster::kv::Kv),
+    Kv(cluster::kv::KvCommand),
     /// Acquire, hold and release a cluster's locks
     #[command(subcommand)]
-    Lock(cluster::lock::Lock),
+    Lock(cluster::lock::LockCommand),
     /// Start or stop a cluster's workload
     #[command(subcommand)]
-    Load(cluster::load::Load),
+    Load(cluster::load::LoadCommand),
     /// Run a program on one of a cluster's hosts
     Exec(cluster::exec::ExecArgs),
     /// Inject and verify a fault, or list active faults
     #[command(subcommand, after_help = cluster::fault::EXAMPLES)]
-    Fault(cluster::fault::Faults),
+    Fault(cluster::fault::FaultSubcommand),
     /// Heal faults and verify that they have ended
     Heal(cluster::heal::HealArgs),
     /// Kill nodes until `restart` or a timeout
-    Kill(cluster::fault::Hit),
+    Kill(cluster::fault::HostFaultArgs),
     /// Restart a node that was killed or lost power
-    Restart(cluster::heal::Help),
+    Restart(cluster::heal::HealNodeArgs),
     /// Stop a node until `join`; a remaining quorum keeps serving
-    Leave(cluster::fault::Leave),
+    Leave(cluster::fault::LeaveArgs),
     /// Restart a stopped node with its existing data
-    Join(cluster::heal::Help),
+    Join(cluster::heal::HealNodeArgs),
     /// Pause the processes of nodes
-    Pause(cluster::fault::Hit),
+    Pause(cluster::fault::HostFaultArgs),
     /// Resume a paused node
-    Resume(cluster::heal::Help),
+    Resume(cluster::heal::HealNodeArgs),
     /// Cut power to nodes, losing unsynced writes
-    Power(cluster::fault::Hit),
+    Power(cluster::fault::HostFaultArgs),
     /// Run a node written for Maelstrom, with Maelstrom's options
     Maelstrom(maelstrom::MaelstromArgs),
     /// Show targets, workloads, faults, checkers and planted bugs
@@ -231,7 +231,7 @@ pub(crate) enum Command {
     },
     /// The daemon of a long-running cluster
     #[command(hide = true)]
-    Keep(cluster::up::KeepArgs),
+    Keep(cluster::up::DaemonArgs),
     /// One node of a cluster
     #[command(hide = true)]
     Node(internal::InternalArgs),
@@ -258,5 +258,5 @@ pub(crate) enum Command {
     Machine,
     /// The controller inside its sandbox
     #[command(hide = true)]
-    Inside(controller::InsideArgs),
+    Inside(controller::ControllerArgs),
 }

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use duress_clock::{Change, Clock, State};
+use duress_clock::{Change, Clock, ClockState};
 use duress_core::plugin::duration;
 use duress_engine::Failure;
 use duress_operate::clock_skew;
@@ -37,7 +37,7 @@ pub(crate) struct ClockArgs {
     pub(crate) pid: i32,
     /// The clocks to change
     #[arg(long = "clock", value_enum, value_delimiter = ',', default_value = "realtime")]
-    pub(crate) clocks: Vec<Which>,
+    pub(crate) clocks: Vec<ClockArg>,
     /// Step the clocks forward, or backward if negative: --jump=-500ms
     #[arg(long, value_name = "DURATION", value_parser = signed, group = "change", allow_hyphen_values = true)]
     pub(crate) jump: Option<i64>,
@@ -72,7 +72,7 @@ pub(crate) struct ClockArgs {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Which {
+pub(crate) enum ClockArg {
     /// The wall clock
     Realtime,
     /// Never runs backwards
@@ -81,12 +81,12 @@ pub(crate) enum Which {
     Boottime,
 }
 
-impl From<Which> for Clock {
-    fn from(which: Which) -> Clock {
-        match which {
-            Which::Realtime => Clock::Realtime,
-            Which::Monotonic => Clock::Monotonic,
-            Which::Boottime => Clock::Boottime,
+impl From<ClockArg> for Clock {
+    fn from(clock: ClockArg) -> Clock {
+        match clock {
+            ClockArg::Realtime => Clock::Realtime,
+            ClockArg::Monotonic => Clock::Monotonic,
+            ClockArg::Boottime => Clock::Boottime,
         }
     }
 }
@@ -164,7 +164,7 @@ pub(crate) fn run(args: &ClockArgs) -> Result<ExitCode, Failure> {
     }
 }
 
-fn show(args: &ClockArgs, pid: i32, state: &State) {
+fn show(args: &ClockArgs, pid: i32, state: &ClockState) {
     if args.json {
         let clock = |reading: &duress_clock::Reading| {
             let value = json::ClockRow {
@@ -177,15 +177,15 @@ fn show(args: &ClockArgs, pid: i32, state: &State) {
         };
         let clocks = state.clocks.iter().map(clock).collect();
         let state = json::ClockOutput { pid, replaced: state.replaced, clocks };
-        say(&console::object(None, &state).to_string());
+        print_line(&console::object(None, &state).to_string());
         return;
     }
     if !state.replaced {
-        return say(&format!("process {pid}: true time"));
+        return print_line(&format!("process {pid}: true time"));
     }
     for reading in state.clocks.iter().filter(|reading| reading.skewed || reading.reads > 0) {
         let ahead = reading.ahead_ns as f64 / 1e6;
-        say(&format!(
+        print_line(&format!(
             "process {pid}: {} {:+.3} ms, {:+.1} ppm, read {} times",
             reading.clock, ahead, reading.rate_ppm, reading.reads
         ));
@@ -193,7 +193,7 @@ fn show(args: &ClockArgs, pid: i32, state: &State) {
 }
 
 /// Prints a line and ignores errors, because a closed stream must not prevent the reset.
-fn say(line: &str) {
+fn print_line(line: &str) {
     let _ = writeln!(std::io::stdout(), "{}", crate::console::escaped(line));
 }
 
@@ -202,7 +202,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn amounts_are_read() {
+    fn parses_jumps_rates_and_strobes() {
         assert_eq!(signed("-500ms"), Ok(-500_000_000));
         assert_eq!(signed("+2s"), Ok(2_000_000_000));
         assert!(signed("soon").is_err() && signed("300000y").is_err());

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 use duress_engine::{Failure, SIM, script};
-use duress_suite::conformance::{in_reality, in_sim, wrong};
+use duress_suite::conformance::{mismatches, run_on_backend, run_simulated};
 
 use crate::frontend::engine;
 use crate::json;
@@ -49,32 +49,32 @@ pub(crate) fn conform(args: &ConformArgs) -> Result<ExitCode, Failure> {
     for (file, script) in args.files.iter().zip(&scripts) {
         let mut played = Vec::new();
         if ["both", SIM].contains(&args.world.as_str()) {
-            played.push(in_sim(engine(), file, script, &args.out)?);
+            played.push(run_simulated(engine(), file, script, &args.out)?);
         }
         if args.world != SIM {
             let backend = engine().backend(&args.world).unwrap_or(engine().backends()[0]);
-            played.push(in_reality(engine(), backend, file, script, &args.out)?);
+            played.push(run_on_backend(engine(), backend, file, script, &args.out)?);
         }
-        let wrong = wrong(script, &played);
+        let problems = mismatches(script, &played);
         let worlds: Vec<&str> = played.iter().map(|played| played.world).collect();
         if args.json {
-            failed += usize::from(!wrong.is_empty());
+            failed += usize::from(!problems.is_empty());
             let runs: Vec<_> = played.iter().map(|played| played.directory.to_string_lossy()).collect();
             results.push(json::ScriptRow {
                 script: file.to_string_lossy().into_owned(),
-                as_expected: wrong.is_empty(),
-                wrong,
+                as_expected: problems.is_empty(),
+                wrong: problems,
                 worlds: worlds.iter().map(ToString::to_string).collect(),
                 runs: runs.iter().map(ToString::to_string).collect(),
             });
             continue;
         }
-        match wrong.is_empty() {
+        match problems.is_empty() {
             true => println!("{}: as expected ({})", file.display(), worlds.join(", ")),
             false => {
                 failed += 1;
                 println!("{}: NOT AS EXPECTED", file.display());
-                wrong.iter().for_each(|line| println!("  {line}"));
+                problems.iter().for_each(|line| println!("  {line}"));
                 played.iter().for_each(|played| println!("  {}: {}", played.world, played.directory.display()));
             }
         }

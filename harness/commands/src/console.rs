@@ -13,7 +13,7 @@ use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
 use duress_checker_api::{Class, Verdict};
 use duress_engine::{Failure, program};
-use duress_report::ci::word;
+use duress_report::ci::outcome_name;
 use duress_report::terminal;
 use duress_report::terminal::Options;
 use duress_report::text::{printable, without_log_commands};
@@ -38,15 +38,15 @@ macro_rules! eprintln {
 
 /// The state of standard output.
 #[derive(Default)]
-struct Output {
+struct StdoutState {
     /// The first error.
-    lost: Option<io::Error>,
+    write_error: Option<io::Error>,
     /// The directory that stores this command's results.
-    kept: Option<PathBuf>,
+    results_directory: Option<PathBuf>,
 }
 
-fn output() -> MutexGuard<'static, Output> {
-    static OUTPUT: Mutex<Output> = Mutex::new(Output { lost: None, kept: None });
+fn output() -> MutexGuard<'static, StdoutState> {
+    static OUTPUT: Mutex<StdoutState> = Mutex::new(StdoutState { write_error: None, results_directory: None });
     OUTPUT.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -54,12 +54,12 @@ static OPTIONS: OnceLock<Options> = OnceLock::new();
 
 /// The formatting options for standard output.
 pub(crate) fn options() -> Options {
-    *OPTIONS.get_or_init(Options::of_stdout)
+    *OPTIONS.get_or_init(Options::for_stdout)
 }
 
 /// Forces colours on or off. Must be called before any output.
 pub(crate) fn colour(colour: bool) {
-    let _ = OPTIONS.set(Options { colour, ..Options::of_stdout() });
+    let _ = OPTIONS.set(Options { colour, ..Options::for_stdout() });
 }
 
 /// Prints to standard output, wrapped to the terminal's width. Control characters and CI log commands are escaped.
@@ -76,8 +76,8 @@ pub(crate) fn escaped(text: &str) -> String {
 /// Writes raw bytes to standard output.
 pub(crate) fn write(bytes: &[u8]) {
     let mut output = output();
-    if output.lost.is_none() {
-        output.lost = io::stdout().write_all(bytes).err();
+    if output.write_error.is_none() {
+        output.write_error = io::stdout().write_all(bytes).err();
     }
 }
 
@@ -96,8 +96,8 @@ pub(crate) fn annotate(command: &str, json: bool) {
 }
 
 /// Records where the results are stored, for the error message if standard output fails.
-pub(crate) fn kept_in(directory: &Path) {
-    output().kept = Some(directory.to_owned());
+pub(crate) fn set_results_directory(directory: &Path) {
+    output().results_directory = Some(directory.to_owned());
 }
 
 /// Flushes standard output and returns `code`, or a failure code if a write failed.
@@ -105,15 +105,19 @@ pub(crate) fn kept_in(directory: &Path) {
 /// A closed pipe or terminal does not count as a failure.
 pub(crate) fn finish(code: ExitCode) -> ExitCode {
     let mut output = output();
-    if output.lost.is_none() {
-        output.lost = io::stdout().flush().err();
+    if output.write_error.is_none() {
+        output.write_error = io::stdout().flush().err();
     }
-    let Some(error) = output.lost.take() else { return code };
+    let Some(error) = output.write_error.take() else { return code };
     if error.kind() == ErrorKind::BrokenPipe || error.raw_os_error() == Some(nix::libc::EIO) {
         return code;
     }
-    let kept = output.kept.as_ref().map_or_else(String::new, |path| format!("; all of it is in {}", path.display()));
-    let failure = Failure::Infrastructure(format!("standard output can't be written to its end: {error}{kept}"));
+    let results_directory = output
+        .results_directory
+        .as_ref()
+        .map_or_else(String::new, |path| format!("; all of it is in {}", path.display()));
+    let failure =
+        Failure::Infrastructure(format!("standard output can't be written to its end: {error}{results_directory}"));
     self::failure(&failure);
     failure.code()
 }
@@ -121,10 +125,10 @@ pub(crate) fn finish(code: ExitCode) -> ExitCode {
 /// Whether the command line requests JSON. This scans the raw arguments, because parse errors must be reported as JSON
 /// too.
 pub(crate) fn wants_json() -> bool {
-    let words: Vec<_> = std::env::args_os().skip(1).take_while(|word| word != "--").collect();
-    let form = |pair: &[std::ffi::OsString]| (pair[0] == "-o" || pair[0] == "--output") && pair[1] == "json";
-    words.iter().any(|word| word == "--json" || word == "-ojson" || word == "--output=json")
-        || words.windows(2).any(form)
+    let args: Vec<_> = std::env::args_os().skip(1).take_while(|word| word != "--").collect();
+    let is_json_format = |pair: &[std::ffi::OsString]| (pair[0] == "-o" || pair[0] == "--output") && pair[1] == "json";
+    args.iter().any(|word| word == "--json" || word == "-ojson" || word == "--output=json")
+        || args.windows(2).any(is_json_format)
 }
 
 /// Prints a command's output as one JSON object.
@@ -140,7 +144,7 @@ pub(crate) fn object<O: json::CommandOutput>(scenario: Option<&Scenario>, output
 fn with_envelope(command: &str, scenario: Option<&Scenario>, output: Value) -> Value {
     let results = if output["results"].is_object() { &output["results"] } else { &output };
     let outcome = Verdict::deserialize(&results["verdict"]).ok().map(|verdict| {
-        word(Class::deserialize(&results["class"]).ok().or(match verdict {
+        outcome_name(Class::deserialize(&results["class"]).ok().or(match verdict {
             Verdict::Valid => None,
             Verdict::Unknown => Some(Class::Inconclusive),
             Verdict::Invalid => Some(Class::Bug),
@@ -151,7 +155,7 @@ fn with_envelope(command: &str, scenario: Option<&Scenario>, output: Value) -> V
         command: command.into(),
         version: env!("CARGO_PKG_VERSION").into(),
         commit: program::commit().map(String::from),
-        outcome: outcome.map(String::from),
+        outcome,
         scenario: scenario.map(|scenario| scenario.name.to_string()),
         seed: scenario.map(|scenario| scenario.seed),
     });
@@ -162,7 +166,7 @@ fn with_envelope(command: &str, scenario: Option<&Scenario>, output: Value) -> V
 }
 
 /// Fails if both `--json` and an output file would use standard output.
-pub(crate) fn apart(json: bool, written: &Path) -> Result<(), Failure> {
+pub(crate) fn check_stdout_conflict(json: bool, written: &Path) -> Result<(), Failure> {
     match json && written == Path::new("-") {
         true => Err(Failure::Usage("--json takes standard output; name a file for what is written".into())),
         false => Ok(()),

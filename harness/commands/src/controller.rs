@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use clap::Args;
 use duress_core::history::Phase;
-use duress_engine::real::{Controller, How};
+use duress_engine::real::{Controller, LaunchOptions};
 use duress_engine::signals::Signals;
 use duress_engine::{Failure, RunDir};
-use duress_run::{Progress, Wish};
+use duress_run::{ControlRequest, Progress};
 use indicatif::{ProgressBar, ProgressStyle};
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::layer::SubscriberExt;
@@ -19,7 +19,7 @@ use tracing_subscriber::util::SubscriberInitExt;
 use crate::frontend::engine;
 
 #[derive(Debug, Args)]
-pub(crate) struct InsideArgs {
+pub(crate) struct ControllerArgs {
     /// The run directory, with its scenario.yaml
     #[arg(long)]
     pub(crate) run: PathBuf,
@@ -40,7 +40,7 @@ pub(crate) struct InsideArgs {
     pub(crate) hand: Option<PathBuf>,
 }
 
-pub(crate) fn inside(args: &InsideArgs) -> Result<ExitCode, Failure> {
+pub(crate) fn run_controller(args: &ControllerArgs) -> Result<ExitCode, Failure> {
     let backend = engine()
         .backend(&args.world)
         .ok_or_else(|| Failure::Usage(format!("there is no back end named {:?}", args.world)))?;
@@ -48,8 +48,8 @@ pub(crate) fn inside(args: &InsideArgs) -> Result<ExitCode, Failure> {
     let directory = RunDir::open(&args.run)
         .map_err(|e| Failure::infrastructure(&format!("can't open {}", args.run.display()), e))?;
     log_to(&directory)?;
-    let how = How { stop_on_violation: args.stop_on_violation, pcap: args.pcap, ..How::QUIET };
-    let mut controller = Controller::new(engine(), &directory, how)?;
+    let options = LaunchOptions { stop_on_violation: args.stop_on_violation, pcap: args.pcap, ..LaunchOptions::QUIET };
+    let mut controller = Controller::new(engine(), &directory, options)?;
     let progress = Progress::default();
     // A long-running cluster has no planned duration.
     let time = args.hand.is_none().then_some(controller.scenario().time);
@@ -59,7 +59,7 @@ pub(crate) fn inside(args: &InsideArgs) -> Result<ExitCode, Failure> {
         .map_err(|e| Failure::infrastructure("can't start the runtime", e))?;
     runtime.block_on(async {
         let (stop, stopped) = tokio::sync::watch::channel(false);
-        let mut end = args
+        let mut control = args
             .hand
             .as_ref()
             .map(|socket| duress_operate::server::attach(engine(), socket, &directory, &mut controller))
@@ -74,18 +74,18 @@ pub(crate) fn inside(args: &InsideArgs) -> Result<ExitCode, Failure> {
             loop {
                 signals.next().await;
                 // The first signal shuts a long-running cluster down normally, and a second interrupts it.
-                if end.take().is_none_or(|end| end.try_send(Wish::End).is_err()) {
+                if control.take().is_none_or(|control| control.try_send(ControlRequest::End).is_err()) {
                     stop.send_replace(true);
                 }
             }
         });
-        let shown =
-            (!args.quiet && std::io::stderr().is_terminal()).then(|| tokio::spawn(show(progress.clone(), time)));
+        let progress_task = (!args.quiet && std::io::stderr().is_terminal())
+            .then(|| tokio::spawn(show_progress(progress.clone(), time)));
         let ended = controller.run(backend, progress, stopped).await;
-        if let Some(shown) = shown {
-            shown.abort();
+        if let Some(progress_task) = progress_task {
+            progress_task.abort();
             // Wait until the task has cleared its progress line.
-            let _ = shown.await;
+            let _ = progress_task.await;
         }
         ended
     })?;
@@ -96,15 +96,15 @@ fn log_to(directory: &RunDir) -> Result<(), Failure> {
     let file = std::fs::File::options().create(true).append(true).open(directory.log());
     let file = file.map_err(|e| Failure::infrastructure("can't open duress.log", e))?;
     // `DURESS_LOG=debug`, or `duress_run=trace,info`.
-    let asked = std::env::var("DURESS_LOG").ok().and_then(|text| text.parse::<Targets>().ok());
-    let shown = asked.unwrap_or_else(|| Targets::new().with_default(tracing::Level::INFO));
+    let requested = std::env::var("DURESS_LOG").ok().and_then(|text| text.parse::<Targets>().ok());
+    let filter = requested.unwrap_or_else(|| Targets::new().with_default(tracing::Level::INFO));
     let lines = tracing_subscriber::fmt::layer().with_writer(std::sync::Mutex::new(file)).with_ansi(false);
-    tracing_subscriber::registry().with(lines).with(shown).init();
+    tracing_subscriber::registry().with(lines).with(filter).init();
     Ok(())
 }
 
 /// Shows a live progress line, and prints a line whenever a fault starts or is healed.
-async fn show(progress: Progress, time: Option<Duration>) {
+async fn show_progress(progress: Progress, time: Option<Duration>) {
     let bar = ProgressBar::new_spinner();
     bar.set_style(ProgressStyle::with_template("{spinner} {msg}").unwrap_or_else(|_| ProgressStyle::default_spinner()));
     let guard = ClearOnDrop(bar.clone());
@@ -113,24 +113,24 @@ async fn show(progress: Progress, time: Option<Duration>) {
     let mut last = (tokio::time::Instant::now(), 0);
     let mut rate = 0.0;
     loop {
-        let seen = progress.snapshot();
-        if seen.phase == Some(Phase::Main) && began.is_none() {
+        let snapshot = progress.snapshot();
+        if snapshot.phase == Some(Phase::Main) && began.is_none() {
             began = Some(tokio::time::Instant::now());
         }
         let elapsed = began.map_or(Duration::ZERO, |began| began.elapsed());
-        for gone in faults.iter().filter(|fault| !seen.faults.contains(fault)) {
-            bar.println(format!("{:>6.1}s  healed  {gone}", elapsed.as_secs_f64()));
+        for healed in faults.iter().filter(|fault| !snapshot.faults.contains(fault)) {
+            bar.println(format!("{:>6.1}s  healed  {healed}", elapsed.as_secs_f64()));
         }
-        for new in seen.faults.iter().filter(|fault| !faults.contains(fault)) {
+        for new in snapshot.faults.iter().filter(|fault| !faults.contains(fault)) {
             bar.println(format!("{:>6.1}s  FAULT   {new}", elapsed.as_secs_f64()));
         }
-        faults = seen.faults;
-        let total = seen.ok + seen.fail + seen.info;
+        faults = snapshot.faults;
+        let total = snapshot.ok + snapshot.fail + snapshot.info;
         if last.0.elapsed() >= Duration::from_millis(500) {
             rate = (total - last.1) as f64 / last.0.elapsed().as_secs_f64();
             last = (tokio::time::Instant::now(), total);
         }
-        let phase = match seen.phase {
+        let phase = match snapshot.phase {
             None => "deploying".to_string(),
             Some(Phase::Main) => match time {
                 Some(time) => format!("{:.1}s of {}s", elapsed.as_secs_f64(), time.as_secs_f64()),
@@ -140,10 +140,10 @@ async fn show(progress: Progress, time: Option<Duration>) {
             Some(Phase::Final) => "final reads".into(),
             Some(Phase::End) => "stopping".into(),
         };
-        let in_force = if faults.is_empty() { "no fault".to_string() } else { faults.join("; ") };
+        let active = if faults.is_empty() { "no fault".to_string() } else { faults.join("; ") };
         bar.set_message(format!(
-            "{phase} | {} ok, {} failed, {} unknown, {rate:.0}/s | {in_force}",
-            seen.ok, seen.fail, seen.info
+            "{phase} | {} ok, {} failed, {} unknown, {rate:.0}/s | {active}",
+            snapshot.ok, snapshot.fail, snapshot.info
         ));
         bar.tick();
         tokio::time::sleep(Duration::from_millis(100)).await;

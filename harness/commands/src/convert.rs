@@ -7,10 +7,10 @@ use std::process::ExitCode;
 
 use clap::Args;
 use duress_engine::Failure;
-use duress_formats::{Format, Loss, losses, write};
+use duress_formats::{ConversionLoss, Format, losses, write};
 
 use crate::check::input;
-use crate::check::input::{Named, Reading};
+use crate::check::input::{InputArgs, Named};
 use crate::console;
 use crate::json;
 
@@ -37,7 +37,7 @@ pub(crate) struct ConvertArgs {
     #[arg(long, value_name = "FORMAT", value_parser = input::format)]
     to: Option<Named<Option<Format>>>,
     #[command(flatten)]
-    reading: Reading,
+    reading: InputArgs,
     /// Convert even if the verdict may change
     #[arg(long)]
     lossy: bool,
@@ -47,21 +47,21 @@ pub(crate) struct ConvertArgs {
 }
 
 pub(crate) fn convert(args: &ConvertArgs) -> Result<ExitCode, Failure> {
-    console::apart(args.json, &args.out)?;
+    console::check_stdout_conflict(args.json, &args.out)?;
     let to = match args.to {
         Some(Named(Some(format))) => format,
-        Some(Named(None)) | None => by_name(&args.out)?,
+        Some(Named(None)) | None => format_from_extension(&args.out)?,
     };
-    if !to.can_be_written() {
+    if !to.is_writable() {
         return Err(Failure::Usage(format!("{} is only read; json says everything", to.name())));
     }
     let read = input::find(&args.from)?.read(&args.reading.options())?;
     let lost = losses(&read.history, to);
-    let grave: Vec<&Loss> = lost.iter().filter(|loss| loss.grave).collect();
+    let significant: Vec<&ConversionLoss> = lost.iter().filter(|loss| loss.grave).collect();
     for loss in lost.iter().filter(|_| !args.json) {
         eprintln!("duress: {} can't say {}: {}{}", to.name(), loss.what, loss.count, line(loss));
     }
-    if !grave.is_empty() && !args.lossy {
+    if !significant.is_empty() && !args.lossy {
         return Err(Failure::Usage(format!(
             "nothing was written: a verdict on it might differ from one on {}; --lossy writes it all the same",
             read.name
@@ -84,7 +84,7 @@ pub(crate) fn convert(args: &ConvertArgs) -> Result<ExitCode, Failure> {
     Ok(ExitCode::SUCCESS)
 }
 
-fn line(loss: &Loss) -> String {
+fn line(loss: &ConversionLoss) -> String {
     match loss.line {
         0 => String::new(),
         line => format!(", the first at line {line}"),
@@ -94,7 +94,7 @@ fn line(loss: &Loss) -> String {
 /// Opens a file to be written, or standard output.
 pub(crate) fn open(path: &Path) -> Result<Box<dyn Write>, Failure> {
     if path == Path::new("-") {
-        return Ok(Box::new(BufWriter::with_capacity(1 << 16, Said)));
+        return Ok(Box::new(BufWriter::with_capacity(1 << 16, ConsoleWriter)));
     }
     let file =
         File::create(path).map_err(|e| Failure::infrastructure(&format!("can't write {}", path.display()), e))?;
@@ -102,9 +102,9 @@ pub(crate) fn open(path: &Path) -> Result<Box<dyn Write>, Failure> {
 }
 
 /// Writes to standard output through `console`, which tolerates a closed pipe.
-struct Said;
+struct ConsoleWriter;
 
-impl Write for Said {
+impl Write for ConsoleWriter {
     fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
         console::write(bytes);
         Ok(bytes.len())
@@ -116,9 +116,9 @@ impl Write for Said {
 }
 
 /// The format that a file's extension implies.
-pub(crate) fn by_name(path: &Path) -> Result<Format, Failure> {
-    let ending = path.extension().and_then(|ending| ending.to_str()).unwrap_or_default();
-    match ending {
+pub(crate) fn format_from_extension(path: &Path) -> Result<Format, Failure> {
+    let extension = path.extension().and_then(|extension| extension.to_str()).unwrap_or_default();
+    match extension {
         "edn" => Ok(Format::Edn),
         "json" => Ok(Format::Json),
         "jsonl" => Ok(Format::JsonLines),

@@ -39,7 +39,7 @@ pub(crate) struct DiagramArgs {
 }
 
 pub(crate) fn diagram(args: &DiagramArgs) -> Result<ExitCode, Failure> {
-    console::apart(args.json, args.output.as_deref().unwrap_or(Path::new("-")))?;
+    console::check_stdout_conflict(args.json, args.output.as_deref().unwrap_or(Path::new("-")))?;
     let time = |option, text: &Option<String>| text.as_ref().map(|text| scenario::duration(option, text)).transpose();
     let (from, to) = (time("--from", &args.from)?, time("--to", &args.to)?);
     let Drawing { from, to, svg, same_run } = render(engine(), &args.run, from, to)?;

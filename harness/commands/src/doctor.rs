@@ -57,31 +57,32 @@ pub(crate) fn doctor(args: &DoctorArgs) -> Result<ExitCode, Failure> {
     let options = scenario::Options {
         file: args.scenario.as_deref(),
         set: &args.set,
-        world: args.world.as_deref(),
+        select_backend: args.world.as_deref(),
         out: &args.out,
     };
-    let (checks, what) = match &args.scenario {
-        Some(file) => (scenario::all(engine(), &options)?, format!("{} doesn't work yet", file.display())),
+    let (checks, headline) = match &args.scenario {
+        Some(file) => (scenario::diagnose(engine(), &options)?, format!("{} doesn't work yet", file.display())),
         None if args.world.is_some() => {
-            (scenario::all(engine(), &options)?, "clusters don't work there yet".to_string())
+            (scenario::diagnose(engine(), &options)?, "clusters don't work there yet".to_string())
         }
-        None if !args.client.is_empty() => {
-            (client::all(&args.client, args.at.as_deref()), "this client doesn't keep to the protocol yet".to_string())
-        }
-        None => (host::all(&args.out), "this machine can't run clusters yet".to_string()),
+        None if !args.client.is_empty() => (
+            client::diagnose(&args.client, args.at.as_deref()),
+            "this client doesn't keep to the protocol yet".to_string(),
+        ),
+        None => (host::diagnose(&args.out), "this machine can't run clusters yet".to_string()),
     };
-    let lacking = checks.iter().filter(|check| check.state == State::Lacking).count();
+    let missing = checks.iter().filter(|check| check.state == State::Lacking).count();
     if args.json {
-        console::json(None, &json::DoctorOutput { ok: lacking == 0, checks: checks.clone() });
+        console::json(None, &json::DoctorOutput { ok: missing == 0, checks: checks.clone() });
     } else if std::io::stdout().is_terminal() {
         println!("{}", table(&checks));
     } else {
         print!("{}", plain(&checks));
     }
-    match lacking {
+    match missing {
         0 => Ok(ExitCode::SUCCESS),
-        1 => Err(Failure::Infrastructure(format!("{what}: one thing is lacking"))),
-        n => Err(Failure::Infrastructure(format!("{what}: {n} things are lacking"))),
+        1 => Err(Failure::Infrastructure(format!("{headline}: one thing is lacking"))),
+        n => Err(Failure::Infrastructure(format!("{headline}: {n} things are lacking"))),
     }
 }
 
@@ -94,7 +95,7 @@ fn table(checks: &[Check]) -> String {
         let found = format!("{}{fix}", check.found);
         builder.push_record([check.state.name(), &check.name, &check.needed_for, &found]);
     }
-    terminal::drawn(builder, console::options())
+    terminal::rendered(builder, console::options())
 }
 
 /// Formats the checks for a log: one line per check, and one per fix.
@@ -119,7 +120,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_lacking_is_shown_with_its_fix() {
+    fn failed_checks_show_their_fix() {
         let check = |state, texts: [&str; 4]| {
             let [name, needed_for, found, fix] = texts.map(String::from);
             Check { name, state, needed_for, found, fix }

@@ -42,7 +42,7 @@ impl Frontend for Terminal {
     }
 
     fn directory_created(&self, directory: &Path) {
-        console::kept_in(directory);
+        console::set_results_directory(directory);
     }
 
     /// The first signal stops the run gracefully, and the second kills it. A signal during checking ends the process.

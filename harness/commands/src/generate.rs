@@ -10,7 +10,7 @@ use duress_core::seed::Seed;
 use duress_detect::declare_model;
 use duress_engine::Failure;
 use duress_formats::{Format, header_lines, write};
-use duress_synth::{Label, Request};
+use duress_synth::{HistoryRequest, Label};
 
 use crate::check::input::{Named, format};
 use crate::check::level;
@@ -46,7 +46,7 @@ pub(crate) struct GenerateArgs {
     keys: Option<u32>,
     /// Number of distinct values, or unique
     #[arg(long, value_name = "N", default_value = "unique", value_parser = values)]
-    values: Values,
+    values: ValueCount,
     /// The share of operations with an indeterminate outcome, such as 1%
     #[arg(long, value_name = "SHARE", default_value = "0%", value_parser = share)]
     indeterminate: f64,
@@ -86,13 +86,13 @@ pub(crate) struct GenerateArgs {
 
 /// The number of distinct values. `None` makes every value unique.
 #[derive(Clone, Copy, Debug)]
-struct Values(Option<u32>);
+struct ValueCount(Option<u32>);
 
-fn values(text: &str) -> Result<Values, String> {
+fn values(text: &str) -> Result<ValueCount, String> {
     match text {
-        "unique" => Ok(Values(None)),
+        "unique" => Ok(ValueCount(None)),
         number => match number.parse() {
-            Ok(n) if n > 0 => Ok(Values(Some(n))),
+            Ok(n) if n > 0 => Ok(ValueCount(Some(n))),
             _ => Err("it is a number above 0, or unique".to_string()),
         },
     }
@@ -122,17 +122,17 @@ pub(crate) fn generate(args: &GenerateArgs) -> Result<ExitCode, Failure> {
     }
     let to = match (args.format, &args.output) {
         (Some(Named(Some(format))), _) => format,
-        (_, Some(path)) if path.extension().is_some() => convert::by_name(path)?,
+        (_, Some(path)) if path.extension().is_some() => convert::format_from_extension(path)?,
         _ => Format::Edn,
     };
     let path = args.output.as_deref().unwrap_or(Path::new("-"));
-    console::apart(args.json, path)?;
+    console::check_stdout_conflict(args.json, path)?;
     let seed = args.seed.unwrap_or_else(duress_engine::scenario::fresh_seed);
     let is_transactions = matches!(args.model.as_str(), "list-append" | "rw-register");
     if args.level.is_some() && !is_transactions {
         return Err(Failure::Usage("--level is for the models list-append and rw-register".into()));
     }
-    let request = Request {
+    let request = HistoryRequest {
         operations: args.ops,
         clients: args.clients,
         keys: args.keys.unwrap_or(if is_transactions { 10 } else { 1 }),
@@ -144,12 +144,12 @@ pub(crate) fn generate(args: &GenerateArgs) -> Result<ExitCode, Failure> {
         steps: args.steps,
         skew: args.skew,
     };
-    let mut made =
-        duress_synth::imported(&args.model, Seed(seed), &request).map_err(|unfit| Failure::Usage(unfit.to_string()))?;
-    declare_model(&mut made.history, &args.model, to);
+    let mut generated =
+        duress_synth::imported(&args.model, Seed(seed), &request).map_err(|error| Failure::Usage(error.to_string()))?;
+    declare_model(&mut generated.history, &args.model, to);
     let failed = |e| Failure::infrastructure(&format!("can't write {}", path.display()), e);
     let mut file = convert::open(path)?;
-    let lost = write(&made.history, to, &mut file).map_err(failed)?;
+    let lost = write(&generated.history, to, &mut file).map_err(failed)?;
     file.flush().map_err(failed)?;
     if args.json {
         let written = json::GenerateOutput {
@@ -158,9 +158,9 @@ pub(crate) fn generate(args: &GenerateArgs) -> Result<ExitCode, Failure> {
             seed,
             model: args.model.to_string(),
             anomaly: args.anomaly.as_ref().map(ToString::to_string),
-            operations: made.history.operations.len(),
-            label: word(made.label).to_string(),
-            line: line(&made, to),
+            operations: generated.history.operations.len(),
+            label: expected_verdict(generated.label).to_string(),
+            line: line(&generated, to),
             lost: json::losses(&lost),
         };
         console::json(None, &written);
@@ -169,18 +169,18 @@ pub(crate) fn generate(args: &GenerateArgs) -> Result<ExitCode, Failure> {
     for loss in lost.iter().filter(|loss| loss.grave) {
         eprintln!("duress: {} can't say {}: {}", to.name(), loss.what, loss.count);
     }
-    eprintln!("{}, seed {seed}", label(&made, to, args.anomaly.as_deref()));
+    eprintln!("{}, seed {seed}", label(&generated, to, args.anomaly.as_deref()));
     Ok(ExitCode::SUCCESS)
 }
 
 /// The line number of the operation with the planted anomaly.
-fn line(made: &duress_synth::Labelled, to: Format) -> Option<u64> {
-    let operation = made.history.operations.get(made.planted?)?;
-    Some((operation.invoked.line + header_lines(&made.history, to)) as u64)
+fn line(generated: &duress_synth::Labelled, to: Format) -> Option<u64> {
+    let operation = generated.history.operations.get(generated.planted?)?;
+    Some((operation.invoked.line + header_lines(&generated.history, to)) as u64)
 }
 
 /// The verdict that a checker must reach.
-fn word(label: Label) -> &'static str {
+fn expected_verdict(label: Label) -> &'static str {
     match label {
         Label::Valid => "valid",
         Label::Invalid => "invalid",
@@ -189,11 +189,11 @@ fn word(label: Label) -> &'static str {
 }
 
 /// The expected verdict, with the planted anomaly and its location.
-fn label(made: &duress_synth::Labelled, to: Format, anomaly: Option<&str>) -> String {
-    let planted = match (anomaly, line(made, to)) {
+fn label(generated: &duress_synth::Labelled, to: Format, anomaly: Option<&str>) -> String {
+    let planted = match (anomaly, line(generated, to)) {
         (Some(anomaly), Some(line)) => format!(": {anomaly} at the operation of line {line}"),
         (Some(anomaly), None) => format!(": there was no fit place for {anomaly}"),
         (None, _) => String::new(),
     };
-    format!("{}{planted}", word(made.label))
+    format!("{}{planted}", expected_verdict(generated.label))
 }

@@ -10,14 +10,14 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use clap::Args;
-use duress_artifacts::caveats::price_of_lies;
+use duress_artifacts::caveats::fault_model_caveat;
 use duress_checker_api::{Class, Verdict};
 use duress_engine::files::write;
 use duress_engine::hunt::{Finding, Hunt, HuntEvent, HuntOptions, HuntReport};
 use duress_engine::scenario::{describe, duration};
 use duress_engine::{Failure, program};
 use duress_fault::Kind;
-use duress_hunt::{Divergence, Extras, Hunted, Progress, statistics};
+use duress_hunt::{Divergence, ExtraFaults, HuntProgress, HuntSummary, statistics};
 use duress_report::text::shell_path;
 use duress_scenario::Scenario;
 
@@ -50,7 +50,7 @@ fn seeds(text: &str) -> Result<u64, String> {
 #[derive(Debug, Args)]
 pub(crate) struct HuntArgs {
     #[command(flatten)]
-    pub(crate) asked: ScenarioArgs,
+    pub(crate) scenario_args: ScenarioArgs,
     /// Number of seeds to run
     #[arg(long, value_name = "N", value_parser = seeds)]
     pub(crate) seeds: Option<u64>,
@@ -86,7 +86,7 @@ impl HuntArgs {
             keep_going: self.keep_going,
             also: self.also.clone(),
             shrink: duration("--shrink", &self.shrink)?,
-            out: Some(self.asked.out.clone()),
+            out: Some(self.scenario_args.out.clone()),
             regressions: Some(PathBuf::from(REGRESSIONS)).filter(|folder| folder.is_dir()),
         })
     }
@@ -94,33 +94,39 @@ impl HuntArgs {
 
 pub(crate) fn hunt(args: &HuntArgs) -> Result<ExitCode, Failure> {
     crate::report_files::begin(&args.reports, None);
-    let asked = &args.asked;
-    let scenario = options::scenario(asked, None)?;
-    let progress = Arc::new(Progress::default());
+    let scenario_args = &args.scenario_args;
+    let scenario = options::scenario(scenario_args, None)?;
+    let progress = Arc::new(HuntProgress::default());
     live::stop_on_signal(progress.clone())?;
     live::show_one_panic();
     let hunt = Hunt::new(engine(), &scenario, &args.options()?)?;
     let directory = hunt.directory().expect("`out` is set").clone();
-    let how = hunt.options().clone();
-    let say = |line: String| {
-        if !asked.json {
+    let search_options = hunt.options().clone();
+    let print_line = |line: String| {
+        if !scenario_args.json {
             println!("{line}");
         }
     };
-    say(describe(&scenario));
-    let extras: Vec<&str> = how.extras.kinds.iter().map(|extra| extra.name()).collect();
+    print_line(describe(&scenario));
+    let extras: Vec<&str> = search_options.extras.kinds.iter().map(|extra| extra.name()).collect();
     if !extras.is_empty() {
-        say(format!("also: {}", extras.join(", ")));
+        print_line(format!("also: {}", extras.join(", ")));
     }
-    say(format!("seeds from {} on {} threads; kept in {}\n", how.base, how.jobs, directory.path().display()));
+    print_line(format!(
+        "seeds from {} on {} threads; kept in {}\n",
+        search_options.base,
+        search_options.jobs,
+        directory.path().display()
+    ));
     let mut spinner = None;
     let report = hunt.run(&progress, &mut |event| {
-        if !asked.json {
+        if !scenario_args.json {
             show_event(event, &progress, &mut spinner);
         }
     })?;
-    let respected = price_of_lies(&scenario, &how.extras.kinds).or_else(|| assumption(&scenario, &how.extras));
-    let mut results = results(&report, respected.as_deref());
+    let assumption_note = fault_model_caveat(&scenario, &search_options.extras.kinds)
+        .or_else(|| assumption(&scenario, &search_options.extras));
+    let mut results = results(&report, assumption_note.as_deref());
     let mut stored = json::to_value(&results);
     if let Some(fields) = stored.as_object_mut() {
         fields.remove("report");
@@ -128,31 +134,35 @@ pub(crate) fn hunt(args: &HuntArgs) -> Result<ExitCode, Failure> {
     write(&directory.path().join("hunt.json"), format!("{stored:#}\n").as_bytes())?;
     let stored = json::to_value(&results.coverage);
     write(&directory.path().join("coverage.json"), format!("{stored:#}\n").as_bytes())?;
-    let outcome = report::Outcome { scenario: &scenario, report: &report };
+    let outcome = report::HuntReporter { scenario: &scenario, report: &report };
     if !args.reports.no_report {
         outcome.page(&directory);
     }
-    if asked.json {
+    if scenario_args.json {
         results.report =
             directory.report().is_file().then(|| directory.report()).map(|file| file.to_string_lossy().into_owned());
         console::json(Some(&scenario), &results);
     } else {
-        say(coverage::table(&report.coverage));
-        say(facts(&report.stats));
-        respected.into_iter().for_each(say);
-        say(report.conclusion());
+        print_line(coverage::table(&report.coverage));
+        print_line(facts(&report.stats));
+        assumption_note.into_iter().for_each(print_line);
+        print_line(report.conclusion());
         if let Some(file) = &report.undecided {
-            say(format!("\nthe first run that says nothing: {} replay {} --trace", program::name(), shell_path(file)));
+            print_line(format!(
+                "\nthe first run that says nothing: {} replay {} --trace",
+                program::name(),
+                shell_path(file)
+            ));
         }
         if !args.reports.no_report {
-            say(format!("\nthe whole story: {}", directory.report().display()));
+            print_line(format!("\nthe whole story: {}", directory.report().display()));
         }
     }
-    let told = outcome.told(asked.scenario.as_deref(), &directory);
-    Ok(reports::tell(&args.reports, &[told], report.verdict, asked.json))
+    let ci_report = outcome.told(scenario_args.scenario.as_deref(), &directory);
+    Ok(reports::publish_with_exit_code(&args.reports, &[ci_report], report.verdict, scenario_args.json))
 }
 
-fn show_event(event: HuntEvent<'_>, progress: &Arc<Progress>, spinner: &mut Option<live::Spinner>) {
+fn show_event(event: HuntEvent<'_>, progress: &Arc<HuntProgress>, spinner: &mut Option<live::Spinner>) {
     match event {
         HuntEvent::RegressionFailed(seed, file) => println!("seed {seed} of {} still finds something", file.display()),
         HuntEvent::RegressionsPassed(count, file) => {
@@ -170,24 +180,24 @@ fn show_event(event: HuntEvent<'_>, progress: &Arc<Progress>, spinner: &mut Opti
     }
 }
 
-fn summary(hunted: &Hunted) -> String {
-    let elapsed = hunted.elapsed.as_secs_f64().max(0.001);
-    let [ok, fail, info] = hunted.operations.map(statistics::grouped);
+fn summary(stats: &HuntSummary) -> String {
+    let elapsed = stats.elapsed.as_secs_f64().max(0.001);
+    let [ok, fail, info] = stats.operations.map(statistics::grouped);
     format!(
         "{} runs in {elapsed:.1} s ({:.0}/s), {:.0} s simulated ({:.0} x real time), {:.1} M events/s\noperations: {ok} ok, {fail} failed, {info} unknown",
-        statistics::grouped(hunted.runs),
-        hunted.runs as f64 / elapsed,
-        hunted.simulated.as_secs_f64(),
-        hunted.simulated.as_secs_f64() / elapsed,
-        hunted.events as f64 / 1e6 / elapsed,
+        statistics::grouped(stats.runs),
+        stats.runs as f64 / elapsed,
+        stats.simulated.as_secs_f64(),
+        stats.simulated.as_secs_f64() / elapsed,
+        stats.events as f64 / 1e6 / elapsed,
     )
 }
 
 fn results(report: &HuntReport, assumption: Option<&str>) -> json::HuntOutput {
-    let (hunted, verdict) = (&report.stats, report.verdict);
+    let (stats, verdict) = (&report.stats, report.verdict);
     let findings: Vec<_> = report.findings.iter().map(json::FindingRow::from).collect();
     let nondeterminism =
-        hunted.nondeterminism.as_ref().map(|Divergence { seed, event, first, second }| json::DivergenceRow {
+        stats.nondeterminism.as_ref().map(|Divergence { seed, event, first, second }| json::DivergenceRow {
             seed: *seed,
             event: *event,
             first: first.as_ref().map(ToString::to_string),
@@ -198,26 +208,26 @@ fn results(report: &HuntReport, assumption: Option<&str>) -> json::HuntOutput {
     json::HuntOutput {
         verdict,
         class,
-        interrupted: hunted.interrupted,
-        statistics: statistics::in_words(hunted.failed, hunted.failed + hunted.clean()).to_string(),
-        runs: hunted.runs,
-        clean: hunted.clean(),
-        failed: hunted.failed,
-        unknown: hunted.unknown,
-        first_unknown_seed: hunted.first_unknown,
-        reasons: hunted.reasons.clone(),
-        failure_rate_at_most: statistics::upper_bound(hunted.failed, hunted.failed + hunted.clean()),
+        interrupted: stats.interrupted,
+        statistics: statistics::describe(stats.failed, stats.failed + stats.clean()).to_string(),
+        runs: stats.runs,
+        clean: stats.clean(),
+        failed: stats.failed,
+        unknown: stats.unknown,
+        first_unknown_seed: stats.first_unknown,
+        reasons: stats.reasons.clone(),
+        failure_rate_at_most: statistics::upper_bound(stats.failed, stats.failed + stats.clean()),
         operations: json::OutcomeCounts {
-            ok: hunted.operations[0],
-            fail: hunted.operations[1],
-            info: hunted.operations[2],
+            ok: stats.operations[0],
+            fail: stats.operations[1],
+            info: stats.operations[2],
         },
-        events: hunted.events,
-        simulated_s: hunted.simulated.as_secs_f64(),
-        elapsed_s: hunted.elapsed.as_secs_f64(),
+        events: stats.events,
+        simulated_s: stats.simulated.as_secs_f64(),
+        elapsed_s: stats.elapsed.as_secs_f64(),
         findings,
-        facts: hunted.facts.clone(),
-        coverage: coverage::stored(&report.coverage),
+        facts: stats.facts.clone(),
+        coverage: coverage::json_rows(&report.coverage),
         assumption: assumption.as_ref().map(ToString::to_string),
         first_unknown_repro: report.undecided.as_ref().map(|file| file.to_string_lossy()).map(String::from),
         nondeterminism,
@@ -226,21 +236,21 @@ fn results(report: &HuntReport, assumption: Option<&str>) -> json::HuntOutput {
 }
 
 /// The facts that nodes reported, with their counts.
-fn facts(hunted: &Hunted) -> String {
-    let fact = |(what, count): (&smol_str::SmolStr, &u64)| format!("{what} {} times", statistics::grouped(*count));
-    let facts: Vec<String> = hunted.facts.iter().map(fact).collect();
+fn facts(stats: &HuntSummary) -> String {
+    let fact = |(name, count): (&smol_str::SmolStr, &u64)| format!("{name} {} times", statistics::grouped(*count));
+    let facts: Vec<String> = stats.facts.iter().map(fact).collect();
     if facts.is_empty() { String::new() } else { format!("nodes stated: {}\n", facts.join(", ")) }
 }
 
 /// The target's clock assumption, and whether this hunt's faults respected it.
-fn assumption(scenario: &Scenario, extras: &Extras) -> Option<String> {
+fn assumption(scenario: &Scenario, extras: &ExtraFaults) -> Option<String> {
     let facts = scenario.target.facts();
     let drift = facts.clock_drift_ppm?;
-    let asked: Vec<&str> = extras.wrong_clocks().into_iter().map(Kind::name).collect();
-    Some(match asked.is_empty() {
+    let clock_faults: Vec<&str> = extras.excessive_clock_faults().into_iter().map(Kind::name).collect();
+    Some(match clock_faults.is_empty() {
         false => format!(
             "{} went beyond what the target assumes ({}, {drift} ppm): what is found then may be the price of that",
-            asked.join(" and "),
+            clock_faults.join(" and "),
             facts.assumes
         ),
         true => format!(

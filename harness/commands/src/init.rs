@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::Args;
-use duress_adapter::Start;
+use duress_adapter::ScenarioTemplate;
 use duress_engine::{Failure, files, program};
 use duress_report::text::shell_path;
 
@@ -36,37 +36,38 @@ pub(crate) struct InitArgs {
 }
 
 /// The templates of all targets.
-fn starts() -> impl Iterator<Item = &'static Start> {
-    engine().targets().flat_map(|kit| kit.starts())
+fn templates() -> impl Iterator<Item = &'static ScenarioTemplate> {
+    engine().targets().flat_map(|adapter| adapter.starts())
 }
 
 fn kinds() -> clap::builder::PossibleValuesParser {
-    let kinds = starts().map(|start| clap::builder::PossibleValue::new(start.kind).help(start.about));
+    let kinds = templates().map(|template| clap::builder::PossibleValue::new(template.kind).help(template.about));
     clap::builder::PossibleValuesParser::new(kinds)
 }
 
 pub(crate) fn init(args: &InitArgs) -> Result<ExitCode, Failure> {
-    let start = starts().find(|start| start.kind == args.kind);
-    let start = start.ok_or_else(|| Failure::Usage(format!("there is nothing to begin {} from", args.kind)))?;
+    let template = templates().find(|template| template.kind == args.kind);
+    let template = template.ok_or_else(|| Failure::Usage(format!("there is nothing to begin {} from", args.kind)))?;
     let path = |name: &str| args.dir.join(name);
-    let there = start.files.iter().map(|(name, _)| path(name)).find(|path| path.symlink_metadata().is_ok());
-    if let Some(there) = there.filter(|_| !args.force) {
-        let message = format!("{} is there already; choose another --dir, or --force", there.display());
+    let existing = template.files.iter().map(|(name, _)| path(name)).find(|path| path.symlink_metadata().is_ok());
+    if let Some(existing) = existing.filter(|_| !args.force) {
+        let message = format!("{} is there already; choose another --dir, or --force", existing.display());
         return Err(Failure::Usage(message));
     }
     let failed = |path: &Path, e| Failure::Usage(format!("can't write {}: {e}", path.display()));
     std::fs::create_dir_all(&args.dir).map_err(|e| failed(&args.dir, e))?;
-    for (name, text) in start.files {
+    for (name, text) in template.files {
         // Strip the template's folder from the commands in its comments, so that they work in the new directory.
-        files::replace(&path(name), text.replace(start.folder, "").as_bytes()).map_err(|e| failed(&path(name), e))?;
+        files::replace(&path(name), text.replace(template.folder, "").as_bytes())
+            .map_err(|e| failed(&path(name), e))?;
     }
-    let files: Vec<String> = start.files.iter().map(|(name, _)| path(name).display().to_string()).collect();
+    let files: Vec<String> = template.files.iter().map(|(name, _)| path(name).display().to_string()).collect();
     if args.json {
         console::json(None, &json::InitOutput { files });
         return Ok(ExitCode::SUCCESS);
     }
     files.iter().for_each(|file| println!("wrote {file}"));
-    let scenario = path(start.files[0].0);
+    let scenario = path(template.files[0].0);
     let (name, file) = (program::name(), shell_path(&scenario));
     println!("\n{name} doctor {file}    proves each part of it alone\n{name} run {file}       runs it");
     Ok(ExitCode::SUCCESS)

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
-use duress_adapter::AsPrograms;
+use duress_adapter::ProgramAdapter;
 use duress_deploy_api::Network;
 use duress_engine::Failure;
 use duress_runtime::NodeConfig;
@@ -52,9 +52,9 @@ fn log() {
 pub(crate) fn node(args: &InternalArgs) -> Result<ExitCode, Failure> {
     log();
     let config: NodeConfig = config(args)?;
-    let kit = engine().target(&config.target).and_then(|kit| kit.machines());
-    let kit = kit.ok_or_else(|| Failure::Usage(format!("there is no machine {:?}", config.target)))?;
-    kit.run_node(config, control(args)?).map_err(|e| Failure::infrastructure("the node failed", e))?;
+    let adapter = engine().target(&config.target).and_then(|adapter| adapter.machines());
+    let adapter = adapter.ok_or_else(|| Failure::Usage(format!("there is no machine {:?}", config.target)))?;
+    adapter.run_node(config, control(args)?).map_err(|e| Failure::infrastructure("the node failed", e))?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -67,56 +67,56 @@ pub(crate) fn client(args: &InternalArgs) -> Result<ExitCode, Failure> {
 }
 
 /// Runs the node monitor of an external program.
-pub(crate) fn attend(args: &InternalArgs) -> Result<ExitCode, Failure> {
-    of_programs(args, |kit, config, control| kit.attend(config, control))
+pub(crate) fn monitor_node(args: &InternalArgs) -> Result<ExitCode, Failure> {
+    with_program_adapter(args, |adapter, config, control| adapter.attend(config, control))
 }
 
 /// Replaces this process with the command of the host's image.
 pub(crate) fn contained(args: &InternalArgs) -> Result<ExitCode, Failure> {
-    let (kit, config) = programs(args)?;
-    Err(Failure::Infrastructure(kit.contained(config, duress_docker::image_starts())))
+    let (adapter, config) = program_adapter(args)?;
+    Err(Failure::Infrastructure(adapter.contained(config, duress_docker::image_config())))
 }
 
 /// Runs one host's clients for a target of external programs.
 pub(crate) fn clients(args: &InternalArgs) -> Result<ExitCode, Failure> {
-    of_programs(args, |kit, config, control| kit.run_clients(config, control))
+    with_program_adapter(args, |adapter, config, control| adapter.run_clients(config, control))
 }
 
-fn of_programs(
+fn with_program_adapter(
     args: &InternalArgs,
-    run: impl FnOnce(&dyn AsPrograms, serde_json::Value, UnixStream) -> Result<(), String>,
+    run: impl FnOnce(&dyn ProgramAdapter, serde_json::Value, UnixStream) -> Result<(), String>,
 ) -> Result<ExitCode, Failure> {
-    let (kit, config) = programs(args)?;
+    let (adapter, config) = program_adapter(args)?;
     let control = control(args)?.ok_or_else(|| Failure::Usage("it needs --control-fd".into()))?;
-    run(kit, config, control).map_err(|e| Failure::infrastructure("can't go on", e))?;
+    run(adapter, config, control).map_err(|e| Failure::infrastructure("can't go on", e))?;
     Ok(ExitCode::SUCCESS)
 }
 
 /// The program adapter named in `--config`, and its configuration.
-fn programs(args: &InternalArgs) -> Result<(&'static dyn AsPrograms, serde_json::Value), Failure> {
+fn program_adapter(args: &InternalArgs) -> Result<(&'static dyn ProgramAdapter, serde_json::Value), Failure> {
     let (target, config): (String, serde_json::Value) = config(args)?;
-    let kit = engine().target(&target).and_then(|kit| kit.programs());
-    Ok((kit.ok_or_else(|| Failure::Usage(format!("there are no programs {target:?}")))?, config))
+    let adapter = engine().target(&target).and_then(|adapter| adapter.programs());
+    Ok((adapter.ok_or_else(|| Failure::Usage(format!("there are no programs {target:?}")))?, config))
 }
 
 /// Provides one host to a remote controller.
 pub(crate) fn agent(args: &AgentArgs) -> Result<ExitCode, Failure> {
     let network = if args.host_network { Network::Host } else { Network::Overlay };
     let ended = match &args.again {
-        Some(folder) => duress_agent::again(folder),
-        None => duress_agent::agent(args.folder.as_deref(), args.lasting, network),
+        Some(folder) => duress_agent::reattach(folder),
+        None => duress_agent::run_agent(args.folder.as_deref(), args.lasting, network),
     };
     ended.map_err(|e| Failure::Infrastructure(e.to_string()))
 }
 
 /// Serves as the first process of a virtual machine.
 pub(crate) fn machine() -> Result<ExitCode, Failure> {
-    duress_qemu::machine().map_err(|e| Failure::Usage(e.to_string()))?;
+    duress_qemu::run_guest_init().map_err(|e| Failure::Usage(e.to_string()))?;
     Ok(ExitCode::SUCCESS)
 }
 
-pub(crate) fn tell_time() -> Result<ExitCode, Failure> {
-    duress_doctor::host::tell_time().map_err(|e| Failure::infrastructure("can't tell the time", e))?;
+pub(crate) fn serve_time() -> Result<ExitCode, Failure> {
+    duress_doctor::host::serve_time().map_err(|e| Failure::infrastructure("can't tell the time", e))?;
     Ok(ExitCode::SUCCESS)
 }
 

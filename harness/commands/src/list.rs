@@ -3,8 +3,8 @@
 use std::process::ExitCode;
 
 use clap::Args;
-use duress_core::plugin::{Bug, Opt, Plugs, docs};
-use duress_deploy_api::Family;
+use duress_core::plugin::{Bug, Opt, PluginCatalog, docs};
+use duress_deploy_api::FaultFamily;
 use duress_engine::{Failure, SIM};
 use serde_json::Value;
 use tabled::builder::Builder;
@@ -23,7 +23,7 @@ const LOG_PATTERNS: (&str, &str) =
 
 /// The name and one-line description of every checker.
 fn checkers() -> impl Iterator<Item = (&'static str, &'static str)> {
-    engine().checkers().iter().map(|judge| (judge.name(), judge.about())).chain([READ_BACK, LOG_PATTERNS])
+    engine().checkers().iter().map(|checker| (checker.name(), checker.about())).chain([READ_BACK, LOG_PATTERNS])
 }
 
 /// The sections that are listed by default.
@@ -35,12 +35,12 @@ const SYSTEMS: &str = "systems";
 /// The section of `--world` values.
 const WORLDS: &str = "worlds";
 /// The sections that are listed only on request.
-const MORE: [&str; 2] = [SYSTEMS, WORLDS];
+const EXTRA_SECTIONS: [&str; 2] = [SYSTEMS, WORLDS];
 
 #[derive(Debug, Args)]
 pub(crate) struct ListArgs {
     /// Show only this section
-    #[arg(value_name = "WHAT", value_parser = SECTIONS.into_iter().chain(MORE).collect::<Vec<_>>())]
+    #[arg(value_name = "WHAT", value_parser = SECTIONS.into_iter().chain(EXTRA_SECTIONS).collect::<Vec<_>>())]
     pub(crate) what: Option<String>,
     /// Print the lists as JSON
     #[arg(long)]
@@ -48,26 +48,32 @@ pub(crate) struct ListArgs {
 }
 
 pub(crate) fn list(args: &ListArgs) -> Result<ExitCode, Failure> {
-    let (plugs, asked) = (engine().definitions(), args.what.is_some());
+    let (plugins, is_single_section) = (engine().definitions(), args.what.is_some());
     let sections = match args.what.as_deref() {
         None => SECTIONS.to_vec(),
-        Some(what) => SECTIONS.into_iter().chain(MORE).filter(|known| *known == what).collect(),
+        Some(section_name) => {
+            SECTIONS.into_iter().chain(EXTRA_SECTIONS).filter(|known| *known == section_name).collect()
+        }
     };
     let sections = sections.into_iter();
     if args.json {
-        let lists = sections.map(|what| (what.to_owned(), section(what, &plugs).json()));
+        let lists = sections.map(|section_name| (section_name.to_owned(), section(section_name, &plugins).json()));
         let output: json::ListOutput = serde_json::from_value(Value::Object(lists.collect()))
             .expect("the columns of every list are fields of `ListRow`");
         console::json(None, &output);
         return Ok(ExitCode::SUCCESS);
     }
-    for what in sections {
-        println!("{}\n", section(what, &plugs).text());
-        let options = |kind: &str, name: &str, of| println!("{}\n", options(&format!("{kind}: {name}"), of).text());
-        match what {
-            "targets" if asked => plugs.targets.iter().for_each(|plug| options("target", plug.name(), plug.options())),
-            "workloads" if asked => {
-                plugs.workloads.iter().for_each(|plug| options("workload", plug.name(), plug.options()));
+    for section_name in sections {
+        println!("{}\n", section(section_name, &plugins).text());
+        let options = |kind: &str, name: &str, definitions| {
+            println!("{}\n", options(&format!("{kind}: {name}"), definitions).text())
+        };
+        match section_name {
+            "targets" if is_single_section => {
+                plugins.targets.iter().for_each(|plugin| options("target", plugin.name(), plugin.options()))
+            }
+            "workloads" if is_single_section => {
+                plugins.workloads.iter().for_each(|plugin| options("workload", plugin.name(), plugin.options()));
             }
             _ => {}
         }
@@ -102,14 +108,14 @@ pub(crate) fn anomalies() {
 }
 
 /// The description of a fault, selector, grudge, checker or model.
-pub(crate) fn about(name: &str) -> Option<String> {
-    let plugs = engine().definitions();
-    let of = |what: &&str| {
-        let list = section(what, &plugs);
+pub(crate) fn description(name: &str) -> Option<String> {
+    let plugins = engine().definitions();
+    let find_in = |section_name: &&str| {
+        let list = section(section_name, &plugins);
         let row = list.rows.into_iter().find(|row| row[0] == name)?;
         Some(format!("{}: {}.", list.title.split(" (").next().unwrap_or_default(), row[1]))
     };
-    ["faults", "selectors", "grudges", "checkers", "models"].iter().find_map(of)
+    ["faults", "selectors", "grudges", "checkers", "models"].iter().find_map(find_in)
 }
 
 /// A titled table.
@@ -118,7 +124,7 @@ struct List {
     /// The column names, which are the JSON keys.
     columns: &'static [&'static str],
     /// The number of leading columns in text output.
-    shown: usize,
+    text_columns: usize,
     rows: Vec<Vec<String>>,
 }
 
@@ -128,22 +134,22 @@ impl List {
         columns: &'static [&'static str; N],
         rows: impl Iterator<Item = [String; N]>,
     ) -> List {
-        List { title: title.into(), columns, shown: N, rows: rows.map(Vec::from).collect() }
+        List { title: title.into(), columns, text_columns: N, rows: rows.map(Vec::from).collect() }
     }
 
     /// A list whose columns after the name and description appear only in JSON.
-    fn with_more<const N: usize>(
+    fn with_json_columns<const N: usize>(
         title: &str,
         columns: &'static [&'static str; N],
         rows: impl Iterator<Item = [String; N]>,
     ) -> List {
-        List { shown: 2, ..List::new(title, columns, rows) }
+        List { text_columns: 2, ..List::new(title, columns, rows) }
     }
 
     /// Renders the list as text, wrapped to the terminal's width.
     fn text(&self) -> String {
         let mut builder = Builder::default();
-        self.rows.iter().for_each(|row| builder.push_record(&row[..self.shown]));
+        self.rows.iter().for_each(|row| builder.push_record(&row[..self.text_columns]));
         let mut table = builder.build();
         table.with(Style::blank());
         if let Some(width) = console::options().width {
@@ -158,24 +164,24 @@ impl List {
     fn json(&self) -> Value {
         let row = |row: &Vec<String>| -> Value {
             let members = self.columns.iter().zip(row);
-            Value::Object(members.map(|(name, words)| ((*name).to_owned(), words.as_str().into())).collect())
+            Value::Object(members.map(|(name, cell)| ((*name).to_owned(), cell.as_str().into())).collect())
         };
         self.rows.iter().map(row).collect()
     }
 }
 
-fn section(what: &str, plugs: &Plugs<'_>) -> List {
+fn section(section_name: &str, plugins: &PluginCatalog<'_>) -> List {
     const NAMED: &[&str; 2] = &["name", "about"];
-    let row = |(name, about): (&str, &str)| [name.to_owned(), about.to_owned()];
-    match what {
+    let row = |(name, description): (&str, &str)| [name.to_owned(), description.to_owned()];
+    match section_name {
         "targets" => {
-            let all = plugs.targets.iter().map(|target| (target.name(), target.about()));
+            let all = plugins.targets.iter().map(|target| (target.name(), target.about()));
             List::new("Targets (--target)", NAMED, all.map(row))
         }
         SYSTEMS => {
-            let mut all: Vec<_> = plugs.targets.iter().map(|one| [one.family(), one.name(), one.about()]).collect();
+            let mut all: Vec<_> = plugins.targets.iter().map(|one| [one.family(), one.name(), one.about()]).collect();
             // Order families by their first target.
-            let first = |family: &str| plugs.targets.iter().position(|target| target.family() == family);
+            let first = |family: &str| plugins.targets.iter().position(|target| target.family() == family);
             all.sort_by_key(|[family, ..]| first(family));
             let title = "Systems by family (duress explain NAME tells more)";
             List::new(title, &["family", "name", "about"], all.into_iter().map(|row| row.map(str::to_owned)))
@@ -183,35 +189,36 @@ fn section(what: &str, plugs: &Plugs<'_>) -> List {
         WORLDS => {
             let real = engine().backends().iter().map(|backend| {
                 let [links, frames, processes, clocks, disks] =
-                    Family::ALL.map(|family| backend.takes(family).to_owned());
+                    FaultFamily::ALL.map(|family| backend.takes(family).to_owned());
                 [backend.name().to_owned(), backend.about().to_owned(), links, frames, processes, clocks, disks]
             });
             let sim = [SIM, "state machines in virtual time", "", "", "", "", ""].map(str::to_owned);
             let title = "Worlds (--world; docs/worlds.md)";
             let columns = &["name", "about", "links", "frames", "processes", "clocks", "disks"];
-            List::with_more(title, columns, real.chain([sim]))
+            List::with_json_columns(title, columns, real.chain([sim]))
         }
         "workloads" => {
-            let all = plugs.workloads.iter().map(|plug| (plug.name(), plug.about()));
+            let all = plugins.workloads.iter().map(|plugin| (plugin.name(), plugin.about()));
             List::new("Workloads (--workload)", NAMED, all.map(row))
         }
         "faults" => {
-            let all = duress_fault::Kind::ALL.iter().map(|(kind, about)| {
+            let all = duress_fault::Kind::ALL.iter().map(|(kind, description)| {
                 let families = duress_run::families_of(*kind);
-                let named = |of: fn(Family) -> String| families.iter().map(|one| of(*one)).collect::<Vec<_>>();
+                let named =
+                    |expand: fn(FaultFamily) -> String| families.iter().map(|one| expand(*one)).collect::<Vec<_>>();
                 let takes = named(|one| one.to_string()).join(", ");
-                let shown = named(|one| duress_run::shown_by(one).to_owned()).join("; ");
-                [kind.name().to_owned(), (*about).to_owned(), takes, shown]
+                let shown = named(|one| duress_run::evidence_description(one).to_owned()).join("; ");
+                [kind.name().to_owned(), (*description).to_owned(), takes, shown]
             });
             let title = "Faults (--faults and hunt --also, or faults: in a scenario)";
-            List::with_more(title, &["name", "about", "takes", "shown_by"], all)
+            List::with_json_columns(title, &["name", "about", "takes", "shown_by"], all)
         }
         "grudges" => {
-            let all = duress_fault::Grudge::ALL.iter().map(|(grudge, about)| (grudge.name(), *about));
+            let all = duress_fault::Grudge::ALL.iter().map(|(grudge, description)| (grudge.name(), *description));
             List::new("Grudges (which links a fault of links hits)", NAMED, all.map(row))
         }
         "selectors" => {
-            let all = duress_fault::Selector::ALL.iter().map(|(selector, about)| (selector.name(), *about));
+            let all = duress_fault::Selector::ALL.iter().map(|(selector, description)| (selector.name(), *description));
             List::new("Selectors (which hosts a fault of hosts hits)", NAMED, all.map(row))
         }
         "checkers" => List::new("Checkers", NAMED, checkers().map(row)),
@@ -220,33 +227,37 @@ fn section(what: &str, plugs: &Plugs<'_>) -> List {
             List::new("Models of histories (duress check PATH --model)", NAMED, all.map(row))
         }
         "anomalies" => {
-            let of = |model: &'static str| {
+            let expand = |model: &'static str| {
                 let all = duress_synth::anomalies(model).unwrap_or_default().into_iter();
-                all.map(move |(anomaly, about)| [model.to_owned(), anomaly.to_string(), about.to_string()])
+                all.map(move |(anomaly, description)| [model.to_owned(), anomaly.to_string(), description.to_string()])
             };
             let title = "Anomalies of generated histories (duress generate --model --anomaly)";
-            List::new(title, &["model", "name", "about"], duress_synth::models().into_iter().flat_map(of))
+            List::new(title, &["model", "name", "about"], duress_synth::models().into_iter().flat_map(expand))
         }
-        _ => bugs(plugs),
+        _ => bugs(plugins),
     }
 }
 
 /// The options of a plugin. Each can be set in a scenario or with `--set`.
-fn options(of: &str, options: &[Opt]) -> List {
+fn options(owner: &str, options: &[Opt]) -> List {
     let row = |(path, option): (_, &Opt)| {
-        let is = docs::possible(&option.kind).replace('`', "");
+        let allowed = docs::describe_kind(&option.kind).replace('`', "");
         let empty = if option.optional { ", or empty" } else { "" };
-        let usual = docs::usual(option).replace('`', "");
-        [ToString::to_string(&path), format!("{is}{empty} [{usual}]"), option.doc.replace('`', "")]
+        let default = docs::describe_default(option).replace('`', "");
+        [ToString::to_string(&path), format!("{allowed}{empty} [{default}]"), option.doc.replace('`', "")]
     };
-    List::new(format!("Options of {of} [default]"), &["name", "is", "about"], docs::all(options).into_iter().map(row))
+    List::new(
+        format!("Options of {owner} [default]"),
+        &["name", "is", "about"],
+        docs::all(options).into_iter().map(row),
+    )
 }
 
 /// The bugs of each target.
-fn bugs(plugs: &Plugs<'_>) -> List {
+fn bugs(plugins: &PluginCatalog<'_>) -> List {
     // Bugs in order of first appearance, each with all the targets that have it.
     let mut all: Vec<(Bug, Vec<&str>)> = Vec::new();
-    for target in plugs.targets {
+    for target in plugins.targets {
         for bug in target.bugs() {
             match all.iter_mut().find(|(known, _)| *known == bug) {
                 Some((_, targets)) => targets.push(target.name()),
@@ -270,17 +281,17 @@ mod tests {
     #[test]
     fn every_checker_of_a_run_is_listed() {
         let listed: Vec<&str> = checkers().map(|(name, _)| name).collect();
-        let plugs = engine().definitions();
+        let plugins = engine().definitions();
         let mut pairs = 0;
-        for target in plugs.targets {
-            for workload in plugs.workloads {
+        for target in plugins.targets {
+            for workload in plugins.workloads {
                 let options = Options {
                     target: Some(target.name().into()),
                     workload: Some(workload.name().into()),
                     set: vec!["limits.min_available=50%".into()],
                     ..Options::default()
                 };
-                let scenario = match Scenario::from_options(&options, &plugs) {
+                let scenario = match Scenario::from_options(&options, &plugins) {
                     Ok(scenario) => scenario,
                     // Not every target supports every workload.
                     Err(error) if error.to_string().contains("does not serve") => continue,

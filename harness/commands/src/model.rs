@@ -9,8 +9,8 @@ use duress_engine::model_check::{ModelCheck, ModelCheckOptions, ModelCheckReport
 use duress_engine::scenario::{duration, resolve};
 use duress_engine::{Failure, exit};
 use duress_hunt::statistics::grouped;
-use duress_hunt::{What, trace};
-use duress_model_check::{Place, Progress, Story};
+use duress_hunt::{TraceEvent, trace};
+use duress_model_check::{ExplorationProgress, StepLocation, ViolationPath};
 use duress_scenario::{Options, Scenario};
 use indicatif::{ProgressBar, ProgressStyle};
 use smol_str::ToSmolStr;
@@ -148,9 +148,9 @@ pub(crate) fn model(args: &ModelArgs) -> Result<ExitCode, Failure> {
         return Ok(ExitCode::SUCCESS);
     }
     if !args.json {
-        println!("{}\nup to: {bounds}\n", asked(&scenario));
+        println!("{}\nup to: {bounds}\n", describe_target(&scenario));
     }
-    let report = explored(model);
+    let report = run_with_progress(model);
     if args.json {
         console::json(Some(&scenario), &results(&scenario, &report));
     } else {
@@ -159,12 +159,12 @@ pub(crate) fn model(args: &ModelArgs) -> Result<ExitCode, Failure> {
             print!("\n{}", chart(&scenario, counterexample));
         }
     }
-    Ok(exit::of(report.verdict))
+    Ok(exit::code_for(report.verdict))
 }
 
 /// Builds a scenario for the target, so that its options have the same names and defaults as in runs.
 fn scenario(args: &ModelArgs) -> Result<Scenario, Failure> {
-    let of = |nodes: Option<String>| {
+    let with_nodes = |nodes: Option<String>| {
         let options = Options {
             target: args.target.clone().or_else(|| args.named.clone()),
             bug: args.bug.clone(),
@@ -177,26 +177,26 @@ fn scenario(args: &ModelArgs) -> Result<Scenario, Failure> {
         };
         resolve(engine(), None, &options)
     };
-    let usual = of(args.nodes.clone())?;
+    let requested = with_nodes(args.nodes.clone())?;
     // Each additional node multiplies the number of states.
-    if args.nodes.is_none() && usual.target.nodes() > 3 { of(Some("3".into())) } else { Ok(usual) }
+    if args.nodes.is_none() && requested.target.nodes() > 3 { with_nodes(Some("3".into())) } else { Ok(requested) }
 }
 
-fn asked(scenario: &Scenario) -> String {
+fn describe_target(scenario: &Scenario) -> String {
     let bug =
         scenario.target.bug().map_or_else(String::new, |bug| format!("; planted bug: {}: {}", bug.name, bug.about));
     format!("{} {} nodes{bug}", scenario.target.nodes(), scenario.target.kind())
 }
 
 /// Runs the model checker, showing progress on a terminal.
-fn explored(model: ModelCheck) -> ModelCheckReport {
+fn run_with_progress(model: ModelCheck) -> ModelCheckReport {
     let bar = match std::io::stderr().is_terminal() {
         true => ProgressBar::new_spinner(),
         false => ProgressBar::hidden(),
     };
     bar.set_style(ProgressStyle::with_template("{spinner} {msg}").unwrap_or_else(|_| ProgressStyle::default_spinner()));
     let report = model.run(&mut |progress| {
-        let Progress { elapsed, unique_states, depth, .. } = progress;
+        let ExplorationProgress { elapsed, unique_states, depth, .. } = progress;
         let rate = (unique_states as f64 / elapsed.as_secs_f64().max(1e-6)) as u64;
         bar.set_message(format!(
             "{:.1} s | {} states, {}/s | {depth} steps deep",
@@ -211,16 +211,16 @@ fn explored(model: ModelCheck) -> ModelCheckReport {
 }
 
 /// Charts a counterexample, with each message at the step that delivers it.
-fn chart(scenario: &Scenario, story: &Story) -> String {
-    let steps: Vec<What> = story
+fn chart(scenario: &Scenario, failure_path: &ViolationPath) -> String {
+    let steps: Vec<TraceEvent> = failure_path
         .steps
         .iter()
-        .map(|step| match &step.place {
-            Place::Link { from, to, message } => {
-                What::Received { from: from.to_smolstr(), to: to.to_smolstr(), message: message.clone() }
+        .map(|step| match &step.location {
+            StepLocation::Link { from, to, message } => {
+                TraceEvent::Received { from: from.to_smolstr(), to: to.to_smolstr(), message: message.clone() }
             }
-            Place::Node(node) => What::At { node: node.to_smolstr(), what: step.what.clone() },
-            Place::Client => What::Noted(step.what.clone()),
+            StepLocation::Node(node) => TraceEvent::Local { node: node.to_smolstr(), event: step.action.clone() },
+            StepLocation::Client => TraceEvent::History(step.action.clone()),
         })
         .collect();
     trace::numbered(&scenario.node_names(), &steps)
@@ -228,17 +228,17 @@ fn chart(scenario: &Scenario, story: &Story) -> String {
 
 fn results(scenario: &Scenario, report: &ModelCheckReport) -> json::ModelOutput {
     let ModelCheckReport { verdict, outcome, elapsed, .. } = report;
-    let counterexample = outcome.counterexample.as_ref().map(|story| {
-        let steps: Vec<_> = story
+    let counterexample = outcome.counterexample.as_ref().map(|failure_path| {
+        let steps: Vec<_> = failure_path
             .steps
             .iter()
-            .map(|step| json::ModelStep { what: step.what.to_string(), then: step.then.clone() })
+            .map(|step| json::ModelStep { what: step.action.to_string(), then: step.effects.clone() })
             .collect();
         json::ModelTrace {
-            broken: story.broken.to_string(),
-            start: story.start.to_string(),
+            broken: failure_path.property.to_string(),
+            start: failure_path.start.to_string(),
             steps,
-            end: story.end.to_string(),
+            end: failure_path.end.to_string(),
         }
     });
     json::ModelOutput {
@@ -247,7 +247,7 @@ fn results(scenario: &Scenario, report: &ModelCheckReport) -> json::ModelOutput 
         nodes: scenario.target.nodes(),
         bug: scenario.target.bug().map(|bug| bug.name).map(String::from),
         bounds: outcome.bounds.to_string(),
-        complete: outcome.complete(),
+        complete: outcome.is_complete(),
         extent: report.extent().to_string(),
         unique_states: outcome.unique_states,
         steps: outcome.steps,

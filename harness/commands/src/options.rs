@@ -13,11 +13,11 @@ pub(crate) fn scenario(args: &ScenarioArgs, time: Option<&str>) -> Result<Scenar
 }
 
 /// The command that repeats a run. On real processes the seed fixes the operations and the schedule, not the outcome.
-pub(crate) fn again(scenario: &Scenario, args: &RunArgs) -> String {
+pub(crate) fn rerun_command(scenario: &Scenario, args: &RunArgs) -> String {
     let run = args;
-    let RunArgs { asked: args, time, .. } = args;
-    let mut words = vec![format!("{} run", program::name())];
-    words.extend(args.scenario.as_ref().map(|file| shell_path(file)));
+    let RunArgs { scenario_args: args, time, .. } = args;
+    let mut arguments = vec![format!("{} run", program::name())];
+    arguments.extend(args.scenario.as_ref().map(|file| shell_path(file)));
     let faults = args.faults.as_ref().map(|kinds| kinds.join(","));
     let checkers = args.checkers.as_ref().map(|names| names.join(","));
     let world = Some(run.world.clone()).filter(|world| *world != engine().default_backend());
@@ -33,10 +33,10 @@ pub(crate) fn again(scenario: &Scenario, args: &RunArgs) -> String {
         ("--rate", &args.rate),
         ("--world", &world),
     ] {
-        words.extend(value.as_ref().map(|value| format!("{flag} {}", shell_word(value))));
+        arguments.extend(value.as_ref().map(|value| format!("{flag} {}", shell_word(value))));
     }
-    words.extend(args.set.iter().map(|assignment| format!("--set {}", shell_word(assignment))));
-    words.extend(run.pcap.then(|| "--pcap".to_string()));
-    words.push(format!("--seed {}", scenario.seed.unwrap_or_default()));
-    words.join(" ")
+    arguments.extend(args.set.iter().map(|assignment| format!("--set {}", shell_word(assignment))));
+    arguments.extend(run.pcap.then(|| "--pcap".to_string()));
+    arguments.push(format!("--seed {}", scenario.seed.unwrap_or_default()));
+    arguments.join(" ")
 }

@@ -6,9 +6,9 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
-use duress_bundle::Bundled;
+use duress_bundle::BundleContent;
 use duress_deploy_api::Backend;
-use duress_engine::replay::{Source, cluster, finding_in, stored_simulation};
+use duress_engine::replay::{ReproSource, cluster, finding_in, stored_simulation};
 use duress_engine::scenario::describe;
 use duress_engine::{Failure, RunDir, SIM, assemble, exit, files, program, real, replay};
 use duress_hunt::{Property, Repro};
@@ -70,28 +70,39 @@ pub(crate) fn replay(args: &ReplayArgs) -> Result<ExitCode, Failure> {
     let (bytes, file) = match duress_bundle::is_bundle(&path) {
         false => (files::read(&path)?, path.display().to_string()),
         true => match duress_bundle::open(&path)? {
-            (Bundled::Finding(bytes, name), _) => (bytes, name),
-            (Bundled::Run(scenario, broken), version) => return bundled(&scenario, &broken, &version, args),
-            (Bundled::Simulation(scenario, broken), _) => {
-                return play_finding(&stored_simulation(engine(), &scenario, &broken)?, Source::StoredRun, args);
+            (BundleContent::Finding(bytes, name), _) => (bytes, name),
+            (BundleContent::Run(scenario, failed_checkers), version) => {
+                return replay_bundled_run(&scenario, &failed_checkers, &version, args);
+            }
+            (BundleContent::Simulation(scenario, failed_checkers), _) => {
+                return replay_finding(
+                    &stored_simulation(engine(), &scenario, &failed_checkers)?,
+                    ReproSource::StoredRun,
+                    args,
+                );
             }
         },
     };
     let (repro, source) = replay::parse(engine(), &bytes, &file, &path)?;
-    play_finding(&repro, source, args)
+    replay_finding(&repro, source, args)
 }
 
-fn play_finding(repro: &Repro, source: Source, args: &ReplayArgs) -> Result<ExitCode, Failure> {
+fn replay_finding(repro: &Repro, source: ReproSource, args: &ReplayArgs) -> Result<ExitCode, Failure> {
     // An untrusted repro must not run programs, and its target must support simulation.
-    assemble::can_be_simulated(engine(), &repro.case.scenario)?;
+    assemble::require_simulatable(engine(), &repro.case.scenario)?;
     match args.world.as_deref().unwrap_or(SIM) {
         SIM => simulated::replay(repro, source, args),
-        world => real(real::backend(engine(), world)?, repro, source, args),
+        world => replay_on_backend(real::backend(engine(), world)?, repro, source, args),
     }
 }
 
 /// Repeats the scenario of a bundled real run.
-fn bundled(scenario: &[u8], broken: &[String], version: &str, args: &ReplayArgs) -> Result<ExitCode, Failure> {
+fn replay_bundled_run(
+    scenario: &[u8],
+    failed_checkers: &[String],
+    version: &str,
+    args: &ReplayArgs,
+) -> Result<ExitCode, Failure> {
     let world = match args.world.as_deref() {
         Some(SIM) => {
             return Err(Failure::Usage("this was a run of real processes: leave out --world sim".into()));
@@ -104,7 +115,7 @@ fn bundled(scenario: &[u8], broken: &[String], version: &str, args: &ReplayArgs)
         println!("written by Duress {version}; this is {}", program::version());
     }
     args.require_stored_times()?;
-    let property = Property::stored(broken.first().map_or("linearizable", String::as_str), &scenario);
+    let property = Property::stored(failed_checkers.first().map_or("linearizable", String::as_str), &scenario);
     let backend = real::backend(engine(), world)?;
     if !args.json {
         println!(
@@ -112,11 +123,16 @@ fn bundled(scenario: &[u8], broken: &[String], version: &str, args: &ReplayArgs)
             describe(&scenario)
         );
     }
-    play(backend, &scenario, &property, args)
+    repeat_and_report(backend, &scenario, &property, args)
 }
 
 /// Runs a repro's schedule on a real cluster. The repro fixes the inputs, but the outcome depends on real timing.
-fn real(backend: &dyn Backend, repro: &Repro, source: Source, args: &ReplayArgs) -> Result<ExitCode, Failure> {
+fn replay_on_backend(
+    backend: &dyn Backend,
+    repro: &Repro,
+    source: ReproSource,
+    args: &ReplayArgs,
+) -> Result<ExitCode, Failure> {
     let stretch = args.stretch.unwrap_or(DEFAULT_STRETCH);
     let scenario = cluster::stretched(engine(), repro, source, stretch);
     if !args.json {
@@ -128,11 +144,11 @@ fn real(backend: &dyn Backend, repro: &Repro, source: Source, args: &ReplayArgs)
         println!("on a real cluster: faults {times}, as many operations as go (the file's few seldom hit the moment)");
         println!();
     }
-    play(backend, &scenario, &repro.property, args)
+    repeat_and_report(backend, &scenario, &repro.property, args)
 }
 
 /// Runs a scenario `--times` times, and reports how many runs violated the property.
-fn play(
+fn repeat_and_report(
     backend: &dyn Backend,
     scenario: &Scenario,
     property: &Property,
@@ -145,19 +161,22 @@ fn play(
         return Err(Failure::Usage("--search needs the simulator; on a real cluster, use --times".into()));
     }
     let mut runs = Vec::new();
-    let mut finished = |number: u32, directory: &RunDir, said: &str| {
+    let mut finished = |number: u32, directory: &RunDir, outcome: &str| {
         if args.json {
-            runs.push(json::ReplayRow { run: directory.path().to_string_lossy().into_owned(), said: said.to_string() });
+            runs.push(json::ReplayRow {
+                run: directory.path().to_string_lossy().into_owned(),
+                said: outcome.to_string(),
+            });
         } else {
-            println!("{number:>4} of {}: {said}   {}", args.times, directory.path().display());
+            println!("{number:>4} of {}: {outcome}   {}", args.times, directory.path().display());
         }
     };
     let tally = cluster::repeat(engine(), backend, scenario, property, &args.out, args.times, &mut finished)?;
-    let (verdict, words) = (tally.verdict(args.times), tally.words(property, args.times));
+    let (verdict, summary) = (tally.verdict(args.times), tally.description(property, args.times));
     if args.json {
         let property = property.name();
         let counts = json::ReplayCounts {
-            shown: tally.shown,
+            shown: tally.reproduced,
             valid: tally.valid,
             other: tally.other,
             unknown: tally.unknown,
@@ -167,14 +186,14 @@ fn play(
         let result = json::ReplayOutput {
             verdict,
             property: property.to_string(),
-            summary: words.to_string(),
+            summary: summary.to_string(),
             counts: Some(counts),
             runs: Some(runs),
             ..Default::default()
         };
         console::json(Some(scenario), &result);
     } else {
-        println!("\n{words}");
+        println!("\n{summary}");
     }
-    verdict.map(exit::of)
+    verdict.map(exit::code_for)
 }

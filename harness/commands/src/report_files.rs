@@ -15,7 +15,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use duress_checker_api::{Class, Verdict};
 use duress_engine::{Failure, exit, program};
 use duress_report::ci;
-use duress_report::ci::{Promise, Told};
+use duress_report::ci::{CiCheck, CiRun};
 
 use crate::args::ReportArgs;
 
@@ -38,11 +38,11 @@ pub(crate) fn begin(args: &ReportArgs, other: Option<&Path>) {
 }
 
 /// Rewrites the CI reports with the results so far, still marked as unfinished, so that SIGKILL loses none of them.
-pub(crate) fn progress(args: &ReportArgs, finished: Vec<Told>) {
+pub(crate) fn progress(args: &ReportArgs, finished: Vec<CiRun>) {
     write_unfinished(args, finished, None);
 }
 
-fn write_unfinished(args: &ReportArgs, mut told: Vec<Told>, other: Option<&Path>) {
+fn write_unfinished(args: &ReportArgs, mut reports: Vec<CiRun>, other: Option<&Path>) {
     // A pipe or a device keeps no old report, and its reader expects exactly one.
     let is_stored = |path: &Path| {
         !path.starts_with("/dev/fd")
@@ -50,9 +50,9 @@ fn write_unfinished(args: &ReportArgs, mut told: Vec<Told>, other: Option<&Path>
             && !path.metadata().is_ok_and(|found| !found.is_file())
     };
     let summary = "The command has not finished: it is still running, or it was interrupted or killed.";
-    told.push(whole_command(Verdict::Unknown, Some(Class::Inconclusive), summary));
+    reports.push(whole_command(Verdict::Unknown, Some(Class::Inconclusive), summary));
     let emptied = other.filter(|path| path.is_file()).map(|path| (path, String::new()));
-    for (path, text) in render(args, &told).into_iter().chain(emptied).filter(|(path, _)| is_stored(path)) {
+    for (path, text) in render(args, &reports).into_iter().chain(emptied).filter(|(path, _)| is_stored(path)) {
         if write(path, &text, false).is_err() {
             // The final write reports the error.
             let _ = std::fs::remove_file(path);
@@ -62,9 +62,9 @@ fn write_unfinished(args: &ReportArgs, mut told: Vec<Told>, other: Option<&Path>
 }
 
 /// Writes the CI reports. Returns whether all were written; errors are printed.
-pub(crate) fn publish(args: &ReportArgs, told: &[Told]) -> bool {
+pub(crate) fn publish(args: &ReportArgs, reports: &[CiRun]) -> bool {
     *state() = State::Written;
-    let failed = render(args, told).into_iter().filter(|(path, text)| !succeeded(path, write(path, text, false)));
+    let failed = render(args, reports).into_iter().filter(|(path, text)| !succeeded(path, write(path, text, false)));
     failed.count() == 0
 }
 
@@ -76,16 +76,18 @@ pub(crate) fn finish(result: &Result<ExitCode, Failure>) {
         State::Untouched if result.is_err() => return discard_stale(),
         State::Untouched | State::Written => return,
     };
-    let told = match result {
-        Ok(code) if *code == exit::of(Verdict::Valid) => whole_command(Verdict::Valid, None, "The command passed."),
-        Ok(code) if *code == exit::of(Verdict::Invalid) => {
+    let report = match result {
+        Ok(code) if *code == exit::code_for(Verdict::Valid) => {
+            whole_command(Verdict::Valid, None, "The command passed.")
+        }
+        Ok(code) if *code == exit::code_for(Verdict::Invalid) => {
             whole_command(Verdict::Invalid, Some(Class::Bug), "The command found a violation; see its output.")
         }
         Ok(_) => whole_command(Verdict::Unknown, Some(Class::Inconclusive), "The command reached no verdict."),
-        Err(Failure::Interrupted(why)) => whole_command(Verdict::Unknown, Some(Class::Inconclusive), why),
+        Err(Failure::Interrupted(reason)) => whole_command(Verdict::Unknown, Some(Class::Inconclusive), reason),
         Err(failure) => whole_command(Verdict::Unknown, Some(Class::Infrastructure), &failure.to_string()),
     };
-    publish(&args, &[told]);
+    publish(&args, &[report]);
 }
 
 /// Empties the old reports that a rejected command line names. Such a line may name the wrong file by mistake, so only
@@ -98,11 +100,11 @@ pub(crate) fn discard_stale() {
         ("--html", &["<title>valid: ", "<title>unknown: ", "<title>invalid: "]),
         ("--perfetto", &["\"traceEvents\""]),
     ];
-    let words: Vec<OsString> = std::env::args_os().skip(1).take_while(|word| word != "--").collect();
-    for (at, word) in words.iter().enumerate() {
+    let arguments: Vec<OsString> = std::env::args_os().skip(1).take_while(|word| word != "--").collect();
+    for (at, word) in arguments.iter().enumerate() {
         for (flag, marks) in MARKS {
             let path = match word.as_bytes().strip_prefix(flag.as_bytes()) {
-                Some([]) => words.get(at + 1).map(PathBuf::from),
+                Some([]) => arguments.get(at + 1).map(PathBuf::from),
                 Some([b'=', path @ ..]) => Some(OsString::from_vec(path.to_vec()).into()),
                 _ => None,
             };
@@ -121,17 +123,19 @@ fn starts_with_any(path: &Path, marks: &[&str]) -> bool {
 }
 
 /// A report with one test case that stands for the whole command.
-fn whole_command(verdict: Verdict, class: Option<Class>, summary: &str) -> Told {
-    let promise = Promise { name: "finished".into(), verdict, class, summary: summary.into(), explanation: Vec::new() };
+fn whole_command(verdict: Verdict, class: Option<Class>, summary: &str) -> CiRun {
+    let guarantee =
+        CiCheck { name: "finished".into(), verdict, class, summary: summary.into(), explanation: Vec::new() };
     let name = program::name().to_string();
-    Told { file: name.clone(), name, words: summary.into(), promises: vec![promise], ..Told::default() }
+    CiRun { file: name.clone(), name, summary: summary.into(), checks: vec![guarantee], ..CiRun::default() }
 }
 
 /// The path and the text of each CI report that was asked for.
-fn render<'a>(args: &'a ReportArgs, told: &[Told]) -> Vec<(&'a Path, String)> {
-    let junit = args.junit.as_deref().map(|path| (path, ci::junit(told)));
-    let sarif = args.sarif.as_deref().map(|path| (path, format!("{:#}\n", ci::sarif(told, env!("CARGO_PKG_VERSION")))));
-    let markdown = args.markdown.as_deref().map(|path| (path, ci::markdown(told)));
+fn render<'a>(args: &'a ReportArgs, reports: &[CiRun]) -> Vec<(&'a Path, String)> {
+    let junit = args.junit.as_deref().map(|path| (path, ci::junit(reports)));
+    let sarif =
+        args.sarif.as_deref().map(|path| (path, format!("{:#}\n", ci::sarif(reports, env!("CARGO_PKG_VERSION")))));
+    let markdown = args.markdown.as_deref().map(|path| (path, ci::markdown(reports)));
     [junit, sarif, markdown].into_iter().flatten().collect()
 }
 
@@ -153,6 +157,6 @@ pub(crate) fn succeeded(path: &Path, written: io::Result<()>) -> bool {
 pub(crate) fn exit_code(verdict: Verdict, all_written: bool) -> ExitCode {
     match verdict {
         Verdict::Valid if !all_written => Failure::Infrastructure(String::new()).code(),
-        _ => exit::of(verdict),
+        _ => exit::code_for(verdict),
     }
 }

@@ -6,11 +6,11 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use duress_artifacts::caveats::caveat;
-use duress_artifacts::counterexample::story;
-use duress_artifacts::html::stored_page;
+use duress_artifacts::counterexample::steps;
+use duress_artifacts::html::stored_report;
 use duress_checker_api::Verdict;
-use duress_engine::{Judged, RunDir};
-use duress_report::ci::Told;
+use duress_engine::{RunDir, RunResults};
+use duress_report::ci::CiRun;
 use duress_report::{ci, perfetto, terminal};
 use duress_scenario::Scenario;
 
@@ -19,29 +19,29 @@ use crate::json;
 use crate::{console, report_files};
 
 /// Writes the CI reports and returns the exit code of the verdict.
-pub(crate) fn tell(args: &ReportArgs, told: &[Told], verdict: Verdict, json: bool) -> ExitCode {
-    report_files::exit_code(verdict, publish(args, told, json))
+pub(crate) fn publish_with_exit_code(args: &ReportArgs, reports: &[CiRun], verdict: Verdict, json: bool) -> ExitCode {
+    report_files::exit_code(verdict, publish(args, reports, json))
 }
 
 /// Writes the CI reports that were asked for, and annotations under GitHub Actions. Returns whether all were written.
-pub(crate) fn publish(args: &ReportArgs, told: &[Told], json: bool) -> bool {
-    let mut written = report_files::publish(args, told);
+pub(crate) fn publish(args: &ReportArgs, reports: &[CiRun], json: bool) -> bool {
+    let mut written = report_files::publish(args, reports);
     if std::env::var_os("GITHUB_ACTIONS").is_some_and(|set| set == "true") {
-        for line in ci::annotations(told) {
+        for line in ci::annotations(reports) {
             console::annotate(&line, json);
         }
         if let Some(summary) = std::env::var_os("GITHUB_STEP_SUMMARY").filter(|path| !path.is_empty()) {
             let summary = Path::new(&summary);
-            written &= report_files::succeeded(summary, report_files::write(summary, &ci::markdown(told), true));
+            written &= report_files::succeeded(summary, report_files::write(summary, &ci::markdown(reports), true));
         }
     }
     written
 }
 
 /// The counterexample and every checker's metrics, for `check --explain`.
-pub(crate) fn explanation(judged: &Judged) -> String {
-    let mut lines = story(judged);
-    for report in judged.results.reports.iter().filter(|report| !report.figures.is_empty()) {
+pub(crate) fn explanation(checked: &RunResults) -> String {
+    let mut lines = steps(checked);
+    for report in checked.results.reports.iter().filter(|report| !report.figures.is_empty()) {
         lines.push(format!("{}, metrics", report.checker));
         lines.extend(report.figures.iter().map(|(name, value)| format!("  {name:<28} {value}")));
     }
@@ -49,39 +49,39 @@ pub(crate) fn explanation(judged: &Judged) -> String {
 }
 
 /// Prints the results of a run. `rerun_command` is the command that repeats it.
-pub(crate) fn show(judged: &Judged, directory: &RunDir, scenario: &Scenario, again: &str, json: bool) {
-    show_with(judged, directory, scenario, again, json, stored_page(directory).as_deref());
+pub(crate) fn show(checked: &RunResults, directory: &RunDir, scenario: &Scenario, rerun_command: &str, json: bool) {
+    show_with(checked, directory, scenario, rerun_command, json, stored_report(directory).as_deref());
 }
 
 /// Like [`show`], with the HTML report at `page`.
 pub(crate) fn show_with(
-    judged: &Judged,
+    checked: &RunResults,
     directory: &RunDir,
     scenario: &Scenario,
-    again: &str,
+    rerun_command: &str,
     json: bool,
     page: Option<&Path>,
 ) {
-    let caveat = caveat(judged, directory, scenario);
+    let caveat = caveat(checked, directory, scenario);
     if json {
-        let shown = json::RunOutput {
+        let output = json::RunOutput {
             run: directory.path().to_string_lossy().into_owned(),
-            results: judged.results.clone(),
+            results: checked.results.clone(),
             caveat: caveat.as_ref().map(ToString::to_string),
-            story: story(judged),
-            again: again.to_string(),
+            story: steps(checked),
+            again: rerun_command.to_string(),
             report: page.map(Path::to_string_lossy).map(String::from),
-            anomalies: judged.results.reports.iter().flat_map(duress_isolation::checker::anomalies).collect(),
+            anomalies: checked.results.reports.iter().flat_map(duress_isolation::checker::anomalies).collect(),
         };
-        return console::json(Some(scenario), &shown);
+        return console::json(Some(scenario), &output);
     }
-    print!("{}", terminal::summary(&judged.results, &judged.facts, caveat.as_deref(), console::options()));
+    print!("{}", terminal::summary(&checked.results, &checked.facts, caveat.as_deref(), console::options()));
     println!("\nthe whole story: {}", page.unwrap_or(directory.path()).display());
 }
 
 /// Writes every operation and fault of a run as a Perfetto trace, if `file` is given. Returns `false` if that fails.
-pub(crate) fn trace(judged: &Judged, file: Option<&Path>) -> bool {
-    let Some((file, run)) = file.and_then(|file| Some((file, judged.run()?))) else { return true };
+pub(crate) fn trace(checked: &RunResults, file: Option<&Path>) -> bool {
+    let Some((file, run)) = file.and_then(|file| Some((file, checked.run()?))) else { return true };
     let written = File::create(file).map(BufWriter::new).and_then(|mut to| {
         perfetto::write(&run, &mut to)?;
         to.flush()

@@ -9,12 +9,12 @@ use std::process::ExitCode;
 use duress_artifacts::{ci, html};
 use duress_checker_api::{Class, Verdict};
 use duress_core::seed::Seed;
-use duress_deploy_api::{Backend, Family};
-use duress_engine::real::{How, online_checker};
+use duress_deploy_api::{Backend, FaultFamily};
+use duress_engine::real::{LaunchOptions, online_checker};
 use duress_engine::scenario::describe;
-use duress_engine::{Failure, Judged, RunDir, SIM, real};
+use duress_engine::{Failure, RunDir, RunResults, SIM, real};
 use duress_fault::Kind;
-use duress_report::ci::Promise;
+use duress_report::ci::CiCheck;
 use duress_scenario::Scenario;
 
 use crate::args::RunArgs;
@@ -26,9 +26,9 @@ pub(crate) fn run(args: &RunArgs) -> Result<ExitCode, Failure> {
     if args.world == SIM {
         return simulated::run(args);
     }
-    let asked = &args.asked;
-    let scenario = options::scenario(asked, args.time.as_deref())?;
-    if args.stop_on_violation && online_checker::of(&scenario).is_none() {
+    let scenario_args = &args.scenario_args;
+    let scenario = options::scenario(scenario_args, args.time.as_deref())?;
+    if args.stop_on_violation && online_checker::for_scenario(&scenario).is_none() {
         return Err(Failure::Usage(format!(
             "--stop-on-violation can't follow {}: use --workload register, list-append, rw-register or write-skew",
             scenario.workload.kind()
@@ -39,68 +39,74 @@ pub(crate) fn run(args: &RunArgs) -> Result<ExitCode, Failure> {
     if args.pcap {
         real::check_capture(backend, &scenario)?;
     }
-    let directory = RunDir::with_scenario(engine(), &asked.out, &scenario.name, &scenario)?;
-    if !asked.json {
+    let directory = RunDir::with_scenario(engine(), &scenario_args.out, &scenario.name, &scenario)?;
+    if !scenario_args.json {
         announce(backend, &scenario, directory.path(), args);
     }
-    let how = How { quiet: asked.json, stop_on_violation: args.stop_on_violation, pcap: args.pcap, hand: None };
-    let again = options::again(&scenario, args);
-    let mut seen = None;
-    let show = |judged: &Judged| {
-        if !args.reports.no_report {
-            html::page(engine(), judged, &directory, &scenario, again.clone(), String::new());
-        }
-        reports::show(judged, &directory, &scenario, &again, asked.json);
-        seen = Some(ci::told(judged, &directory, &scenario, asked.scenario.as_deref(), &again));
+    let run_options = LaunchOptions {
+        quiet: scenario_args.json,
+        stop_on_violation: args.stop_on_violation,
+        pcap: args.pcap,
+        control_socket: None,
     };
-    let judged = match real::carry_out(engine(), backend, &directory, &scenario, how, show) {
-        Ok(judged) => judged,
+    let rerun_command = options::rerun_command(&scenario, args);
+    let mut partial_report = None;
+    let show = |checked: &RunResults| {
+        if !args.reports.no_report {
+            html::page(engine(), checked, &directory, &scenario, rerun_command.clone(), String::new());
+        }
+        reports::show(checked, &directory, &scenario, &rerun_command, scenario_args.json);
+        partial_report =
+            Some(ci::summarize(checked, &directory, &scenario, scenario_args.scenario.as_deref(), &rerun_command));
+    };
+    let checked = match real::execute(engine(), backend, &directory, &scenario, run_options, show) {
+        Ok(checked) => checked,
         Err(failure) => {
             // Record the failure in the CI reports too, which may be all that the user reads.
-            if let Some(mut told) = seen {
-                told.words = failure.to_string();
-                told.promises.push(Promise {
+            if let Some(mut ci_report) = partial_report {
+                ci_report.summary = failure.to_string();
+                ci_report.checks.push(CiCheck {
                     name: "carried out".into(),
                     verdict: Verdict::Unknown,
                     class: Some(Class::Infrastructure),
                     summary: failure.to_string(),
                     explanation: Vec::new(),
                 });
-                reports::tell(&args.reports, &[told], Verdict::Unknown, asked.json);
+                reports::publish_with_exit_code(&args.reports, &[ci_report], Verdict::Unknown, scenario_args.json);
             }
             return Err(failure);
         }
     };
-    let traced = reports::trace(&judged, args.perfetto.as_deref());
-    let told = ci::told(&judged, &directory, &scenario, asked.scenario.as_deref(), &again);
-    let written = reports::publish(&args.reports, &[told], asked.json);
-    Ok(report_files::exit_code(judged.results.verdict, written && traced))
+    let traced = reports::trace(&checked, args.perfetto.as_deref());
+    let ci_report = ci::summarize(&checked, &directory, &scenario, scenario_args.scenario.as_deref(), &rerun_command);
+    let written = reports::publish(&args.reports, &[ci_report], scenario_args.json);
+    Ok(report_files::exit_code(checked.results.verdict, written && traced))
 }
 
 /// Prints a run's header, with everything needed to repeat it.
 fn announce(backend: &dyn Backend, scenario: &Scenario, directory: &Path, args: &RunArgs) {
     if backend.name() != engine().default_backend() {
-        println!("{}", abilities(backend, scenario));
+        println!("{}", capabilities(backend, scenario));
     }
     println!("{}", describe(scenario));
     println!("kept in {}", directory.display());
     if args.pcap {
         println!("frames: {}", directory.join(RunDir::CAPTURE).display());
     }
-    println!("again:  {}", options::again(scenario, args));
+    println!("again:  {}", options::rerun_command(scenario, args));
     println!();
 }
 
 /// Describes the backend's fault support for a scenario that has passed [`real::check`], including unsupported families
 /// that the scenario does not use.
-fn abilities(backend: &dyn Backend, scenario: &Scenario) -> String {
+fn capabilities(backend: &dyn Backend, scenario: &Scenario) -> String {
     let schedule = scenario.schedule(Seed(scenario.seed.unwrap_or_default()));
     let kinds: BTreeSet<Kind> = schedule.faults().iter().map(|timed| timed.fault.kind()).collect();
     let mut line = format!("world {}: can do all of this scenario", backend.name());
     if !kinds.is_empty() {
         line += &format!(" ({})", kinds.iter().map(|kind| kind.name()).collect::<Vec<_>>().join(", "));
     }
-    for family in Family::ALL {
+    for family in FaultFamily::ALL {
         let needed = kinds.iter().any(|kind| duress_run::families_of(*kind).contains(&family));
         if !needed && backend.lacks(family, &scenario.hosts).is_some() {
             line += &format!("; no faults of {family}");

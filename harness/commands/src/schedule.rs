@@ -7,7 +7,7 @@ use std::time::Duration;
 use clap::Args;
 use duress_core::seed::Seed;
 use duress_engine::{Failure, scenario};
-use duress_fault::{Schedule, Timed, Trigger};
+use duress_fault::{Schedule, TimedFault, Trigger};
 use duress_report::terminal;
 use duress_scenario::{Heal, Scenario, format_duration};
 use tabled::builder::Builder;
@@ -28,18 +28,18 @@ The same seed gives the same timetable in every run, in both worlds. Whom a sele
 #[derive(Debug, Args)]
 pub(crate) struct ScheduleArgs {
     #[command(flatten)]
-    asked: ScenarioArgs,
+    scenario_args: ScenarioArgs,
     /// Duration of the workload [default: 30s]
     #[arg(long, value_name = "DURATION")]
     time: Option<String>,
 }
 
 pub(crate) fn schedule(args: &ScheduleArgs) -> Result<ExitCode, Failure> {
-    let scenario = options::scenario(&args.asked, args.time.as_deref())?;
+    let scenario = options::scenario(&args.scenario_args, args.time.as_deref())?;
     let seed = scenario.seed.unwrap_or_default();
     let schedule = scenario.schedule(Seed(seed));
     let rows = rows(&schedule);
-    if args.asked.json {
+    if args.scenario_args.json {
         console::json(Some(&scenario), &as_json(&scenario, seed, &rows));
         return Ok(ExitCode::SUCCESS);
     }
@@ -49,12 +49,12 @@ pub(crate) fn schedule(args: &ScheduleArgs) -> Result<ExitCode, Failure> {
     } else {
         println!("{}", table(&rows));
     }
-    println!("{}", end(&scenario));
+    println!("{}", describe_recovery(&scenario));
     Ok(ExitCode::SUCCESS)
 }
 
 /// The faults with their earliest start times, sorted by those times.
-fn rows(schedule: &Schedule) -> Vec<(&Timed, Option<Duration>)> {
+fn rows(schedule: &Schedule) -> Vec<(&TimedFault, Option<Duration>)> {
     let earliest: BTreeMap<u64, Duration> = schedule.earliest();
     let mut rows: Vec<_> =
         schedule.faults().iter().map(|timed| (timed, earliest.get(&timed.number).copied())).collect();
@@ -62,22 +62,22 @@ fn rows(schedule: &Schedule) -> Vec<(&Timed, Option<Duration>)> {
     rows
 }
 
-fn table(rows: &[(&Timed, Option<Duration>)]) -> String {
+fn table(rows: &[(&TimedFault, Option<Duration>)]) -> String {
     let mut builder = Builder::default();
     builder.push_record(["no.", "begins", "lasts", "fault"]);
     for (timed, earliest) in rows {
         builder.push_record([
             timed.number.to_string(),
-            begins(timed, *earliest),
+            describe_start(timed, *earliest),
             rounded(timed.lasts),
             timed.fault.to_string(),
         ]);
     }
-    terminal::drawn(builder, console::options())
+    terminal::rendered(builder, console::options())
 }
 
 /// Describes a fault's start time or trigger.
-fn begins(timed: &Timed, earliest: Option<Duration>) -> String {
+fn describe_start(timed: &TimedFault, earliest: Option<Duration>) -> String {
     let Some(trigger) = &timed.when else { return rounded(timed.at) };
     let delay = if timed.at.is_zero() { String::new() } else { format!(" + {}", rounded(timed.at)) };
     match (trigger, earliest) {
@@ -89,7 +89,7 @@ fn begins(timed: &Timed, earliest: Option<Duration>) -> String {
 }
 
 /// Describes the recovery phase.
-fn end(scenario: &Scenario) -> String {
+fn describe_recovery(scenario: &Scenario) -> String {
     let time = format_duration(scenario.time);
     let bound = format_duration(scenario.limits.recovery);
     match (scenario.limits.heal, scenario.target.quorum()) {
@@ -107,7 +107,7 @@ fn rounded(duration: Duration) -> String {
     format_duration(if ms.is_zero() { duration } else { ms })
 }
 
-fn as_json(scenario: &Scenario, seed: u64, rows: &[(&Timed, Option<Duration>)]) -> json::ScheduleOutput {
+fn as_json(scenario: &Scenario, seed: u64, rows: &[(&TimedFault, Option<Duration>)]) -> json::ScheduleOutput {
     let ms = |duration: Duration| duration.as_secs_f64() * 1e3;
     let faults: Vec<_> = rows
         .iter()

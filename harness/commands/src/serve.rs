@@ -6,7 +6,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 use duress_engine::{Failure, scenario};
-use duress_web::{Limits, Options};
+use duress_web::{Options, RetentionLimits};
 
 use crate::check::input::size;
 use crate::console;
@@ -47,7 +47,7 @@ pub(crate) struct ServeArgs {
 }
 
 pub(crate) fn serve(args: &ServeArgs) -> Result<ExitCode, Failure> {
-    let limits = Limits {
+    let limits = RetentionLimits {
         age: args.keep_for.as_ref().map(|text| scenario::duration("--keep-for", text)).transpose()?,
         runs: args.keep_runs,
         bytes: args.keep_size,

@@ -6,9 +6,9 @@ use std::process::ExitCode;
 use clap::Args;
 use duress_checker_api::{Class, Verdict};
 use duress_engine::{Failure, exit, scenario};
-use duress_report::ci::word;
-use duress_suite::bisect::{Bisection, Tried};
-use duress_suite::{Done, Options, Outcome, Partition, Progress, Suite, bisect};
+use duress_report::ci::outcome_name;
+use duress_suite::bisect::{Bisection, TestedCommit};
+use duress_suite::{EntryResult, Options, Partition, Progress, Suite, SuiteResult, bisect};
 
 use crate::args::ReportArgs;
 use crate::check::input::size;
@@ -94,7 +94,7 @@ pub(crate) fn suite(args: &SuiteArgs) -> Result<ExitCode, Failure> {
         ci_reports: junit.is_some() || sarif.is_some() || markdown.is_some(),
     };
     let outcome = duress_suite::run(engine(), suite, &options, &|progress| show_progress(args, progress))?;
-    let Outcome { ref suite, entries: ref done, verdict, class, ref directory } = outcome;
+    let SuiteResult { ref suite, entries: ref results, verdict, class, ref directory } = outcome;
     if args.json {
         console::json(
             None,
@@ -102,8 +102,8 @@ pub(crate) fn suite(args: &SuiteArgs) -> Result<ExitCode, Failure> {
                 suite: suite.name.to_string(),
                 run: directory.path().to_string_lossy().into_owned(),
                 verdict,
-                outcome: word(class).to_string(),
-                entries: done.clone(),
+                outcome: outcome_name(class).to_string(),
+                entries: results.clone(),
             },
         );
     } else {
@@ -112,7 +112,7 @@ pub(crate) fn suite(args: &SuiteArgs) -> Result<ExitCode, Failure> {
             println!("the whole story: {}", directory.report().display());
         }
     }
-    let code = reports::tell(&args.reports, &outcome.ci_reports(), verdict, args.json);
+    let code = reports::publish_with_exit_code(&args.reports, &outcome.ci_reports(), verdict, args.json);
     // An unknown verdict caused by the infrastructure exits as a harness failure.
     let harness = class == Some(Class::Infrastructure) && verdict == Verdict::Unknown;
     Ok(if harness { Failure::Infrastructure(String::new()).code() } else { code })
@@ -129,19 +129,19 @@ fn show_progress(args: &SuiteArgs, progress: Progress<'_>) {
             }
             println!();
         }
-        Progress::Finished(done) => println!("{}", line_of(done)),
+        Progress::Finished(result) => println!("{}", result_line(result)),
     }
 }
 
 /// `ok       atc   12.3 s  As expected: …`.
-fn line_of(done: &Done) -> String {
-    let sign = match done.verdict {
+fn result_line(result: &EntryResult) -> String {
+    let label = match result.verdict {
         Verdict::Valid => "ok",
         Verdict::Unknown => "unknown",
         Verdict::Invalid => "FAILED",
     };
-    let tries = if done.tries > 1 { format!(" ({} tries)", done.tries) } else { String::new() };
-    format!("{sign:<8} {:<24} {:>6.1} s{tries}  {}", done.name, done.seconds, done.words)
+    let tries = if result.tries > 1 { format!(" ({} tries)", result.tries) } else { String::new() };
+    format!("{label:<8} {:<24} {:>6.1} s{tries}  {}", result.name, result.seconds, result.words)
 }
 
 fn run_bisection(args: &SuiteArgs, suite: &Suite, good: &str, bad: &str) -> Result<ExitCode, Failure> {
@@ -152,13 +152,13 @@ fn run_bisection(args: &SuiteArgs, suite: &Suite, good: &str, bad: &str) -> Resu
         jobs: args.jobs,
         out: &args.out,
     };
-    let show = |one: &Tried| {
+    let show = |tested: &TestedCommit| {
         if !args.json {
-            let sign = format!("{:?}", one.came).to_lowercase();
-            println!("{sign:<8} {:.10}  {}\n{:21}{}", one.commit, one.subject, "", one.words);
+            let label = format!("{:?}", tested.came).to_lowercase();
+            println!("{label:<8} {:.10}  {}\n{:21}{}", tested.commit, tested.subject, "", tested.words);
         }
     };
-    let Bisection { good, bad, subject, date, unsure, tried } =
+    let Bisection { good, bad, subject, date, unsure, tested: tried } =
         bisect::bisect(engine(), suite, good, bad, &options, &show)?;
     if args.json {
         let first = (unsure == 0).then(|| json::CommitRow {
@@ -166,18 +166,18 @@ fn run_bisection(args: &SuiteArgs, suite: &Suite, good: &str, bad: &str) -> Resu
             subject: subject.to_string(),
             date: date.to_string(),
         });
-        let said = json::BisectOutput {
+        let output = json::BisectOutput {
             suite: suite.name.to_string(),
             good: good.to_string(),
             bad: bad.to_string(),
             first_bad: first,
             tried,
         };
-        console::json(None, &said);
+        console::json(None, &output);
     } else if unsure == 0 {
         println!("\nThe first bad commit is {bad} of {date}: {subject}");
     } else {
         println!("\nIt is {bad:.10} ({subject}) or one of {unsure} before it of which it can't be told.");
     }
-    Ok(if unsure == 0 { ExitCode::SUCCESS } else { exit::of(Verdict::Unknown) })
+    Ok(if unsure == 0 { ExitCode::SUCCESS } else { exit::code_for(Verdict::Unknown) })
 }

@@ -44,19 +44,19 @@ pub struct Check {
 
 impl Check {
     /// A check that must pass for runs to work.
-    pub(crate) fn needed(name: &str, needed_for: &str, result: Result<String, Lack>) -> Check {
+    pub(crate) fn required(name: &str, needed_for: &str, result: Result<String, Diagnosis>) -> Check {
         Check::new(name, needed_for, State::Lacking, result)
     }
 
     /// A check of an optional feature.
-    pub(crate) fn optional(name: &str, needed_for: &str, result: Result<String, Lack>) -> Check {
+    pub(crate) fn optional(name: &str, needed_for: &str, result: Result<String, Diagnosis>) -> Check {
         Check::new(name, needed_for, State::Optional, result)
     }
 
-    fn new(name: &str, needed_for: &str, otherwise: State, result: Result<String, Lack>) -> Check {
+    fn new(name: &str, needed_for: &str, failed_state: State, result: Result<String, Diagnosis>) -> Check {
         let (state, found, fix) = match result {
             Ok(found) => (State::Ok, found, String::new()),
-            Err(Lack { what, fix }) => (otherwise, what, fix),
+            Err(Diagnosis { problem, fix }) => (failed_state, problem, fix),
         };
         Check { name: name.into(), state, needed_for: needed_for.into(), found, fix }
     }
@@ -64,13 +64,13 @@ impl Check {
 
 /// The cause of a failed check, with a suggested fix.
 #[derive(Clone, Debug)]
-pub(crate) struct Lack {
-    what: String,
+pub(crate) struct Diagnosis {
+    problem: String,
     fix: String,
 }
 
-impl Lack {
-    pub(crate) fn new(what: impl std::fmt::Display, fix: impl Into<String>) -> Lack {
-        Lack { what: what.to_string(), fix: fix.into() }
+impl Diagnosis {
+    pub(crate) fn new(problem: impl std::fmt::Display, fix: impl Into<String>) -> Diagnosis {
+        Diagnosis { problem: problem.to_string(), fix: fix.into() }
     }
 }

@@ -9,95 +9,101 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::check::{Check, Lack};
+use crate::check::{Check, Diagnosis};
 
 /// A loopback address on which no server is expected to listen.
-const NOBODY: &str = "127.99.99.99";
+const UNUSED_ADDRESS: &str = "127.99.99.99";
 /// Long enough for the program to start on a busy machine, or for its own request to time out.
-const PATIENCE: Duration = Duration::from_secs(15);
+const REPLY_TIMEOUT: Duration = Duration::from_secs(15);
 /// Time allowed for the program to exit after its input is closed.
-const LAST: Duration = Duration::from_secs(2);
+const EXIT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A running client program.
-struct Client {
+struct ClientProcess {
     child: Child,
-    asks: Option<ChildStdin>,
-    answers: Receiver<String>,
+    stdin: Option<ChildStdin>,
+    replies: Receiver<String>,
 }
 
-impl Client {
-    fn start(command: &[String], address: &str) -> Result<Client, Lack> {
+impl ClientProcess {
+    fn start(command: &[String], address: &str) -> Result<ClientProcess, Diagnosis> {
         let filled: Vec<String> = command.iter().map(|word| word.replace("{address}", address)).collect();
-        let [program, args @ ..] = &filled[..] else { return Err(Lack::new("no program", "name one after --client")) };
+        let [program, args @ ..] = &filled[..] else {
+            return Err(Diagnosis::new("no program", "name one after --client"));
+        };
         let mut command = Command::new(program);
         command.args(args).env("PYTHONUNBUFFERED", "1").stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut child =
-            command.spawn().map_err(|e| Lack::new(format!("{program}: {e}"), "Is it there, and executable?"))?;
-        let (tell, answers) = mpsc::channel();
+            command.spawn().map_err(|e| Diagnosis::new(format!("{program}: {e}"), "Is it there, and executable?"))?;
+        let (sender, replies) = mpsc::channel();
         if let Some(output) = child.stdout.take() {
             std::thread::spawn(move || {
                 for line in BufReader::new(output).lines().map_while(Result::ok) {
-                    if tell.send(line).is_err() {
+                    if sender.send(line).is_err() {
                         return;
                     }
                 }
             });
         }
-        Ok(Client { asks: child.stdin.take(), child, answers })
+        Ok(ClientProcess { stdin: child.stdin.take(), child, replies })
     }
 
     /// Sends one operation, and returns the reply's type and the whole reply.
-    fn ask(&mut self, question: &str) -> Result<(String, Value), Lack> {
-        let sent = self.asks.as_mut().map(|asks| writeln!(asks, "{question}").and_then(|()| asks.flush()));
-        let line = match (sent, self.answers.recv_timeout(PATIENCE)) {
+    fn invoke(&mut self, request: &str) -> Result<(String, Value), Diagnosis> {
+        let sent = self.stdin.as_mut().map(|stdin| writeln!(stdin, "{request}").and_then(|()| stdin.flush()));
+        let line = match (sent, self.replies.recv_timeout(REPLY_TIMEOUT)) {
             (Some(Ok(())), Ok(line)) => line,
             (_, Err(RecvTimeoutError::Timeout)) => {
                 let fix = "Print one line for each operation, flush it, and give requests a timeout below 2 s";
-                return Err(Lack::new(format!("no answer within {} s to {question}", PATIENCE.as_secs()), fix));
+                return Err(Diagnosis::new(
+                    format!("no answer within {} s to {request}", REPLY_TIMEOUT.as_secs()),
+                    fix,
+                ));
             }
             _ => {
-                return Err(Lack::new(
-                    format!("it ended at {question}"),
+                return Err(Diagnosis::new(
+                    format!("it ended at {request}"),
                     "It is asked until its input ends; catch errors",
                 ));
             }
         };
-        let shown: String = line.chars().take(200).collect();
+        let excerpt: String = line.chars().take(200).collect();
         let fix = "Answer one line such as {\"type\": \"ok\", \"value\": 5}; all else belongs on standard error";
-        let answer: Value =
-            serde_json::from_str(&line).map_err(|e| Lack::new(format!("{shown:?} is no JSON: {e}"), fix))?;
-        match answer["type"].as_str() {
-            Some(kind @ ("ok" | "fail" | "info")) => Ok((kind.to_string(), answer)),
-            _ => Err(Lack::new(format!("{shown} has no type that is ok, fail or info"), fix)),
+        let reply: Value =
+            serde_json::from_str(&line).map_err(|e| Diagnosis::new(format!("{excerpt:?} is no JSON: {e}"), fix))?;
+        match reply["type"].as_str() {
+            Some(kind @ ("ok" | "fail" | "info")) => Ok((kind.to_string(), reply)),
+            _ => Err(Diagnosis::new(format!("{excerpt} has no type that is ok, fail or info"), fix)),
         }
     }
 
     /// Closes the client's input, and checks that the client exits without further output.
-    fn end(mut self) -> Result<String, Lack> {
-        self.asks = None;
-        let mut more = Vec::new();
+    fn close(mut self) -> Result<String, Diagnosis> {
+        self.stdin = None;
+        let mut extra_lines = Vec::new();
         loop {
-            match self.answers.recv_timeout(LAST) {
-                Ok(line) => more.push(line),
+            match self.replies.recv_timeout(EXIT_TIMEOUT) {
+                Ok(line) => extra_lines.push(line),
                 Err(RecvTimeoutError::Disconnected) => break,
                 Err(RecvTimeoutError::Timeout) => {
-                    return Err(Lack::new(
+                    return Err(Diagnosis::new(
                         "it goes on when its input has ended",
                         "End when there is nothing more to read",
                     ));
                 }
             }
         }
-        match more.first() {
-            Some(line) => {
-                Err(Lack::new(format!("it said more than it was asked: {line:?}"), "Print one line for each operation"))
-            }
+        match extra_lines.first() {
+            Some(line) => Err(Diagnosis::new(
+                format!("it said more than it was asked: {line:?}"),
+                "Print one line for each operation",
+            )),
             None => Ok("it ends with its input".into()),
         }
     }
 }
 
-impl Drop for Client {
+impl Drop for ClientProcess {
     fn drop(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();
@@ -106,44 +112,45 @@ impl Drop for Client {
 
 const WRITE: &str = r#"{"f":"write","key":"probe-1","value":1,"process":0}"#;
 const READ: &str = r#"{"f":"read","key":"probe-1","process":0}"#;
-const STRANGE: &str = r#"{"f":"no-such-operation","key":"probe-1","value":1,"process":0}"#;
+const UNKNOWN_OPERATION: &str = r#"{"f":"no-such-operation","key":"probe-1","value":1,"process":0}"#;
 
 /// Runs all checks on a client command, in which `{address}` stands for the address to contact. `server` is the address
 /// of a running server, if there is one.
-pub fn all(command: &[String], at: Option<&str>) -> Vec<Check> {
-    let check = |name: &str, result| Check::needed(name, "every verdict", result);
+pub fn diagnose(command: &[String], server: Option<&str>) -> Vec<Check> {
+    let check = |name: &str, result| Check::required(name, "every verdict", result);
     let mut checks = Vec::new();
     if command.iter().any(|word| word.contains("{address}")) {
         checks.push(check(
             "nobody serves",
-            Client::start(command, NOBODY).and_then(|mut client| {
-                let (kind, answer) = client.ask(WRITE)?;
+            ClientProcess::start(command, UNUSED_ADDRESS).and_then(|mut client| {
+                let (kind, reply) = client.invoke(WRITE)?;
                 if kind == "ok" {
-                    return Err(Lack::new(
-                        format!("a write that nobody heard was answered {answer}"),
+                    return Err(Diagnosis::new(
+                        format!("a write that nobody heard was answered {reply}"),
                         "Say ok only when the server has. This would be taken for a lost write",
                     ));
                 }
-                client.ask(READ)?;
-                client.end().map(|_| format!("a write is answered {answer}"))
+                client.invoke(READ)?;
+                client.close().map(|_| format!("a write is answered {reply}"))
             }),
         ));
     } else {
-        let lack = Lack::new("the command has no {address}", "Put {address} where the client is told whom to ask");
-        checks.push(check("whom it asks", Err(lack)));
+        let diagnosis =
+            Diagnosis::new("the command has no {address}", "Put {address} where the client is told whom to ask");
+        checks.push(check("whom it asks", Err(diagnosis)));
     }
-    let Some(at) = at else { return checks };
+    let Some(server) = server else { return checks };
     checks.push(check(
         "a value comes back",
-        Client::start(command, at).and_then(|mut client| {
-            for question in [WRITE, READ] {
-                let (kind, answer) = client.ask(question)?;
+        ClientProcess::start(command, server).and_then(|mut client| {
+            for request in [WRITE, READ] {
+                let (kind, reply) = client.invoke(request)?;
                 if kind != "ok" {
-                    return Err(Lack::new(format!("{question} was answered {answer}"), "Does the server run?"));
+                    return Err(Diagnosis::new(format!("{request} was answered {reply}"), "Does the server run?"));
                 }
-                if question == READ && answer.get("value") != Some(&1.into()) {
+                if request == READ && reply.get("value") != Some(&1.into()) {
                     let fix = "Give back what was written, as the same JSON value; null if there is nothing";
-                    return Err(Lack::new(format!("1 was written, and read as {answer}"), fix));
+                    return Err(Diagnosis::new(format!("1 was written, and read as {reply}"), fix));
                 }
             }
             Ok("what was written is read".into())
@@ -151,10 +158,10 @@ pub fn all(command: &[String], at: Option<&str>) -> Vec<Check> {
     ));
     checks.push(check(
         "what it doesn't know",
-        Client::start(command, at).and_then(|mut client| match client.ask(STRANGE)? {
-            (kind, answer) if kind == "fail" => client.end().map(|_| format!("is answered {answer}")),
-            (_, answer) => {
-                Err(Lack::new(format!("an unknown operation was answered {answer}"), "Say fail: it was never done"))
+        ClientProcess::start(command, server).and_then(|mut client| match client.invoke(UNKNOWN_OPERATION)? {
+            (kind, reply) if kind == "fail" => client.close().map(|_| format!("is answered {reply}")),
+            (_, reply) => {
+                Err(Diagnosis::new(format!("an unknown operation was answered {reply}"), "Say fail: it was never done"))
             }
         }),
     ));
@@ -166,9 +173,9 @@ mod tests {
     use super::*;
     use crate::check::State;
 
-    fn tried(script: &str) -> Vec<bool> {
+    fn passed_checks(script: &str) -> Vec<bool> {
         let command = ["sh", "-c", script, "{address}"].map(String::from);
-        all(&command, Some("127.0.0.1")).iter().map(|check| check.state == State::Ok).collect()
+        diagnose(&command, Some("127.0.0.1")).iter().map(|check| check.state == State::Ok).collect()
     }
 
     #[test]
@@ -176,10 +183,10 @@ mod tests {
         let good = r#"while read -r q; do case "$0 $q" in
             127.99*) echo '{"type": "fail"}';; *no-such*) echo '{"type": "fail"}';; *) echo '{"type": "ok", "value": 1}';;
             esac; done"#;
-        assert_eq!(tried(good), [true, true, true]);
-        let credulous = r#"while read -r q; do echo '{"type": "ok", "value": 1}'; done"#;
-        assert_eq!(tried(credulous), [false, true, false]);
-        assert_eq!(tried("echo hello; cat"), [false, false, false]);
-        assert_eq!(tried("exit 1"), [false, false, false]);
+        assert_eq!(passed_checks(good), [true, true, true]);
+        let always_ok = r#"while read -r q; do echo '{"type": "ok", "value": 1}'; done"#;
+        assert_eq!(passed_checks(always_ok), [false, true, false]);
+        assert_eq!(passed_checks("echo hello; cat"), [false, false, false]);
+        assert_eq!(passed_checks("exit 1"), [false, false, false]);
     }
 }

@@ -10,32 +10,32 @@ use std::{fs, io};
 use duress_clock::{Change, Clock, skew};
 use nix::sys::resource::{Resource, getrlimit};
 
-use crate::check::{Check, Lack, State};
+use crate::check::{Check, Diagnosis, State};
 
 /// Time allowed for one reply from a child process.
-const PATIENCE: Duration = Duration::from_secs(3);
+const REPLY_TIMEOUT: Duration = Duration::from_secs(3);
 /// The jump applied to the test child's clock.
 const JUMP: Duration = Duration::from_secs(3600);
 /// Approximately the number of files that a run opens, with headroom for the target.
 const MIN_DESCRIPTORS: u64 = 1024;
 /// Maximum count and total duration of the timed fsyncs.
-const SYNCS: (usize, Duration) = (30, Duration::from_secs(1));
+const SYNC_SAMPLE_LIMIT: (usize, Duration) = (30, Duration::from_secs(1));
 /// Nodes fsync before they acknowledge, so a slower disk leaves a run with few acknowledged operations.
 const SLOW_SYNC: Duration = Duration::from_millis(20);
 
 /// Runs all checks, in display order.
-pub fn all(out: &Path) -> Vec<Check> {
-    let mut checks: Vec<Check> = duress_local::preflight().checks.into_iter().map(of_the_sandbox).collect();
+pub fn diagnose(out: &Path) -> Vec<Check> {
+    let mut checks: Vec<Check> = duress_local::preflight().checks.into_iter().map(from_preflight).collect();
     checks.extend([
-        Check::needed("open files", "every run", descriptors()),
-        Check::optional("a disk that syncs quickly", "runs that acknowledge much", syncs(out)),
+        Check::required("open files", "every run", descriptors()),
+        Check::optional("a disk that syncs quickly", "runs that acknowledge much", sync_latency(out)),
         Check::optional("clock patching", "faults of clocks", clock_patching()),
         Check::optional("tshark", "reading captures of the network (any reader of pcapng will do)", tshark()),
     ]);
     checks
 }
 
-fn of_the_sandbox(check: duress_local::Check) -> Check {
+fn from_preflight(check: duress_local::PreflightCheck) -> Check {
     Check {
         name: check.name.into(),
         state: match (check.ok, check.optional) {
@@ -49,8 +49,8 @@ fn of_the_sandbox(check: duress_local::Check) -> Check {
     }
 }
 
-fn descriptors() -> Result<String, Lack> {
-    let (soft, hard) = getrlimit(Resource::RLIMIT_NOFILE).map_err(|e| Lack::new(e, ""))?;
+fn descriptors() -> Result<String, Diagnosis> {
+    let (soft, hard) = getrlimit(Resource::RLIMIT_NOFILE).map_err(|e| Diagnosis::new(e, ""))?;
     if soft >= MIN_DESCRIPTORS {
         return Ok(format!("up to {soft}"));
     }
@@ -58,34 +58,34 @@ fn descriptors() -> Result<String, Lack> {
         true => format!("Run `ulimit -n {MIN_DESCRIPTORS}` before"),
         false => format!("Raise the hard limit: `sudo prlimit --pid $$ --nofile={MIN_DESCRIPTORS}`, or limits.conf(5)"),
     };
-    Err(Lack::new(format!("at most {soft}"), fix))
+    Err(Diagnosis::new(format!("at most {soft}"), fix))
 }
 
 /// Checks the fsync latency of the disk that holds the run directory.
-fn syncs(out: &Path) -> Result<String, Lack> {
-    let place = out.ancestors().find(|place| place.is_dir()).unwrap_or(Path::new("."));
+fn sync_latency(out: &Path) -> Result<String, Diagnosis> {
+    let directory = out.ancestors().find(|directory| directory.is_dir()).unwrap_or(Path::new("."));
     let refused = |e: io::Error| {
         let fix = "Choose another place with --out, on a disk that can be written to";
-        Lack::new(format!("{}: {e}", place.display()), fix)
+        Diagnosis::new(format!("{}: {e}", directory.display()), fix)
     };
-    let median = sync_time(place).map_err(refused)?;
-    let found = format!("{:.2} ms a sync in {}", median.as_secs_f64() * 1e3, place.display());
+    let median = sync_time(directory).map_err(refused)?;
+    let found = format!("{:.2} ms a sync in {}", median.as_secs_f64() * 1e3, directory.display());
     if median > SLOW_SYNC {
         let fix = "Nodes will be slow to acknowledge: keep runs elsewhere with --out, such as on an SSD or in /dev/shm";
-        return Err(Lack::new(found, fix));
+        return Err(Diagnosis::new(found, fix));
     }
     Ok(found)
 }
 
 /// The median time of a small write and its sync.
-fn sync_time(place: &Path) -> io::Result<Duration> {
-    let path = place.join(format!(".duress-doctor-{}", std::process::id()));
+fn sync_time(directory: &Path) -> io::Result<Duration> {
+    let path = directory.join(format!(".duress-doctor-{}", std::process::id()));
     let mut file = File::create_new(&path)?;
     // Unlink the file now, so that even a crash leaves nothing behind.
     fs::remove_file(&path)?;
     let began = Instant::now();
     let mut times = Vec::new();
-    while times.len() < SYNCS.0 && (times.is_empty() || began.elapsed() < SYNCS.1) {
+    while times.len() < SYNC_SAMPLE_LIMIT.0 && (times.is_empty() || began.elapsed() < SYNC_SAMPLE_LIMIT.1) {
         let before = Instant::now();
         file.write_all(&[0x55; 512])?;
         file.sync_data()?;
@@ -96,49 +96,48 @@ fn sync_time(place: &Path) -> io::Result<Duration> {
 }
 
 /// Skews a child process's clock and verifies that the child sees the jump.
-fn clock_patching() -> Result<String, Lack> {
-    let mut teller = Teller::start().map_err(|e| Lack::new(format!("can't start a child: {e}"), ""))?;
-    let silent = |e: io::Error| Lack::new(format!("the child doesn't tell the time: {e}"), "");
-    let before = teller.ask().map_err(silent)?;
+fn clock_patching() -> Result<String, Diagnosis> {
+    let mut probe = ClockProbe::start().map_err(|e| Diagnosis::new(format!("can't start a child: {e}"), ""))?;
+    let no_reply = |e: io::Error| Diagnosis::new(format!("the child doesn't tell the time: {e}"), "");
+    let before = probe.read_time().map_err(no_reply)?;
     let jump = Change::Jump(JUMP.as_nanos() as i64);
-    skew(teller.0.id() as i32, &[(Clock::Realtime, jump)]).map_err(|e| {
+    skew(probe.0.id() as i32, &[(Clock::Realtime, jump)]).map_err(|e| {
         let fix = "Tracing of own children must be allowed: not with kernel.yama.ptrace_scope=3, nor by a seccomp \
                    policy; in a container, `--security-opt seccomp=unconfined --cap-add SYS_PTRACE`";
-        Lack::new(e, fix)
+        Diagnosis::new(e, fix)
     })?;
-    let after = teller.ask().map_err(silent)?;
+    let after = probe.read_time().map_err(no_reply)?;
     let seen = after.saturating_sub(before);
-    if seen < JUMP || seen > JUMP + PATIENCE + PATIENCE {
-        return Err(Lack::new(format!("a child that was set {JUMP:?} ahead saw {seen:?} pass"), ""));
+    if seen < JUMP || seen > JUMP + REPLY_TIMEOUT + REPLY_TIMEOUT {
+        return Err(Diagnosis::new(format!("a child that was set {JUMP:?} ahead saw {seen:?} pass"), ""));
     }
     Ok(format!("a child's clock was set ahead, and {:.3} s passed for it", seen.as_secs_f64()))
 }
 
 /// A child process that reports its wall-clock time on request.
-struct Teller(Child);
+struct ClockProbe(Child);
 
-impl Teller {
-    fn start() -> io::Result<Teller> {
+impl ClockProbe {
+    fn start() -> io::Result<ClockProbe> {
         let mut command = Command::new("/proc/self/exe");
         command.arg("tell-time").stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
-        command.spawn().map(Teller)
+        command.spawn().map(ClockProbe)
     }
 
     /// The child's time since the Unix epoch.
-    fn ask(&mut self) -> io::Result<Duration> {
-        let ended = || io::Error::from(io::ErrorKind::UnexpectedEof);
-        self.0.stdin.as_mut().ok_or_else(ended)?.write_all(b"\n")?;
-        let output = self.0.stdout.as_mut().ok_or_else(ended)?;
+    fn read_time(&mut self) -> io::Result<Duration> {
+        let eof = || io::Error::from(io::ErrorKind::UnexpectedEof);
+        self.0.stdin.as_mut().ok_or_else(eof)?.write_all(b"\n")?;
+        let output = self.0.stdout.as_mut().ok_or_else(eof)?;
         let mut answer = Vec::new();
         // The child writes one line per request, so dropping this buffer loses nothing.
         BufReader::new(output).take(64).read_until(b'\n', &mut answer)?;
-        let nanos =
-            std::str::from_utf8(&answer).ok().and_then(|text| text.trim_end().parse().ok()).ok_or_else(ended)?;
+        let nanos = std::str::from_utf8(&answer).ok().and_then(|text| text.trim_end().parse().ok()).ok_or_else(eof)?;
         Ok(Duration::from_nanos(nanos))
     }
 }
 
-impl Drop for Teller {
+impl Drop for ClockProbe {
     fn drop(&mut self) {
         let _ = self.0.kill();
         let _ = self.0.wait();
@@ -146,7 +145,7 @@ impl Drop for Teller {
 }
 
 /// The child's side of the clock check: prints the time for each input line, until end of input.
-pub fn tell_time() -> io::Result<()> {
+pub fn serve_time() -> io::Result<()> {
     let mut output = io::stdout();
     for line in BufReader::new(io::stdin()).lines() {
         line?;
@@ -157,14 +156,16 @@ pub fn tell_time() -> io::Result<()> {
     Ok(())
 }
 
-fn tshark() -> Result<String, Lack> {
-    let path = program("tshark").ok_or_else(|| Lack::new("not in PATH", "`sudo apt install tshark`"))?;
+fn tshark() -> Result<String, Diagnosis> {
+    let path = find_program("tshark").ok_or_else(|| Diagnosis::new("not in PATH", "`sudo apt install tshark`"))?;
     Ok(path.display().to_string())
 }
 
 /// Finds an executable in `PATH`.
-fn program(name: &str) -> Option<PathBuf> {
+fn find_program(name: &str) -> Option<PathBuf> {
     use std::os::unix::fs::PermissionsExt;
-    let runs = |path: &PathBuf| fs::metadata(path).is_ok_and(|it| it.is_file() && it.permissions().mode() & 0o111 != 0);
-    std::env::split_paths(&std::env::var_os("PATH")?).map(|directory| directory.join(name)).find(runs)
+    let is_executable = |path: &PathBuf| {
+        fs::metadata(path).is_ok_and(|metadata| metadata.is_file() && metadata.permissions().mode() & 0o111 != 0)
+    };
+    std::env::split_paths(&std::env::var_os("PATH")?).map(|directory| directory.join(name)).find(is_executable)
 }

@@ -66,7 +66,7 @@ pub use duress_engine::hunt::{Finding, HuntOptions, HuntReport};
 pub use duress_engine::program::built_from;
 pub use duress_engine::replay::{ReplayOptions, ReplayReport};
 pub use duress_engine::{Engine, Failure as Error};
-pub use duress_hunt::{Divergence, Hunted, Property, Repro, Shrunk, Violation};
+pub use duress_hunt::{Divergence, HuntSummary, Property, Repro, Shrunk, Violation};
 pub use duress_linearizability as linearizability;
 pub use duress_scenario::Scenario;
 pub use plugins::{Plugins, Targets};

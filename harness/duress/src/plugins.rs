@@ -1,13 +1,13 @@
 //! Plugin registration.
 
-use duress_adapter::Kit;
-use duress_checker_api::Judge;
+use duress_adapter::TargetAdapter;
+use duress_checker_api::Checker;
 use duress_deploy_api::Backend;
 use duress_engine::{Engine, Registry};
 use duress_workload_api::Workload;
 
 /// A list of targets. The first is the default.
-pub type Targets = &'static [&'static dyn Kit];
+pub type Targets = &'static [&'static dyn TargetAdapter];
 
 /// Your plugins. Each field takes one list per crate. The built-in workloads, checkers and backends come first.
 #[derive(Clone, Copy, Default)]
@@ -17,7 +17,7 @@ pub struct Plugins<'a> {
     /// Generators of operations, with their default checkers.
     pub workloads: &'a [&'static [&'static dyn Workload]],
     /// Checkers that a scenario can name.
-    pub checkers: &'a [&'static [&'static dyn Judge]],
+    pub checkers: &'a [&'static [&'static dyn Checker]],
     /// Providers of hosts for real processes.
     pub backends: &'a [&'static [&'static dyn Backend]],
 }

@@ -5,9 +5,9 @@ use std::path::Path;
 use duress_engine::hunt::{Hunt, HuntOptions, HuntReport};
 #[cfg(feature = "model-check")]
 use duress_engine::model_check::{ModelCheck, ModelCheckOptions, ModelCheckReport};
-use duress_engine::replay::{ReplayOptions, ReplayReport, Source};
+use duress_engine::replay::{ReplayOptions, ReplayReport, ReproSource};
 use duress_engine::{Engine, Failure, files};
-use duress_hunt::{Progress, Repro};
+use duress_hunt::{HuntProgress, Repro};
 
 use crate::ScenarioBuilder;
 
@@ -19,7 +19,7 @@ use crate::ScenarioBuilder;
 /// # Errors
 /// If the scenario or an option is invalid, the target cannot be simulated, or a repro file cannot be written.
 pub fn hunt(scenario: &ScenarioBuilder, options: &HuntOptions) -> Result<HuntReport, Failure> {
-    Hunt::new(&scenario.engine, &scenario.build()?, options)?.run(&Progress::default(), &mut |_| {})
+    Hunt::new(&scenario.engine, &scenario.build()?, options)?.run(&HuntProgress::default(), &mut |_| {})
 }
 
 /// Simulates a repro from [`Finding::repro`](crate::Finding::repro) or [`read_repro`], and reports whether its violation
@@ -28,7 +28,7 @@ pub fn hunt(scenario: &ScenarioBuilder, options: &HuntOptions) -> Result<HuntRep
 /// # Errors
 /// If the repro needs a plugin that is not in `plugins`, or repeated simulations differ from each other.
 pub fn replay(plugins: impl Into<Engine>, repro: &Repro, options: &ReplayOptions) -> Result<ReplayReport, Failure> {
-    duress_engine::replay::replay(&plugins.into(), repro, Source::File { edited: None }, options)
+    duress_engine::replay::replay(&plugins.into(), repro, ReproSource::File { edited: None }, options)
 }
 
 /// Reads a `*.repro.yaml` file.

@@ -20,25 +20,25 @@
 //! - The [`Disposition`](client::Disposition) of an error says whether the operation definitely did not happen, and which
 //!   node to try next. If in doubt, report it as unknown, never as failed.
 //!
-//! [`Facts::functions`] lists the operations that a target serves, which decides the workloads that it can run.
+//! [`TargetFacts::functions`] lists the operations that a target serves, which decides the workloads that it can run.
 
 pub use duress_adapter::*;
-pub use duress_core::plugin::{Bug, Facts, Group, Opt, Opts, Problem, Target};
+pub use duress_core::plugin::{Bug, Group, Opt, OptionError, Opts, Target, TargetFacts};
 #[cfg(feature = "run")]
 pub use duress_runtime::{NodeConfig, NodeError};
-pub use duress_sim::{Clients, Fleet};
+pub use duress_sim::{Clients, ErasedNodes};
 pub use duress_target_api::*;
 
 /// The imports that most targets need.
 pub mod prelude {
-    pub use duress_adapter::{Kit, Machines};
+    pub use duress_adapter::{Machines, TargetAdapter};
     pub use duress_core::history::{Function, Op, Value};
-    pub use duress_core::plugin::{Bug, Facts, Group, Opt, Opts, Problem, Target};
+    pub use duress_core::plugin::{Bug, Group, Opt, OptionError, Opts, Target, TargetFacts};
     pub use duress_core::seed::Seed;
     pub use duress_target_api::client::{Answer, Disposition};
     pub use duress_target_api::{
-        Asker, Effect, Effects, Input, Journal, Machine, NodeId, Observation, Protocol, Reading, Reply, RequestId,
-        Role, RoleName, Status,
+        ClockReading, Effect, Effects, Input, Journal, Machine, NodeId, Observation, Protocol, Reply, RequestId,
+        RequestOrigin, Role, RoleName, Status,
     };
     pub use smol_str::SmolStr;
 

@@ -2,21 +2,21 @@
 
 use std::time::Duration;
 
-use duress_adapter::Kit;
-use duress_checker_api::{Judge, Part, Run};
+use duress_adapter::TargetAdapter;
+use duress_checker_api::{Checker, FilteredChecker, Run};
 use duress_core::history::{Op, Operation};
 use duress_core::seed::Seed;
 use duress_fault::Kind;
-use duress_health::crashes::NodeEnds;
+use duress_health::crashes::UnexpectedExits;
 use duress_health::service_level::ServiceLevel;
 use duress_scenario::{Faults, Limits, Scenario};
-use duress_target_api::client::Policy;
-use duress_workload_api::{Chosen, Generator, Size};
+use duress_target_api::client::RetryPolicy;
+use duress_workload_api::{ConfiguredWorkload, Generator, WorkloadSize};
 
 use crate::{Engine, Failure};
 
 /// Refuses a scenario that cannot be simulated, such as one with external programs.
-pub fn can_be_simulated(engine: &Engine, scenario: &Scenario) -> Result<(), Failure> {
+pub fn require_simulatable(engine: &Engine, scenario: &Scenario) -> Result<(), Failure> {
     if engine.target_of(scenario)?.machines().is_some() {
         require_plugins(engine, scenario)?;
         return require_supported(engine, scenario, &fault_kinds(scenario));
@@ -62,8 +62,8 @@ pub fn require_supported(engine: &Engine, scenario: &Scenario, kinds: &[Kind]) -
 }
 
 /// The clients' timeouts and retry policy.
-pub(crate) fn policy(scenario: &Scenario) -> Policy {
-    Policy {
+pub(crate) fn policy(scenario: &Scenario) -> RetryPolicy {
+    RetryPolicy {
         timeout: scenario.target.attempt_timeout().max(Duration::from_secs(2)),
         attempt_timeout: scenario.target.attempt_timeout(),
         max_attempts: 100,
@@ -74,16 +74,16 @@ pub(crate) fn policy(scenario: &Scenario) -> Policy {
 }
 
 /// The scenario's workload with its options.
-pub(crate) fn workload(engine: &Engine, scenario: &Scenario) -> Chosen {
+pub(crate) fn workload(engine: &Engine, scenario: &Scenario) -> ConfiguredWorkload {
     // The scenario was parsed with this engine's plugins.
     let workload = engine.workload(scenario.workload.kind()).expect("a workload of this binary");
-    Chosen { workload, options: scenario.workload.options.clone() }
+    ConfiguredWorkload { workload, options: scenario.workload.options.clone() }
 }
 
 /// The scenario's operations, every choice drawn from the run's seed.
 pub(crate) fn generator(engine: &Engine, scenario: &Scenario, seed: Seed) -> Box<dyn Generator> {
-    let size = Size {
-        nodes: scenario.target.facts().asked().into(),
+    let size = WorkloadSize {
+        nodes: scenario.target.facts().serving_nodes().into(),
         concurrency: scenario.workload.concurrency().into(),
         time: scenario.time,
     };
@@ -91,12 +91,12 @@ pub(crate) fn generator(engine: &Engine, scenario: &Scenario, seed: Seed) -> Box
 }
 
 /// The workloads whose operations can be invoked manually.
-const BY_HAND: [&str; 2] = ["register", "lock"];
+const MANUAL_WORKLOADS: [&str; 2] = ["register", "lock"];
 
 /// The workloads of a long-running cluster, each with its function names: the scenario's own, plus registers and locks.
 /// Operations are routed to checkers by function name, so a workload whose names would clash is omitted.
-fn parts(engine: &Engine, scenario: &Scenario) -> Vec<(Chosen, Vec<&'static str>)> {
-    let functions = |one: &Chosen| {
+fn manual_workloads(engine: &Engine, scenario: &Scenario) -> Vec<(ConfiguredWorkload, Vec<&'static str>)> {
+    let functions = |one: &ConfiguredWorkload| {
         let mut functions = one.workload.functions(&one.options);
         functions.extend(one.workload.holds().then_some("access"));
         functions
@@ -104,21 +104,24 @@ fn parts(engine: &Engine, scenario: &Scenario) -> Vec<(Chosen, Vec<&'static str>
     let own = workload(engine, scenario);
     let mut taken = functions(&own);
     let mut others = Vec::new();
-    for usual in BY_HAND.into_iter().filter_map(|name| engine.workload(name)).map(|workload| Chosen::new(workload, &[]))
+    for extra in MANUAL_WORKLOADS
+        .into_iter()
+        .filter_map(|name| engine.workload(name))
+        .map(|workload| ConfiguredWorkload::new(workload, &[]))
     {
-        let names = functions(&usual);
-        if usual.workload.name() == own.workload.name() {
+        let names = functions(&extra);
+        if extra.workload.name() == own.workload.name() {
             // Functions outside the workload's mix can still be invoked manually.
             taken.extend(names);
         } else if !names.iter().any(|name| taken.contains(name)) {
-            others.push((usual, names));
+            others.push((extra, names));
         }
     }
     std::iter::once((own, taken)).chain(others).collect()
 }
 
 /// Refuses a manual operation that the target does not serve, or whose result could not be checked.
-pub fn can_be_asked(engine: &Engine, scenario: &Scenario, op: &Op) -> Result<(), String> {
+pub fn validate_manual_op(engine: &Engine, scenario: &Scenario, op: &Op) -> Result<(), String> {
     let (function, facts) = (op.f.name(), scenario.target.facts());
     if !facts.open && !facts.serves(function) {
         return Err(format!(
@@ -127,9 +130,10 @@ pub fn can_be_asked(engine: &Engine, scenario: &Scenario, op: &Op) -> Result<(),
             facts.functions.join(", ")
         ));
     }
-    let takes =
-        |(one, names): &(Chosen, Vec<&str>)| BY_HAND.contains(&one.workload.name()) && names.contains(&function);
-    if op.is_probe() || parts(engine, scenario).iter().any(takes) {
+    let takes = |(one, names): &(ConfiguredWorkload, Vec<&str>)| {
+        MANUAL_WORKLOADS.contains(&one.workload.name()) && names.contains(&function)
+    };
+    if op.is_probe() || manual_workloads(engine, scenario).iter().any(takes) {
         return Ok(());
     }
     Err(format!(
@@ -139,33 +143,34 @@ pub fn can_be_asked(engine: &Engine, scenario: &Scenario, op: &Op) -> Result<(),
     ))
 }
 
-/// The checkers of a long-running cluster: those of each of its [`parts`] that has operations in the history.
-fn by_hand(engine: &Engine, scenario: &Scenario, run: &Run<'_>) -> Vec<Box<dyn Judge>> {
-    let mut judges: Vec<Box<dyn Judge>> = Vec::new();
-    for (one, functions) in parts(engine, scenario) {
-        let asked = |operation: &Operation| functions.contains(&operation.op.f.name()) && !operation.op.is_probe();
-        if run.operations.iter().any(asked) {
-            let of_these = one.judges_of(scenario.target.facts()).into_iter();
-            judges
-                .extend(of_these.map(|judge| Box::new(Part { judge, functions: functions.clone() }) as Box<dyn Judge>));
+/// The checkers of a long-running cluster: those of each of its [`manual_workloads`] that has operations in the history.
+fn manual_checkers(engine: &Engine, scenario: &Scenario, run: &Run<'_>) -> Vec<Box<dyn Checker>> {
+    let mut all: Vec<Box<dyn Checker>> = Vec::new();
+    for (one, functions) in manual_workloads(engine, scenario) {
+        let matches = |operation: &Operation| functions.contains(&operation.op.f.name()) && !operation.op.is_probe();
+        if run.operations.iter().any(matches) {
+            let own = one.checkers_for(scenario.target.facts()).into_iter();
+            all.extend(own.map(|checker| {
+                Box::new(FilteredChecker { judge: checker, functions: functions.clone() }) as Box<dyn Checker>
+            }));
         }
     }
-    judges
+    all
 }
 
 /// The checkers of a scenario. Pass `manual_run` for the run of a long-running cluster.
-pub fn checkers(engine: &Engine, scenario: &Scenario, hand: Option<&Run<'_>>) -> Vec<Box<dyn Judge>> {
+pub fn checkers(engine: &Engine, scenario: &Scenario, manual_run: Option<&Run<'_>>) -> Vec<Box<dyn Checker>> {
     let own = match &scenario.checkers {
-        None => match hand {
-            Some(run) => by_hand(engine, scenario, run),
-            None => workload(engine, scenario).judges_of(scenario.target.facts()),
+        None => match manual_run {
+            Some(run) => manual_checkers(engine, scenario, run),
+            None => workload(engine, scenario).checkers_for(scenario.target.facts()),
         },
         // The scenario was parsed with this engine's plugins.
         Some(chosen) => {
             chosen.iter().map(|one| engine.checker(one.name(), &one.options).expect("a registered checker")).collect()
         }
     };
-    let mut checkers = duress_catalog::of_a_run(own, scenario.target.leads(), scenario.limits.min_ok);
+    let mut checkers = duress_catalog::for_run(own, scenario.target.has_leader(), scenario.limits.min_ok);
     let Limits { min_available, max_latency, max_messages, .. } = scenario.limits;
     if min_available.is_some() || max_latency.is_some() || max_messages.is_some() {
         checkers.push(Box::new(ServiceLevel { min_available, max_latency, max_messages }));
@@ -174,13 +179,13 @@ pub fn checkers(engine: &Engine, scenario: &Scenario, hand: Option<&Run<'_>>) ->
         checkers.extend(duress_health::maelstrom::checkers(scenario.target.options()));
     }
     if engine.target_of(scenario).is_ok_and(runs_programs) {
-        checkers.push(Box::new(NodeEnds));
+        checkers.push(Box::new(UnexpectedExits));
     }
     checkers
 }
 
 /// Whether a target's nodes are external programs.
-fn runs_programs(target: &dyn Kit) -> bool {
+fn runs_programs(target: &dyn TargetAdapter) -> bool {
     #[cfg(feature = "run")]
     return target.programs().is_some();
     #[cfg(not(feature = "run"))]

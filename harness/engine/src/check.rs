@@ -5,8 +5,8 @@ mod recheck;
 
 use std::io::BufReader;
 
-use duress_checker_api::{Budget, Judge, Results, Run, Settings, check_all};
-use duress_core::history::jsonl::{self, Stored};
+use duress_checker_api::{Budget, Checker, Results, Run, Settings, check_all};
+use duress_core::history::jsonl::{self, StoredHistory};
 use duress_scenario::Scenario;
 
 #[cfg(feature = "check")]
@@ -14,18 +14,18 @@ pub use self::recheck::{CheckedRun, check_run, find_run};
 use crate::{Engine, Failure, RunDir, assemble, node_logs};
 
 /// A run's history and results.
-pub struct Judged {
+pub struct RunResults {
     /// The verdict and the report of each checker.
     pub results: Results,
     /// Labelled measurements of a real run, such as its deployment time.
     pub facts: Vec<(String, String)>,
     /// The history that was checked.
-    pub stored: Stored,
+    pub stored: StoredHistory,
     /// Whether the run was interrupted.
     pub interrupted: bool,
 }
 
-impl Judged {
+impl RunResults {
     /// The history in the form that checkers take. `None` if it is malformed.
     pub fn run(&self) -> Option<Run<'_>> {
         Run::new(&self.stored.events, self.stored.truncated).ok()
@@ -38,10 +38,10 @@ pub fn budget_of(scenario: &Scenario) -> Budget {
 }
 
 /// Checks a run that has just ended, and stores the results in its directory.
-pub fn judge(engine: &Engine, directory: &RunDir, scenario: &Scenario) -> Result<Judged, Failure> {
-    let judged = check(engine, directory, scenario, &budget_of(scenario).into(), |_| Ok(()))?;
-    store(engine, directory, &judged.results);
-    Ok(judged)
+pub fn check_and_store(engine: &Engine, directory: &RunDir, scenario: &Scenario) -> Result<RunResults, Failure> {
+    let checked = check(engine, directory, scenario, &budget_of(scenario).into(), |_| Ok(()))?;
+    store(engine, directory, &checked.results);
+    Ok(checked)
 }
 
 /// Runs the scenario's checkers on a run's history and logs, and writes nothing. `accept` sees the checkers first and
@@ -51,21 +51,21 @@ pub fn check(
     directory: &RunDir,
     scenario: &Scenario,
     settings: &Settings,
-    accept: impl FnOnce(&[Box<dyn Judge>]) -> Result<(), Failure>,
-) -> Result<Judged, Failure> {
+    accept: impl FnOnce(&[Box<dyn Checker>]) -> Result<(), Failure>,
+) -> Result<RunResults, Failure> {
     let stored = history(directory)?;
     let run = Run::new(&stored.events, stored.truncated).map_err(|e| unreadable(directory, &e))?;
-    let checkers = assemble::checkers(engine, scenario, directory.by_hand().exists().then_some(&run));
+    let checkers = assemble::checkers(engine, scenario, directory.manual_log().exists().then_some(&run));
     accept(&checkers)?;
     let mut reports = check_all(&run, &checkers, settings).reports;
     // The logs get a time budget of their own, so that a slow linearizability search cannot hide a crash.
     reports.extend(node_logs::check(directory, scenario, &run, settings.budget.time));
     drop(run);
-    Ok(Judged { results: Results::of(reports), facts: facts(directory), stored, interrupted: false })
+    Ok(RunResults { results: Results::from_reports(reports), facts: facts(directory), stored, interrupted: false })
 }
 
 /// Reads a run's history.
-pub fn history(directory: &RunDir) -> Result<Stored, Failure> {
+pub fn history(directory: &RunDir) -> Result<StoredHistory, Failure> {
     let file = std::fs::File::open(directory.history()).map_err(|e| unreadable(directory, &e))?;
     jsonl::read(BufReader::with_capacity(1 << 20, file)).map_err(|e| unreadable(directory, &e))
 }
@@ -75,9 +75,9 @@ fn unreadable(directory: &RunDir, error: &dyn std::fmt::Display) -> Failure {
 }
 
 /// A run with the results that it stored, without checking it again. `None` if it has no readable results.
-pub fn recorded(directory: &RunDir) -> Result<Option<Judged>, Failure> {
+pub fn recorded(directory: &RunDir) -> Result<Option<RunResults>, Failure> {
     let Some(results) = stored(directory) else { return Ok(None) };
-    Ok(Some(Judged { results, facts: facts(directory), stored: history(directory)?, interrupted: false }))
+    Ok(Some(RunResults { results, facts: facts(directory), stored: history(directory)?, interrupted: false }))
 }
 
 /// Writes `results.json`. A full disk or a read-only directory does not change the verdict, so failure is a warning.
@@ -97,8 +97,8 @@ pub fn stored(directory: &RunDir) -> Option<Results> {
 /// The measurements of a real run. Empty if the run was killed.
 #[cfg(feature = "run")]
 fn facts(directory: &RunDir) -> Vec<(String, String)> {
-    let Ok(text) = std::fs::read_to_string(directory.ended()) else { return Vec::new() };
-    let Ok(ended) = serde_json::from_str::<duress_run::Ended>(&text) else { return Vec::new() };
+    let Ok(text) = std::fs::read_to_string(directory.run_summary()) else { return Vec::new() };
+    let Ok(ended) = serde_json::from_str::<duress_run::RealRunSummary>(&text) else { return Vec::new() };
     let seconds = |d: std::time::Duration| format!("{:.2} s", d.as_secs_f64());
     let cores = |d: std::time::Duration| d.as_secs_f64() / ended.main.as_secs_f64().max(0.001);
     let mut facts = vec![
@@ -124,13 +124,13 @@ fn facts(directory: &RunDir) -> Vec<(String, String)> {
         let left_out = if missed > 0 { format!(", and {missed} left out") } else { String::new() };
         facts.push(("frames captured".to_string(), format!("{frames}{left_out}")));
     }
-    facts.extend(ended.mishaps.iter().map(|what| ("not asked for".to_string(), what.clone())));
+    facts.extend(ended.mishaps.iter().map(|description| ("not asked for".to_string(), description.clone())));
     if ended.interrupted {
         facts.push(("interrupted after".to_string(), seconds(ended.main)));
     }
     if ended.history_full {
-        let why = format!("{}, because the history reached `limits.history_events`", seconds(ended.main));
-        facts.push(("stopped after".to_string(), why));
+        let reason = format!("{}, because the history reached `limits.history_events`", seconds(ended.main));
+        facts.push(("stopped after".to_string(), reason));
     }
     if ended.seen_enough {
         facts.push(("stopped after".to_string(), format!("{}, because of a violation", seconds(ended.main))));

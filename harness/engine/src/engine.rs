@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use duress_adapter::Kit;
-use duress_checker_api::Judge;
+use duress_adapter::TargetAdapter;
+use duress_checker_api::Checker;
 use duress_core::plugin::{self, Opts};
 use duress_deploy_api::Backend;
 use duress_scenario::Scenario;
@@ -24,12 +24,12 @@ pub struct Engine {
 struct Definitions {
     targets: Vec<&'static dyn plugin::Target>,
     workloads: Vec<&'static dyn plugin::Workload>,
-    checkers: Vec<plugin::Judge>,
+    checkers: Vec<plugin::CheckerDescriptor>,
 }
 
-impl From<&[&'static dyn Kit]> for Engine {
+impl From<&[&'static dyn TargetAdapter]> for Engine {
     /// An engine with these targets and the built-in workloads and checkers.
-    fn from(targets: &[&'static dyn Kit]) -> Engine {
+    fn from(targets: &[&'static dyn TargetAdapter]) -> Engine {
         Engine::new(Registry { targets: targets.to_vec(), ..Registry::standard() })
     }
 }
@@ -37,7 +37,8 @@ impl From<&[&'static dyn Kit]> for Engine {
 impl Engine {
     /// An engine that discards warnings and handles no signals.
     pub fn new(registry: Registry) -> Engine {
-        let define = |checker: &&dyn Judge| plugin::Judge { name: checker.name(), options: checker.options() };
+        let define =
+            |checker: &&dyn Checker| plugin::CheckerDescriptor { name: checker.name(), options: checker.options() };
         let definitions = Definitions {
             targets: registry.targets.iter().map(|adapter| adapter.target()).collect(),
             workloads: registry.workloads.iter().map(|workload| *workload as &dyn plugin::Workload).collect(),
@@ -62,17 +63,17 @@ impl Engine {
     }
 
     /// All targets. The first is the default.
-    pub fn targets(&self) -> impl Iterator<Item = &'static dyn Kit> {
+    pub fn targets(&self) -> impl Iterator<Item = &'static dyn TargetAdapter> {
         self.registry.targets.iter().copied()
     }
 
     /// The target with this name.
-    pub fn target(&self, name: &str) -> Option<&'static dyn Kit> {
+    pub fn target(&self, name: &str) -> Option<&'static dyn TargetAdapter> {
         self.targets().find(|adapter| adapter.target().name() == name)
     }
 
     /// The target of a scenario.
-    pub fn target_of(&self, scenario: &Scenario) -> Result<&'static dyn Kit, Failure> {
+    pub fn target_of(&self, scenario: &Scenario) -> Result<&'static dyn TargetAdapter, Failure> {
         let name = scenario.target.kind();
         self.target(name).ok_or_else(|| Failure::Usage(format!("a {name} target can't be run by this program")))
     }
@@ -88,12 +89,12 @@ impl Engine {
     }
 
     /// All checkers.
-    pub fn checkers(&self) -> &[&'static dyn Judge] {
+    pub fn checkers(&self) -> &[&'static dyn Checker] {
         &self.registry.checkers
     }
 
     /// The checker with this name, configured with `options`.
-    pub(crate) fn checker(&self, name: &str, options: &Opts) -> Option<Box<dyn Judge>> {
+    pub(crate) fn checker(&self, name: &str, options: &Opts) -> Option<Box<dyn Checker>> {
         let checker = self.checkers().iter().copied().find(|checker| checker.name() == name)?;
         Some(checker.with(options).unwrap_or_else(|| Box::new(checker)))
     }
@@ -114,8 +115,8 @@ impl Engine {
     }
 
     /// The names and options of all targets, workloads and checkers, for parsing scenarios.
-    pub fn definitions(&self) -> plugin::Plugs<'_> {
+    pub fn definitions(&self) -> plugin::PluginCatalog<'_> {
         let Definitions { targets, workloads, checkers } = self.definitions.as_ref();
-        plugin::Plugs { targets, workloads, judges: checkers }
+        plugin::PluginCatalog { targets, workloads, judges: checkers }
     }
 }

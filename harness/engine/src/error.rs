@@ -45,8 +45,8 @@ impl Failure {
     }
 
     /// An infrastructure failure, from the failed action and its cause.
-    pub fn infrastructure(tried: &str, error: impl std::fmt::Display) -> Failure {
-        Failure::Infrastructure(format!("{tried}: {error}"))
+    pub fn infrastructure(context: &str, error: impl std::fmt::Display) -> Failure {
+        Failure::Infrastructure(format!("{context}: {error}"))
     }
 }
 

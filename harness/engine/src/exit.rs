@@ -11,7 +11,7 @@ pub const USAGE: u8 = 255;
 pub const UNKNOWN: u8 = 2;
 
 /// The exit code of a verdict.
-pub fn of(verdict: Verdict) -> ExitCode {
+pub fn code_for(verdict: Verdict) -> ExitCode {
     ExitCode::from(match verdict {
         Verdict::Valid => 0,
         Verdict::Invalid => 1,

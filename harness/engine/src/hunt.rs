@@ -7,6 +7,6 @@ mod report;
 mod seeds;
 
 pub use driver::{Hunt, HuntEvent, search};
-pub use finding::{Finding, keep};
+pub use finding::{Finding, shrink_and_store};
 pub use options::HuntOptions;
 pub use report::HuntReport;

@@ -35,7 +35,7 @@ pub mod script;
 pub mod signals;
 pub mod simulation;
 
-pub use check::Judged;
+pub use check::RunResults;
 pub use engine::Engine;
 pub use error::Failure;
 pub use frontend::Frontend;

@@ -4,6 +4,6 @@ mod driver;
 mod options;
 mod report;
 
-pub use driver::{ModelCheck, Proof, tiny};
+pub use driver::{ModelCheck, SmallClusterResult, check_small_cluster};
 pub use options::ModelCheckOptions;
 pub use report::ModelCheckReport;

@@ -1,6 +1,6 @@
 //! Runs on real processes.
 //!
-//! A run spans two processes. The caller validates the scenario with [`check`] and calls [`carry_out`], which asks the
+//! A run spans two processes. The caller validates the scenario with [`check`] and calls [`execute`], which asks the
 //! backend to start this executable again, inside its sandbox. That process runs the [`Controller`], which deploys the
 //! cluster and records the history. The caller then checks the history.
 
@@ -14,5 +14,5 @@ mod plan;
 mod preflight;
 
 pub use controller::Controller;
-pub use launch::{How, carry_out};
+pub use launch::{LaunchOptions, execute};
 pub use preflight::{backend, check, check_capture};

@@ -1,7 +1,7 @@
 //! The plugins that scenarios can name.
 
-use duress_adapter::Kit;
-use duress_checker_api::Judge;
+use duress_adapter::TargetAdapter;
+use duress_checker_api::Checker;
 use duress_deploy_api::Backend;
 use duress_workload_api::Workload;
 
@@ -9,11 +9,11 @@ use duress_workload_api::Workload;
 #[derive(Clone)]
 pub struct Registry {
     /// Systems under test. The first is the default.
-    pub targets: Vec<&'static dyn Kit>,
+    pub targets: Vec<&'static dyn TargetAdapter>,
     /// Workloads.
     pub workloads: Vec<&'static dyn Workload>,
     /// Checkers.
-    pub checkers: Vec<&'static dyn Judge>,
+    pub checkers: Vec<&'static dyn Checker>,
     /// Backends for real processes. The first is the default.
     pub backends: Vec<&'static dyn Backend>,
 }

@@ -7,5 +7,5 @@ mod report;
 mod source;
 
 pub use exact::{ReplayOptions, replay};
-pub use report::{ReplayReport, Search};
-pub use source::{Source, finding_in, parse, stored_simulation};
+pub use report::{NearbyReport, ReplayReport};
+pub use source::{ReproSource, finding_in, parse, stored_simulation};

@@ -37,7 +37,7 @@ impl RunDir {
     /// Like [`RunDir::create`], but `latest` keeps pointing at the previous run until [`RunDir::make_latest`].
     pub fn create_unlinked(engine: &Engine, out: &Path, scenario: &str) -> Result<RunDir, Failure> {
         let failed = |e| Failure::infrastructure(&format!("can't make a run directory in {}", out.display()), e);
-        let directory = RunDir::made(out, scenario).map_err(failed)?;
+        let directory = RunDir::create_unique(out, scenario).map_err(failed)?;
         engine.frontend().directory_created(directory.path());
         Ok(directory)
     }
@@ -55,7 +55,7 @@ impl RunDir {
         RunDir::open(&parent.join(LATEST)).ok().or_else(|| RunDir::open(&parent.join(newest(parent)?)).ok())
     }
 
-    fn made(out: &Path, scenario: &str) -> io::Result<RunDir> {
+    fn create_unique(out: &Path, scenario: &str) -> io::Result<RunDir> {
         let parent = out.join(scenario);
         std::fs::create_dir_all(&parent)?;
         let parent = parent.canonicalize()?;
@@ -73,7 +73,7 @@ impl RunDir {
     }
 
     /// Deletes a run that produced no result, and restores `latest`.
-    pub fn withdraw(&self) {
+    pub fn discard(&self) {
         // Best effort: the caller is already reporting an error.
         let _ = std::fs::remove_dir_all(&self.0);
         let Some(parent) = self.0.parent() else { return };
@@ -115,12 +115,12 @@ impl RunDir {
     }
 
     /// The log of manual actions on a long-running cluster.
-    pub fn by_hand(&self) -> PathBuf {
+    pub fn manual_log(&self) -> PathBuf {
         self.0.join("by-hand.jsonl")
     }
 
     /// The summary of a real run's execution.
-    pub fn ended(&self) -> PathBuf {
+    pub fn run_summary(&self) -> PathBuf {
         self.0.join("run.json")
     }
 
@@ -136,7 +136,7 @@ impl RunDir {
 
     /// Whether the run was simulated. Simulated runs have no harness log.
     pub fn is_simulated(&self) -> bool {
-        !self.log().exists() && !self.ended().exists()
+        !self.log().exists() && !self.run_summary().exists()
     }
 
     /// The name of the file with every frame, if they were captured.
@@ -241,7 +241,7 @@ mod tests {
         }
         let newest = folder.join("20200101T000000Z-10");
         assert_eq!(RunDir::latest(&folder).unwrap().path(), newest);
-        RunDir::create(&Engine::new(Registry::standard()), store.path(), "kv").unwrap().withdraw();
+        RunDir::create(&Engine::new(Registry::standard()), store.path(), "kv").unwrap().discard();
         assert_eq!(folder.join(LATEST).canonicalize().unwrap(), newest);
     }
 }

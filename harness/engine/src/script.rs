@@ -39,7 +39,7 @@ const MAX_LINES: usize = 1000;
 /// The number of slots that are searched for a matching process.
 const MAX_SLOTS: usize = 1000;
 /// The interval for retrying an `until` line, and for polling a `then` line.
-const AGAIN: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// A script.
 #[derive(Clone, Debug)]
@@ -47,14 +47,14 @@ pub struct Script {
     /// The cluster and its faults.
     pub scenario: Scenario,
     /// The operations, in order.
-    pub lines: Vec<Line>,
+    pub lines: Vec<ScriptLine>,
     /// The checkers that must find the run invalid.
-    pub broken: Vec<String>,
+    pub expected_violations: Vec<String>,
 }
 
 /// One operation.
 #[derive(Clone, Debug)]
-pub struct Line {
+pub struct ScriptLine {
     /// The source text.
     pub text: String,
     /// The start time, or `None` to wait for all earlier lines.
@@ -64,7 +64,7 @@ pub struct Line {
     /// The index of the node that the process contacts first.
     pub node: usize,
     slot: usize,
-    what: What,
+    template: OpTemplate,
     /// Whether the operation repeats until its outcome matches.
     until: bool,
     expected: Vec<Expected>,
@@ -72,7 +72,7 @@ pub struct Line {
 
 /// An operation template. Lock tokens are filled in at invocation.
 #[derive(Clone, Debug)]
-enum What {
+enum OpTemplate {
     Plain(Op),
     Renew { lock: SmolStr, lease_ms: u64 },
     Release { lock: SmolStr },
@@ -89,7 +89,7 @@ struct Expected {
 }
 
 /// Formats a completion: its outcome, its result or error, and the responding node.
-pub fn ending(completion: &Completion) -> String {
+pub fn describe_completion(completion: &Completion) -> String {
     let by = completion.node.as_ref().map_or_else(String::new, |node| format!(" by {node}"));
     match result(completion) {
         Some(result) => format!("{} {result}{by}", completion.outcome),
@@ -99,7 +99,7 @@ pub fn ending(completion: &Completion) -> String {
 
 fn result(completion: &Completion) -> Option<String> {
     match (completion.outcome, &completion.result) {
-        (Outcome::Ok, Value::Nil) if !completion.op.f.reads() => None,
+        (Outcome::Ok, Value::Nil) if !completion.op.f.is_read() => None,
         (Outcome::Ok, Value::Text(text)) => Some(text.to_string()),
         (Outcome::Ok, value) => Some(match value.as_elements() {
             Some(elements) => {
@@ -114,21 +114,21 @@ fn result(completion: &Completion) -> Option<String> {
 }
 
 impl Expected {
-    fn is(&self, completion: &Completion) -> bool {
+    fn matches(&self, completion: &Completion) -> bool {
         self.outcome == completion.outcome
-            && self.result.as_ref().is_none_or(|wanted| result(completion).as_ref() == Some(wanted))
+            && self.result.as_ref().is_none_or(|outcomes| result(completion).as_ref() == Some(outcomes))
             && self.by.as_ref().is_none_or(|by| completion.node.as_deref() == Some(by.as_str()))
     }
 }
 
-impl Line {
+impl ScriptLine {
     /// Whether the completion matches an expected outcome.
     pub fn expects(&self, completion: &Completion) -> bool {
-        self.expected.iter().any(|expected| expected.is(completion))
+        self.expected.iter().any(|expected| expected.matches(completion))
     }
 
     /// Whether the line needs no further attempt after this completion.
-    pub fn is_over(&self, completion: &Completion) -> bool {
+    pub fn is_finished(&self, completion: &Completion) -> bool {
         !self.until || self.expects(completion)
     }
 
@@ -160,7 +160,7 @@ impl Script {
     /// If the scenario or a line is malformed.
     pub fn parse(engine: &Engine, bytes: &[u8], file: &str) -> Result<Script, ScriptError> {
         let text = std::str::from_utf8(bytes).map_err(|_| ScriptError(format!("{file}: not UTF-8")))?;
-        let (head, body, first) = halves(text).ok_or_else(|| {
+        let (head, body, first) = split_sections(text).ok_or_else(|| {
             ScriptError(format!("{file}: a script is a scenario, a line ---, and a line for each operation"))
         })?;
         let mut scenario = Scenario::parse_bytes(head.as_bytes(), file, &[], &engine.definitions())
@@ -170,14 +170,14 @@ impl Script {
         if duress_yaml::from_str::<serde_yaml::Value>(&head).is_ok_and(|head| head.get("faults").is_none()) {
             scenario.faults = Faults::None;
         }
-        let mut script = Script { scenario, lines: Vec::new(), broken: Vec::new() };
+        let mut script = Script { scenario, lines: Vec::new(), expected_violations: Vec::new() };
         for (number, line) in body.lines().enumerate() {
             let line = line.split('#').next().unwrap_or_default().trim();
-            let at = |what: String| ScriptError(format!("{file}:{}: {what}", first + number));
+            let at = |message: String| ScriptError(format!("{file}:{}: {message}", first + number));
             match line.strip_prefix("finally ") {
                 Some(names) => {
                     let current = |name| duress_hunt::Property::stored(name, &script.scenario).to_string();
-                    script.broken.extend(names.split_whitespace().map(current));
+                    script.expected_violations.extend(names.split_whitespace().map(current));
                 }
                 None if line.is_empty() => {}
                 None if script.lines.len() == MAX_LINES => return Err(at(format!("more than {MAX_LINES} lines"))),
@@ -190,36 +190,51 @@ impl Script {
         if script.lines.is_empty() {
             return Err(ScriptError(format!("{file}: no operation after ---")));
         }
-        script.seat();
+        script.allocate_slots();
         Ok(script)
     }
 
     /// Sets the concurrency to the number of slots that the script uses. The workload only selects the checkers.
-    fn seat(&mut self) {
+    fn allocate_slots(&mut self) {
         let slots = self.lines.iter().map(|line| line.slot + 1).max().unwrap_or(1);
         let slots = u16::try_from(slots).unwrap_or(u16::MAX);
         self.scenario.workload.set_concurrency(slots);
         self.scenario.limits.min_ok = 1;
     }
 
-    fn line(&self, text: &str) -> Result<Line, String> {
-        let (asked, until, wanted) = match (text.split_once(" -> "), text.split_once(" until ")) {
-            (Some((asked, wanted)), _) => (asked, false, wanted),
-            (None, Some((asked, wanted))) => (asked, true, wanted),
+    fn line(&self, text: &str) -> Result<ScriptLine, String> {
+        let (request, until, outcomes) = match (text.split_once(" -> "), text.split_once(" until ")) {
+            (Some((request, outcomes)), _) => (request, false, outcomes),
+            (None, Some((request, outcomes))) => (request, true, outcomes),
             (None, None) => return Err("write `WHEN WHO WHAT -> EXPECTED`, or `until` for `->`".into()),
         };
-        let words: Vec<&str> = asked.split_whitespace().collect();
-        let [when, who, what @ ..] = &words[..] else { return Err("write `WHEN WHO WHAT -> EXPECTED`".into()) };
+        let tokens: Vec<&str> = request.split_whitespace().collect();
+        let [when, process, template @ ..] = &tokens[..] else {
+            return Err("write `WHEN WHO WHAT -> EXPECTED`".into());
+        };
         let at = match *when {
             "then" => None,
             time => Some(span(time)?),
         };
-        let (client, node) = self.who(who)?;
+        let (client, node) = self.process(process)?;
         let slot = self.slot(client, node).ok_or_else(|| {
-            format!("{who}: with {} client hosts and {} nodes no process asks that node", self.clients(), self.nodes())
+            format!(
+                "{process}: with {} client hosts and {} nodes no process asks that node",
+                self.clients(),
+                self.nodes()
+            )
         })?;
-        let expected = wanted.split('|').map(expected).collect::<Result<_, _>>()?;
-        Ok(Line { text: text.to_owned(), at, client, node, slot, what: operation(what)?, until, expected })
+        let expected = outcomes.split('|').map(expected).collect::<Result<_, _>>()?;
+        Ok(ScriptLine {
+            text: text.to_owned(),
+            at,
+            client,
+            node,
+            slot,
+            template: operation(template)?,
+            until,
+            expected,
+        })
     }
 
     fn clients(&self) -> usize {
@@ -227,10 +242,10 @@ impl Script {
     }
 
     fn nodes(&self) -> usize {
-        self.scenario.target.facts().asked().into()
+        self.scenario.target.facts().serving_nodes().into()
     }
 
-    fn who(&self, text: &str) -> Result<(usize, usize), String> {
+    fn process(&self, text: &str) -> Result<(usize, usize), String> {
         let number = |word: &str, prefix, count: usize| {
             let number: usize = word.strip_prefix(prefix)?.parse().ok()?;
             (1..=count).contains(&number).then(|| number - 1)
@@ -260,7 +275,7 @@ impl Script {
 }
 
 /// The scenario, the operations, and the number of the latter's first line.
-fn halves(text: &str) -> Option<(String, String, usize)> {
+fn split_sections(text: &str) -> Option<(String, String, usize)> {
     let at = text.lines().position(|line| line.trim_end() == "---")?;
     let lines: Vec<&str> = text.lines().collect();
     Some((lines[..at].join("\n"), lines[at + 1..].join("\n"), at + 2))
@@ -282,9 +297,9 @@ fn value(text: &str) -> Value {
     }
 }
 
-fn operation(words: &[&str]) -> Result<What, String> {
-    let plain = |op| Ok(What::Plain(op));
-    match words {
+fn operation(tokens: &[&str]) -> Result<OpTemplate, String> {
+    let plain = |op| Ok(OpTemplate::Plain(op));
+    match tokens {
         ["read", key] => plain(RegisterOp::Read.on(*key)),
         ["write", key, to] => plain(RegisterOp::Write(value(to)).on(*key)),
         ["cas", key, from, to] => plain(RegisterOp::Cas { from: value(from), to: value(to) }.on(*key)),
@@ -294,23 +309,23 @@ fn operation(words: &[&str]) -> Result<What, String> {
         },
         ["elements"] => plain(Op::new(Function::Read, Value::Nil)),
         ["acquire", lock, lease] => plain(LockOp::Acquire { lease_ms: millis(lease)? }.on(*lock)),
-        ["renew", lock, lease] => Ok(What::Renew { lock: lock.to_smolstr(), lease_ms: millis(lease)? }),
-        ["release", lock] => Ok(What::Release { lock: lock.to_smolstr() }),
-        ["access", lock, work] => Ok(What::Access { lock: lock.to_smolstr(), work_ms: millis(work)? }),
-        _ => Err(format!("`{}` is no operation", words.join(" "))),
+        ["renew", lock, lease] => Ok(OpTemplate::Renew { lock: lock.to_smolstr(), lease_ms: millis(lease)? }),
+        ["release", lock] => Ok(OpTemplate::Release { lock: lock.to_smolstr() }),
+        ["access", lock, work] => Ok(OpTemplate::Access { lock: lock.to_smolstr(), work_ms: millis(work)? }),
+        _ => Err(format!("`{}` is no operation", tokens.join(" "))),
     }
 }
 
 fn expected(text: &str) -> Result<Expected, String> {
-    let mut words: Vec<&str> = text.split_whitespace().collect();
-    let by = match words[..] {
+    let mut tokens: Vec<&str> = text.split_whitespace().collect();
+    let by = match tokens[..] {
         [.., "by", node] => {
-            words.truncate(words.len() - 2);
+            tokens.truncate(tokens.len() - 2);
             Some(node.to_owned())
         }
         _ => None,
     };
-    let (outcome, result) = match words[..] {
+    let (outcome, result) = match tokens[..] {
         [outcome] => (outcome, None),
         [outcome, result] => (outcome, Some(result.to_owned())),
         _ => return Err(format!("`{}`: expected is `ok`, `fail` or `info`, and perhaps one word more", text.trim())),
@@ -326,7 +341,7 @@ fn expected(text: &str) -> Result<Expected, String> {
 
 /// Carries out a script.
 struct Scripted {
-    lines: Vec<Line>,
+    lines: Vec<ScriptLine>,
     ended: Vec<bool>,
     /// The earliest time of the next retry.
     not_before: Duration,
@@ -335,41 +350,41 @@ struct Scripted {
 }
 
 impl Scripted {
-    fn present(&self, slot: usize) -> Option<usize> {
+    fn current_line(&self, slot: usize) -> Option<usize> {
         (0..self.lines.len()).find(|line| self.lines[*line].slot == slot && !self.ended[*line])
     }
 }
 
 impl Generator for Scripted {
-    fn next(&mut self, who: Slot, now: Duration) -> Next {
-        let Some(at) = self.present(who.index) else { return Next::Done };
+    fn next(&mut self, slot: Slot, now: Duration) -> Next {
+        let Some(at) = self.current_line(slot.index) else { return Next::Done };
         let line = &self.lines[at];
         let begins = match line.at {
             Some(time) => time,
             None if self.ended[..at].iter().all(|ended| *ended) => Duration::ZERO,
-            None => now + AGAIN,
+            None => now + POLL_INTERVAL,
         };
         let begins = if line.until { begins.max(self.not_before) } else { begins };
         if begins > now {
             return Next::Wait(begins);
         }
-        let token = |lock: &SmolStr| self.tokens.get(&(who.index, lock.clone())).copied().unwrap_or_default();
-        Next::Op(match &line.what {
-            What::Plain(op) => op.clone(),
-            What::Renew { lock, lease_ms } => LockOp::Renew { token: token(lock), lease_ms: *lease_ms }.on(lock),
-            What::Release { lock } => LockOp::Release { token: token(lock) }.on(lock),
-            What::Access { lock, work_ms } => LockOp::Access { token: token(lock), work_ms: *work_ms }.on(lock),
+        let token = |lock: &SmolStr| self.tokens.get(&(slot.index, lock.clone())).copied().unwrap_or_default();
+        Next::Op(match &line.template {
+            OpTemplate::Plain(op) => op.clone(),
+            OpTemplate::Renew { lock, lease_ms } => LockOp::Renew { token: token(lock), lease_ms: *lease_ms }.on(lock),
+            OpTemplate::Release { lock } => LockOp::Release { token: token(lock) }.on(lock),
+            OpTemplate::Access { lock, work_ms } => LockOp::Access { token: token(lock), work_ms: *work_ms }.on(lock),
         })
     }
 
-    fn completed(&mut self, who: Slot, completion: &Completion, now: Duration) {
-        let Some(at) = self.present(who.index) else { return };
+    fn completed(&mut self, slot: Slot, completion: &Completion, now: Duration) {
+        let Some(at) = self.current_line(slot.index) else { return };
         if let (Function::Acquire, Outcome::Ok, Some(lock), Some(token)) =
             (&completion.op.f, completion.outcome, completion.op.key_text(), completion.result.as_u64())
         {
-            self.tokens.insert((who.index, lock.clone()), token);
+            self.tokens.insert((slot.index, lock.clone()), token);
         }
-        self.ended[at] = self.lines[at].is_over(completion);
-        self.not_before = now + AGAIN;
+        self.ended[at] = self.lines[at].is_finished(completion);
+        self.not_before = now + POLL_INTERVAL;
     }
 }

@@ -49,7 +49,7 @@ fn hangup_is_ignored() -> bool {
 }
 
 /// Spawns a thread that calls `on_signal` for each signal, with the number received so far.
-pub fn watch(mut heard: impl FnMut(u32) + Send + 'static) -> Result<(), Failure> {
+pub fn watch(mut on_signal: impl FnMut(u32) + Send + 'static) -> Result<(), Failure> {
     let failure = |e| Failure::infrastructure("can't handle signals", e);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(failure)?;
     let mut signals = {
@@ -60,7 +60,7 @@ pub fn watch(mut heard: impl FnMut(u32) + Send + 'static) -> Result<(), Failure>
         runtime.block_on(async {
             for count in 1.. {
                 signals.next().await;
-                heard(count);
+                on_signal(count);
             }
         });
     };

@@ -5,15 +5,15 @@ pub mod trace;
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use duress_adapter::{Kit, Simulated};
-use duress_checker_api::Judge;
+use duress_adapter::{SimulatedTarget, TargetAdapter};
+use duress_checker_api::Checker;
 use duress_core::history::{Event, Host, Time, jsonl};
-use duress_health::faults::FaultsProven;
+use duress_health::faults::FaultsVerified;
 use duress_health::service_level::ServiceLevel;
 use duress_health::stats::Stats;
-use duress_hunt::{Case, Done, Selected, Simulator, Step, What};
+use duress_hunt::{Case, CaseRunner, ExecutedOp, FilteredGenerator, TraceEvent, TraceStep};
 use duress_scenario::Scenario;
-use duress_sim::{Clients, Happening, SimRun, World};
+use duress_sim::{Clients, SimEvent, SimRun, Simulator};
 use duress_target_api::NodeId;
 use duress_workload_api::Generator;
 use smol_str::ToSmolStr;
@@ -25,115 +25,120 @@ use crate::{Engine, Failure, RunDir, assemble};
 pub const SIM: &str = "sim";
 
 /// A simulator, and the nodes of each target that it has run. Their allocations are reused between runs.
-struct Simulations {
+struct SimRunner {
     engine: Engine,
-    world: World,
-    machines: BTreeMap<&'static str, Box<dyn Simulated>>,
+    world: Simulator,
+    machines: BTreeMap<&'static str, Box<dyn SimulatedTarget>>,
 }
 
 /// A simulator for every target that can be simulated.
-pub fn simulator(engine: &Engine) -> Box<dyn Simulator> {
-    Box::new(Simulations::new(engine))
+pub fn simulator(engine: &Engine) -> Box<dyn CaseRunner> {
+    Box::new(SimRunner::new(engine))
 }
 
-type Watcher<'a> = Option<&'a mut dyn FnMut(Step)>;
+type Watcher<'a> = Option<&'a mut dyn FnMut(TraceStep)>;
 
-impl Simulations {
-    fn new(engine: &Engine) -> Simulations {
-        Simulations { engine: engine.clone(), world: World::default(), machines: BTreeMap::new() }
+impl SimRunner {
+    fn new(engine: &Engine) -> SimRunner {
+        SimRunner { engine: engine.clone(), world: Simulator::default(), machines: BTreeMap::new() }
     }
 
-    fn carry_out(&mut self, case: &Case, generator: &mut dyn Generator, watch: Watcher<'_>) -> SimRun {
+    fn run_case(&mut self, case: &Case, generator: &mut dyn Generator, watch: Watcher<'_>) -> SimRun {
         let target = &case.scenario.target;
         let facts = target.facts();
         let clients =
             Clients { policy: assemble::policy(&case.scenario), sticky: facts.sticky, has_log: facts.has_log };
         let machines = self.machines.entry(target.kind()).or_insert_with(|| {
             // The caller has checked that the target is registered and can be simulated.
-            let kit =
-                self.engine.target(target.kind()).and_then(Kit::machines).expect("a target that can be simulated");
-            kit.simulated()
+            let adapter = self
+                .engine
+                .target(target.kind())
+                .and_then(TargetAdapter::machines)
+                .expect("a target that can be simulated");
+            adapter.simulated()
         });
-        let fleet = machines.fleet(target.options(), case.seed().derive("target").0, clients);
+        let nodes = machines.fleet(target.options(), case.seed().derive("target").0, clients);
         let plan = case.plan(clients.policy.timeout);
         match watch {
-            None => self.world.run(fleet, &plan, generator),
+            None => self.world.run(nodes, &plan, generator),
             Some(watch) => {
-                let mut watcher = |at: Time, what: Happening<'_>| watch(step(&plan.course.nodes, at, what));
-                self.world.run_watched(fleet, &plan, generator, &mut watcher)
+                let mut watcher = |at: Time, event: SimEvent<'_>| watch(step(&plan.config.nodes, at, event));
+                self.world.run_watched(nodes, &plan, generator, &mut watcher)
             }
         }
     }
 }
 
 /// The operations of a case.
-fn operations<'a>(engine: &Engine, case: &'a Case) -> Selected<'a, Box<dyn Generator>> {
+fn operations<'a>(engine: &Engine, case: &'a Case) -> FilteredGenerator<'a, Box<dyn Generator>> {
     let generator = assemble::generator(engine, &case.scenario, case.seed());
-    Selected::new(generator, &case.operations, case.scenario.workload.concurrency().into())
+    FilteredGenerator::new(generator, &case.operations, case.scenario.workload.concurrency().into())
 }
 
 /// Simulates a case with a custom generator.
 pub fn scripted(engine: &Engine, case: &Case, generator: &mut dyn Generator) -> SimRun {
-    Simulations::new(engine).carry_out(case, generator, None)
+    SimRunner::new(engine).run_case(case, generator, None)
 }
 
 /// The longest message that is shown, in characters.
-const SHOWN: usize = 160;
+const MAX_MESSAGE_CHARS: usize = 160;
 
-fn shown(message: &dyn std::fmt::Debug) -> String {
-    format!("{message:?}").chars().take(SHOWN).collect()
+fn format_message(message: &dyn std::fmt::Debug) -> String {
+    format!("{message:?}").chars().take(MAX_MESSAGE_CHARS).collect()
 }
 
-fn step(nodes: &[Host], at: Time, what: Happening<'_>) -> Step {
+fn step(nodes: &[Host], at: Time, event: SimEvent<'_>) -> TraceStep {
     let name = |node: NodeId| nodes.get(usize::from(node.0)).cloned().unwrap_or_else(|| node.to_smolstr());
-    let local = |node: NodeId, what: String| What::At { node: name(node), what };
-    let what = match what {
-        Happening::Started { node, records } => local(node, format!("starts with {records} records on its disk")),
-        Happening::Sent { from, to, message } => What::Sent { from: name(from), to: name(to), message: shown(message) },
-        Happening::Received { from, to, message } => {
-            What::Received { from: name(from), to: name(to), message: shown(message) }
+    let local = |node: NodeId, event: String| TraceEvent::Local { node: name(node), event };
+    let event = match event {
+        SimEvent::Started { node, records } => local(node, format!("starts with {records} records on its disk")),
+        SimEvent::Sent { from, to, message } => {
+            TraceEvent::Sent { from: name(from), to: name(to), message: format_message(message) }
         }
-        Happening::Lost { from, to, messages } => What::Lost { from: name(from), to: name(to), messages },
-        Happening::Timer { node, timer } => local(node, format!("timer {timer:?}")),
-        Happening::Synced { node, through } => local(node, format!("has synced up to {through}")),
-        Happening::Request { node, request } => local(node, format!("is asked {}", shown(request))),
-        Happening::Answer { node, response } => local(node, format!("answers {}", shown(response))),
-        Happening::Down { node } => local(node, "is down".into()),
+        SimEvent::Received { from, to, message } => {
+            TraceEvent::Received { from: name(from), to: name(to), message: format_message(message) }
+        }
+        SimEvent::Lost { from, to, messages } => TraceEvent::Lost { from: name(from), to: name(to), messages },
+        SimEvent::Timer { node, timer } => local(node, format!("timer {timer:?}")),
+        SimEvent::Synced { node, through } => local(node, format!("has synced up to {through}")),
+        SimEvent::Request { node, request } => local(node, format!("is asked {}", format_message(request))),
+        SimEvent::Answer { node, response } => local(node, format!("answers {}", format_message(response))),
+        SimEvent::Down { node } => local(node, "is down".into()),
     };
-    Step { at, what }
+    TraceStep { at, event }
 }
 
-impl Simulator for Simulations {
+impl CaseRunner for SimRunner {
     fn simulate(&mut self, case: &Case) -> SimRun {
-        self.carry_out(case, &mut operations(&self.engine, case), None)
+        self.run_case(case, &mut operations(&self.engine, case), None)
     }
 
-    fn operations(&mut self, case: &Case) -> Vec<Done> {
-        let mut done = Vec::new();
-        let run = self.carry_out(case, &mut operations(&self.engine, case).noting(&mut done), None);
+    fn operations(&mut self, case: &Case) -> Vec<ExecutedOp> {
+        let mut executed = Vec::new();
+        let run = self.run_case(case, &mut operations(&self.engine, case).with_log(&mut executed), None);
         self.recycle(run);
-        done
+        executed
     }
 
-    fn traced(&mut self, case: &Case, watch: &mut dyn FnMut(Step)) -> SimRun {
-        self.carry_out(case, &mut operations(&self.engine, case), Some(watch))
+    fn traced(&mut self, case: &Case, watch: &mut dyn FnMut(TraceStep)) -> SimRun {
+        self.run_case(case, &mut operations(&self.engine, case), Some(watch))
     }
 
     fn recycle(&mut self, run: SimRun) {
         self.world.recycle(run);
     }
 
-    fn checkers(&self, scenario: &Scenario) -> Vec<Box<dyn Judge>> {
+    fn checkers(&self, scenario: &Scenario) -> Vec<Box<dyn Checker>> {
         let mut checkers = assemble::checkers(&self.engine, scenario, None);
-        checkers.retain(|checker| judges_the_target(checker.as_ref()));
+        checkers.retain(|checker| applies_in_hunts(checker.as_ref()));
         checkers
     }
 }
 
 /// Whether a checker applies in hunts. Simulated faults need no verification, and a hunt's runs are too short and too
 /// faulty for statistics or service levels.
-fn judges_the_target(checker: &dyn Judge) -> bool {
-    let others: [&dyn Judge; 3] = [&FaultsProven, &Stats { min_ok: 0 }, &ServiceLevel::default()];
+fn applies_in_hunts(checker: &dyn Checker) -> bool {
+    let others: [&dyn Checker; 3] = [&FaultsVerified, &Stats { min_ok: 0 }, &ServiceLevel::default()];
     others.iter().all(|other| other.name() != checker.name())
 }
 
@@ -147,7 +152,7 @@ pub(crate) fn write_history(path: &Path, events: &[Event]) -> Result<(), Failure
 }
 
 /// Writes a run's history and trace hash into its directory.
-pub fn keep(run: &SimRun, directory: &RunDir) -> Result<(), Failure> {
+pub fn store(run: &SimRun, directory: &RunDir) -> Result<(), Failure> {
     write_history(&directory.history(), &run.events)?;
     trace::store(run, directory).map_err(|e| Failure::infrastructure("can't write the trace hash", e))
 }

@@ -29,18 +29,18 @@ struct Stopwatch(Instant, Option<Duration>);
 
 impl Stopwatch {
     fn start() -> Stopwatch {
-        Stopwatch(Instant::now(), on_processor())
+        Stopwatch(Instant::now(), cpu_time())
     }
 
     fn read(&self) -> Duration {
-        match (self.1, on_processor()) {
+        match (self.1, cpu_time()) {
             (Some(before), Some(now)) if now > before => now - before,
             _ => self.0.elapsed(),
         }
     }
 }
 
-fn on_processor() -> Option<Duration> {
+fn cpu_time() -> Option<Duration> {
     let text = std::fs::read_to_string("/proc/self/schedstat").ok()?;
     text.split(' ').next()?.parse().ok().map(Duration::from_nanos)
 }

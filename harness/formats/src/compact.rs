@@ -3,21 +3,25 @@
 use std::io::{self, Read};
 
 use crate::error::ReadError;
-use crate::fast_path::{self, Attempt, Parsed};
+use crate::fast_path::{self, FastPathAttempt, PackedParts};
 use crate::{Options, read_again, read_from};
 
-pub use duress_core::history::packed::{Compact, Counts, Outline, Row, Table, Verb};
+pub use duress_core::history::packed::{CompactHistory, Counts, OperationOutline, Row, Table, Verb};
 
 /// Opens an input a second time.
 pub type Reopen<'r> = &'r dyn Fn() -> io::Result<Box<dyn Read + 'r>>;
 
-/// Reads a history, compressed or not. The result [expands](Compact::expanded) to that of [`read_from`].
+/// Reads a history, compressed or not. The result [expands](CompactHistory::expanded) to that of [`read_from`].
 ///
 /// The fast path may give up late. Without `reopen`, the text is therefore kept in memory until it is read.
 ///
 /// # Errors
 /// As for [`read_from`].
-pub fn read<'r>(from: impl Read + 'r, reopen: Option<Reopen<'r>>, options: &Options) -> Result<Compact, ReadError> {
+pub fn read<'r>(
+    from: impl Read + 'r,
+    reopen: Option<Reopen<'r>>,
+    options: &Options,
+) -> Result<CompactHistory, ReadError> {
     read_in_blocks(fast_path::BLOCK, Box::new(from), reopen, options)
 }
 
@@ -26,10 +30,10 @@ pub(crate) fn read_in_blocks<'r>(
     from: Box<dyn Read + 'r>,
     reopen: Option<Reopen<'r>>,
     options: &Options,
-) -> Result<Compact, ReadError> {
-    let Attempt { parsed, text, is_spent } = fast_path::attempt(size, from, options, reopen.is_none())?;
-    if let Some(Parsed { sample, counts, form }) = parsed {
-        return Ok(Compact::packed(sample, counts, form));
+) -> Result<CompactHistory, ReadError> {
+    let FastPathAttempt { parsed, text, is_spent } = fast_path::attempt(size, from, options, reopen.is_none())?;
+    if let Some(PackedParts { sample, counts, form }) = parsed {
+        return Ok(CompactHistory::packed(sample, counts, form));
     }
     let unreadable = |error| ReadError { line: 0, column: 0, message: format!("can't read the history: {error}") };
     let history = match reopen.filter(|_| is_spent) {
@@ -39,5 +43,5 @@ pub(crate) fn read_in_blocks<'r>(
         }
         None => read_again(text, options),
     };
-    history.map(Compact::from)
+    history.map(CompactHistory::from)
 }

@@ -1,6 +1,6 @@
 //! Statements by which a converted file overrides the default conventions of its format.
 
-use duress_core::history::{Conventions, Failed, Format, Imported, NilRead, Value};
+use duress_core::history::{Conventions, FailureSemantics, Format, Imported, NilRead, Value};
 
 use crate::Options;
 
@@ -9,7 +9,7 @@ const CUT_SHORT_COMMENT: &str = "; duress: cut short";
 const NIL_READ_FIELD: &str = ",\"nil-read\":\"unknown\"";
 const CUT_SHORT_FIELD: &str = ",\"cut-short\":true";
 
-/// Whether a JSON field is one that [`Stated`] writes.
+/// Whether a JSON field is one that [`FileDirectives`] writes.
 pub(crate) fn is_statement(name: &str) -> bool {
     matches!(name, "nil-read" | "cut-short")
 }
@@ -17,52 +17,56 @@ pub(crate) fn is_statement(name: &str) -> bool {
 /// Whether the start of a text overrides its format's defaults, or says that its run was cut short.
 pub fn states_conventions(text: &[u8]) -> bool {
     let start = String::from_utf8_lossy(text);
-    [Format::Edn, Format::Json].into_iter().any(|format| Stated::of(format, &start) != Stated::default())
+    [Format::Edn, Format::Json]
+        .into_iter()
+        .any(|format| FileDirectives::parse(format, &start) != FileDirectives::default())
 }
 
 /// Facts that a file states about itself: in leading comments (EDN), or in fields of its first entry (JSON).
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct Stated {
+pub(crate) struct FileDirectives {
     conventions: Option<Conventions>,
     cut_short: bool,
 }
 
-impl Stated {
+impl FileDirectives {
     /// Reads the statements at the start of a text.
-    pub(crate) fn of(format: Format, text: &str) -> Stated {
-        let mut stated = Stated::default();
+    pub(crate) fn parse(format: Format, text: &str) -> FileDirectives {
+        let mut directives = FileDirectives::default();
         match format {
             Format::Edn | Format::Porcupine => {
                 for line in text.lines().take_while(|line| line.starts_with(';')) {
                     let mut all = [NilRead::Unset, NilRead::Unknown].into_iter().flat_map(|nil_read| {
-                        [Failed::Assert, Failed::Drop].map(|failed| Conventions { nil_read, failed })
+                        [FailureSemantics::Assert, FailureSemantics::Drop]
+                            .map(|failed| Conventions { nil_read, failed })
                     });
-                    stated.conventions = stated.conventions.or(all.find(|conventions| comment(*conventions) == line));
-                    stated.cut_short |= line == CUT_SHORT_COMMENT;
+                    directives.conventions =
+                        directives.conventions.or(all.find(|conventions| comment(*conventions) == line));
+                    directives.cut_short |= line == CUT_SHORT_COMMENT;
                 }
             }
             Format::Json => {
                 let first = text.lines().next().unwrap_or_default();
-                stated.conventions = first.contains(NIL_READ_FIELD).then(|| Conventions::of(Format::Edn));
-                stated.cut_short = first.contains(CUT_SHORT_FIELD);
+                directives.conventions = first.contains(NIL_READ_FIELD).then(|| Conventions::for_format(Format::Edn));
+                directives.cut_short = first.contains(CUT_SHORT_FIELD);
             }
             _ => {}
         }
-        stated
+        directives
     }
 
     /// The statements that keep a history's meaning in a format, as far as the format has them.
-    pub(crate) fn needed(history: &Imported, format: Format) -> Stated {
+    pub(crate) fn needed(history: &Imported, format: Format) -> FileDirectives {
         let implied = Conventions::for_operations(format, &history.operations);
-        let reads_nil = || history.operations.iter().any(|o| o.op.f.reads() && o.result == Some(Value::Nil));
-        let is_knossos = history.conventions == Conventions::of(Format::Edn);
+        let reads_nil = || history.operations.iter().any(|o| o.op.f.is_read() && o.result == Some(Value::Nil));
+        let is_knossos = history.conventions == Conventions::for_format(Format::Edn);
         let differs = history.conventions != implied
             && match format {
                 Format::Edn => !is_knossos || reads_nil(),
                 Format::Json => is_knossos && reads_nil(),
                 _ => false,
             };
-        Stated { conventions: differs.then_some(history.conventions), cut_short: history.is_cut_short() }
+        FileDirectives { conventions: differs.then_some(history.conventions), cut_short: history.is_cut_short() }
     }
 
     /// The conventions that a reader will use.
@@ -93,6 +97,6 @@ impl Stated {
 
 fn comment(conventions: Conventions) -> String {
     let nil = if conventions.nil_read == NilRead::Unset { "unset" } else { "unknown" };
-    let failed = if conventions.failed == Failed::Assert { "assert" } else { "drop" };
+    let failed = if conventions.failed == FailureSemantics::Assert { "assert" } else { "drop" };
     format!("{COMMENT}nil-read {nil}, failed {failed}")
 }

@@ -36,7 +36,7 @@ pub fn detect(bytes: &[u8]) -> Format {
     match (rest.first(), inner) {
         (Some(b'{' | b'['), [b'{', fields @ ..]) if fields.trim_ascii_start().first() == Some(&b'"') => {
             match rest.first() {
-                Some(b'{') if is_own(rest) => Format::JsonLines,
+                Some(b'{') if is_native(rest) => Format::JsonLines,
                 _ if is_record(&names(inner)) => Format::Records,
                 _ => Format::Json,
             }
@@ -117,7 +117,7 @@ fn names(text: &[u8]) -> Vec<&str> {
 }
 
 /// Whether the first line is a native event that cannot be an operation map.
-fn is_own(text: &[u8]) -> bool {
+fn is_native(text: &[u8]) -> bool {
     let line = text.split(|b| matches!(b, b'\n' | b'\r')).next().unwrap_or_default();
     [&b"\"header\""[..], b"\"complete\"", b"\"fault\"", b"\"evidence\"", b"\"observation\"", b"\"phase\""]
         .iter()

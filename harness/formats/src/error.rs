@@ -4,22 +4,22 @@ use thiserror::Error;
 
 /// A position in the input.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Place {
+pub(crate) struct TextPosition {
     /// Starts at 1.
     pub(crate) line: usize,
     /// In characters, starting at 1.
     pub(crate) column: usize,
 }
 
-impl Place {
+impl TextPosition {
     /// The position after `text`, which starts at `self`.
-    pub(crate) fn after(self, text: &[u8]) -> Place {
+    pub(crate) fn after(self, text: &[u8]) -> TextPosition {
         let newlines = count(text, |byte| byte == b'\n');
         if newlines == 0 {
-            return Place { line: self.line, column: self.column + characters(text) };
+            return TextPosition { line: self.line, column: self.column + characters(text) };
         }
         let line_start = text.iter().rposition(|b| *b == b'\n').map_or(0, |at| at + 1);
-        Place { line: self.line + newlines, column: characters(&text[line_start..]) + 1 }
+        TextPosition { line: self.line + newlines, column: characters(&text[line_start..]) + 1 }
     }
 
     pub(crate) fn error(self, message: impl Into<String>) -> ReadError {

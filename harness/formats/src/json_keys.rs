@@ -7,17 +7,17 @@ use duress_core::history::{Operation, Value};
 use smol_str::SmolStr;
 
 /// Whether a value contains a map.
-pub(crate) fn has_some(value: &Value) -> bool {
+pub(crate) fn contains_map(value: &Value) -> bool {
     match value {
         Value::Map(_) => true,
-        Value::Vector(items) => items.iter().any(has_some),
+        Value::Vector(items) => items.iter().any(contains_map),
         _ => false,
     }
 }
 
 /// Converts keyword keys to strings if they also occur as strings.
 pub(crate) fn unify(operations: &mut [Operation]) {
-    let texts = in_both_ways(operations);
+    let texts = ambiguous_keys(operations);
     if texts.is_empty() {
         return;
     }
@@ -28,7 +28,7 @@ pub(crate) fn unify(operations: &mut [Operation]) {
 }
 
 /// The keyword keys that also occur as strings. O(n).
-pub(crate) fn in_both_ways(operations: &[Operation]) -> HashSet<SmolStr> {
+pub(crate) fn ambiguous_keys(operations: &[Operation]) -> HashSet<SmolStr> {
     let all = || operations.iter().flat_map(|o| [o.op.key.as_ref(), Some(&o.op.value), o.result.as_ref()]).flatten();
     let (mut names, mut texts) = (HashSet::new(), HashSet::new());
     all().for_each(|value| collect_names(value, &mut names));

@@ -37,8 +37,8 @@ mod writers;
 
 pub use duress_core::history::syntax::{MAX_DEPTH, MAX_DIGITS};
 pub use duress_core::history::{
-    Account, Conventions, Converted, Failed, Format, Function, Imported, Known, Moment, Name, NemesisEntry, NilRead,
-    Operation, Remark, Value,
+    Conventions, ConvertedEvents, FailureSemantics, Format, Function, ImportMetadata, ImportNote, Imported,
+    KnownEffect, Moment, NemesisEntry, NilRead, Operation, ProcessName, Value,
 };
 
 pub use self::conventions::states_conventions;
@@ -50,4 +50,4 @@ pub use self::merge::merge;
 pub use self::options::{Keys, Options, Order};
 pub use self::read::{read, read_again, read_from};
 pub use self::record::{Columns, Field};
-pub use self::writers::{Loss, header_lines, losses, write};
+pub use self::writers::{ConversionLoss, header_lines, losses, write};

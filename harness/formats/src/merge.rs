@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use duress_core::history::{Format, Imported, Name, NilRead, Operation, Process, Value};
+use duress_core::history::{Format, Imported, NilRead, Operation, Process, ProcessName, Value};
 
-use crate::timestamp::Fineness;
+use crate::timestamp::TimeResolution;
 use crate::{json_keys, pairing};
 
 /// Merges `(file name, history)` pairs by timestamp. Processes of different files are always distinct; renumbered ones
@@ -14,39 +14,39 @@ use crate::{json_keys, pairing};
 /// If an entry has no time, or the files have different conventions. The message gives the location.
 pub fn merge(histories: Vec<(String, Imported)>) -> Result<Imported, String> {
     let mut histories = histories.into_iter();
-    let Some((first, mut whole)) = histories.next() else {
+    let Some((first, mut merged)) = histories.next() else {
         return Err("there is no history to be put together".into());
     };
-    unmark(&mut whole);
+    clear_final_marker(&mut merged);
     // Track the processes of each file, to attribute errors to it.
-    let mut taken: BTreeSet<u64> = processes(&whole);
-    let mut names: Vec<Name> = std::mem::take(&mut whole.account.names);
+    let mut taken: BTreeSet<u64> = processes(&merged);
+    let mut names: Vec<ProcessName> = std::mem::take(&mut merged.account.names);
     let mut files = vec![(first.clone(), taken.clone())];
     for (file, mut history) in histories {
-        if !history.events.is_empty() || !whole.events.is_empty() {
+        if !history.events.is_empty() || !merged.events.is_empty() {
             return Err(format!("{file}: a run of ours has all its clients in one history; it can't be put together"));
         }
         // One client's log may have only reads, and so look like a history of registers.
-        if history.format == whole.format && history.conventions.nil_read != whole.conventions.nil_read {
-            (whole.conventions.nil_read, history.conventions.nil_read) = (NilRead::Unset, NilRead::Unset);
+        if history.format == merged.format && history.conventions.nil_read != merged.conventions.nil_read {
+            (merged.conventions.nil_read, history.conventions.nil_read) = (NilRead::Unset, NilRead::Unset);
         }
-        whole.truncated |= history.truncated;
-        if history.conventions != whole.conventions {
+        merged.truncated |= history.truncated;
+        if history.conventions != merged.conventions {
             return Err(format!(
                 "{first} and {file} mean different things by a read of nil or by a failure; say which is right by \
                  --nil-read and --failed"
             ));
         }
-        if history.independent != whole.independent && !history.operations.is_empty() {
+        if history.independent != merged.independent && !history.operations.is_empty() {
             return Err(format!(
                 "the values of one of {first} and {file} are [key value] tuples, those of the other are not; say \
                  which is right by --keys"
             ));
         }
-        unmark(&mut history);
-        let finest = Fineness(whole.account.thousandths.max(history.account.thousandths));
-        for part in [&mut whole, &mut history] {
-            refine(part, finest).ok_or_else(|| format!("the times of {first} and {file} have different units"))?;
+        clear_final_marker(&mut history);
+        let finest = TimeResolution(merged.account.thousandths.max(history.account.thousandths));
+        for part in [&mut merged, &mut history] {
+            rescale(part, finest).ok_or_else(|| format!("the times of {first} and {file} have different units"))?;
         }
         let mut next = taken.last().map_or(0, |last| last + 1);
         let mut numbers = std::collections::BTreeMap::new();
@@ -56,7 +56,7 @@ pub fn merge(histories: Vec<(String, Imported)>) -> Result<Imported, String> {
             next = next.max(number + 1);
             if let Some(name) = own.or((number != process).then(|| Value::Text(format!("{process} of {file}").into())))
             {
-                names.push(Name { process: Process(number), name });
+                names.push(ProcessName { process: Process(number), name });
             }
             numbers.insert(process, number);
         }
@@ -64,34 +64,34 @@ pub fn merge(histories: Vec<(String, Imported)>) -> Result<Imported, String> {
         files.push((file, numbers.values().copied().collect()));
         for operation in &mut history.operations {
             operation.process = Process(numbers[&operation.process.0]);
-            operation.invoked.index += whole.entries;
-            operation.completed.iter_mut().for_each(|moment| moment.index += whole.entries);
+            operation.invoked.index += merged.entries;
+            operation.completed.iter_mut().for_each(|moment| moment.index += merged.entries);
         }
-        history.nemesis.iter_mut().for_each(|entry| entry.at.index += whole.entries);
-        whole.entries += history.entries;
-        whole.operations.append(&mut history.operations);
-        whole.nemesis.append(&mut history.nemesis);
-        whole.account.excerpt |= history.account.excerpt;
-        whole.account.before.extend(history.account.before.iter().map(|process| Process(numbers[&process.0])));
+        history.nemesis.iter_mut().for_each(|entry| entry.at.index += merged.entries);
+        merged.entries += history.entries;
+        merged.operations.append(&mut history.operations);
+        merged.nemesis.append(&mut history.nemesis);
+        merged.account.excerpt |= history.account.excerpt;
+        merged.account.before.extend(history.account.before.iter().map(|process| Process(numbers[&process.0])));
         for remark in history.account.remarks {
-            match whole.account.remarks.iter_mut().find(|known| known.what == remark.what) {
+            match merged.account.remarks.iter_mut().find(|known| known.what == remark.what) {
                 Some(known) => known.count += remark.count,
-                None => whole.account.remarks.push(remark),
+                None => merged.account.remarks.push(remark),
             }
         }
     }
-    whole.account.before.sort_unstable();
+    merged.account.before.sort_unstable();
     names.sort_by_key(|name| name.process);
-    whole.account.names = names;
-    if matches!(whole.format, Format::Json | Format::Records) {
-        json_keys::unify(&mut whole.operations);
+    merged.account.names = names;
+    if matches!(merged.format, Format::Json | Format::Records) {
+        json_keys::unify(&mut merged.operations);
     }
     // Session histories have no times to order by.
     let untimed = |operation: &Operation| operation.completed.is_none() && operation.invoked.time_ns.is_none();
-    if !whole.operations.is_empty() && whole.operations.iter().all(untimed) {
-        return Ok(whole);
+    if !merged.operations.is_empty() && merged.operations.iter().all(untimed) {
+        return Ok(merged);
     }
-    let times = whole.operations.iter().flat_map(|operation| {
+    let times = merged.operations.iter().flat_map(|operation| {
         let ends = [Some(operation.invoked), operation.completed].into_iter().flatten();
         ends.map(|moment| (operation.process.0, moment))
     });
@@ -102,12 +102,12 @@ pub fn merge(histories: Vec<(String, Imported)>) -> Result<Imported, String> {
             moment.line
         ));
     }
-    pairing::order_by_time(&mut whole).map_err(|error| format!("line {}: {}", error.line, error.message))?;
-    Ok(whole)
+    pairing::order_by_time(&mut merged).map_err(|error| format!("line {}: {}", error.line, error.message))?;
+    Ok(merged)
 }
 
 /// Drops the marker of final operations, with a note: it may not hold across files.
-fn unmark(history: &mut Imported) {
+fn clear_final_marker(history: &mut Imported) {
     if let Some(first) = history.operations.iter().find(|operation| history.is_final(operation.invoked)) {
         history.account.remark("files whose marks of final operations (:final?) are left out", first.invoked.line);
     }
@@ -115,10 +115,10 @@ fn unmark(history: &mut Imported) {
 }
 
 /// Rescales a history's times to a finer unit.
-fn refine(history: &mut Imported, finest: Fineness) -> Option<()> {
-    let factor = finest.factor(Fineness(history.account.thousandths));
+fn rescale(history: &mut Imported, finest: TimeResolution) -> Option<()> {
+    let factor = finest.factor(TimeResolution(history.account.thousandths));
     history.account.thousandths = finest.0;
-    pairing::recount(history.operations.iter_mut(), &mut history.nemesis, factor)
+    pairing::rescale_times(history.operations.iter_mut(), &mut history.nemesis, factor)
 }
 
 fn processes(history: &Imported) -> BTreeSet<u64> {

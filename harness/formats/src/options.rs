@@ -1,6 +1,6 @@
 //! Options for reading a history.
 
-use duress_core::history::{Failed, Format, NilRead};
+use duress_core::history::{FailureSemantics, Format, NilRead};
 
 use crate::Columns;
 
@@ -36,7 +36,7 @@ pub struct Options {
     /// The meaning of a read of `nil`.
     pub nil_read: Option<NilRead>,
     /// The meaning of a failure.
-    pub failed: Option<Failed>,
+    pub failed: Option<FailureSemantics>,
     /// Whether values carry a key.
     pub keys: Keys,
     /// Explicit mappings for fields or columns whose names are not recognized.

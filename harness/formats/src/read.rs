@@ -32,7 +32,7 @@ fn read_text(text: Box<dyn Read + '_>, options: &Options) -> Result<Imported, Re
     let format = match options.format {
         Some(format) => format,
         // A column mapping implies a record format.
-        None if options.columns.are_of_records() => match found() {
+        None if options.columns.implies_records() => match found() {
             Format::Json | Format::Records | Format::JsonLines => Format::Records,
             _ => Format::Csv,
         },
@@ -46,13 +46,13 @@ fn read_text(text: Box<dyn Read + '_>, options: &Options) -> Result<Imported, Re
         history.account.excerpt = options.excerpt;
         return Ok(history);
     }
-    let stated = conventions::Stated::of(format, source.window());
+    let stated = conventions::FileDirectives::parse(format, source.window());
     let mut pairing = pairing::Pairing::default();
     if options.excerpt {
-        pairing.is_excerpt();
+        pairing.set_excerpt();
     }
     if options.order == Order::Time {
-        pairing.is_by_time();
+        pairing.set_order_by_time();
     }
     match format {
         Format::JsonLines => events::read(&mut source, &mut pairing)?,
@@ -64,11 +64,11 @@ fn read_text(text: Box<dyn Read + '_>, options: &Options) -> Result<Imported, Re
         Format::Csv => csv::read(&mut source, &options.columns, &mut pairing)?,
         Format::Intervals => intervals::read(&mut source, &mut pairing)?,
         Format::Calls => calls::read(&mut source, &mut pairing)?,
-        Format::JepsenLog => jepsen_log::read(&mut source, jepsen_log::Columns::Marked, &mut pairing)?,
-        Format::HistoryText => jepsen_log::read(&mut source, jepsen_log::Columns::Bare, &mut pairing)?,
+        Format::JepsenLog => jepsen_log::read(&mut source, jepsen_log::LineLayout::Marked, &mut pairing)?,
+        Format::HistoryText => jepsen_log::read(&mut source, jepsen_log::LineLayout::Bare, &mut pairing)?,
         Format::Plume | Format::Sessions | Format::DbCop => {}
     }
-    let mut history = pairing.finish(source.end(), format, Conventions::of(format), options)?;
+    let mut history = pairing.finish(source.end(), format, Conventions::for_format(format), options)?;
     stated.apply(&mut history, options);
     Ok(history)
 }

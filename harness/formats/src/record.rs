@@ -3,12 +3,12 @@
 //! Fields are identified by name or by an explicit mapping ([`Columns`]). The JSON, CSV and interval readers share this
 //! syntax-independent code.
 
-use duress_core::history::conventions::only_gives;
-use duress_core::history::syntax::{Fault, number, quote};
+use duress_core::history::conventions::takes_no_argument;
+use duress_core::history::syntax::{SyntaxError, number, quote};
 use duress_core::history::{Function, Outcome, Value};
 use smol_str::SmolStr;
 
-use crate::timestamp::Stamp;
+use crate::timestamp::ParsedTimestamp;
 
 /// The meaning of a record field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -58,12 +58,12 @@ impl Field {
 
     /// The field that a name means, whatever its case and its separators.
     pub fn named(name: &str) -> Option<Field> {
-        let exact = Field::ALL.into_iter().map(|(field, _)| field).find(|field| field.may_be_called(name));
+        let exact = Field::ALL.into_iter().map(|(field, _)| field).find(|field| field.has_alias(name));
         exact.or_else(|| {
-            // `completed_at`, `start_ms`, `End Time (s)`, `worker_id`
+            // `completed_at`, `start_ms`, `OperationEndpoint Time (s)`, `worker_id`
             let name = normalized(name);
             let has_stem = |field: Field, suffixes: &[&str]| {
-                suffixes.iter().filter_map(|suffix| name.strip_suffix(suffix)).any(|stem| field.may_be_called(stem))
+                suffixes.iter().filter_map(|suffix| name.strip_suffix(suffix)).any(|stem| field.has_alias(stem))
             };
             let times = ["at", "time", "times", "timestamp", "ts", "s", "ms", "us", "ns", "timems", "timeus", "timens"];
             let time = [Field::Call, Field::Return].into_iter().find(|field| has_stem(*field, &times));
@@ -87,10 +87,10 @@ impl Field {
     }
 
     /// Whether `name` is an alias of this field.
-    pub(crate) fn may_be_called(self, name: &str) -> bool {
-        let plain = || name.chars().filter(|c| c.is_alphanumeric()).flat_map(char::to_lowercase);
+    pub(crate) fn has_alias(self, name: &str) -> bool {
+        let letters = || name.chars().filter(|c| c.is_alphanumeric()).flat_map(char::to_lowercase);
         let names = Field::ALL.into_iter().filter(|(field, _)| *field == self).flat_map(|(_, names)| names);
-        names.into_iter().any(|known| plain().eq(known.chars()))
+        names.into_iter().any(|known| letters().eq(known.chars()))
     }
 
     /// The names that users give to fields.
@@ -114,7 +114,7 @@ pub struct Columns(pub Vec<(Field, String)>);
 
 impl Columns {
     /// Whether any mapping implies one record per operation.
-    pub(crate) fn are_of_records(&self) -> bool {
+    pub(crate) fn implies_records(&self) -> bool {
         self.0.iter().any(|(field, _)| *field != Field::Time)
     }
 
@@ -130,25 +130,25 @@ impl Columns {
 
     /// An error message if a mapped column is absent from the first row, `cells`.
     pub(crate) fn missing(&self, cells: &[&str]) -> Option<String> {
-        let there = |column: &str| {
+        let exists = |column: &str| {
             column.is_empty()
                 || cells.contains(&column)
-                || column.parse().is_ok_and(|place| (1..=cells.len()).contains(&place))
+                || column.parse().is_ok_and(|index| (1..=cells.len()).contains(&index))
         };
-        let (_, missing) = self.0.iter().find(|(_, column)| !there(column))?;
+        let (_, missing) = self.0.iter().find(|(_, column)| !exists(column))?;
         Some(format!("there is no column {missing:?}, which --map names; there are {}", cells.join(", ")))
     }
 
     /// The meaning of a field, given its name or zero-based column index.
-    pub(crate) fn field(&self, name: Option<&str>, place: usize) -> Option<Field> {
+    pub(crate) fn field(&self, name: Option<&str>, index: usize) -> Option<Field> {
         let is = |column: &str| match column.parse::<usize>() {
             // Another column may hold that number.
-            Ok(number) if number > 0 && place < usize::MAX - 1 => number == place + 1,
+            Ok(number) if number > 0 && index < usize::MAX - 1 => number == index + 1,
             _ => name == Some(column) && !column.is_empty(),
         };
-        let told = self.0.iter().find(|(_, column)| is(column)).map(|(field, _)| *field);
+        let mapped = self.0.iter().find(|(_, column)| is(column)).map(|(field, _)| *field);
         // An explicit mapping disables name matching for that field.
-        told.or_else(|| name.and_then(Field::named).filter(|field| !self.0.iter().any(|(known, _)| known == field)))
+        mapped.or_else(|| name.and_then(Field::named).filter(|field| !self.0.iter().any(|(known, _)| known == field)))
     }
 }
 
@@ -168,8 +168,8 @@ pub(crate) struct Record {
     pub(crate) result: Value,
     pub(crate) outcome: Outcome,
     pub(crate) error: Option<Value>,
-    pub(crate) call: Stamp,
-    pub(crate) returned: Option<Stamp>,
+    pub(crate) call: ParsedTimestamp,
+    pub(crate) returned: Option<ParsedTimestamp>,
     /// The fields that have a value and no meaning.
     pub(crate) unused: Vec<Unused>,
 }
@@ -178,52 +178,53 @@ pub(crate) struct Record {
 pub(crate) type Unused = (SmolStr, Value, usize);
 
 impl Record {
-    /// Like [`Record::of`], and notes the unused fields. An unused field that looks like the error, outcome or key is
+    /// Like [`Record::kind`], and notes the unused fields. An unused field that looks like the error, outcome or key is
     /// refused, unless the record has that field or `columns` decides it.
     pub(crate) fn with_unused(
         fields: Vec<(Field, Value, usize)>,
         mut unused: Vec<Unused>,
         columns: &Columns,
         at: usize,
-    ) -> Result<Record, Fault> {
+    ) -> Result<Record, SyntaxError> {
         unused.retain(|(_, value, _)| !value.is_nil());
         let is_known = |field: Field| {
             fields.iter().any(|(known, ..)| *known == field || (field, *known) == (Field::Error, Field::Type))
                 || columns.0.iter().any(|(known, _)| *known == field)
         };
-        for (name, _, spot) in &unused {
+        for (name, _, offset) in &unused {
             if let Some(field) = Field::resembled_by(name).filter(|field| !is_known(*field)) {
                 let (name, field) = (quote(name), field.name());
                 let message = format!(
                     "the column {name} may hold the operation's {field}: pass --map {field}={name} if it does, or \
                      --map {field}= to leave it out"
                 );
-                return Err(Fault::new(*spot, message));
+                return Err(SyntaxError::new(*offset, message));
             }
         }
-        Ok(Record { unused, ..Record::of(fields, at)? })
+        Ok(Record { unused, ..Record::kind(fields, at)? })
     }
 
     /// Builds the record at byte `at` from fields and their offsets.
-    pub(crate) fn of(fields: Vec<(Field, Value, usize)>, at: usize) -> Result<Record, Fault> {
-        let take = |field: Field| fields.iter().find(|(of, ..)| *of == field).map(|(_, value, spot)| (value, *spot));
-        for (place, (field, value, spot)) in fields.iter().enumerate() {
+    pub(crate) fn kind(fields: Vec<(Field, Value, usize)>, at: usize) -> Result<Record, SyntaxError> {
+        let take =
+            |field: Field| fields.iter().find(|(kind, ..)| *kind == field).map(|(_, value, offset)| (value, *offset));
+        for (index, (field, value, offset)) in fields.iter().enumerate() {
             // Duplicate errors are harmless, and records ignore entry times.
-            let other = fields[..place].iter().find(|(of, said, _)| of == field && said != value);
-            if let Some((_, said, _)) = other.filter(|_| !matches!(field, Field::Error | Field::Time)) {
+            let other = fields[..index].iter().find(|(kind, previous, _)| kind == field && previous != value);
+            if let Some((_, previous, _)) = other.filter(|_| !matches!(field, Field::Error | Field::Time)) {
                 let name = field.name();
-                let words =
-                    format!("two fields say the {name}: {said} and {value}; --map {name}=… names the right one");
-                return Err(Fault::new(*spot, words));
+                let message =
+                    format!("two fields say the {name}: {previous} and {value}; --map {name}=… names the right one");
+                return Err(SyntaxError::new(*offset, message));
             }
         }
-        let error = fields.iter().find(|(of, value, _)| *of == Field::Error && !is_no_error(value));
+        let error = fields.iter().find(|(kind, value, _)| *kind == Field::Error && !is_no_error(value));
         let error = error.map(|(_, value, _)| value.clone());
         let given = |field: Field| take(field).filter(|(value, _)| !value.is_nil()).map(|(value, _)| value.clone());
-        let missing = |what: &str| {
-            Fault::new(
+        let missing = |description: &str| {
+            SyntaxError::new(
                 at,
-                format!("this record doesn't say {what}; --map says which field does, as in --map f=2,call=5"),
+                format!("this record doesn't say {description}; --map says which field does, as in --map f=2,call=5"),
             )
         };
         let function = match given(Field::Function) {
@@ -233,15 +234,17 @@ impl Record {
         };
         let time = |field: Field| match take(field) {
             Some((Value::Nil, _)) | None => Ok(None),
-            Some((value, spot)) => match Stamp::of(value) {
+            Some((value, offset)) => match ParsedTimestamp::from_value(value) {
                 Some(time) => Ok(Some(time)),
-                None => Err(Fault::new(spot, format!("{value} is no time: a number or an ISO 8601 time is needed"))),
+                None => {
+                    Err(SyntaxError::new(offset, format!("{value} is no time: a number or an ISO 8601 time is needed")))
+                }
             },
         };
         let call = time(Field::Call)?.ok_or_else(|| missing("when it was called (call)"))?;
         let returned = time(Field::Return)?;
         if let Some(returned) = returned.filter(|returned| returned.is_before(call)) {
-            return Err(Fault::new(at, format!("it returned at {returned}, before it was called at {call}")));
+            return Err(SyntaxError::new(at, format!("it returned at {returned}, before it was called at {call}")));
         }
         let outcome = match take(Field::Type) {
             // An error without an outcome is indeterminate.
@@ -254,12 +257,12 @@ impl Record {
                     Outcome::Fail
                 }
             }
-            Some((value, spot)) => match value.to_string().trim_matches(['"', ':']).to_lowercase().as_str() {
+            Some((value, offset)) => match value.to_string().trim_matches(['"', ':']).to_lowercase().as_str() {
                 "ok" | "success" | "true" => Outcome::Ok,
                 "fail" | "failed" | "false" => Outcome::Fail,
                 "info" | "unknown" | "timeout" | "indeterminate" => Outcome::Info,
                 other => {
-                    return Err(Fault::new(spot, format!("{other} is no outcome: ok, fail and info are")));
+                    return Err(SyntaxError::new(offset, format!("{other} is no outcome: ok, fail and info are")));
                 }
             },
         };
@@ -267,7 +270,7 @@ impl Record {
         let value = given(Field::Value).unwrap_or_default();
         let (value, result) = match take(Field::Result) {
             Some((result, _)) => (value, result.clone()),
-            None if only_gives(&function) => (Value::Nil, value),
+            None if takes_no_argument(&function) => (Value::Nil, value),
             None => (value.clone(), value),
         };
         Ok(Record {
@@ -290,7 +293,7 @@ impl Record {
 ///
 /// Only canonical spellings are numbers, so that distinct texts stay distinct: `12e45678`, `1.10` and `0x1f` are
 /// strings. `1.0` is 1, because table tools write integers that way in columns with missing values.
-pub(crate) fn plain(text: &str) -> Value {
+pub(crate) fn parse_untyped(text: &str) -> Value {
     let text = text.trim();
     match text {
         "" | "nil" | "null" | "NULL" | "None" => Value::Nil,

@@ -8,26 +8,26 @@ use std::fmt;
 use duress_core::history::Value;
 use duress_core::history::syntax::number;
 
-/// Decimal places that a [`Stamp::Part`] keeps.
+/// Decimal places that a [`ParsedTimestamp::Fractional`] keeps.
 const PLACES: u32 = 18;
 const ONE: i128 = 10_i128.pow(PLACES);
 
 /// A time in the unit of its text.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) enum Stamp {
+pub(crate) enum ParsedTimestamp {
     Whole(i64),
     /// A time with a fraction, in units of 10^-18. Its whole part fits an `i64`.
-    Part(i128),
+    Fractional(i128),
 }
 
-impl Stamp {
+impl ParsedTimestamp {
     /// The time that a value spells. Dates are in seconds since 1970.
-    pub(crate) fn of(value: &Value) -> Option<Stamp> {
+    pub(crate) fn from_value(value: &Value) -> Option<ParsedTimestamp> {
         match value {
-            Value::Int(time) => Some(Stamp::Whole(*time)),
+            Value::Int(time) => Some(ParsedTimestamp::Whole(*time)),
             Value::Number(digits) => decimal(digits),
             Value::Text(text) => {
-                decimal(text).or_else(|| iso_8601(text)).or_else(|| number(text)?.as_int().map(Stamp::Whole))
+                decimal(text).or_else(|| iso_8601(text)).or_else(|| number(text)?.as_int().map(ParsedTimestamp::Whole))
             }
             Value::Tagged(tag, text) if tag == "inst" => iso_8601(text.as_text()?),
             _ => None,
@@ -35,25 +35,25 @@ impl Stamp {
     }
 
     /// Whether `other` is later.
-    pub(crate) fn is_before(self, other: Stamp) -> bool {
+    pub(crate) fn is_before(self, other: ParsedTimestamp) -> bool {
         self.scaled() < other.scaled()
     }
 
     /// The time in units of 10^-18.
     fn scaled(self) -> i128 {
         match self {
-            Stamp::Whole(time) => i128::from(time) * ONE,
-            Stamp::Part(scaled) => scaled,
+            ParsedTimestamp::Whole(time) => i128::from(time) * ONE,
+            ParsedTimestamp::Fractional(scaled) => scaled,
         }
     }
 
-    fn from_scaled(scaled: i128) -> Option<Stamp> {
-        i64::try_from(scaled / ONE).is_ok().then_some(Stamp::Part(scaled))
+    fn from_scaled(scaled: i128) -> Option<ParsedTimestamp> {
+        i64::try_from(scaled / ONE).is_ok().then_some(ParsedTimestamp::Fractional(scaled))
     }
 }
 
 /// Parses `-12.5`, `1.25e9` or Clojure's `12.5M`.
-fn decimal(text: &str) -> Option<Stamp> {
+fn decimal(text: &str) -> Option<ParsedTimestamp> {
     let text = text.strip_suffix('M').unwrap_or(text);
     let (sign, text) = text.strip_prefix('-').map_or((1, text), |rest| (-1, rest));
     let (mantissa, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
@@ -65,14 +65,14 @@ fn decimal(text: &str) -> Option<Stamp> {
     let kept = whole.len() as i64 + i64::from(exponent.parse::<i16>().ok()?) + i64::from(PLACES);
     let mut padded = digits().chain(std::iter::repeat(b'0')).take(usize::try_from(kept).unwrap_or(0));
     let scaled = padded.try_fold(0_i128, |sum, digit| sum.checked_mul(10)?.checked_add(i128::from(digit - b'0')))?;
-    match Stamp::from_scaled(sign * scaled)? {
-        Stamp::Part(scaled) if scaled % ONE == 0 => Some(Stamp::Whole((scaled / ONE) as i64)),
+    match ParsedTimestamp::from_scaled(sign * scaled)? {
+        ParsedTimestamp::Fractional(scaled) if scaled % ONE == 0 => Some(ParsedTimestamp::Whole((scaled / ONE) as i64)),
         stamp => Some(stamp),
     }
 }
 
 /// Parses `2024-05-01T10:00:00.001Z`, also with a space for the `T`, a decimal comma, an offset, or no zone (UTC).
-fn iso_8601(text: &str) -> Option<Stamp> {
+fn iso_8601(text: &str) -> Option<ParsedTimestamp> {
     let field = |text: &str, max: i64| {
         let digits = text.bytes().all(|digit| digit.is_ascii_digit());
         text.parse::<i64>().ok().filter(|number| digits && *number <= max)
@@ -109,10 +109,10 @@ fn iso_8601(text: &str) -> Option<Stamp> {
             (field(hours, 23)? * 3600 + minutes * 60) * if zone.starts_with('-') { -1 } else { 1 }
         }
     };
-    Stamp::from_scaled(i128::from(seconds - offset) * ONE + decimal(&format!("0.{fraction}"))?.scaled())
+    ParsedTimestamp::from_scaled(i128::from(seconds - offset) * ONE + decimal(&format!("0.{fraction}"))?.scaled())
 }
 
-impl fmt::Display for Stamp {
+impl fmt::Display for ParsedTimestamp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (sign, size) = (if self.scaled() < 0 { "-" } else { "" }, self.scaled().abs());
         let text = format!("{sign}{}.{:018}", size / ONE, size % ONE);
@@ -122,13 +122,13 @@ impl fmt::Display for Stamp {
 
 /// The time resolution: the input's unit divided by 1000 this many times. Seconds become nanoseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Fineness(pub(crate) u32);
+pub(crate) struct TimeResolution(pub(crate) u32);
 
-impl Fineness {
+impl TimeResolution {
     /// The finest resolution that represents times of this size, with headroom for later ones.
-    fn finest(size: f64) -> Fineness {
-        let fits = |fineness: &u32| size * (Fineness(*fineness).parts() as f64) < i64::MAX as f64 / 4.0;
-        Fineness((0..=3).rev().find(fits).unwrap_or(0))
+    fn finest(size: f64) -> TimeResolution {
+        let fits = |resolution: &u32| size * (TimeResolution(*resolution).parts() as f64) < i64::MAX as f64 / 4.0;
+        TimeResolution((0..=3).rev().find(fits).unwrap_or(0))
     }
 
     fn parts(self) -> i64 {
@@ -137,26 +137,28 @@ impl Fineness {
 
     /// The resolution needed for `time`, refined only while still at the coarsest. `latest` is the greatest time so
     /// far.
-    pub(crate) fn needed(self, time: Stamp, latest: i64) -> Fineness {
+    pub(crate) fn needed(self, time: ParsedTimestamp, latest: i64) -> TimeResolution {
         match time {
-            Stamp::Part(scaled) if self.0 == 0 => {
-                Fineness::finest((scaled / ONE).abs().max(i128::from(latest).abs()) as f64)
+            ParsedTimestamp::Fractional(scaled) if self.0 == 0 => {
+                TimeResolution::finest((scaled / ONE).abs().max(i128::from(latest).abs()) as f64)
             }
             _ => self,
         }
     }
 
     /// Converts a time to this resolution. `None` on overflow.
-    pub(crate) fn count(self, time: Stamp) -> Option<i64> {
+    pub(crate) fn count(self, time: ParsedTimestamp) -> Option<i64> {
         match time {
-            Stamp::Whole(time) => time.checked_mul(self.parts()),
-            Stamp::Part(..) => (time.scaled() + self.tick() / 2).div_euclid(self.tick()).try_into().ok(),
+            ParsedTimestamp::Whole(time) => time.checked_mul(self.parts()),
+            ParsedTimestamp::Fractional(..) => {
+                (time.scaled() + self.tick() / 2).div_euclid(self.tick()).try_into().ok()
+            }
         }
     }
 
-    /// Whether [`Fineness::count`] has to round a time.
-    pub(crate) fn rounds(self, time: Stamp) -> bool {
-        matches!(time, Stamp::Part(..)) && time.scaled() % self.tick() != 0
+    /// Whether [`TimeResolution::count`] has to round a time.
+    pub(crate) fn rounds(self, time: ParsedTimestamp) -> bool {
+        matches!(time, ParsedTimestamp::Fractional(..)) && time.scaled() % self.tick() != 0
     }
 
     /// The unit, in 10^-18 of the text's unit.
@@ -165,7 +167,7 @@ impl Fineness {
     }
 
     /// The multiplier that converts times from resolution `from`.
-    pub(crate) fn factor(self, from: Fineness) -> i64 {
+    pub(crate) fn factor(self, from: TimeResolution) -> i64 {
         self.parts() / from.parts()
     }
 }
@@ -176,19 +178,19 @@ mod tests {
 
     #[test]
     fn fractions_are_kept_where_there_is_room() {
-        for (text, latest, fineness, counted) in [
+        for (text, latest, resolution, counted) in [
             ("1.5", 0, 3, 1_500_000_000),
             ("1700000000.25", 0, 3, 1_700_000_000_250_000_000),
             ("1700000000000.5", 0, 2, 1_700_000_000_000_500_000),
             ("1.5", 1_700_000_000_000_000_000, 0, 2),
             ("2.0", 0, 0, 2),
         ] {
-            let time = Stamp::of(&Value::Number(text.into())).unwrap();
-            let needed = Fineness::default().needed(time, latest);
-            assert_eq!((needed.0, needed.count(time)), (fineness, Some(counted)), "{text}");
+            let time = ParsedTimestamp::from_value(&Value::Number(text.into())).unwrap();
+            let needed = TimeResolution::default().needed(time, latest);
+            assert_eq!((needed.0, needed.count(time)), (resolution, Some(counted)), "{text}");
         }
-        assert_eq!(Fineness(3).factor(Fineness(1)), 1_000_000);
-        assert_eq!(Fineness(3).count(Stamp::Whole(i64::MAX)), None);
-        assert_eq!(Stamp::of(&Value::Number("1e999".into())), None);
+        assert_eq!(TimeResolution(3).factor(TimeResolution(1)), 1_000_000);
+        assert_eq!(TimeResolution(3).count(ParsedTimestamp::Whole(i64::MAX)), None);
+        assert_eq!(ParsedTimestamp::from_value(&Value::Number("1e999".into())), None);
     }
 }

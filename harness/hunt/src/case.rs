@@ -6,7 +6,7 @@ use std::time::Duration;
 use duress_core::history::{Completion, Function, Op, Outcome, Value};
 use duress_core::seed::Seed;
 use duress_scenario::{Faults, Scenario};
-use duress_sim::{Chance, Clocks, Course, Disk, Latency, Network, Numbering, SimPlan, Timed};
+use duress_sim::{Clocks, Disk, Latency, Network, Numbering, RandomizedMessages, RunConfig, SimPlan, TimedFault};
 use duress_workload_api::{FinalOp, Generator, Next, Slot};
 use smol_str::SmolStr;
 
@@ -16,13 +16,13 @@ pub struct Case {
     /// The target, workload, client hosts, limits and seed. `schedule` replaces the scenario's faults.
     pub scenario: Scenario,
     /// The faults to inject. A fault's number is the key of its random decisions.
-    pub schedule: Vec<Timed>,
+    pub schedule: Vec<TimedFault>,
     /// Which of the workload's operations are carried out.
     pub operations: Selection,
     /// The network model.
     pub network: Network,
     /// The messages whose latency and loss are randomized.
-    pub chance: Chance,
+    pub chance: RandomizedMessages,
     /// The numbering of messages. A message's number is the key of its random decisions.
     pub numbering: Numbering,
     /// The disk model.
@@ -34,27 +34,27 @@ pub struct Case {
     /// The run is cut short after this many events.
     pub max_events: u64,
     /// Whether the bytes that nodes send each other are counted.
-    pub weighs: bool,
+    pub counts_bytes: bool,
 }
 
 impl Case {
     /// The unmodified scenario, with the default network, disks and clocks.
-    pub fn of(scenario: &Scenario) -> Case {
+    pub fn from_scenario(scenario: &Scenario) -> Case {
         let seed = Seed(scenario.seed.unwrap_or_default());
-        let ordinary = SimPlan::new(1, 1, scenario.time, seed);
+        let defaults = SimPlan::new(1, 1, scenario.time, seed);
         let schedule = scenario.schedule(seed);
         Case {
             schedule: schedule.faults().to_vec(),
             scenario: Scenario { seed: Some(seed.0), ..scenario.clone() },
             operations: Selection::default(),
-            network: ordinary.network,
-            chance: Chance::All,
+            network: defaults.network,
+            chance: RandomizedMessages::All,
             numbering: Numbering::Counted,
-            disk: ordinary.disk,
-            clocks: ordinary.clocks,
-            startup: ordinary.startup,
-            max_events: ordinary.max_events,
-            weighs: false,
+            disk: defaults.disk,
+            clocks: defaults.clocks,
+            startup: defaults.startup,
+            max_events: defaults.max_events,
+            counts_bytes: false,
         }
     }
 
@@ -68,10 +68,10 @@ impl Case {
         let scenario = &self.scenario;
         let longest_fault = self.schedule.iter().map(|timed| timed.lasts).max().unwrap_or_default();
         SimPlan {
-            course: Course {
+            config: RunConfig {
                 scenario: scenario.name.as_str().into(),
                 nodes: scenario.node_names(),
-                asked: scenario.target.facts().asked().into(),
+                serving_nodes: scenario.target.facts().serving_nodes().into(),
                 clients: scenario.client_names(),
                 concurrency: usize::from(scenario.workload.concurrency()),
                 time: scenario.time,
@@ -80,19 +80,19 @@ impl Case {
                 seed: self.seed(),
                 recovery: scenario.limits.recovery,
                 heal_first: scenario.heal_first(),
-                patience: call_timeout + longest_fault + Duration::from_secs(5),
+                operation_timeout: call_timeout + longest_fault + Duration::from_secs(5),
                 probe: scenario.target.facts().probe,
                 fencing: scenario.workload.fencing(),
                 max_operations: scenario.limits.history_events / 2,
             },
             max_events: self.max_events,
             network: self.network,
-            chance: self.chance.clone(),
+            randomized: self.chance.clone(),
             numbering: self.numbering.clone(),
             disk: self.disk,
             clocks: self.clocks,
             startup: self.startup,
-            weighs: self.weighs,
+            count_bytes: self.counts_bytes,
         }
     }
 
@@ -121,7 +121,7 @@ pub struct Selection {
     /// Skipped operations that still occupy their slot, so that later operations keep their start times.
     pub gaps: BTreeMap<(usize, u64), Gap>,
     /// Keys whose operations are all skipped.
-    pub without: BTreeSet<SmolStr>,
+    pub excluded_keys: BTreeSet<SmolStr>,
 }
 
 /// The idle period that replaces a skipped operation.
@@ -135,9 +135,9 @@ pub struct Gap {
 
 /// An operation that was carried out.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Done {
+pub struct ExecutedOp {
     /// The slot, and the operation's index within it.
-    pub which: (usize, u64),
+    pub id: (usize, u64),
     /// The operation's function.
     pub f: Function,
     /// The gap that would replace the operation if it were skipped.
@@ -147,7 +147,7 @@ pub struct Done {
 impl Selection {
     /// Whether nothing is left out.
     pub fn is_all(&self) -> bool {
-        self.limits.is_empty() && self.skipped.is_empty() && self.without.is_empty()
+        self.limits.is_empty() && self.skipped.is_empty() && self.excluded_keys.is_empty()
     }
 
     fn limit(&self, slot: usize) -> u64 {
@@ -156,36 +156,36 @@ impl Selection {
 }
 
 /// A generator that is filtered by a [`Selection`].
-pub struct Selected<'a, G> {
+pub struct FilteredGenerator<'a, G> {
     inner: G,
     selection: &'a Selection,
     /// For each slot, how many operations the inner generator has given.
-    begun: Vec<u64>,
+    generated: Vec<u64>,
     /// For each slot, the skipped operation whose gap is in progress.
     idle: Vec<Option<(Op, Gap)>>,
     /// An optional log of the executed operations.
-    done: Option<&'a mut Vec<Done>>,
+    executed: Option<&'a mut Vec<ExecutedOp>>,
 }
 
-impl<'a, G: Generator> Selected<'a, G> {
+impl<'a, G: Generator> FilteredGenerator<'a, G> {
     /// Filters `inner`, which has `slots` slots.
-    pub fn new(inner: G, selection: &'a Selection, slots: usize) -> Selected<'a, G> {
-        Selected { inner, selection, begun: vec![0; slots], idle: vec![None; slots], done: None }
+    pub fn new(inner: G, selection: &'a Selection, slots: usize) -> FilteredGenerator<'a, G> {
+        FilteredGenerator { inner, selection, generated: vec![0; slots], idle: vec![None; slots], executed: None }
     }
 
     /// Logs each executed operation to `executed`.
-    pub fn noting(self, done: &'a mut Vec<Done>) -> Selected<'a, G> {
-        Selected { done: Some(done), ..self }
+    pub fn with_log(self, executed: &'a mut Vec<ExecutedOp>) -> FilteredGenerator<'a, G> {
+        FilteredGenerator { executed: Some(executed), ..self }
     }
 }
 
-impl<G: Generator> Generator for Selected<'_, G> {
-    fn next(&mut self, who: Slot, now: Duration) -> Next {
-        let Some(begun) = self.begun.get_mut(who.index) else { return Next::Done };
+impl<G: Generator> Generator for FilteredGenerator<'_, G> {
+    fn next(&mut self, slot: Slot, now: Duration) -> Next {
+        let Some(generated) = self.generated.get_mut(slot.index) else { return Next::Done };
         loop {
-            if let Some((op, gap)) = self.idle[who.index].take_if(|(_, gap)| gap.until <= now) {
+            if let Some((op, gap)) = self.idle[slot.index].take_if(|(_, gap)| gap.until <= now) {
                 let completion = Completion {
-                    process: who.process,
+                    process: slot.process,
                     outcome: if gap.ok { Outcome::Ok } else { Outcome::Fail },
                     op,
                     result: Value::Nil,
@@ -193,40 +193,42 @@ impl<G: Generator> Generator for Selected<'_, G> {
                     node: None,
                     term: None,
                 };
-                self.inner.completed(who, &completion, now);
+                self.inner.completed(slot, &completion, now);
             }
-            if let Some((_, gap)) = &self.idle[who.index] {
+            if let Some((_, gap)) = &self.idle[slot.index] {
                 return Next::Wait(gap.until);
             }
-            if *begun >= self.selection.limit(who.index) {
+            if *generated >= self.selection.limit(slot.index) {
                 return Next::Done;
             }
-            let op = match self.inner.next(who, now) {
+            let op = match self.inner.next(slot, now) {
                 Next::Op(op) => op,
                 other => return other,
             };
-            let number = *begun;
-            *begun += 1;
-            let at_once = Gap { until: now, ok: false };
-            let of_a_key = |key| self.selection.without.contains(key);
-            if !self.selection.skipped.contains(&(who.index, number)) && !op.key_text().is_some_and(of_a_key) {
-                if let Some(done) = &mut self.done {
+            let number = *generated;
+            *generated += 1;
+            let no_gap = Gap { until: now, ok: false };
+            let is_excluded = |key| self.selection.excluded_keys.contains(key);
+            if !self.selection.skipped.contains(&(slot.index, number)) && !op.key_text().is_some_and(is_excluded) {
+                if let Some(executed) = &mut self.executed {
                     // Log at invocation, because the operation never completes if a node panics.
-                    done.push(Done { which: (who.index, number), f: op.f.clone(), gap: at_once });
+                    executed.push(ExecutedOp { id: (slot.index, number), f: op.f.clone(), gap: no_gap });
                 }
                 return Next::Op(op);
             }
             // Without a gap, a skipped operation fails immediately.
-            let gap = self.selection.gaps.get(&(who.index, number)).copied();
-            self.idle[who.index] = Some((op, gap.unwrap_or(at_once)));
+            let gap = self.selection.gaps.get(&(slot.index, number)).copied();
+            self.idle[slot.index] = Some((op, gap.unwrap_or(no_gap)));
         }
     }
 
-    fn completed(&mut self, who: Slot, completion: &Completion, now: Duration) {
-        if let Some(done) = self.done.as_mut().and_then(|all| all.iter_mut().rfind(|done| done.which.0 == who.index)) {
-            done.gap = Gap { until: now, ok: completion.outcome == Outcome::Ok };
+    fn completed(&mut self, slot: Slot, completion: &Completion, now: Duration) {
+        if let Some(executed) =
+            self.executed.as_mut().and_then(|all| all.iter_mut().rfind(|executed| executed.id.0 == slot.index))
+        {
+            executed.gap = Gap { until: now, ok: completion.outcome == Outcome::Ok };
         }
-        self.inner.completed(who, completion, now);
+        self.inner.completed(slot, completion, now);
     }
 
     fn finale(&self) -> Vec<FinalOp> {

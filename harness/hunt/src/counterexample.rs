@@ -12,46 +12,46 @@ use duress_core::history::{
     Time, Value,
 };
 
-pub use event_text::noted;
-use event_text::{deed, links, name};
+pub use event_text::describe_event;
+use event_text::{describe_fault, links, process_name};
 
 /// A longer counterexample has its middle omitted.
-const LONGEST: usize = 40;
+const MAX_STEPS: usize = 40;
 
 /// Renders a run, one timestamped line per step. `core` holds the event indexes of the invocations that show the
 /// violation ([`Violation::core`](crate::Violation::core)). If it is empty, all operations are rendered.
-pub fn story(events: &[Event], core: &[usize]) -> Vec<String> {
-    let mut points = points(events, &Matters::of(events, core));
-    if points.len() > LONGEST {
+pub fn render(events: &[Event], core: &[usize]) -> Vec<String> {
+    let mut points = points(events, &Scope::new(events, core));
+    if points.len() > MAX_STEPS {
         // Term changes are the least informative steps.
         points.retain(|point| !point.minor);
     }
     let count = points.len();
     // Keep more of the end, where the violation occurs.
-    let (head, tail) = (LONGEST / 4, LONGEST - LONGEST / 4);
-    let mut told: Vec<String> = Vec::new();
+    let (head, tail) = (MAX_STEPS / 4, MAX_STEPS - MAX_STEPS / 4);
+    let mut lines: Vec<String> = Vec::new();
     for (number, point) in points.into_iter().enumerate() {
-        if count > LONGEST && number == head {
-            told.push(format!("… {} more …", count - head - tail));
+        if count > MAX_STEPS && number == head {
+            lines.push(format!("… {} more …", count - head - tail));
         }
-        if count <= LONGEST || number < head || number >= count - tail {
-            told.push(format!("{}. At {}: {}", number + 1, point.at, point.text));
+        if count <= MAX_STEPS || number < head || number >= count - tail {
+            lines.push(format!("{}. At {}: {}", number + 1, point.at, point.text));
         }
     }
-    told
+    lines
 }
 
 /// The part of a history that a violation depends on.
-struct Matters {
+struct Scope {
     /// The relevant keys, or `None` for all keys.
     keys: Option<BTreeSet<Value>>,
     /// The index of the last relevant event.
     until: usize,
 }
 
-impl Matters {
-    fn of(events: &[Event], core: &[usize]) -> Matters {
-        let all = Matters { keys: None, until: events.len() };
+impl Scope {
+    fn new(events: &[Event], core: &[usize]) -> Scope {
+        let all = Scope { keys: None, until: events.len() };
         let (mut keys, mut until) = (BTreeSet::new(), 0);
         for at in core {
             let Some(EventKind::Invoke(invocation)) = events.get(*at).map(|event| &event.kind) else { return all };
@@ -65,39 +65,39 @@ impl Matters {
             let over = events.iter().skip(at + 1).position(ends);
             until = until.max(over.map_or(events.len(), |after| at + 1 + after));
         }
-        if keys.is_empty() { all } else { Matters { keys: Some(keys), until } }
+        if keys.is_empty() { all } else { Scope { keys: Some(keys), until } }
     }
 
-    fn asks(&self, op: &Op) -> bool {
+    fn includes(&self, op: &Op) -> bool {
         self.keys.as_ref().is_none_or(|keys| op.key.as_ref().is_none_or(|key| keys.contains(key)))
     }
 }
 
 /// One step of the counterexample.
-struct Point {
+struct Line {
     at: Time,
     text: String,
     /// The process whose invocation this step shows.
-    begins: Option<Process>,
+    invoker: Option<Process>,
     /// Whether a long counterexample omits the step.
     minor: bool,
     /// Set if identical actions that follow may be merged into this step.
-    together: Option<Together>,
+    shared: Option<SharedAction>,
 }
 
 /// An action of several subjects, with its singular and plural wording.
 #[derive(PartialEq)]
-struct Together {
-    who: Vec<String>,
-    one: String,
-    many: String,
+struct SharedAction {
+    subjects: Vec<String>,
+    singular: String,
+    plural: String,
 }
 
-impl Together {
+impl SharedAction {
     fn text(&self) -> String {
-        match &self.who[..] {
-            [one] => format!("{one} {}", self.one),
-            [first @ .., last] => format!("{} and {last} {}", first.join(", "), self.many),
+        match &self.subjects[..] {
+            [singular] => format!("{singular} {}", self.singular),
+            [first @ .., last] => format!("{} and {last} {}", first.join(", "), self.plural),
             [] => String::new(),
         }
     }
@@ -105,83 +105,87 @@ impl Together {
 
 /// The state of rendering.
 #[derive(Default)]
-struct Teller {
-    points: Vec<Point>,
+struct Renderer {
+    points: Vec<Line>,
     leading: BTreeMap<Host, u64>,
     terms: BTreeMap<Host, u64>,
     /// Pending operations, with the text that names their client host.
-    asked: BTreeMap<Process, String>,
+    pending: BTreeMap<Process, String>,
     /// Pending operations that are not rendered: probes and irrelevant operations.
-    silent: BTreeSet<Process>,
+    hidden: BTreeSet<Process>,
     /// The number of irrelevant operations since the last step.
     others: usize,
     /// For each active fault, the index of the step that shows its injection.
     faults: BTreeMap<u64, usize>,
     /// The main phase has begun.
-    began: bool,
+    in_main_phase: bool,
     /// The start of the final phase, and whether it has been rendered.
-    answers: Option<(Time, bool)>,
+    final_phase: Option<(Time, bool)>,
 }
 
-fn points(events: &[Event], matters: &Matters) -> Vec<Point> {
-    let mut teller = Teller::default();
+fn points(events: &[Event], scope: &Scope) -> Vec<Line> {
+    let mut renderer = Renderer::default();
     // Heals at the end of the main phase are not listed individually.
     let over = events.iter().find(|event| matches!(event.kind, EventKind::Phase { phase: Phase::Recovery }));
     let over = over.map(|event| event.time);
-    let unchanged = unchanged(events);
-    let unanswered = unanswered(events, matters);
-    for (place, event) in events.iter().enumerate().take(matters.until + 1) {
+    let cancelled_faults = cancelled_faults(events);
+    let pending_reads = pending_reads(events, scope);
+    for (index, event) in events.iter().enumerate().take(scope.until + 1) {
         let at = event.time;
         match &event.kind {
-            EventKind::Observation(report) => teller.observed(at, report),
-            EventKind::Fact(fact) if teller.began => teller.stated(at, fact),
-            EventKind::Fault(_) if unchanged.contains(&place) => {}
-            EventKind::Fault(fault) if fault.stage == Stage::Start => teller.fault(at, fault),
+            EventKind::Observation(report) => renderer.on_observation(at, report),
+            EventKind::Fact(fact) if renderer.in_main_phase => renderer.on_fact(at, fact),
+            EventKind::Fault(_) if cancelled_faults.contains(&index) => {}
+            EventKind::Fault(fault) if fault.stage == Stage::Start => renderer.fault(at, fault),
             EventKind::Fault(_) if Some(at) == over => {}
-            EventKind::Fault(fault) => teller.healed(at, fault),
-            EventKind::Phase { phase: Phase::Main } => teller.began = true,
+            EventKind::Fault(fault) => renderer.on_heal(at, fault),
+            EventKind::Phase { phase: Phase::Main } => renderer.in_main_phase = true,
             // A filtered counterexample shows the recovery only if a fault was still active.
-            EventKind::Phase { phase: Phase::Recovery } if matters.keys.is_none() || !teller.faults.is_empty() => {
-                teller.say(at, "Everything has been healed.".into());
+            EventKind::Phase { phase: Phase::Recovery } if scope.keys.is_none() || !renderer.faults.is_empty() => {
+                renderer.push(at, "Everything has been healed.".into());
             }
-            EventKind::Phase { phase: Phase::Final } if matters.keys.is_none() => teller.answers = Some((at, false)),
-            EventKind::Invoke(invocation) if unanswered.contains(&place) => {
-                teller.silent.insert(invocation.process);
+            EventKind::Phase { phase: Phase::Final } if scope.keys.is_none() => {
+                renderer.final_phase = Some((at, false))
+            }
+            EventKind::Invoke(invocation) if pending_reads.contains(&index) => {
+                renderer.hidden.insert(invocation.process);
             }
             EventKind::Invoke(invocation) if invocation.op.is_probe() => {
-                teller.silent.insert(invocation.process);
+                renderer.hidden.insert(invocation.process);
             }
-            EventKind::Invoke(invocation) if !matters.asks(&invocation.op) => {
-                teller.silent.insert(invocation.process);
-                teller.others += 1;
+            EventKind::Invoke(invocation) if !scope.includes(&invocation.op) => {
+                renderer.hidden.insert(invocation.process);
+                renderer.others += 1;
             }
-            EventKind::Invoke(invocation) if teller.began => teller.invoked(at, invocation),
-            EventKind::Complete(completion) if !teller.silent.remove(&completion.process) && teller.began => {
-                teller.completed(at, completion);
+            EventKind::Invoke(invocation) if renderer.in_main_phase => renderer.on_invoke(at, invocation),
+            EventKind::Complete(completion)
+                if !renderer.hidden.remove(&completion.process) && renderer.in_main_phase =>
+            {
+                renderer.on_complete(at, completion);
             }
             _ => {}
         }
     }
-    if let Some((at, false)) = teller.answers {
-        teller.say(at, ANSWERS.into());
+    if let Some((at, false)) = renderer.final_phase {
+        renderer.push(at, FINAL_PHASE.into());
     }
     let end = events.last().map(|event| event.time).unwrap_or_default();
-    if matters.until >= events.len() {
-        for (process, from) in std::mem::take(&mut teller.asked) {
-            teller.say(end, format!("{}{from} still waits for its answer.", name(process)));
+    if scope.until >= events.len() {
+        for (process, from) in std::mem::take(&mut renderer.pending) {
+            renderer.push(end, format!("{}{from} still waits for its answer.", process_name(process)));
         }
     }
-    teller.points
+    renderer.points
 }
 
 /// The event indexes of reads that are still pending at the violation, and so cannot affect it.
-fn unanswered(events: &[Event], matters: &Matters) -> BTreeSet<usize> {
+fn pending_reads(events: &[Event], scope: &Scope) -> BTreeSet<usize> {
     let mut open = BTreeMap::new();
-    if matters.keys.is_some() {
-        for (place, event) in events.iter().enumerate().take(matters.until + 1) {
+    if scope.keys.is_some() {
+        for (index, event) in events.iter().enumerate().take(scope.until + 1) {
             match &event.kind {
-                EventKind::Invoke(invocation) if invocation.op.f.reads() => {
-                    open.insert(invocation.process, place);
+                EventKind::Invoke(invocation) if invocation.op.f.is_read() => {
+                    open.insert(invocation.process, index);
                 }
                 EventKind::Complete(completion) => drop(open.remove(&completion.process)),
                 _ => {}
@@ -192,75 +196,78 @@ fn unanswered(events: &[Event], matters: &Matters) -> BTreeSet<usize> {
 }
 
 /// The event indexes of heals and injections that cancel out, because they affect the same links at the same time.
-fn unchanged(events: &[Event]) -> BTreeSet<usize> {
-    let mut unchanged = BTreeSet::new();
-    let fault = |place: usize| match &events[place].kind {
+fn cancelled_faults(events: &[Event]) -> BTreeSet<usize> {
+    let mut cancelled_faults = BTreeSet::new();
+    let fault = |index: usize| match &events[index].kind {
         EventKind::Fault(fault) if !fault.links.is_empty() => Some(fault),
         _ => None,
     };
-    let places: Vec<usize> = (0..events.len()).filter(|place| fault(*place).is_some()).collect();
-    for moment in places.chunk_by(|a, b| events[*a].time == events[*b].time) {
+    let indexes: Vec<usize> = (0..events.len()).filter(|index| fault(*index).is_some()).collect();
+    for moment in indexes.chunk_by(|a, b| events[*a].time == events[*b].time) {
         for (at, first) in moment.iter().enumerate() {
             let undoes = |other: &&usize| {
                 let (Some(first), Some(other)) = (fault(*first), fault(**other)) else { return false };
                 let same = first.kind == other.kind && first.what == other.what || first.kind == "partition";
                 same && first.kind == other.kind && first.stage != other.stage && links(first) == links(other)
             };
-            if !unchanged.contains(first)
-                && let Some(other) = moment[at + 1..].iter().filter(|other| !unchanged.contains(*other)).find(undoes)
+            if !cancelled_faults.contains(first)
+                && let Some(other) =
+                    moment[at + 1..].iter().filter(|other| !cancelled_faults.contains(*other)).find(undoes)
             {
-                unchanged.extend([*first, *other]);
+                cancelled_faults.extend([*first, *other]);
             }
         }
     }
-    unchanged
+    cancelled_faults
 }
 
-impl Teller {
-    fn say(&mut self, at: Time, text: String) {
+impl Renderer {
+    fn push(&mut self, at: Time, text: String) {
         self.point(at, text, None, false);
     }
 
     /// Adds an action, merging it into the previous step if that shows the same action.
-    fn joins(&mut self, at: Time, who: String, (one, many): (String, String), minor: bool) {
-        let together = Together { who: vec![who], one, many };
-        let same = |last: &&mut Point| {
-            last.together.as_ref().is_some_and(|before| (&before.one, &before.many) == (&together.one, &together.many))
+    fn push_shared(&mut self, at: Time, subject: String, (one, many): (String, String), minor: bool) {
+        let shared = SharedAction { subjects: vec![subject], singular: one, plural: many };
+        let same = |last: &&mut Line| {
+            last.shared
+                .as_ref()
+                .is_some_and(|before| (&before.singular, &before.plural) == (&shared.singular, &shared.plural))
         };
         if let Some(point) = self.points.last_mut().filter(same)
-            && let Some(before) = &mut point.together
+            && let Some(before) = &mut point.shared
         {
             let old = before.text();
-            before.who.extend(together.who);
+            before.subjects.extend(shared.subjects);
             point.text = point.text.replace(&old, &before.text());
             return;
         }
-        self.point(at, together.text(), None, minor);
+        self.point(at, shared.text(), None, minor);
         if let Some(point) = self.points.last_mut() {
-            point.together = Some(together);
+            point.shared = Some(shared);
         }
     }
 
-    fn point(&mut self, at: Time, text: String, begins: Option<Process>, minor: bool) {
+    fn point(&mut self, at: Time, text: String, invoker: Option<Process>, minor: bool) {
         let text = match std::mem::take(&mut self.others) {
             0 => text,
             1 => format!("(After one operation on another key.) {text}"),
             others => format!("(After {others} operations on other keys.) {text}"),
         };
-        self.points.push(Point { at, text, begins, minor, together: None });
+        self.points.push(Line { at, text, invoker, minor, shared: None });
     }
 
     /// Renders a fact that a node reported. A fact's name is a verb phrase, such as `takes-over-snapshot`.
-    fn stated(&mut self, at: Time, fact: &Fact) {
+    fn on_fact(&mut self, at: Time, fact: &Fact) {
         let value = match &fact.value {
             Value::Nil => String::new(),
             Value::Text(name) => format!(" {name}"),
             value => format!(": {value}"),
         };
-        self.say(at, format!("{} {}{value}.", fact.node, fact.what.replace('-', " ")));
+        self.push(at, format!("{} {}{value}.", fact.node, fact.what.replace('-', " ")));
     }
 
-    fn observed(&mut self, at: Time, report: &NodeReport) {
+    fn on_observation(&mut self, at: Time, report: &NodeReport) {
         let term = report.term.unwrap_or_default();
         match (report.leads, self.leading.get(&report.node).copied()) {
             (true, known) if known != Some(term) => {
@@ -273,26 +280,26 @@ impl Teller {
                     1 => format!(", while {} has not stepped down", others[0]),
                     _ => format!(", while {} have not stepped down", others.join(" and ")),
                 };
-                self.say(at, format!("{} is {role} in term {term}{also}.", report.node));
+                self.push(at, format!("{} is {role} in term {term}{also}.", report.node));
             }
             // A report without a role only describes the log.
             (false, Some(_)) if report.role.is_some() => {
                 self.leading.remove(&report.node);
-                self.say(at, format!("{} leads no more.", report.node));
+                self.push(at, format!("{} leads no more.", report.node));
             }
             (false, None) if report.role.as_deref() == Some("candidate") => {
                 let does = |verb| format!("{verb} for election in term {term}.");
-                self.joins(at, report.node.to_string(), (does("stands"), does("stand")), true);
+                self.push_shared(at, report.node.to_string(), (does("stands"), does("stand")), true);
             }
             // The node is in a new term with no known leader. This is omitted during start-up.
             (false, None)
-                if self.began
+                if self.in_main_phase
                     && report.role.is_some()
                     && report.leader.is_none()
                     && self.terms.get(&report.node).is_some_and(|known| *known < term) =>
             {
                 let does = |verb| format!("{verb} to term {term}.");
-                self.joins(at, report.node.to_string(), (does("turns"), does("turn")), true);
+                self.push_shared(at, report.node.to_string(), (does("turns"), does("turn")), true);
             }
             _ => {}
         }
@@ -302,7 +309,7 @@ impl Teller {
     }
 
     fn fault(&mut self, at: Time, fault: &FaultEvent) {
-        let mut text = deed(fault, true);
+        let mut text = describe_fault(fault, true);
         if duress_core::history::kills(&fault.kind) {
             for host in &fault.hosts {
                 if self.leading.remove(host).is_some() && fault.hosts.len() > 1 {
@@ -311,13 +318,13 @@ impl Teller {
             }
         }
         self.faults.insert(fault.fault, self.points.len());
-        self.say(at, text);
+        self.push(at, text);
     }
 
     /// Appends the time of the heal to the step that shows the injection.
-    fn healed(&mut self, at: Time, fault: &FaultEvent) {
+    fn on_heal(&mut self, at: Time, fault: &FaultEvent) {
         let Some(point) = self.faults.remove(&fault.fault).and_then(|begun| self.points.get_mut(begun)) else {
-            return self.say(at, deed(fault, false));
+            return self.push(at, describe_fault(fault, false));
         };
         let until = match fault.kind.as_str() {
             "crash" | "power-loss" => format!("; started again at {at}."),
@@ -326,60 +333,62 @@ impl Teller {
         point.text = point.text.trim_end_matches('.').to_owned() + &until;
     }
 
-    fn invoked(&mut self, at: Time, invocation: &Invocation) {
+    fn on_invoke(&mut self, at: Time, invocation: &Invocation) {
         let from = invocation.client.as_ref().map_or_else(String::new, |client| format!(" at {}", client.host));
-        let text = format!("{}{from} asks: {}.", name(invocation.process), invocation.op);
-        self.asked.insert(invocation.process, from);
-        if self.answers.is_some() {
+        let text = format!("{}{from} asks: {}.", process_name(invocation.process), invocation.op);
+        self.pending.insert(invocation.process, from);
+        if self.final_phase.is_some() {
             // A final read is rendered together with its result.
             return;
         }
         self.point(at, text, Some(invocation.process), false);
     }
 
-    fn completed(&mut self, at: Time, completion: &Completion) {
-        self.asked.remove(&completion.process);
-        let (who, op) = (name(completion.process), &completion.op);
+    fn on_complete(&mut self, at: Time, completion: &Completion) {
+        self.pending.remove(&completion.process);
+        let (subject, op) = (process_name(completion.process), &completion.op);
         let by = completion.node.as_ref().map_or_else(String::new, |node| format!(" by {node}"));
         let error = completion.error.as_deref().unwrap_or("no reason given");
-        if let (Some((_, known)), Outcome::Ok) = (&mut self.answers, completion.outcome) {
+        if let (Some((_, known)), Outcome::Ok) = (&mut self.final_phase, completion.outcome) {
             let known = std::mem::replace(known, true);
-            let told = |verb| format!("{verb} told: {op}: {}.", completion.op.answer(&completion.result));
-            self.joins(at, who, (told("is"), told("are")), false);
+            let phrase = |verb| format!("{verb} told: {op}: {}.", completion.op.render_result(&completion.result));
+            self.push_shared(at, subject, (phrase("is"), phrase("are")), false);
             if let Some(point) = self.points.last_mut().filter(|_| !known) {
-                point.text = format!("{ANSWERS} {}", point.text);
+                point.text = format!("{FINAL_PHASE} {}", point.text);
             }
             return;
         }
-        if let Some((since, false)) = self.answers {
-            self.answers = Some((since, true));
-            self.say(since, ANSWERS.into());
+        if let Some((since, false)) = self.final_phase {
+            self.final_phase = Some((since, true));
+            self.push(since, FINAL_PHASE.into());
         }
         // Merge the completion into its invocation if no step lies between them.
-        if let Some(point) = self.points.last_mut().filter(|point| point.begins == Some(completion.process)) {
-            let asked = point.text.trim_end_matches('.');
+        if let Some(point) = self.points.last_mut().filter(|point| point.invoker == Some(completion.process)) {
+            let prefix = point.text.trim_end_matches('.');
             point.text = match completion.outcome {
                 Outcome::Ok => {
-                    format!("{asked}; it is told{by} at {at}: {}.", completion.op.answer(&completion.result))
+                    format!("{prefix}; it is told{by} at {at}: {}.", completion.op.render_result(&completion.result))
                 }
-                Outcome::Fail => format!("{asked}; it is refused{by} at {at} ({error})."),
-                Outcome::Info => format!("{asked}; it never learns what became of it ({error})."),
+                Outcome::Fail => format!("{prefix}; it is refused{by} at {at} ({error})."),
+                Outcome::Info => format!("{prefix}; it never learns what became of it ({error})."),
             };
             return;
         }
-        self.say(
+        self.push(
             at,
             match completion.outcome {
-                Outcome::Ok => format!("{who} is told{by}: {op}: {}.", completion.op.answer(&completion.result)),
-                Outcome::Fail => format!("{who} is refused{by}: {op} ({error})."),
-                Outcome::Info => format!("{who} never learns what became of: {op} ({error})."),
+                Outcome::Ok => {
+                    format!("{subject} is told{by}: {op}: {}.", completion.op.render_result(&completion.result))
+                }
+                Outcome::Fail => format!("{subject} is refused{by}: {op} ({error})."),
+                Outcome::Info => format!("{subject} never learns what became of: {op} ({error})."),
             },
         );
     }
 }
 
 /// The line that marks the start of the final reads.
-const ANSWERS: &str = "Every node answers again.";
+const FINAL_PHASE: &str = "Every node answers again.";
 
 #[cfg(test)]
 mod tests {
@@ -407,12 +416,12 @@ mod tests {
         )
     }
 
-    fn asks(ms: u64, process: u64) -> Event {
+    fn invocation_at(ms: u64, process: u64) -> Event {
         let op = Op::on(Function::Write, "x", 1);
         event(ms, EventKind::Invoke(Invocation { process: Process(process), client: None, op }))
     }
 
-    fn told(ms: u64, process: u64) -> Event {
+    fn completion_at(ms: u64, process: u64) -> Event {
         let op = Op::on(Function::Write, "x", 1);
         let (process, node) = (Process(process), Some("n1".into()));
         let completion =
@@ -421,25 +430,25 @@ mod tests {
     }
 
     #[test]
-    fn faults_and_operations_are_told_in_order() {
+    fn renders_events_in_order() {
         let events = [
             event(1, EventKind::Phase { phase: Phase::Main }),
             cut(2, Stage::Start, &[("n1", "n2")]),
-            asks(3, 1),
-            told(4, 1),
-            asks(5, 2),
+            invocation_at(3, 1),
+            completion_at(4, 1),
+            invocation_at(5, 2),
             cut(6, Stage::End, &[("n1", "n2")]),
             cut(6, Stage::Start, &[("n1", "n2"), ("n2", "n1")]),
             // The link stays blocked.
             cut(7, Stage::End, &[("n1", "n2"), ("n2", "n1")]),
             cut(7, Stage::Start, &[("n1", "n2"), ("n2", "n1")]),
-            told(7, 2),
-            asks(8, 3),
+            completion_at(7, 2),
+            invocation_at(8, 3),
             cut(9, Stage::End, &[("n1", "n2"), ("n2", "n1")]),
             event(9, EventKind::Phase { phase: Phase::Recovery }),
         ];
         assert_eq!(
-            story(&events, &[]),
+            render(&events, &[]),
             [
                 "1. At 0.002s: The link n1 -> n2 is cut, until 0.006s.",
                 "2. At 0.003s: p1 asks: write x = 1; it is told by n1 at 0.004s: ok.",
@@ -454,14 +463,14 @@ mod tests {
     }
 
     #[test]
-    fn last_questions_that_fail_come_after_the_recovery() {
-        let mut lost = told(5, 1);
+    fn failed_final_reads_follow_the_recovery() {
+        let mut lost = completion_at(5, 1);
         if let EventKind::Complete(completion) = &mut lost.kind {
             (completion.outcome, completion.error) = (Outcome::Info, Some("timeout".into()));
         }
         let phase = |ms, phase| event(ms, EventKind::Phase { phase });
         assert_eq!(
-            story(&[phase(1, Phase::Main), phase(3, Phase::Final), asks(4, 1), lost], &[]),
+            render(&[phase(1, Phase::Main), phase(3, Phase::Final), invocation_at(4, 1), lost], &[]),
             [
                 "1. At 0.003s: Every node answers again.",
                 "2. At 0.005s: p1 never learns what became of: write x = 1 (timeout).",
@@ -470,16 +479,16 @@ mod tests {
     }
 
     #[test]
-    fn a_long_story_is_told_in_part() {
+    fn omits_the_middle_of_a_long_run() {
         let events: Vec<Event> = (0..200).map(|n| cut(n, Stage::Start, &[("n1", "n2")])).collect();
-        let told = story(&events, &[]);
-        assert_eq!(told.len(), LONGEST + 1);
-        assert!(told.iter().any(|line| line == "… 160 more …"), "{told:?}");
-        assert!(told[LONGEST].starts_with("200. "), "the last step is kept");
+        let lines = render(&events, &[]);
+        assert_eq!(lines.len(), MAX_STEPS + 1);
+        assert!(lines.iter().any(|line| line == "… 160 more …"), "{lines:?}");
+        assert!(lines[MAX_STEPS].starts_with("200. "), "the last step is kept");
     }
 
     #[test]
-    fn only_what_a_violation_depends_on_is_told() {
+    fn omits_irrelevant_operations() {
         let on = |key: &str, kind: fn(&mut Op, &str), mut event: Event| {
             match &mut event.kind {
                 EventKind::Invoke(invocation) => kind(&mut invocation.op, key),
@@ -491,22 +500,22 @@ mod tests {
         let key: fn(&mut Op, &str) = |op, key| op.key = Some(key.into());
         let events = [
             event(1, EventKind::Phase { phase: Phase::Main }),
-            on("y", key, asks(2, 1)),
-            on("y", key, asks(3, 2)),
-            on("y", key, told(4, 1)),
-            asks(5, 3),
-            told(6, 3),
-            asks(7, 4),
-            told(8, 4),
-            asks(9, 5),
+            on("y", key, invocation_at(2, 1)),
+            on("y", key, invocation_at(3, 2)),
+            on("y", key, completion_at(4, 1)),
+            invocation_at(5, 3),
+            completion_at(6, 3),
+            invocation_at(7, 4),
+            completion_at(8, 4),
+            invocation_at(9, 5),
         ];
         assert_eq!(
-            story(&events, &[4, 6]),
+            render(&events, &[4, 6]),
             [
                 "1. At 0.005s: (After 2 operations on other keys.) p3 asks: write x = 1; it is told by n1 at 0.006s: ok.",
                 "2. At 0.007s: p4 asks: write x = 1; it is told by n1 at 0.008s: ok.",
             ]
         );
-        assert_eq!(story(&events, &[]).len(), 8, "two wait for their answers");
+        assert_eq!(render(&events, &[]).len(), 8, "two wait for their answers");
     }
 }

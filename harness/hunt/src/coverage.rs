@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use duress_core::plugin::Facts;
+use duress_core::plugin::TargetFacts;
 use duress_fault::Kind;
 use duress_scenario::{Faults, Scenario};
 use duress_sim::{Coverage, Situation};
@@ -15,11 +15,11 @@ pub fn with_zeros(coverage: &Coverage, scenario: &Scenario, extras: &[Kind]) -> 
 }
 
 /// The cluster states that the target can be in, as the simulator names them.
-fn moments(facts: &Facts) -> &'static [&'static str] {
-    const CALM: &[&str] = &["with operations under way", "at rest"];
-    const LED: &[&str] =
+fn cluster_states(facts: &TargetFacts) -> &'static [&'static str] {
+    const LEADERLESS: &[&str] = &["with operations under way", "at rest"];
+    const WITH_LEADER: &[&str] =
         &["with operations under way", "at rest", "without a leader", "with two leaders", "while a node recovers"];
-    const ELECTED: &[&str] = &[
+    const WITH_ELECTIONS: &[&str] = &[
         "with operations under way",
         "at rest",
         "without a leader",
@@ -28,38 +28,38 @@ fn moments(facts: &Facts) -> &'static [&'static str] {
         "during an election",
     ];
     match facts {
-        Facts { elects: true, .. } => ELECTED,
-        Facts { leads: true, .. } => LED,
-        _ => CALM,
+        TargetFacts { elects: true, .. } => WITH_ELECTIONS,
+        TargetFacts { leads: true, .. } => WITH_LEADER,
+        _ => LEADERLESS,
     }
 }
 
 /// The situations that a hunt of this scenario can reach.
 fn possible(scenario: &Scenario, extras: &[Kind]) -> Vec<Situation> {
     let facts = scenario.target.facts();
-    let (roles, moments) = (facts.roles, moments(facts));
+    let (roles, cluster_states) = (facts.roles, cluster_states(facts));
     let kinds: Vec<Kind> = match &scenario.faults {
         Faults::None => Vec::new(),
         Faults::Planned(plan) => plan.kinds.clone(),
         Faults::Scripted(faults) => faults.iter().map(|timed| timed.fault.kind()).collect(),
     };
-    let mut deeds: Vec<&'static str> = Vec::new();
+    let mut fault_names: Vec<&'static str> = Vec::new();
     for kind in &kinds {
-        deeds.push(kind.name());
+        fault_names.push(kind.name());
         if *kind == Kind::Partition {
-            deeds.push("isolated");
+            fault_names.push("isolated");
         }
     }
-    deeds.extend(extras.iter().map(|extra| extra.name()));
+    fault_names.extend(extras.iter().map(|extra| extra.name()));
     let mut all = Vec::new();
-    for what in &deeds {
-        for whom in roles {
-            all.extend(moments.iter().map(|when| Situation { what, whom, when }));
+    for fault in &fault_names {
+        for role in roles {
+            all.extend(cluster_states.iter().map(|state| Situation { event: fault, role, context: state }));
         }
     }
     if facts.has_log {
-        for whom in roles {
-            all.extend(moments.iter().map(|when| Situation { what: "snapshot", whom, when }));
+        for role in roles {
+            all.extend(cluster_states.iter().map(|state| Situation { event: "snapshot", role, context: state }));
         }
     }
     let power = extras.contains(&Kind::PowerLoss);
@@ -68,33 +68,33 @@ fn possible(scenario: &Scenario, extras: &[Kind]) -> Vec<Situation> {
         if power {
             found.extend(["with unsynced records lost", "with a torn last record"]);
         }
-        all.extend(found.into_iter().map(|when| Situation { what: "restart", whom: "node", when }));
+        all.extend(found.into_iter().map(|state| Situation { event: "restart", role: "node", context: state }));
     }
     all
 }
 
 #[cfg(test)]
 mod tests {
-    use duress_core::plugin::Plugs;
+    use duress_core::plugin::PluginCatalog;
 
     use super::*;
 
     #[test]
-    fn what_never_came_about_is_there_with_a_zero() {
+    fn uncovered_situations_count_as_zero() {
         let text = "target: {kind: paxos}\nworkload: {kind: register}\nfaults: {interval: 2s, duration: 1s, kinds: [partition]}\n";
-        let plugs = Plugs {
+        let plugins = PluginCatalog {
             targets: duress_kv::target::TARGETS,
-            workloads: duress_standard_workloads::plugs(),
-            judges: duress_catalog::plugs(),
+            workloads: duress_standard_workloads::definitions(),
+            judges: duress_catalog::definitions(),
         };
-        let scenario = Scenario::parse(text, "test", &[], &plugs).unwrap_or_else(|e| panic!("{e}"));
+        let scenario = Scenario::parse(text, "test", &[], &plugins).unwrap_or_else(|e| panic!("{e}"));
         let counts = with_zeros(&Coverage::default(), &scenario, &[Kind::PowerLoss]);
-        let leader = Situation { what: "isolated", whom: "leader", when: "during an election" };
+        let leader = Situation { event: "isolated", role: "leader", context: "during an election" };
         assert_eq!(counts.get(&leader), Some(&0));
-        let torn = Situation { what: "restart", whom: "node", when: "with a torn last record" };
+        let torn = Situation { event: "restart", role: "node", context: "with a torn last record" };
         assert_eq!(counts.get(&torn), Some(&0));
-        let snapshot = Situation { what: "snapshot", whom: "follower", when: "at rest" };
+        let snapshot = Situation { event: "snapshot", role: "follower", context: "at rest" };
         assert_eq!(counts.get(&snapshot), Some(&0));
-        assert!(counts.keys().all(|situation| situation.what != "crash"));
+        assert!(counts.keys().all(|situation| situation.event != "crash"));
     }
 }

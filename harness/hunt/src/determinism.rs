@@ -4,7 +4,7 @@ use std::fmt;
 
 use duress_sim::SimRun;
 
-use crate::{Case, Simulator, Step, What, counterexample, trace};
+use crate::{Case, CaseRunner, TraceEvent, TraceStep, counterexample, trace};
 
 /// The number of traced runs that are compared with a traced reference run to locate a divergence.
 const MAX_TRACED_RUNS: usize = 4;
@@ -23,7 +23,7 @@ pub struct Divergence {
 }
 
 /// Simulates `case` again, and returns the first difference from `run`, if the trace hashes differ.
-pub(crate) fn check(simulator: &mut dyn Simulator, case: &Case, seed: u64, run: &SimRun) -> Option<Divergence> {
+pub(crate) fn check(simulator: &mut dyn CaseRunner, case: &Case, seed: u64, run: &SimRun) -> Option<Divergence> {
     let rerun = simulator.simulate(case);
     if rerun.trace_hash == run.trace_hash {
         simulator.recycle(rerun);
@@ -38,19 +38,19 @@ pub(crate) fn check(simulator: &mut dyn Simulator, case: &Case, seed: u64, run: 
     Some(located.unwrap_or(Divergence { seed, event: None, first: None, second: None }))
 }
 
-fn traced(simulator: &mut dyn Simulator, case: &Case) -> Vec<Step> {
+fn traced(simulator: &mut dyn CaseRunner, case: &Case) -> Vec<TraceStep> {
     let mut steps = Vec::new();
     let run = simulator.traced(case, &mut |step| steps.push(step));
     simulator.recycle(run);
     steps
 }
 
-fn history_steps(run: &SimRun) -> Vec<Step> {
-    let steps = run.events.iter().filter_map(|event| Some((event.time, counterexample::noted(event)?)));
-    steps.map(|(at, text)| Step { at, what: What::Noted(text) }).collect()
+fn history_steps(run: &SimRun) -> Vec<TraceStep> {
+    let steps = run.events.iter().filter_map(|event| Some((event.time, counterexample::describe_event(event)?)));
+    steps.map(|(at, text)| TraceStep { at, event: TraceEvent::History(text) }).collect()
 }
 
-fn compare(seed: u64, first: &[Step], second: &[Step]) -> Option<Divergence> {
+fn compare(seed: u64, first: &[TraceStep], second: &[TraceStep]) -> Option<Divergence> {
     let index = (0..first.len().max(second.len())).find(|index| first.get(*index) != second.get(*index))?;
     let [first, second] = [first, second].map(|steps| steps.get(index).map(|step| trace::line(step).trim().to_owned()));
     Some(Divergence { seed, event: Some(index + 1), first, second })

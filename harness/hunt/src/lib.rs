@@ -1,13 +1,13 @@
 //! Searches many simulated runs of a scenario for a violation, shrinks it, and stores it for exact replay.
 //!
 //! - [`Case`] is the complete input of one run, and [`draw`] derives one from a scenario and a seed.
-//! - [`hunt()`] runs cases in parallel and returns a [summary](Hunted).
+//! - [`hunt()`] runs cases in parallel and returns a [summary](HuntSummary).
 //! - [`shrink()`] minimizes a case while it still violates the same [`Property`].
 //! - [`Repro`] is the file format of a finding.
 //! - [`search_nearby`] looks for a stored violation after the code has changed.
 //! - [`counterexample`] and [`trace`] render a run.
 //!
-//! The caller provides the [`Simulator`], so this crate knows no target.
+//! The caller provides the [`CaseRunner`], so this crate knows no target.
 
 mod case;
 pub mod counterexample;
@@ -23,13 +23,13 @@ mod swarm;
 pub mod trace;
 mod violation;
 
-pub use case::{Case, Done, Gap, Selected, Selection};
+pub use case::{Case, ExecutedOp, FilteredGenerator, Gap, Selection};
 pub use determinism::Divergence;
-pub use nearby::{Nearby, Recurrence, search_nearby};
+pub use nearby::{NearbySearch, Recurrence, search_nearby};
 pub use repro::{Repro, ReproError};
-pub use search::{BUDGET, Found, Growth, Hunted, Options, Progress, case, hunt};
-pub use shrink::{Shrunk, Size, concrete, shrink};
-pub use simulator::{MakeSimulator, Simulator};
-pub use swarm::{Extras, draw, implied};
-pub use trace::{Step, What};
-pub use violation::{Judgement, Property, Violation, judge};
+pub use search::{BUDGET, HuntProgress, HuntSummary, ProgressSample, SearchOptions, ViolationGroup, case, hunt};
+pub use shrink::{CaseSize, Shrunk, resolve_selectors, shrink};
+pub use simulator::{CaseRunner, RunnerFactory};
+pub use swarm::{ExtraFaults, draw, implied};
+pub use trace::{TraceEvent, TraceStep};
+pub use violation::{Property, RunCheck, Violation, check_run};

@@ -3,13 +3,13 @@
 //! A repro is minimal, so almost any change to the code moves its run off the violation, whether or not the bug is fixed.
 //! Trying the same fault schedule under other seeds tells the two cases apart.
 
-use duress_sim::{Chance, Numbering, SimRun};
+use duress_sim::{Numbering, RandomizedMessages, SimRun};
 
-use crate::{BUDGET, Case, Property, Selection, Simulator, Violation, judge};
+use crate::{BUDGET, Case, CaseRunner, Property, Selection, Violation, check_run};
 
 /// The result of a search.
 #[derive(Default)]
-pub struct Nearby {
+pub struct NearbySearch {
     /// The number of runs that were simulated.
     pub runs: u64,
     /// The number of runs that violated another property.
@@ -35,23 +35,23 @@ pub struct Recurrence {
 pub fn search_nearby(
     case: &Case,
     property: &Property,
-    simulator: &mut dyn Simulator,
+    simulator: &mut dyn CaseRunner,
     mut keep_going: impl FnMut(u64) -> bool,
-) -> Nearby {
+) -> NearbySearch {
     let checkers = simulator.checkers(&case.scenario);
-    let mut nearby = Nearby::default();
+    let mut nearby = NearbySearch::default();
     while keep_going(nearby.runs) {
         let case = variant(case, nearby.runs);
         let run = simulator.simulate(&case);
-        let judgement = judge(&run, &checkers, &BUDGET);
+        let checked = check_run(&run, &checkers, &BUDGET);
         nearby.runs += 1;
-        if let Some(violation) = judgement.of(property).cloned() {
+        if let Some(violation) = checked.violation_of(property).cloned() {
             nearby.found = Some(Recurrence { case, run, violation });
             break;
         }
-        if !judgement.violations.is_empty() {
+        if !checked.violations.is_empty() {
             nearby.other += 1;
-        } else if judgement.unknown.is_some() || judgement.broken.is_some() {
+        } else if checked.unknown.is_some() || checked.harness_failure.is_some() {
             nearby.unknown += 1;
         }
         simulator.recycle(run);
@@ -70,7 +70,7 @@ fn variant(original: &Case, number: u64) -> Case {
         case.operations = Selection::default();
     }
     if stage >= 2 {
-        (case.chance, case.numbering) = (Chance::All, Numbering::Counted);
+        (case.chance, case.numbering) = (RandomizedMessages::All, Numbering::Counted);
         // Shrinking also makes latencies constant, which rules out most interleavings.
         for latency in [&mut case.network.latency, &mut case.disk.sync, &mut case.startup] {
             if latency.low == latency.high {

@@ -7,10 +7,10 @@ use std::hash::Hasher;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use duress_core::plugin::{Plugs, duration};
-use duress_fault::{Host, Leeway, Part, Trigger, Turn};
+use duress_core::plugin::{PluginCatalog, duration};
+use duress_fault::{FaultTransition, Host, Leeway, Trigger, TriggerRole};
 use duress_scenario::{Scenario, fault_to_yaml};
-use duress_sim::{Chance, Clocks, Crash, Disk, Latency, Network, Timed, Transport};
+use duress_sim::{Clocks, Crash, Disk, Latency, Network, RandomizedMessages, TimedFault, Transport};
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 use thiserror::Error;
@@ -46,7 +46,7 @@ pub struct ReproError {
 /// The version of the format.
 const FORMAT: u32 = 2;
 /// The maximum file size, in bytes.
-const MAX_FILE: usize = 1 << 20;
+const MAX_FILE_BYTES: usize = 1 << 20;
 const MAX_FAULTS: usize = 1_000;
 const MAX_NAMES: usize = 1_000;
 const MAX_OPERATIONS: usize = 100_000;
@@ -194,10 +194,10 @@ impl<'de> Deserialize<'de> for Span {
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Span, D::Error> {
         let text = String::deserialize(deserializer)?;
         let shown: String = text.chars().take(40).collect();
-        let wrong = |what: &str| serde::de::Error::custom(format!("`{shown}` is {what}"));
+        let error = |field: &str| serde::de::Error::custom(format!("`{shown}` is {field}"));
         match duration::parse(&text) {
-            None => Err(wrong("no duration such as 1s or 250ms")),
-            Some(duration) if duration > DAY => Err(wrong("longer than a day")),
+            None => Err(error("no duration such as 1s or 250ms")),
+            Some(duration) if duration > DAY => Err(error("longer than a day")),
             Some(duration) => Ok(Span(duration)),
         }
     }
@@ -220,7 +220,7 @@ impl Repro {
                 limits: case.operations.limits.clone(),
                 skipped: case.operations.skipped.iter().copied().collect(),
                 gaps: case.operations.gaps.iter().map(|(&(slot, n), gap)| (slot, n, Span(gap.until), gap.ok)).collect(),
-                without: case.operations.without.iter().map(ToString::to_string).collect(),
+                without: case.operations.excluded_keys.iter().map(ToString::to_string).collect(),
             },
             network: write_network(&case.network),
             chance: write_chance(&case.chance),
@@ -258,14 +258,14 @@ impl Repro {
     ///
     /// # Errors
     /// If the file is malformed or describes an impossible run.
-    pub fn parse(bytes: &[u8], file: &str, plugs: &Plugs<'_>) -> Result<Repro, ReproError> {
+    pub fn parse(bytes: &[u8], file: &str, plugins: &PluginCatalog<'_>) -> Result<Repro, ReproError> {
         let read = || {
-            if bytes.len() > MAX_FILE {
-                return Err(format!("longer than {} KiB, so it is no repro file", MAX_FILE >> 10));
+            if bytes.len() > MAX_FILE_BYTES {
+                return Err(format!("longer than {} KiB, so it is no repro file", MAX_FILE_BYTES >> 10));
             }
             let text = std::str::from_utf8(bytes).map_err(|e| format!("this is not UTF-8 text: {e}"))?;
-            let file: File = duress_yaml::from_str(text).map_err(|e| clipped(&e.to_string()))?;
-            file.check(plugs)
+            let file: File = duress_yaml::from_str(text).map_err(|e| truncate(&e.to_string()))?;
+            file.check(plugins)
         };
         read().map_err(|problem: String| ReproError { file: file.into(), problem })
     }
@@ -284,34 +284,34 @@ fn checksum(text: &str) -> u64 {
 }
 
 /// Truncates an error message, which may quote arbitrarily long input.
-fn clipped(message: &str) -> String {
+fn truncate(message: &str) -> String {
     message.chars().take(500).collect()
 }
 
-type Checked<T> = Result<T, String>;
+type ParseResult<T> = Result<T, String>;
 
 impl File {
-    fn check(self, plugs: &Plugs<'_>) -> Checked<Repro> {
+    fn check(self, plugins: &PluginCatalog<'_>) -> ParseResult<Repro> {
         if self.format != FORMAT {
             return Err(format!("its format is {}, and this version of Duress reads format {FORMAT}", self.format));
         }
-        let name = |text: &str, what: &str, longest: usize| {
-            let fits = !text.is_empty() && text.len() <= longest && !text.chars().any(char::is_control);
-            if fits { Ok(text.to_owned()) } else { Err(format!("{what} must be a short text")) }
+        let name = |text: &str, field: &str, max_length: usize| {
+            let fits = !text.is_empty() && text.len() <= max_length && !text.chars().any(char::is_control);
+            if fits { Ok(text.to_owned()) } else { Err(format!("{field} must be a short text")) }
         };
-        let scenario = serde_yaml::to_string(&self.scenario).map_err(|e| clipped(&e.to_string()))?;
-        let scenario = Scenario::parse(&scenario, "its scenario", &[], plugs).map_err(|e| e.to_string())?;
+        let scenario = serde_yaml::to_string(&self.scenario).map_err(|e| truncate(&e.to_string()))?;
+        let scenario = Scenario::parse(&scenario, "its scenario", &[], plugins).map_err(|e| e.to_string())?;
         if scenario.seed.is_none() {
             return Err("its scenario has no `seed`, so there is nothing to repeat".into());
         }
-        most("schedule", self.schedule.len(), MAX_FAULTS)?;
-        most("operations.skipped", self.operations.skipped.len(), MAX_OPERATIONS)?;
-        most("operations.gaps", self.operations.gaps.len(), MAX_OPERATIONS)?;
-        most("operations.without", self.operations.without.len(), MAX_OPERATIONS)?;
-        most("operations.limits", self.operations.limits.len(), MAX_OPERATIONS)?;
+        check_count("schedule", self.schedule.len(), MAX_FAULTS)?;
+        check_count("operations.skipped", self.operations.skipped.len(), MAX_OPERATIONS)?;
+        check_count("operations.gaps", self.operations.gaps.len(), MAX_OPERATIONS)?;
+        check_count("operations.without", self.operations.without.len(), MAX_OPERATIONS)?;
+        check_count("operations.limits", self.operations.limits.len(), MAX_OPERATIONS)?;
         let hosts: BTreeSet<Host> = scenario.host_names().into_iter().collect();
         let schedule = self.schedule.iter().map(|row| read_timed(row, &hosts, &scenario));
-        let schedule = schedule.collect::<Checked<Vec<Timed>>>()?;
+        let schedule = schedule.collect::<ParseResult<Vec<TimedFault>>>()?;
         let numbers: BTreeSet<u64> = schedule.iter().map(|timed| timed.number).collect();
         if numbers.len() < schedule.len() {
             return Err("two faults of its schedule have the same number".into());
@@ -336,7 +336,7 @@ impl File {
                     .into_iter()
                     .map(|(slot, n, Span(until), ok)| ((slot, n), Gap { until, ok }))
                     .collect(),
-                without: self.operations.without.into_iter().map(SmolStr::from).collect(),
+                excluded_keys: self.operations.without.into_iter().map(SmolStr::from).collect(),
             },
             network: read_network(&self.network)?,
             chance,
@@ -353,7 +353,7 @@ impl File {
             clocks: Clocks { offset: self.clocks.offset.0, drift_ppm: self.clocks.drift_ppm },
             startup: read_latency("startup", &self.startup)?,
             max_events: self.max_events,
-            weighs: false,
+            counts_bytes: false,
             scenario,
         };
         Ok(Repro {
@@ -366,12 +366,12 @@ impl File {
     }
 }
 
-fn most(what: &str, count: usize, max: usize) -> Checked<()> {
-    if count <= max { Ok(()) } else { Err(format!("{what} has {count} entries, and {max} is the most")) }
+fn check_count(field: &str, count: usize, max: usize) -> ParseResult<()> {
+    if count <= max { Ok(()) } else { Err(format!("{field} has {count} entries, and {max} is the most")) }
 }
 
-fn share(what: &str, share: f64) -> Checked<f64> {
-    if (0.0..=1.0).contains(&share) { Ok(share) } else { Err(format!("{what} must be from 0 to 1")) }
+fn share(field: &str, share: f64) -> ParseResult<f64> {
+    if (0.0..=1.0).contains(&share) { Ok(share) } else { Err(format!("{field} must be from 0 to 1")) }
 }
 
 fn write_latency(latency: Latency) -> LatencyRow {
@@ -379,14 +379,14 @@ fn write_latency(latency: Latency) -> LatencyRow {
     LatencyRow { low: Span(low), high: Span(high), spikes, spike: Span(spike) }
 }
 
-fn read_latency(what: &str, row: &LatencyRow) -> Checked<Latency> {
+fn read_latency(field: &str, row: &LatencyRow) -> ParseResult<Latency> {
     if row.low.0 > row.high.0 {
-        return Err(format!("{what}.low must not be more than {what}.high"));
+        return Err(format!("{field}.low must not be more than {field}.high"));
     }
     if row.high.0.saturating_add(row.spike.0) > 100 * SECOND {
-        return Err(format!("{what} is longer than 100 s"));
+        return Err(format!("{field} is longer than 100 s"));
     }
-    let spikes = share(&format!("{what}.spikes"), row.spikes)?;
+    let spikes = share(&format!("{field}.spikes"), row.spikes)?;
     Ok(Latency { low: row.low.0, high: row.high.0, spikes, spike: row.spike.0 })
 }
 
@@ -402,7 +402,7 @@ fn write_network(network: &Network) -> NetworkRow {
     }
 }
 
-fn read_network(row: &NetworkRow) -> Checked<Network> {
+fn read_network(row: &NetworkRow) -> ParseResult<Network> {
     if !(1.0..=1_000.0).contains(&row.spread) {
         return Err("network.spread must be from 1 to 1000".into());
     }
@@ -417,8 +417,8 @@ fn read_network(row: &NetworkRow) -> Checked<Network> {
     })
 }
 
-fn write_chance(chance: &Chance) -> Option<Vec<ChanceRow>> {
-    let Chance::Only(links) = chance else { return None };
+fn write_chance(chance: &RandomizedMessages) -> Option<Vec<ChanceRow>> {
+    let RandomizedMessages::Only(links) = chance else { return None };
     let row = |((from, to), ranges): (&(Host, Host), &Vec<RangeInclusive<u64>>)| ChanceRow {
         from: from.to_string(),
         to: to.to_string(),
@@ -427,16 +427,16 @@ fn write_chance(chance: &Chance) -> Option<Vec<ChanceRow>> {
     Some(links.iter().map(row).collect())
 }
 
-fn read_chance(rows: Option<&Vec<ChanceRow>>, hosts: &BTreeSet<Host>) -> Checked<Chance> {
-    let Some(rows) = rows else { return Ok(Chance::All) };
-    most("chance", rows.len(), MAX_NAMES)?;
+fn read_chance(rows: Option<&Vec<ChanceRow>>, hosts: &BTreeSet<Host>) -> ParseResult<RandomizedMessages> {
+    let Some(rows) = rows else { return Ok(RandomizedMessages::All) };
+    check_count("chance", rows.len(), MAX_NAMES)?;
     let mut links = BTreeMap::new();
     for (number, ChanceRow { from, to, messages }) in rows.iter().enumerate() {
         let host = |name: &String| {
             let unknown = || format!("chance[{number}]: there is no host named `{}`", clip_name(name));
             hosts.get(name.as_str()).cloned().ok_or_else(unknown)
         };
-        most(&format!("chance[{number}].messages"), messages.len(), MAX_NAMES)?;
+        check_count(&format!("chance[{number}].messages"), messages.len(), MAX_NAMES)?;
         if let Some((first, last)) = messages.iter().find(|(first, last)| first > last) {
             return Err(format!("chance[{number}].messages: there are no messages from {first} to {last}"));
         }
@@ -445,21 +445,25 @@ fn read_chance(rows: Option<&Vec<ChanceRow>>, hosts: &BTreeSet<Host>) -> Checked
             return Err(format!("chance[{number}]: this link was there before"));
         }
     }
-    Ok(Chance::Only(links))
+    Ok(RandomizedMessages::Only(links))
 }
 
 fn write_trigger(trigger: &Trigger) -> TriggerRow {
     match trigger {
-        Trigger::Becomes { node, part, nth } => {
+        Trigger::Becomes { node, role: part, nth } => {
             TriggerRow::Becomes { node: node.as_ref().map(ToString::to_string), part: part.name().into(), nth: *nth }
         }
-        Trigger::Faults { numbers, turn: Turn::Starts } => TriggerRow::Starts(numbers.iter().copied().collect()),
-        Trigger::Faults { numbers, turn: Turn::Ends } => TriggerRow::Ends(numbers.iter().copied().collect()),
+        Trigger::Faults { numbers, transition: FaultTransition::Starts } => {
+            TriggerRow::Starts(numbers.iter().copied().collect())
+        }
+        Trigger::Faults { numbers, transition: FaultTransition::Ends } => {
+            TriggerRow::Ends(numbers.iter().copied().collect())
+        }
         Trigger::Operations(count) => TriggerRow::Operations(*count),
     }
 }
 
-fn write_timed(timed: &Timed) -> TimedRow {
+fn write_timed(timed: &TimedFault) -> TimedRow {
     let fault = fault_to_yaml(&timed.fault);
     let when = timed.when.as_ref().map(write_trigger);
     TimedRow {
@@ -471,13 +475,13 @@ fn write_timed(timed: &Timed) -> TimedRow {
         leeway: match timed.leeway {
             Leeway::None => None,
             Leeway::Time => Some(LeewayRow::Time),
-            Leeway::TimeAndAim => Some(LeewayRow::TimeAndAim),
+            Leeway::TimeAndTarget => Some(LeewayRow::TimeAndAim),
         },
     }
 }
 
 /// Whether the case's faults would parse from a repro file. After shrinking, they may name hosts that no longer exist.
-pub(crate) fn has_possible_faults(case: &Case) -> bool {
+pub(crate) fn has_valid_faults(case: &Case) -> bool {
     let hosts = case.scenario.host_names().into_iter().collect();
     case.schedule.iter().map(write_timed).all(|row| {
         // Reading a file is lenient about faults that need more nodes, but a new file must not have any.
@@ -494,26 +498,26 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    fn host(&self, name: &str) -> Checked<Host> {
+    fn host(&self, name: &str) -> ParseResult<Host> {
         let unknown = || format!("fault {}: there is no host named `{}`", self.number, clip_name(name));
         self.hosts.get(name).cloned().ok_or_else(unknown)
     }
 
     /// A trigger may name a fault that does not exist. It then never fires.
-    fn trigger(&self, row: &TriggerRow) -> Checked<Trigger> {
+    fn trigger(&self, row: &TriggerRow) -> ParseResult<Trigger> {
         let faults = |numbers: &[u64], turn| {
-            most("the faults that a fault waits for", numbers.len(), MAX_FAULTS)?;
-            Ok(Trigger::Faults { numbers: numbers.iter().copied().collect(), turn })
+            check_count("the faults that a fault waits for", numbers.len(), MAX_FAULTS)?;
+            Ok(Trigger::Faults { numbers: numbers.iter().copied().collect(), transition: turn })
         };
         match row {
             TriggerRow::Becomes { node, part, nth } => {
                 let unknown = || format!("fault {}: no node becomes `{}`", self.number, clip_name(part));
-                let part = Part::named(part).filter(|part| part.fits(self.scenario.target.leads()));
+                let part = TriggerRole::named(part).filter(|part| part.fits(self.scenario.target.has_leader()));
                 let node = node.as_ref().map(|node| self.host(node)).transpose()?;
-                Ok(Trigger::Becomes { node, part: part.ok_or_else(unknown)?, nth: *nth })
+                Ok(Trigger::Becomes { node, role: part.ok_or_else(unknown)?, nth: *nth })
             }
-            TriggerRow::Starts(numbers) => faults(numbers, Turn::Starts),
-            TriggerRow::Ends(numbers) => faults(numbers, Turn::Ends),
+            TriggerRow::Starts(numbers) => faults(numbers, FaultTransition::Starts),
+            TriggerRow::Ends(numbers) => faults(numbers, FaultTransition::Ends),
             TriggerRow::Operations(count) => Ok(Trigger::Operations(*count)),
         }
     }
@@ -523,11 +527,12 @@ fn clip_name(name: &str) -> String {
     name.chars().filter(|c| !c.is_control()).take(40).collect()
 }
 
-fn read_timed(row: &TimedRow, hosts: &BTreeSet<Host>, scenario: &Scenario) -> Checked<Timed> {
+fn read_timed(row: &TimedRow, hosts: &BTreeSet<Host>, scenario: &Scenario) -> ParseResult<TimedFault> {
     let reader = Reader { hosts, scenario, number: row.number };
-    let fault = serde_yaml::to_string(&row.fault).map_err(|e| clipped(&e.to_string()))?;
-    let fault = scenario.stored_fault(&fault, &format!("fault {}", row.number)).map_err(|e| clipped(&e.to_string()))?;
-    Ok(Timed {
+    let fault = serde_yaml::to_string(&row.fault).map_err(|e| truncate(&e.to_string()))?;
+    let fault =
+        scenario.stored_fault(&fault, &format!("fault {}", row.number)).map_err(|e| truncate(&e.to_string()))?;
+    Ok(TimedFault {
         number: row.number,
         at: row.at.0,
         lasts: row.lasts.0,
@@ -536,7 +541,7 @@ fn read_timed(row: &TimedRow, hosts: &BTreeSet<Host>, scenario: &Scenario) -> Ch
         leeway: match row.leeway {
             None => Leeway::None,
             Some(LeewayRow::Time) => Leeway::Time,
-            Some(LeewayRow::TimeAndAim) => Leeway::TimeAndAim,
+            Some(LeewayRow::TimeAndAim) => Leeway::TimeAndTarget,
         },
     })
 }

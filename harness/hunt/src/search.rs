@@ -12,11 +12,13 @@ use duress_scenario::Scenario;
 use duress_sim::{Coverage, SimRun};
 use smol_str::SmolStr;
 
-use crate::{Case, Divergence, Extras, Judgement, MakeSimulator, Property, Violation, determinism, judge, swarm};
+use crate::{
+    Case, Divergence, ExtraFaults, Property, RunCheck, RunnerFactory, Violation, check_run, determinism, swarm,
+};
 
 /// The options of a search.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Options {
+pub struct SearchOptions {
     /// The maximum number of runs.
     pub runs: Option<u64>,
     /// The wall-clock time limit.
@@ -28,12 +30,12 @@ pub struct Options {
     /// The seed of the first run. Later runs use consecutive seeds.
     pub base: u64,
     /// Fault kinds to inject in addition to the scenario's.
-    pub extras: Extras,
+    pub extras: ExtraFaults,
 }
 
 /// Live counters and a stop flag, shared with other threads.
 #[derive(Debug, Default)]
-pub struct Progress {
+pub struct HuntProgress {
     /// Completed runs.
     pub runs: AtomicU64,
     /// Events handled.
@@ -50,7 +52,7 @@ pub struct Progress {
 
 /// All runs that violated the same property.
 #[derive(Clone, Debug)]
-pub struct Found {
+pub struct ViolationGroup {
     /// The number of runs.
     pub count: u64,
     /// The seed of the earliest run.
@@ -63,7 +65,7 @@ pub struct Found {
 
 /// The aggregated results of a search.
 #[derive(Clone, Debug, Default)]
-pub struct Hunted {
+pub struct HuntSummary {
     /// Runs carried out.
     pub runs: u64,
     /// Runs with a violation.
@@ -73,11 +75,11 @@ pub struct Hunted {
     /// The number of unknown verdicts, by reason.
     pub reasons: BTreeMap<String, u64>,
     /// The seed and panic message of a run in which the simulator itself failed.
-    pub broken: Option<(u64, String)>,
+    pub harness_failure: Option<(u64, String)>,
     /// Set if two simulations of the first seed had different traces.
     pub nondeterminism: Option<Divergence>,
     /// The violations, by property.
-    pub findings: BTreeMap<Property, Found>,
+    pub findings: BTreeMap<Property, ViolationGroup>,
     /// The lowest seed with an unknown verdict.
     pub first_unknown: Option<u64>,
     /// The situations that the runs covered.
@@ -92,15 +94,15 @@ pub struct Hunted {
     pub simulated: Duration,
     /// Real time that passed.
     pub elapsed: Duration,
-    /// Whether [`Progress::stop`] ended the search.
+    /// Whether [`HuntProgress::stop`] ended the search.
     pub interrupted: bool,
     /// Samples of the progress over time.
-    pub growth: Vec<Growth>,
+    pub samples: Vec<ProgressSample>,
 }
 
 /// The progress of a hunt at one moment.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Growth {
+pub struct ProgressSample {
     /// The time since the start of the hunt.
     pub after: Duration,
     /// Runs carried out.
@@ -112,9 +114,9 @@ pub struct Growth {
 }
 
 /// The maximum number of progress samples. Beyond it, every second sample is dropped.
-const MOMENTS: usize = 600;
+const MAX_SAMPLES: usize = 600;
 
-impl Hunted {
+impl HuntSummary {
     /// The number of valid runs.
     pub fn clean(&self) -> u64 {
         self.runs - self.failed - self.unknown
@@ -133,11 +135,11 @@ impl Hunted {
     }
 
     /// Merges the results of another hunt of the same scenario.
-    pub fn add(&mut self, mut other: Hunted) {
-        for moment in &mut other.growth {
-            moment.after += self.elapsed;
-            moment.runs += self.runs;
-            moment.failed += self.failed;
+    pub fn merge(&mut self, mut other: HuntSummary) {
+        for sample in &mut other.samples {
+            sample.after += self.elapsed;
+            sample.runs += self.runs;
+            sample.failed += self.failed;
         }
         self.runs += other.runs;
         self.failed += other.failed;
@@ -150,7 +152,7 @@ impl Hunted {
             }
         }
         self.nondeterminism = self.nondeterminism.take().or(other.nondeterminism);
-        self.broken = self.broken.take().or(other.broken);
+        self.harness_failure = self.harness_failure.take().or(other.harness_failure);
         for (property, found) in other.findings {
             match self.findings.get_mut(&property) {
                 None => {
@@ -166,34 +168,34 @@ impl Hunted {
             }
         }
         self.coverage.add(&other.coverage);
-        for (what, count) in other.facts {
-            *self.facts.entry(what).or_default() += count;
+        for (fact, count) in other.facts {
+            *self.facts.entry(fact).or_default() += count;
         }
         for (sum, more) in self.operations.iter_mut().zip(other.operations) {
             *sum += more;
         }
         self.events += other.events;
         self.simulated += other.simulated;
-        self.growth.extend(other.growth);
+        self.samples.extend(other.samples);
         self.elapsed += other.elapsed;
         self.interrupted |= other.interrupted;
     }
 
     /// Records a progress sample.
-    fn grown(&mut self, after: Duration) {
+    fn record_sample(&mut self, after: Duration) {
         let (runs, failed, situations) = (self.runs, self.failed, self.coverage.counts().len());
-        self.growth.push(Growth { after, runs, failed, situations });
-        if self.growth.len() > MOMENTS {
+        self.samples.push(ProgressSample { after, runs, failed, situations });
+        if self.samples.len() > MAX_SAMPLES {
             // The count is odd, so the latest sample survives.
             let mut stays = false;
-            self.growth.retain(|_| {
+            self.samples.retain(|_| {
                 stays = !stays;
                 stays
             });
         }
     }
 
-    fn count(&mut self, seed: u64, run: &SimRun, judgement: Judgement) {
+    fn count(&mut self, seed: u64, run: &SimRun, checked: RunCheck) {
         self.runs += 1;
         self.events += run.stats.events;
         self.simulated += run.stats.simulated;
@@ -211,11 +213,11 @@ impl Hunted {
                 _ => {}
             }
         }
-        if let Some(said) = judgement.broken {
-            self.broken.get_or_insert((seed, said));
+        if let Some(message) = checked.harness_failure {
+            self.harness_failure.get_or_insert((seed, message));
         }
-        if judgement.violations.is_empty() {
-            if let Some(reason) = judgement.unknown {
+        if checked.violations.is_empty() {
+            if let Some(reason) = checked.unknown {
                 self.unknown += 1;
                 self.first_unknown.get_or_insert(seed);
                 if self.reasons.len() < MAX_REASONS || self.reasons.contains_key(&reason) {
@@ -225,9 +227,9 @@ impl Hunted {
             return;
         }
         self.failed += 1;
-        for violation in judgement.violations {
+        for violation in checked.violations {
             let found = self.findings.entry(violation.property.clone());
-            found.and_modify(|found| found.count += 1).or_insert_with(|| Found {
+            found.and_modify(|found| found.count += 1).or_insert_with(|| ViolationGroup {
                 count: 1,
                 seed,
                 violation,
@@ -246,7 +248,7 @@ const BATCH: u64 = 32;
 pub const BUDGET: Budget = Budget { time: Duration::from_secs(5), memory_bytes: 256 << 20 };
 
 /// The case of a hunt's run with this seed.
-pub fn case(scenario: &Scenario, options: &Options, seed: u64) -> Case {
+pub fn case(scenario: &Scenario, options: &SearchOptions, seed: u64) -> Case {
     swarm::draw(scenario, &options.extras, Seed(seed))
 }
 
@@ -257,31 +259,31 @@ pub fn case(scenario: &Scenario, options: &Options, seed: u64) -> Case {
 /// If the threads cannot be started.
 pub fn hunt(
     scenario: &Scenario,
-    options: &Options,
-    make: &MakeSimulator<'_>,
-    progress: &Progress,
-) -> Result<Hunted, rayon::ThreadPoolBuildError> {
-    let began = Instant::now();
+    options: &SearchOptions,
+    make: &RunnerFactory<'_>,
+    progress: &HuntProgress,
+) -> Result<HuntSummary, rayon::ThreadPoolBuildError> {
+    let started = Instant::now();
     let next = AtomicU64::new(0);
-    let over = || {
+    let should_stop = || {
         progress.stop.load(Ordering::Relaxed)
             || (!options.keep_going && progress.findings.load(Ordering::Relaxed) > 0)
-            || options.time.is_some_and(|time| began.elapsed() >= time)
+            || options.time.is_some_and(|time| started.elapsed() >= time)
     };
-    let total = Mutex::new(Hunted::default());
-    let gather = |part: &mut Hunted| {
+    let total = Mutex::new(HuntSummary::default());
+    let gather = |part: &mut HuntSummary| {
         let mut total = total.lock().unwrap_or_else(PoisonError::into_inner);
-        total.add(std::mem::take(part));
-        total.grown(began.elapsed());
+        total.merge(std::mem::take(part));
+        total.record_sample(started.elapsed());
         progress.situations.store(total.coverage.counts().len() as u64, Ordering::Relaxed);
     };
     let work = || {
         let mut simulator = make();
         let checkers = simulator.checkers(scenario);
-        let mut part = Hunted::default();
+        let mut part = HuntSummary::default();
         // Complete at least one run, even if the hunt is stopped immediately.
         let mut begun = false;
-        while !begun || !over() {
+        while !begun || !should_stop() {
             begun = true;
             let number = next.fetch_add(1, Ordering::Relaxed);
             if options.runs.is_some_and(|runs| number >= runs) {
@@ -290,17 +292,17 @@ pub fn hunt(
             let seed = options.base.wrapping_add(number);
             let case = case(scenario, options, seed);
             let run = simulator.simulate(&case);
-            let judgement = judge(&run, &checkers, &BUDGET);
-            if judgement.broken.is_some() {
+            let checked = check_run(&run, &checkers, &BUDGET);
+            if checked.harness_failure.is_some() {
                 progress.stop.store(true, Ordering::Relaxed);
             }
-            if !judgement.violations.is_empty() {
+            if !checked.violations.is_empty() {
                 progress.findings.fetch_add(1, Ordering::Relaxed);
             }
-            if number == 0 && judgement.broken.is_none() {
+            if number == 0 && checked.harness_failure.is_none() {
                 part.nondeterminism = determinism::check(simulator.as_mut(), &case, seed, &run);
             }
-            part.count(seed, &run, judgement);
+            part.count(seed, &run, checked);
             progress.runs.fetch_add(1, Ordering::Relaxed);
             progress.events.fetch_add(run.stats.events, Ordering::Relaxed);
             let simulated = u64::try_from(run.stats.simulated.as_micros()).unwrap_or(0);
@@ -314,8 +316,8 @@ pub fn hunt(
     };
     let pool = rayon::ThreadPoolBuilder::new().num_threads(options.jobs.max(1)).build()?;
     pool.broadcast(|_| work());
-    let mut hunted = total.into_inner().unwrap_or_else(PoisonError::into_inner);
-    hunted.elapsed = began.elapsed();
-    hunted.interrupted = progress.stop.load(Ordering::Relaxed);
-    Ok(hunted)
+    let mut summary = total.into_inner().unwrap_or_else(PoisonError::into_inner);
+    summary.elapsed = started.elapsed();
+    summary.interrupted = progress.stop.load(Ordering::Relaxed);
+    Ok(summary)
 }

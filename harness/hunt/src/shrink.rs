@@ -2,7 +2,7 @@
 //!
 //! Delta debugging removes faults, operations and message randomness, and simple passes reduce everything else. The
 //! passes repeat until a fixed point or the deadline. Random decisions are keyed, so removing one input does not
-//! reshuffle the others. Messages are numbered by send time ([`Numbering::Kept`]), so removing an early operation does
+//! reshuffle the others. Messages are numbered by send time ([`Numbering::Replayed`]), so removing an early operation does
 //! not change the latency of later messages.
 //!
 //! Some simplifications, such as removing a node, change the winner of an election. They are tried with several seeds.
@@ -26,13 +26,13 @@ use std::time::{Duration, Instant};
 
 use duress_core::history::{EventKind, Phase};
 use duress_scenario::{Scenario, Target};
-use duress_sim::{Chance, Network, Numbered, SimRun};
+use duress_sim::{Network, Numbered, RandomizedMessages, SimRun};
 
-use crate::{Case, MakeSimulator, Property, Violation};
-use ddmin::minimise;
-use workers::Crew;
+use crate::{Case, Property, RunnerFactory, Violation};
+use ddmin::minimize;
+use workers::WorkerPool;
 
-pub use dimensions::concrete;
+pub use dimensions::resolve_selectors;
 
 /// The result of shrinking.
 #[derive(Clone, Debug)]
@@ -44,20 +44,20 @@ pub struct Shrunk {
     /// The shrunk run.
     pub run: SimRun,
     /// The size before shrinking.
-    pub before: Size,
+    pub before: CaseSize,
     /// The size after shrinking.
-    pub after: Size,
+    pub after: CaseSize,
     /// How many candidates were tried.
     pub tried: u64,
     /// Whether shrinking finished before its deadline.
     pub complete: bool,
     /// The wall-clock time spent.
-    pub took: Duration,
+    pub elapsed: Duration,
 }
 
 /// How large a case is, dimension by dimension.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Size {
+pub struct CaseSize {
     /// Faults.
     pub faults: usize,
     /// Nodes.
@@ -69,40 +69,40 @@ pub struct Size {
     /// Operations of the main phase.
     pub operations: usize,
     /// Messages whose delivery is randomized.
-    pub chance: u64,
+    pub random_messages: u64,
 }
 
-impl Size {
+impl CaseSize {
     /// An estimate of the effort to read the finding. Lower is better.
     fn weight(&self) -> (bool, u64) {
         let parts = 4 * self.faults + self.operations + usize::from(self.nodes);
-        (!self.is_short(), parts as u64 + self.chance.min(100) / 20)
+        (!self.is_short(), parts as u64 + self.random_messages.min(100) / 20)
     }
 
     /// Measures a case, given its run.
-    pub fn of(case: &Case, run: &SimRun) -> Size {
+    pub fn measure(case: &Case, run: &SimRun) -> CaseSize {
         let main = run.events.iter().skip_while(|event| !matches!(event.kind, EventKind::Phase { phase: Phase::Main }));
         let main = main.take_while(|event| !matches!(event.kind, EventKind::Phase { phase: Phase::Final }));
         let operations = main.filter(|event| match &event.kind {
             EventKind::Invoke(invocation) => !invocation.op.is_probe(),
             _ => false,
         });
-        let most = run.stats.messages;
-        Size {
+        let messages = run.stats.messages;
+        CaseSize {
             faults: case.schedule.len(),
             nodes: case.scenario.target.nodes(),
             clients: case.scenario.clients,
             keys: u32::try_from(case.scenario.workload.keys()).unwrap_or(u32::MAX),
             operations: operations.count(),
-            chance: match &case.chance {
-                _ if steady(&case.network) => 0,
-                Chance::All => most,
-                Chance::Only(links) if run.numbers.links().is_empty() => {
+            random_messages: match &case.chance {
+                _ if is_constant(&case.network) => 0,
+                RandomizedMessages::All => messages,
+                RandomizedMessages::Only(links) if run.numbers.links().is_empty() => {
                     links.values().flatten().map(|range| (range.end() + 1).saturating_sub(*range.start())).sum()
                 }
                 only => {
                     let drawn = |(link, sent): &Numbered| {
-                        sent.iter().filter(|(_, number)| randomness::is_drawn(only, link, *number)).count() as u64
+                        sent.iter().filter(|(_, number)| randomness::is_randomized(only, link, *number)).count() as u64
                     };
                     run.numbers.links().iter().map(drawn).sum()
                 }
@@ -112,7 +112,7 @@ impl Size {
 }
 
 /// Whether the network has constant latency and no random loss, duplication or reordering.
-fn steady(network: &Network) -> bool {
+fn is_constant(network: &Network) -> bool {
     let Network { latency, spread: _, transport: _, loss, duplicate, reorder, reorder_by: _ } = network;
     latency.low == latency.high && [latency.spikes, *loss, *duplicate, *reorder].iter().all(|share| *share <= 0.0)
 }
@@ -120,81 +120,90 @@ fn steady(network: &Network) -> bool {
 /// The number of other seeds to try for a simplification that changes the whole run.
 const SEEDS: u64 = 60;
 /// The maximum number of perturb-and-restart rounds.
-const TURNS: usize = 100;
+const MAX_ROUNDS: usize = 100;
 /// The maximum number of candidates in a batch.
-const BATCH: usize = 64;
+const MAX_BATCH: usize = 64;
 /// The number of further simulations in which the shrunk case must violate the property.
 const CONFIRMATIONS: usize = 3;
 
 /// Shrinks `case`, which was drawn from the scenario `source`, for at most `time` on `jobs` threads. Returns `None` if
 /// the case does not violate the property, or the result does not do so reliably.
 pub fn shrink(
-    hunted: &Scenario,
+    source: &Scenario,
     case: &Case,
     property: &Property,
-    make: &MakeSimulator<'_>,
+    make: &RunnerFactory<'_>,
     jobs: usize,
     time: Duration,
 ) -> Option<Shrunk> {
-    let began = Instant::now();
-    let crew = Crew::new(case, property, make, jobs.max(1));
-    let run = crew.simulate(case);
-    crew.violation(&run)?;
-    let before = Size::of(case, &run);
+    let started = Instant::now();
+    let workers = WorkerPool::new(case, property, make, jobs.max(1));
+    let run = workers.simulate(case);
+    workers.violation(&run)?;
+    let before = CaseSize::measure(case, &run);
     let mut shrinker = Shrinker {
-        crew,
-        deadline: began + time,
+        workers,
+        deadline: started + time,
         best: case.clone(),
-        hunted: hunted.target.clone(),
+        source: source.target.clone(),
         failed: BTreeSet::new(),
-        possible: (case.bare_scenario(), true),
+        serializable: (case.bare_scenario(), true),
         rounds: 0,
         steps: 0,
     };
-    shrinker.rough_pass();
-    shrinker.operations();
-    if shrinker.best.schedule.len() > perturb::FAULTS {
+    shrinker.coarse_pass();
+    shrinker.remove_operations();
+    if shrinker.best.schedule.len() > perturb::SHORT_FAULTS {
         // With many incidental faults, finding a new small run is faster than shrinking this one.
-        shrinker.look_again(case, restart::IN_VAIN, began + time / 4);
+        shrinker.restart_search(case, restart::MAX_STALLED_ROUNDS, started + time / 4);
     }
     // Alternate the strategies until the case is short or the time is up.
-    for _ in 0..TURNS {
-        shrinker.shake(case);
+    for _ in 0..MAX_ROUNDS {
+        shrinker.perturb(case);
         shrinker.all_passes();
-        if shrinker.over() || shrinker.size().is_short() {
+        if shrinker.is_past_deadline() || shrinker.size().is_short() {
             break;
         }
-        shrinker.look_again(case, 2, began + time);
+        shrinker.restart_search(case, 2, started + time);
     }
-    shrinker.look_again(case, restart::IN_VAIN, began + time);
-    let complete = !shrinker.over();
+    shrinker.restart_search(case, restart::MAX_STALLED_ROUNDS, started + time);
+    let complete = !shrinker.is_past_deadline();
     shrinker.forget_hosts();
-    let run = shrinker.crew.simulate(&shrinker.best);
+    let run = shrinker.workers.simulate(&shrinker.best);
     shrinker.forget_numbers(&run);
-    let Shrinker { best, crew, .. } = shrinker;
-    let violation = crew.violation(&run)?;
+    let Shrinker { best, workers, .. } = shrinker;
+    let violation = workers.violation(&run)?;
     // With a nondeterministic target, the violation above may have been luck.
     let repeats = |_| {
-        let rerun = crew.simulate(&best);
-        rerun.trace_hash == run.trace_hash || crew.violation(&rerun).is_some()
+        let rerun = workers.simulate(&best);
+        rerun.trace_hash == run.trace_hash || workers.violation(&rerun).is_some()
     };
     if !(0..CONFIRMATIONS).all(repeats) {
         return None;
     }
-    let after = Size::of(&best, &run);
-    Some(Shrunk { case: best, violation, run, before, after, tried: crew.tried(), complete, took: began.elapsed() })
+    let after = CaseSize::measure(&best, &run);
+    Some(Shrunk {
+        case: best,
+        violation,
+        run,
+        before,
+        after,
+        tried: workers.tried(),
+        complete,
+        elapsed: started.elapsed(),
+    })
 }
 
 struct Shrinker<'a> {
-    crew: Crew<'a>,
+    workers: WorkerPool<'a>,
     deadline: Instant,
     best: Case,
     /// The scenario's target, before the hunt randomized its options.
-    hunted: Target,
+    source: Target,
     /// The fingerprints of candidates that didn't violate the property.
     failed: BTreeSet<u64>,
     /// Caches whether the last scenario, ignoring its seed, can be serialized.
-    possible: (Scenario, bool),
+    serializable: (Scenario, bool),
     /// Counters of restart rounds and perturbation steps. They seed the candidates, so that none repeats.
     rounds: u64,
     steps: u64,
@@ -207,14 +216,14 @@ fn fingerprint(case: &Case) -> u64 {
 }
 
 impl Shrinker<'_> {
-    fn over(&self) -> bool {
+    fn is_past_deadline(&self) -> bool {
         Instant::now() >= self.deadline
     }
 
-    fn size(&self) -> Size {
-        let run = self.crew.simulate(&self.best);
-        let size = Size::of(&self.best, &run);
-        self.crew.recycle(run);
+    fn size(&self) -> CaseSize {
+        let run = self.workers.simulate(&self.best);
+        let size = CaseSize::measure(&self.best, &run);
+        self.workers.recycle(run);
         size
     }
 
@@ -224,38 +233,38 @@ impl Shrinker<'_> {
             return false;
         }
         let scenario = Scenario { seed: self.best.scenario.seed, ..candidate.bare_scenario() };
-        if scenario != self.possible.0 {
-            let possible = scenario.can_be_written();
-            self.possible = (scenario, possible);
+        if scenario != self.serializable.0 {
+            let serializable = scenario.can_be_written();
+            self.serializable = (scenario, serializable);
         }
-        self.possible.1
+        self.serializable.1
     }
 
     /// Adopts the first candidate that violates the property, and returns its index.
     fn take_first(&mut self, candidates: &mut dyn Iterator<Item = Case>) -> Option<usize> {
         let mut candidates = candidates.enumerate();
         // Batches grow while nothing is found, which reduces the time that threads wait for each other.
-        let mut size = self.crew.size();
+        let mut size = self.workers.size();
         loop {
-            let (mut places, mut batch) = (Vec::new(), Vec::new());
-            for (place, candidate) in candidates.by_ref() {
+            let (mut indexes, mut batch) = (Vec::new(), Vec::new());
+            for (index, candidate) in candidates.by_ref() {
                 if self.worth_trying(&candidate) {
-                    places.push(place);
+                    indexes.push(index);
                     batch.push(candidate);
                     if batch.len() == size {
                         break;
                     }
                 }
             }
-            if batch.is_empty() || self.over() {
+            if batch.is_empty() || self.is_past_deadline() {
                 return None;
             }
-            if let Some(at) = self.crew.first(&batch) {
+            if let Some(at) = self.workers.first(&batch) {
                 self.best = batch.swap_remove(at);
-                return Some(places[at]);
+                return Some(indexes[at]);
             }
             self.failed.extend(batch.iter().map(fingerprint));
-            size = (size * 2).min(BATCH.max(self.crew.size()));
+            size = (size * 2).min(MAX_BATCH.max(self.workers.size()));
         }
     }
 
@@ -288,7 +297,7 @@ impl Shrinker<'_> {
     }
 
     /// Minimizes `all` by delta debugging. `with` builds the case for a subset.
-    fn minimise<T: Clone>(&mut self, all: &[T], with: impl Fn(&[T]) -> Case) -> Vec<T> {
-        minimise(all, |parts| self.take_first(&mut parts.map(|part| with(&part))))
+    fn minimize<T: Clone>(&mut self, all: &[T], with: impl Fn(&[T]) -> Case) -> Vec<T> {
+        minimize(all, |parts| self.take_first(&mut parts.map(|part| with(&part))))
     }
 }

@@ -1,28 +1,28 @@
 //! The interface through which hunts execute cases.
 
-use duress_checker_api::Judge;
+use duress_checker_api::Checker;
 use duress_scenario::Scenario;
 use duress_sim::SimRun;
 
-use crate::{Case, Done, Step};
+use crate::{Case, ExecutedOp, TraceStep};
 
 /// Runs cases. Each thread has one of its own.
-pub trait Simulator: Send {
+pub trait CaseRunner: Send {
     /// Simulates a case.
     fn simulate(&mut self, case: &Case) -> SimRun;
 
     /// Simulates a case, and calls `watch` with each step.
-    fn traced(&mut self, case: &Case, watch: &mut dyn FnMut(Step)) -> SimRun;
+    fn traced(&mut self, case: &Case, watch: &mut dyn FnMut(TraceStep)) -> SimRun;
 
     /// Simulates a case, and returns its operations in invocation order.
-    fn operations(&mut self, case: &Case) -> Vec<Done>;
+    fn operations(&mut self, case: &Case) -> Vec<ExecutedOp>;
 
     /// Reuses the memory of a finished run.
     fn recycle(&mut self, run: SimRun);
 
     /// The checkers for runs of this scenario.
-    fn checkers(&self, scenario: &Scenario) -> Vec<Box<dyn Judge>>;
+    fn checkers(&self, scenario: &Scenario) -> Vec<Box<dyn Checker>>;
 }
 
 /// Makes a simulator for runs of one target.
-pub type MakeSimulator<'a> = dyn Fn() -> Box<dyn Simulator> + Sync + 'a;
+pub type RunnerFactory<'a> = dyn Fn() -> Box<dyn CaseRunner> + Sync + 'a;

@@ -13,7 +13,7 @@ pub fn upper_bound(failures: u64, runs: u64) -> f64 {
         return 1.0;
     }
     // The rate at which so few failures would be seen in 5 % of all hunts.
-    bisect(|rate| at_most(failures, runs, rate) < 1.0 - CONFIDENCE)
+    bisect(|rate| binomial_cdf(failures, runs, rate) < 1.0 - CONFIDENCE)
 }
 
 /// The one-sided 95 % lower bound on the failure rate.
@@ -22,7 +22,7 @@ pub fn lower_bound(failures: u64, runs: u64) -> f64 {
         return 0.0;
     }
     // The rate at which so many failures would be seen in 5 % of all hunts.
-    bisect(|rate| at_most(failures - 1, runs, rate) < CONFIDENCE)
+    bisect(|rate| binomial_cdf(failures - 1, runs, rate) < CONFIDENCE)
 }
 
 /// The lowest rate for which `reached` holds.
@@ -37,7 +37,7 @@ fn bisect(reached: impl Fn(f64) -> bool) -> f64 {
 }
 
 /// The probability of at most `failures` failures in `runs` runs. Takes time linear in `failures`.
-fn at_most(failures: u64, runs: u64, rate: f64) -> f64 {
+fn binomial_cdf(failures: u64, runs: u64, rate: f64) -> f64 {
     if rate <= 0.0 {
         return 1.0;
     }
@@ -57,7 +57,7 @@ fn at_most(failures: u64, runs: u64, rate: f64) -> f64 {
 }
 
 /// The bounds as a sentence: `20,000 runs clean: failure rate below 0.015 % at 95 % confidence`.
-pub fn in_words(failures: u64, runs: u64) -> String {
+pub fn describe(failures: u64, runs: u64) -> String {
     let counted = if runs == 1 { "run" } else { "runs" };
     if runs == 0 {
         return "no run was judged: nothing is known".into();
@@ -91,8 +91,8 @@ fn percent(share: f64) -> String {
 pub fn grouped(number: u64) -> String {
     let digits = number.to_string();
     let mut text = String::new();
-    for (place, digit) in digits.chars().enumerate() {
-        if place > 0 && (digits.len() - place).is_multiple_of(3) {
+    for (index, digit) in digits.chars().enumerate() {
+        if index > 0 && (digits.len() - index).is_multiple_of(3) {
             text.push(',');
         }
         text.push(digit);
@@ -134,10 +134,10 @@ mod tests {
     }
 
     #[test]
-    fn words() {
-        assert_eq!(in_words(0, 20_000), "20,000 runs clean: failure rate below 0.015 % at 95 % confidence");
-        assert_eq!(in_words(0, 0), "no run was judged: nothing is known");
-        assert!(in_words(3, 1000).starts_with("3 of 1,000 runs failed: 0.3 %; "), "{}", in_words(3, 1000));
+    fn formats_bounds_and_numbers() {
+        assert_eq!(describe(0, 20_000), "20,000 runs clean: failure rate below 0.015 % at 95 % confidence");
+        assert_eq!(describe(0, 0), "no run was judged: nothing is known");
+        assert!(describe(3, 1000).starts_with("3 of 1,000 runs failed: 0.3 %; "), "{}", describe(3, 1000));
         assert_eq!(percent(1.0), "100 %");
         assert_eq!(
             (percent(0.997_8), percent(0.5), percent(0.000_15)),

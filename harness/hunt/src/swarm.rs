@@ -13,8 +13,8 @@ use std::time::Duration;
 
 use duress_core::seed::{Decision, Seed};
 use duress_fault::{
-    ClockChange, Clocks, DiskHarm, Effect, Fault, HostHarm, Kind, Leeway, LinkHarm, Nanos, Plan, Selector, Share,
-    Sides, Timed, Trigger,
+    ClockChange, Clocks, DiskFault, Effect, Fault, HostFault, Kind, Leeway, LinkFault, Nanos, Plan, Selector, Share,
+    Sides, TimedFault, Trigger,
 };
 use duress_scenario::{Faults, Heal, Scenario, Target};
 use duress_sim::{Crash, Latency, Transport};
@@ -23,40 +23,40 @@ use crate::Case;
 
 /// Fault kinds that a hunt injects in addition to the scenario's.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Extras {
+pub struct ExtraFaults {
     /// The kinds.
     pub kinds: Vec<Kind>,
     /// Whether the user requested them. Otherwise clock faults stay within the target's assumptions.
-    pub asked: bool,
+    pub requested: bool,
 }
 
-impl Extras {
+impl ExtraFaults {
     /// The clock faults that may exceed the target's assumptions.
-    pub fn wrong_clocks(&self) -> Vec<Kind> {
-        self.kinds.iter().copied().filter(|kind| self.asked && is_of_clocks(*kind)).collect()
+    pub fn excessive_clock_faults(&self) -> Vec<Kind> {
+        self.kinds.iter().copied().filter(|kind| self.requested && is_clock_fault(*kind)).collect()
     }
 }
 
-fn is_of_clocks(kind: Kind) -> bool {
+fn is_clock_fault(kind: Kind) -> bool {
     matches!(kind, Kind::ClockJump | Kind::ClockRate | Kind::ClockStrobe | Kind::ClockFreeze | Kind::Suspend)
 }
 
 /// The extra fault kinds that the scenario's faults imply, which are the default. Clock faults are excluded, because
 /// some configurations guarantee nothing under them. The exception is a target with leases: it gets its declared drift,
 /// unless the scenario already has clock faults.
-pub fn implied(scenario: &Scenario) -> Extras {
+pub fn implied(scenario: &Scenario) -> ExtraFaults {
     let mut kinds = implied_by_faults(&scenario.faults);
     if scenario.faults != Faults::None && lease_drift(&scenario.target).is_some() && !skews_clocks(&scenario.faults) {
         kinds.push(Kind::ClockRate);
     }
-    Extras { kinds, asked: false }
+    ExtraFaults { kinds, requested: false }
 }
 
 fn skews_clocks(faults: &Faults) -> bool {
     match faults {
         Faults::None => false,
-        Faults::Planned(plan) => plan.kinds.iter().copied().any(is_of_clocks),
-        Faults::Scripted(faults) => faults.iter().any(|timed| is_of_clocks(timed.fault.kind())),
+        Faults::Planned(plan) => plan.kinds.iter().copied().any(is_clock_fault),
+        Faults::Scripted(faults) => faults.iter().any(|timed| is_clock_fault(timed.fault.kind())),
     }
 }
 
@@ -84,20 +84,20 @@ mod topic {
     pub(super) const DISK: u64 = 10;
     pub(super) const SCRIPT: u64 = 11;
     pub(super) const HEAL: u64 = 12;
-    pub(super) const WHO: u64 = 13;
+    pub(super) const SELECTORS: u64 = 13;
     pub(super) const TARGET: u64 = 14;
-    pub(super) const AMBUSH: u64 = 15;
+    pub(super) const LEASE_ATTACK: u64 = 15;
 }
 
 /// The event limit of a run, about 50 times the typical number.
 const MAX_EVENTS: u64 = 2_000_000;
 /// Extra faults are numbered from here, so that they never share decisions with the others.
 const EXTRA_NUMBERS: u64 = 1_000;
-/// The number of the [`ambush`].
-const AMBUSH_NUMBER: u64 = 2_000;
+/// The number of the [`lease_attack`].
+const LEASE_ATTACK_NUMBER: u64 = 2_000;
 
 /// A script up to this length often keeps its timing, because millisecond offsets are probably deliberate.
-const SHORT: Duration = ms(4_000);
+const SHORT_SCRIPT: Duration = ms(4_000);
 
 const fn ms(milliseconds: u64) -> Duration {
     Duration::from_millis(milliseconds)
@@ -113,40 +113,40 @@ struct Draw {
 }
 
 impl Draw {
-    fn decide(&self, about: u64, what: u64) -> Decision {
-        self.seed.decide(&[about, what])
+    fn decide(&self, topic: u64, key: u64) -> Decision {
+        self.seed.decide(&[topic, key])
     }
 
     /// A value in `min..=max`, which is `max` at least half of the time.
-    fn some(&self, about: u64, what: u64, least: u64, most: u64) -> u64 {
-        if most <= least || self.decide(about, what).chance(0.5) {
-            return most;
+    fn biased_to_max(&self, topic: u64, key: u64, min: u64, max: u64) -> u64 {
+        if max <= min || self.decide(topic, key).chance(0.5) {
+            return max;
         }
-        least + self.decide(about, what + 1_000).below(most - least + 1)
+        min + self.decide(topic, key + 1_000).below(max - min + 1)
     }
 
     /// A log-uniform duration.
-    fn scale(&self, about: u64, what: u64, low: Duration, high: Duration) -> Duration {
+    fn log_uniform(&self, topic: u64, key: u64, low: Duration, high: Duration) -> Duration {
         let ratio = high.as_secs_f64() / low.as_secs_f64().max(1e-9);
-        round(low.mul_f64(self.decide(about, what).log_uniform(1.0, ratio)))
+        round(low.mul_f64(self.decide(topic, key).log_uniform(1.0, ratio)))
     }
 
     /// Keeps each item with probability one half, and at least one item if there is any.
-    fn subset<T: Clone>(&self, about: u64, of: &[T]) -> Vec<T> {
+    fn subset<T: Clone>(&self, topic: u64, items: &[T]) -> Vec<T> {
         let kept: Vec<T> = (0u64..)
-            .zip(of)
-            .filter(|(at, _)| self.decide(about, *at).chance(0.5))
+            .zip(items)
+            .filter(|(at, _)| self.decide(topic, *at).chance(0.5))
             .map(|(_, one)| one.clone())
             .collect();
         if !kept.is_empty() {
             return kept;
         }
-        self.decide(about, 1_000).pick(of).cloned().into_iter().collect()
+        self.decide(topic, 1_000).pick(items).cloned().into_iter().collect()
     }
 }
 
 /// The target's failure-detection timeout. Much shorter faults go unnoticed.
-fn notice(target: &Target) -> Duration {
+fn detection_time(target: &Target) -> Duration {
     target.facts().notice
 }
 
@@ -157,36 +157,36 @@ fn lease_drift(target: &Target) -> Option<u32> {
 
 /// The maximum rate error in parts per million: the target's declared drift, or 5 % if it declares none. Requested
 /// clock faults raise a declared drift to 50 %.
-fn wrong_rate(target: &Target, asked: bool) -> u32 {
+fn max_rate_error(target: &Target, requested: bool) -> u32 {
     const HALF: u32 = 500_000;
     match lease_drift(target) {
-        Some(_) if asked => HALF,
+        Some(_) if requested => HALF,
         drift => drift.unwrap_or(50_000).min(HALF),
     }
 }
 
 /// The highest baseline latency of a message or sync. Above it, elections or requests could time out forever through no
 /// bug of the target.
-fn bearable(target: &Target) -> Duration {
-    (notice(target) / 4).min(target.attempt_timeout() / 8)
+fn max_latency(target: &Target) -> Duration {
+    (detection_time(target) / 4).min(target.attempt_timeout() / 8)
 }
 
 /// Derives the case for `seed`.
-pub fn draw(scenario: &Scenario, extras: &Extras, seed: Seed) -> Case {
+pub fn draw(scenario: &Scenario, extras: &ExtraFaults, seed: Seed) -> Case {
     let draw = Draw { seed: seed.derive("swarm") };
-    let mut case = Case::of(&Scenario { seed: Some(seed.0), ..scenario.clone() });
+    let mut case = Case::from_scenario(&Scenario { seed: Some(seed.0), ..scenario.clone() });
     case.max_events = MAX_EVENTS;
     case.scenario.target = target(&scenario.target, &draw);
-    let own_pace = scenario.workload.has_own_pace();
-    case.scenario.clients = draw.some(topic::SIZE, 0, 1, u64::from(scenario.clients)) as u16;
+    let self_paced = scenario.workload.has_own_pace();
+    case.scenario.clients = draw.biased_to_max(topic::SIZE, 0, 1, u64::from(scenario.clients)) as u16;
     let hosts = scripted_clients(&scenario.faults).max(1);
     case.scenario.clients = case.scenario.clients.max(hosts.min(scenario.clients));
     let pace = match &scenario.faults {
         Faults::Scripted(_) => {
             // Self-paced workloads wait for fixed periods such as leases, so their scripts are not compressed. Neither
             // are those of synchronous protocols, where overlapping faults would break the assumptions.
-            let kept = scenario.time <= SHORT && draw.decide(topic::PACE, 1).chance(0.5);
-            let pace = if own_pace || scenario.target.facts().synchronous || kept {
+            let kept = scenario.time <= SHORT_SCRIPT && draw.decide(topic::PACE, 1).chance(0.5);
+            let pace = if self_paced || scenario.target.facts().synchronous || kept {
                 1.0
             } else {
                 1.0 / (2.0 + 6.0 * draw.decide(topic::PACE, 0).unit())
@@ -199,7 +199,7 @@ pub fn draw(scenario: &Scenario, extras: &Extras, seed: Seed) -> Case {
                 / scenario.time.as_secs_f64()
         }
     };
-    let pace = if own_pace && pace < 1.0 { (4.0 * pace).min(1.0) } else { pace };
+    let pace = if self_paced && pace < 1.0 { (4.0 * pace).min(1.0) } else { pace };
     case.scenario.time = round(scenario.time.mul_f64(pace)).max(Duration::from_secs(1)).min(scenario.time);
     let operations = 60 + draw.decide(topic::SIZE, 2).below(241);
     size_workload(&mut case.scenario, &draw, operations);
@@ -213,7 +213,7 @@ pub fn draw(scenario: &Scenario, extras: &Extras, seed: Seed) -> Case {
         case.scenario.limits.heal = Some(if quorum { Heal::Quorum } else { Heal::All });
     }
     let mut more = extra(extras, &case.scenario, &draw);
-    more.extend(ambush(extras, &case, &draw));
+    more.extend(lease_attack(extras, &case, &draw));
     case.schedule.extend(more);
     case.schedule.sort_by_key(|timed| (timed.at, timed.number));
     network(&mut case, &draw);
@@ -222,7 +222,7 @@ pub fn draw(scenario: &Scenario, extras: &Extras, seed: Seed) -> Case {
             draw.decide(topic::DISK, 3).pick(&[Crash::Either, Crash::Power]).copied().unwrap_or(Crash::Either);
     }
     if draw.decide(topic::DISK, 1).chance(0.3) {
-        let slowest = draw.scale(topic::DISK, 2, ms(2), ms(40)).min(bearable(&case.scenario.target));
+        let slowest = draw.log_uniform(topic::DISK, 2, ms(2), ms(40)).min(max_latency(&case.scenario.target));
         case.disk.sync = Latency::between(ms(1).min(slowest), slowest);
     }
     case
@@ -245,11 +245,11 @@ fn target(target: &Target, draw: &Draw) -> Target {
 fn scripted_clients(faults: &Faults) -> u16 {
     let Faults::Scripted(faults) = faults else { return 0 };
     let number = |host: &duress_fault::Host| host.strip_prefix('c').and_then(|n| n.parse().ok()).unwrap_or(0);
-    let named = |who: &Selector| match who {
+    let named = |selector: &Selector| match selector {
         Selector::Names(names) => names.iter().map(number).max(),
         _ => None,
     };
-    let of = |timed: &Timed| {
+    let highest = |timed: &TimedFault| {
         let links = match timed.fault.grudge() {
             Some(duress_fault::Grudge::Links { links, .. }) => {
                 links.iter().flat_map(|(from, to)| [number(from), number(to)]).max()
@@ -261,32 +261,32 @@ fn scripted_clients(faults: &Faults) -> u16 {
         };
         links.max(timed.fault.selector().and_then(named)).unwrap_or(0)
     };
-    faults.iter().map(of).max().unwrap_or(0)
+    faults.iter().map(highest).max().unwrap_or(0)
 }
 
 fn size_workload(scenario: &mut Scenario, draw: &Draw, operations: u64) {
     let time = scenario.time.as_secs_f64();
     let clients = u64::from(scenario.clients);
-    let some = |what, most: u64| draw.some(topic::SIZE, what, 2.min(most), most);
+    let some = |key, max: u64| draw.biased_to_max(topic::SIZE, key, 2.min(max), max);
     // Fewer processes than client hosts would leave hosts without any.
-    let processes = |most: u16| (some(10, u64::from(most).min(16)).max(clients).min(u64::from(most))) as u16;
+    let processes = |max: u16| (some(10, u64::from(max).min(16)).max(clients).min(u64::from(max))) as u16;
     let rate = (operations as f64 / time).ceil();
     let workload = &mut scenario.workload;
     workload.set_concurrency(processes(workload.concurrency()));
-    for (at, (name, count)) in (0u64..).zip(workload.few()) {
-        workload.set_within(name, draw.some(topic::SIZE, 12 + 10_000 * at, 1, count.min(4)));
+    for (at, (name, count)) in (0u64..).zip(workload.object_counts()) {
+        workload.set_clamped(name, draw.biased_to_max(topic::SIZE, 12 + 10_000 * at, 1, count.min(4)));
     }
     if workload.has_own_pace() {
         workload.limit_ops(operations * 2);
     } else {
-        workload.set_rate(Some(workload.rate().map_or(rate, |asked| asked.min(rate))));
+        workload.set_rate(Some(workload.rate().map_or(rate, |requested| requested.min(rate))));
         workload.limit_ops(operations);
     }
 }
 
 /// Compresses scripted faults in time, keeping each long enough to be detected.
-fn script(faults: &[Timed], (pace, operations): (f64, u64), scenario: &Scenario, draw: &Draw) -> Vec<Timed> {
-    let noticed = notice(&scenario.target).mul_f64(1.0 + 3.0 * draw.decide(topic::SCRIPT, 0).unit());
+fn script(faults: &[TimedFault], (pace, operations): (f64, u64), scenario: &Scenario, draw: &Draw) -> Vec<TimedFault> {
+    let noticed = detection_time(&scenario.target).mul_f64(1.0 + 3.0 * draw.decide(topic::SCRIPT, 0).unit());
     let timed = faults.iter().map(|fault| {
         let mut timed = fault.clone();
         match &mut timed.when {
@@ -305,12 +305,13 @@ fn script(faults: &[Timed], (pace, operations): (f64, u64), scenario: &Scenario,
     timed.collect()
 }
 
-fn planned(plan: &Plan, scenario: &Scenario, draw: &Draw) -> Vec<Timed> {
-    let notice = notice(&scenario.target);
+fn planned(plan: &Plan, scenario: &Scenario, draw: &Draw) -> Vec<TimedFault> {
+    let detection_time = detection_time(&scenario.target);
     let kinds = draw.subset(topic::KINDS, &plan.kinds);
-    let interval = draw.scale(topic::FAULTS, 0, ms(150), (scenario.time / 2).max(ms(200)));
+    let interval = draw.log_uniform(topic::FAULTS, 0, ms(150), (scenario.time / 2).max(ms(200)));
     // From too short to be noticed to long enough for a change of leaders and more.
-    let duration = draw.scale(topic::FAULTS, 1, ms(20), notice * 4).min(interval.mul_f64(0.8) * plan.overlap.max(1));
+    let duration =
+        draw.log_uniform(topic::FAULTS, 1, ms(20), detection_time * 4).min(interval.mul_f64(0.8) * plan.overlap.max(1));
     let split = plan.clients == Sides::Split || draw.decide(topic::FAULTS, 2).chance(0.25);
     let drawn = Plan {
         interval,
@@ -321,8 +322,8 @@ fn planned(plan: &Plan, scenario: &Scenario, draw: &Draw) -> Vec<Timed> {
         clients: if split { Sides::Split } else { Sides::Stay },
         crash: draw.subset(topic::CRASHES, &plan.crash),
         pause: draw.subset(topic::PAUSES, &plan.pause),
-        who: draw.subset(topic::WHO, &plan.who),
-        measures: measures(plan, draw),
+        selectors: draw.subset(topic::SELECTORS, &plan.selectors),
+        effects: parameters(plan, draw),
         kinds,
     };
     let schedule = drawn.schedule(draw.seed.derive("schedule"), scenario.time);
@@ -330,7 +331,7 @@ fn planned(plan: &Plan, scenario: &Scenario, draw: &Draw) -> Vec<Timed> {
         .faults()
         .iter()
         // A hunt has many runs, so a fault that matches no host need not be rescheduled.
-        .map(|timed| Timed {
+        .map(|timed| TimedFault {
             at: round(timed.at),
             lasts: round(timed.lasts).max(ms(1)),
             leeway: Leeway::None,
@@ -340,20 +341,20 @@ fn planned(plan: &Plan, scenario: &Scenario, draw: &Draw) -> Vec<Timed> {
 }
 
 /// The plan's fault parameters, with each delay randomized up to its configured value.
-fn measures(plan: &Plan, draw: &Draw) -> BTreeMap<Kind, Vec<Effect>> {
-    let mut measures = plan.measures.clone();
+fn parameters(plan: &Plan, draw: &Draw) -> BTreeMap<Kind, Vec<Effect>> {
+    let mut parameters = plan.effects.clone();
     if plan.kinds.contains(&Kind::Delay) {
-        for effect in measures.entry(Kind::Delay).or_insert_with(|| Kind::Delay.typical()) {
-            if let Effect::Links(LinkHarm::Delay { by, jitter, .. }) = effect {
-                *by = draw.scale(topic::FAULTS, 3, ms(5), (*by).max(ms(10)));
+        for effect in parameters.entry(Kind::Delay).or_insert_with(|| Kind::Delay.default_effects()) {
+            if let Effect::Links(LinkFault::Delay { by, jitter, .. }) = effect {
+                *by = draw.log_uniform(topic::FAULTS, 3, ms(5), (*by).max(ms(10)));
                 *jitter = (*jitter).min(*by);
             }
         }
     }
-    measures
+    parameters
 }
 
-fn extra(extras: &Extras, scenario: &Scenario, draw: &Draw) -> Vec<Timed> {
+fn extra(extras: &ExtraFaults, scenario: &Scenario, draw: &Draw) -> Vec<TimedFault> {
     if extras.kinds.is_empty() || draw.decide(topic::EXTRAS, 0).chance(0.4) {
         return Vec::new();
     }
@@ -361,50 +362,52 @@ fn extra(extras: &Extras, scenario: &Scenario, draw: &Draw) -> Vec<Timed> {
     let count = 1 + draw.decide(topic::EXTRAS, 2_000).below(4);
     let nodes = usize::from(scenario.target.nodes());
     let faults = (0..count).filter_map(|number| {
-        let decide = |what: u64| draw.decide(topic::EXTRAS, 3_000 + number * 10 + what);
-        let who = [Selector::One, Selector::Minority, Selector::Majority, Selector::All];
+        let decide = |key: u64| draw.decide(topic::EXTRAS, 3_000 + number * 10 + key);
+        let selector = [Selector::One, Selector::Minority, Selector::Majority, Selector::All];
         // A cluster of fewer than three nodes has no minority, so select one node.
-        let who =
-            decide(0).pick(&who).map(|who| if nodes < who.least_nodes() { Selector::One } else { who.clone() })?;
-        let by = draw.scale(topic::EXTRAS, 3_000 + number * 10 + 1, ms(1), ms(50));
+        let selector = decide(0)
+            .pick(&selector)
+            .map(|selector| if nodes < selector.min_nodes() { Selector::One } else { selector.clone() })?;
+        let by = draw.log_uniform(topic::EXTRAS, 3_000 + number * 10 + 1, ms(1), ms(50));
         let kind = *decide(2).pick(&kinds)?;
         let effect = match kind {
             Kind::SlowDisk => {
                 // Up to the point where the other nodes suspect the slow one.
-                let slowest = notice(&scenario.target).max(ms(50));
-                let by = draw.scale(topic::EXTRAS, 3_000 + number * 10 + 1, ms(1), slowest);
-                Effect::Hosts(HostHarm::Disk(DiskHarm::Slow(by)))
+                let slowest = detection_time(&scenario.target).max(ms(50));
+                let by = draw.log_uniform(topic::EXTRAS, 3_000 + number * 10 + 1, ms(1), slowest);
+                Effect::Hosts(HostFault::Disk(DiskFault::Slow(by)))
             }
             Kind::ClockJump => {
                 let by = Nanos::try_from((by * 60).as_nanos()).unwrap_or(Nanos::MAX);
                 // Monotonic clocks can jump forward after a suspend, but never backward.
-                let monotonic = extras.asked && decide(8).chance(0.5);
+                let monotonic = extras.requested && decide(8).chance(0.5);
                 let clocks = if monotonic { Clocks::Monotonic } else { Clocks::Wall };
                 let by = if !monotonic && decide(3).chance(0.5) { -by } else { by };
-                Effect::Hosts(HostHarm::Clock { clocks, change: ClockChange::Jump(by) })
+                Effect::Hosts(HostFault::Clock { clocks, change: ClockChange::Jump(by) })
             }
             Kind::ClockRate => {
-                let ppm = rate(decide(4), wrong_rate(&scenario.target, extras.asked));
-                Effect::Hosts(HostHarm::Clock { clocks: Clocks::All, change: ClockChange::Rate(ppm) })
+                let ppm = rate(decide(4), max_rate_error(&scenario.target, extras.requested));
+                Effect::Hosts(HostFault::Clock { clocks: Clocks::All, change: ClockChange::Rate(ppm) })
             }
-            Kind::Slow => Effect::Hosts(HostHarm::Slow(Share::percent(2 + decide(4).below(60) as u32))),
-            other => *decide(4).pick(&other.typical())?,
+            Kind::Slow => Effect::Hosts(HostFault::Slow(Share::percent(2 + decide(4).below(60) as u32))),
+            other => *decide(4).pick(&other.default_effects())?,
         };
         let fault = match effect {
-            Effect::Hosts(harm) => Fault::Hosts { who, harm },
-            Effect::Links(harm) => {
-                let fit = Plan::default().fit(scenario.target.nodes().into(), scenario.target.leads());
-                Fault::links(decide(7).pick(&fit.grudges)?.clone(), harm)
+            Effect::Hosts(action) => Fault::Hosts { selector, effect: action },
+            Effect::Links(action) => {
+                let fit = Plan::default().fit(scenario.target.nodes().into(), scenario.target.has_leader());
+                Fault::links(decide(7).pick(&fit.grudges)?.clone(), action)
             }
         };
-        let lasts = draw.scale(topic::EXTRAS, 3_000 + number * 10 + 5, ms(10), notice(&scenario.target) * 3);
+        let lasts =
+            draw.log_uniform(topic::EXTRAS, 3_000 + number * 10 + 5, ms(10), detection_time(&scenario.target) * 3);
         // A rate error lasts for the whole run.
         let lasts = if kind == Kind::ClockRate { scenario.time } else { lasts };
         let latest = scenario.time.saturating_sub(lasts);
         let at = round(decide(6).between(Duration::ZERO, latest));
-        Some(Timed::new(EXTRA_NUMBERS + number, at, lasts, fault))
+        Some(TimedFault::new(EXTRA_NUMBERS + number, at, lasts, fault))
     });
-    let mut faults: Vec<Timed> = faults.collect();
+    let mut faults: Vec<TimedFault> = faults.collect();
     // Keep one rate fault, because two could add up to more than the permitted drift.
     let mut rates = 0;
     faults.retain(|timed| {
@@ -418,46 +421,46 @@ fn extra(extras: &Extras, scenario: &Scenario, draw: &Draw) -> Vec<Timed> {
 /// A clock fault that is timed to attack a lease. Leases only matter while the holder is partitioned, which a random
 /// clock fault rarely hits. If clock faults were requested, half of the runs get one just after the longest partition
 /// starts: the leader's clock falls behind, or the others jump ahead.
-fn ambush(extras: &Extras, case: &Case, draw: &Draw) -> Option<Timed> {
-    let (target, decide) = (&case.scenario.target, |what| draw.decide(topic::AMBUSH, what));
-    if lease_drift(target).is_none() || !target.leads() || decide(0).chance(0.5) {
+fn lease_attack(extras: &ExtraFaults, case: &Case, draw: &Draw) -> Option<TimedFault> {
+    let (target, decide) = (&case.scenario.target, |key| draw.decide(topic::LEASE_ATTACK, key));
+    if lease_drift(target).is_none() || !target.has_leader() || decide(0).chance(0.5) {
         return None;
     }
-    let clock = |clocks, change| HostHarm::Clock { clocks, change };
-    let (who, harm) = match decide(2).pick(&extras.wrong_clocks())? {
+    let clock = |clocks, change| HostFault::Clock { clocks, change };
+    let (selector, action) = match decide(2).pick(&extras.excessive_clock_faults())? {
         Kind::ClockJump => {
-            let by = draw.scale(topic::AMBUSH, 1, notice(target), notice(target) * 8);
+            let by = draw.log_uniform(topic::LEASE_ATTACK, 1, detection_time(target), detection_time(target) * 8);
             (Selector::Backups, clock(Clocks::Monotonic, ClockChange::Jump(Nanos::try_from(by.as_nanos()).ok()?)))
         }
         // At half speed, the lease would still expire before a new leader is elected.
         Kind::ClockRate => (Selector::Primary, clock(Clocks::All, ClockChange::Rate(-900_000))),
         Kind::ClockFreeze => (Selector::Primary, clock(Clocks::All, ClockChange::Freeze)),
-        Kind::Suspend => (Selector::Primary, HostHarm::Suspend),
+        Kind::Suspend => (Selector::Primary, HostFault::Suspend),
         _ => return None,
     };
-    let is_cut = |timed: &&Timed| timed.when.is_none() && timed.fault.kind() == Kind::Partition;
+    let is_cut = |timed: &&TimedFault| timed.when.is_none() && timed.fault.kind() == Kind::Partition;
     let cut = case.schedule.iter().filter(is_cut).max_by_key(|cut| cut.lasts)?;
-    let at = cut.at + round(decide(3).between(Duration::ZERO, cut.lasts.min(notice(target)) / 8));
+    let at = cut.at + round(decide(3).between(Duration::ZERO, cut.lasts.min(detection_time(target)) / 8));
     // The suspended node must resume while it is still partitioned.
-    let lasts = if harm == HostHarm::Suspend { round(cut.lasts * 3 / 4) } else { cut.lasts };
-    Some(Timed::new(AMBUSH_NUMBER, at, lasts, Fault::Hosts { who, harm }))
+    let lasts = if action == HostFault::Suspend { round(cut.lasts * 3 / 4) } else { cut.lasts };
+    Some(TimedFault::new(LEASE_ATTACK_NUMBER, at, lasts, Fault::Hosts { selector, effect: action }))
 }
 
 /// A rate error of up to `max` parts per million, at one of the extremes half of the time.
-fn rate(decision: Decision, most: u32) -> i32 {
-    let most = i64::from(most);
-    let ppm = decision.below(4 * most as u64 + 1) as i64 - 2 * most;
-    ppm.clamp(-most, most) as i32
+fn rate(decision: Decision, max: u32) -> i32 {
+    let max = i64::from(max);
+    let ppm = decision.below(4 * max as u64 + 1) as i64 - 2 * max;
+    ppm.clamp(-max, max) as i32
 }
 
 fn network(case: &mut Case, draw: &Draw) {
-    let decide = |what| draw.decide(topic::NETWORK, what);
+    let decide = |key| draw.decide(topic::NETWORK, key);
     if decide(4).chance(0.3) {
         case.network.spread = 1.0 + (decide(5).unit() * 40.0).floor() / 10.0;
     }
-    let slowest = round(bearable(&case.scenario.target).div_f64(case.network.spread.max(1.0)));
-    let fast = draw.scale(topic::NETWORK, 0, Duration::from_micros(100), ms(4)).min(slowest);
-    let slow = draw.scale(topic::NETWORK, 1, fast.max(ms(1)), ms(12)).min(slowest);
+    let slowest = round(max_latency(&case.scenario.target).div_f64(case.network.spread.max(1.0)));
+    let fast = draw.log_uniform(topic::NETWORK, 0, Duration::from_micros(100), ms(4)).min(slowest);
+    let slow = draw.log_uniform(topic::NETWORK, 1, fast.max(ms(1)), ms(12)).min(slowest);
     case.network.latency = Latency::between(fast, slow.max(fast));
     if case.scenario.target.facts().synchronous {
         // Synchronous protocols assume timely delivery.
@@ -465,7 +468,7 @@ fn network(case: &mut Case, draw: &Draw) {
     }
     if decide(2).chance(0.3) {
         case.network.latency.spikes = 0.01;
-        case.network.latency.spike = draw.scale(topic::NETWORK, 3, ms(5), ms(60));
+        case.network.latency.spike = draw.log_uniform(topic::NETWORK, 3, ms(5), ms(60));
     }
     if decide(6).chance(0.3) {
         case.network.loss = 0.001 * (1 + decide(7).below(30)) as f64;

@@ -6,16 +6,16 @@ use duress_core::history::{Host, Time};
 
 /// One event of a trace.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Step {
+pub struct TraceStep {
     /// The virtual time.
     pub at: Time,
     /// The event.
-    pub what: What,
+    pub event: TraceEvent,
 }
 
 /// The kinds of events in a trace.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum What {
+pub enum TraceEvent {
     /// A message is sent.
     Sent {
         /// The sender.
@@ -44,77 +44,77 @@ pub enum What {
         messages: usize,
     },
     /// An event within one node.
-    At {
+    Local {
         /// The node.
         node: Host,
         /// The description.
-        what: String,
+        event: String,
     },
     /// An event of the history, such as an operation, a fault or a phase change.
-    Noted(String),
+    History(String),
 }
 
 /// One line about a step.
-pub fn line(step: &Step) -> String {
+pub fn line(step: &TraceStep) -> String {
     let at = format!("{:>10.6}", step.at.seconds());
-    match &step.what {
-        What::Sent { from, to, message } => format!("{at}  {from} -> {to}  sends {message}"),
-        What::Received { from, to, message } => format!("{at}  {to} <- {from}  gets {message}"),
-        What::Lost { from, to, messages: 1 } => format!("{at}  {from} -x {to}  a message is lost"),
-        What::Lost { from, to, messages } => format!("{at}  {from} -x {to}  {messages} messages are lost"),
-        What::At { node, what } => format!("{at}  {node}  {what}"),
-        What::Noted(what) => format!("{at}  ** {what}"),
+    match &step.event {
+        TraceEvent::Sent { from, to, message } => format!("{at}  {from} -> {to}  sends {message}"),
+        TraceEvent::Received { from, to, message } => format!("{at}  {to} <- {from}  gets {message}"),
+        TraceEvent::Lost { from, to, messages: 1 } => format!("{at}  {from} -x {to}  a message is lost"),
+        TraceEvent::Lost { from, to, messages } => format!("{at}  {from} -x {to}  {messages} messages are lost"),
+        TraceEvent::Local { node, event } => format!("{at}  {node}  {event}"),
+        TraceEvent::History(event) => format!("{at}  ** {event}"),
     }
 }
 
 /// The width of a chart column, in characters.
-const COLUMN: usize = 12;
+const COLUMN_WIDTH: usize = 12;
 /// The maximum length of an arrow's label, in characters.
-const LABEL: usize = 60;
+const MAX_LABEL: usize = 60;
 
 /// A chart with a column for each of these nodes; time runs downwards. Messages are drawn where
 /// they arrive, or where they are lost.
-pub fn chart(nodes: &[Host], steps: &[Step]) -> String {
-    draw(nodes, "seconds", steps.iter().map(|step| (format!("{:.6}", step.at.seconds()), &step.what)))
+pub fn chart(nodes: &[Host], steps: &[TraceStep]) -> String {
+    draw(nodes, "seconds", steps.iter().map(|step| (format!("{:.6}", step.at.seconds()), &step.event)))
 }
 
 /// Like [`chart`], for steps without times. They are numbered from 1.
-pub fn numbered(nodes: &[Host], steps: &[What]) -> String {
-    draw(nodes, "step", steps.iter().enumerate().map(|(at, what)| ((at + 1).to_string(), what)))
+pub fn numbered(nodes: &[Host], steps: &[TraceEvent]) -> String {
+    draw(nodes, "step", steps.iter().enumerate().map(|(at, event)| ((at + 1).to_string(), event)))
 }
 
-fn draw<'a>(nodes: &[Host], head: &str, steps: impl Iterator<Item = (String, &'a What)>) -> String {
+fn draw<'a>(nodes: &[Host], head: &str, steps: impl Iterator<Item = (String, &'a TraceEvent)>) -> String {
     let mut text = format!("{head:>10}  ");
     for node in nodes {
-        let _ = write!(text, "{node:^COLUMN$}");
+        let _ = write!(text, "{node:^COLUMN_WIDTH$}");
     }
     text.push('\n');
     let column = |host: &Host| nodes.iter().position(|node| node == host);
-    for (at, what) in steps {
-        let (row, label) = match what {
-            What::Sent { .. } => continue,
-            What::Received { from, to, message } => {
+    for (at, event) in steps {
+        let (row, label) = match event {
+            TraceEvent::Sent { .. } => continue,
+            TraceEvent::Received { from, to, message } => {
                 (arrow(nodes.len(), column(from), column(to), '>'), message.clone())
             }
-            What::Lost { from, to, messages } => {
+            TraceEvent::Lost { from, to, messages } => {
                 (arrow(nodes.len(), column(from), column(to), 'x'), format!("{messages} lost"))
             }
-            What::At { node, what } => (mark(nodes.len(), column(node)), what.clone()),
-            What::Noted(what) => (rails(nodes.len()), format!("** {what}")),
+            TraceEvent::Local { node, event } => (mark(nodes.len(), column(node)), event.clone()),
+            TraceEvent::History(event) => (lifelines(nodes.len()), format!("** {event}")),
         };
         let row: String = row.into_iter().collect();
-        let label: String = label.chars().take(LABEL).collect();
+        let label: String = label.chars().take(MAX_LABEL).collect();
         let _ = writeln!(text, "{at:>10}  {row} {label}");
     }
     text
 }
 
 fn middle(column: usize) -> usize {
-    column * COLUMN + COLUMN / 2
+    column * COLUMN_WIDTH + COLUMN_WIDTH / 2
 }
 
-fn rails(nodes: usize) -> Vec<char> {
-    let mut row = vec![' '; nodes * COLUMN];
+fn lifelines(nodes: usize) -> Vec<char> {
+    let mut row = vec![' '; nodes * COLUMN_WIDTH];
     for node in 0..nodes {
         row[middle(node)] = '|';
     }
@@ -122,7 +122,7 @@ fn rails(nodes: usize) -> Vec<char> {
 }
 
 fn mark(nodes: usize, at: Option<usize>) -> Vec<char> {
-    let mut row = rails(nodes);
+    let mut row = lifelines(nodes);
     if let Some(at) = at {
         row[middle(at)] = '*';
     }
@@ -130,7 +130,7 @@ fn mark(nodes: usize, at: Option<usize>) -> Vec<char> {
 }
 
 fn arrow(nodes: usize, from: Option<usize>, to: Option<usize>, head: char) -> Vec<char> {
-    let mut row = rails(nodes);
+    let mut row = lifelines(nodes);
     let (Some(from), Some(to)) = (from, to) else { return row };
     let (start, end) = (middle(from), middle(to));
     let head = match head {
@@ -158,13 +158,14 @@ mod tests {
     #[test]
     fn arrows_go_from_column_to_column() {
         let nodes: Vec<Host> = vec!["n1".into(), "n2".into(), "n3".into()];
-        let step = |what| Step { at: Time(1_500_000), what };
-        let received = |from: &str, to: &str| What::Received { from: from.into(), to: to.into(), message: "hi".into() };
+        let step = |event| TraceStep { at: Time(1_500_000), event };
+        let received =
+            |from: &str, to: &str| TraceEvent::Received { from: from.into(), to: to.into(), message: "hi".into() };
         let steps = [
             step(received("n1", "n3")),
             step(received("n3", "n2")),
-            step(What::Lost { from: "n1".into(), to: "n2".into(), messages: 2 }),
-            step(What::At { node: "n2".into(), what: "crashes".into() }),
+            step(TraceEvent::Lost { from: "n1".into(), to: "n2".into(), messages: 2 }),
+            step(TraceEvent::Local { node: "n2".into(), event: "crashes".into() }),
         ];
         let chart = chart(&nodes, &steps);
         let lines: Vec<&str> = chart.lines().collect();

@@ -2,9 +2,9 @@
 
 use std::fmt;
 
-use duress_checker_api::{Budget, Judge, Report, Run, Verdict, check_all};
+use duress_checker_api::{Budget, Checker, Report, Run, Verdict, check_all};
 use duress_scenario::Scenario;
-use duress_sim::{Ended, SimRun};
+use duress_sim::{SimOutcome, SimRun};
 use smol_str::SmolStr;
 
 /// A property that a run can violate. Findings are grouped by property.
@@ -32,7 +32,7 @@ impl Property {
     }
 
     /// The property with this name. Any other name is a checker's.
-    pub fn named(name: &str) -> Property {
+    pub fn from_name(name: &str) -> Property {
         match name {
             "unavailable" => Property::Unavailable,
             "convergence" => Property::Convergence,
@@ -41,11 +41,11 @@ impl Property {
         }
     }
 
-    /// Like [`named`](Property::named), for a name that any version may have stored with `scenario`. The checker of the
+    /// Like [`from_name`](Property::from_name), for a name that any version may have stored with `scenario`. The checker of the
     /// set workload was first called `set`, which is now the name of a model.
     pub fn stored(name: &str, scenario: &Scenario) -> Property {
         let is_renamed = name == "set" && scenario.workload.kind() == "set" && scenario.checkers.is_none();
-        Property::named(if is_renamed { "set-replicas" } else { name })
+        Property::from_name(if is_renamed { "set-replicas" } else { name })
     }
 }
 
@@ -70,27 +70,27 @@ pub struct Violation {
 
 /// The result of checking one run.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Judgement {
+pub struct RunCheck {
     /// The violations, starting with those of the checkers, in order.
     pub violations: Vec<Violation>,
     /// The reason why the verdict is unknown, if it is.
     pub unknown: Option<String>,
     /// The panic message, if the simulator itself failed.
-    pub broken: Option<String>,
+    pub harness_failure: Option<String>,
 }
 
-impl Judgement {
+impl RunCheck {
     /// The violation of this property.
-    pub fn of(&self, property: &Property) -> Option<&Violation> {
+    pub fn violation_of(&self, property: &Property) -> Option<&Violation> {
         self.violations.iter().find(|violation| violation.property == *property)
     }
 }
 
 /// Runs the checkers, and checks how the run ended.
-pub fn judge(run: &SimRun, checkers: &[Box<dyn Judge>], budget: &Budget) -> Judgement {
-    let mut judgement = Judgement::default();
+pub fn check_run(run: &SimRun, checkers: &[Box<dyn Checker>], budget: &Budget) -> RunCheck {
+    let mut checked = RunCheck::default();
     match Run::new(&run.events, false) {
-        Err(malformed) => judgement.unknown = Some(format!("the history makes no sense: {malformed}")),
+        Err(malformed) => checked.unknown = Some(format!("the history makes no sense: {malformed}")),
         Ok(history) => {
             let check = || check_all(&history, checkers, &(*budget).into()).reports;
             let mut reports = check();
@@ -100,45 +100,45 @@ pub fn judge(run: &SimRun, checkers: &[Box<dyn Judge>], budget: &Budget) -> Judg
             }
             for report in reports {
                 let core = report.core.iter().map(|at| history.spans[*at].invoked).collect();
-                judgement.add(report, core, matches!(run.ended, Ended::Complete { .. }));
+                checked.add(report, core, matches!(run.ended, SimOutcome::Complete { .. }));
             }
         }
     }
     let mut violated = |property, summary: String, explanation| {
-        judgement.violations.push(Violation { property, summary, explanation, core: Vec::new() });
+        checked.violations.push(Violation { property, summary, explanation, core: Vec::new() });
     };
     match &run.ended {
-        Ended::Complete { converged: true, .. } => {}
-        Ended::Complete { converged: false, .. } => {
-            let said = "Everything was healed and every node serves, but their logs did not become the same.";
-            violated(Property::Convergence, said.into(), Vec::new());
+        SimOutcome::Complete { converged: true, .. } => {}
+        SimOutcome::Complete { converged: false, .. } => {
+            let message = "Everything was healed and every node serves, but their logs did not become the same.";
+            violated(Property::Convergence, message.into(), Vec::new());
         }
-        Ended::NeverServed => {
-            let said = "No client got an answer, though nothing had been done to the cluster.";
-            violated(Property::Unavailable, said.into(), Vec::new());
+        SimOutcome::NeverServed => {
+            let message = "No client got an answer, though nothing had been done to the cluster.";
+            violated(Property::Unavailable, message.into(), Vec::new());
         }
-        Ended::Unavailable { away, stuck } => {
+        SimOutcome::Unavailable { away, stuck } => {
             let names: Vec<&str> = stuck.iter().map(|(host, _)| host.as_str()).collect();
             let healed = match away.is_empty() {
                 true => "Everything was healed".to_owned(),
                 false => format!("Everything but {} was healed, which is a quorum", away.join(", ")),
             };
-            let said = format!("{healed}, and {} did not serve again.", names.join(", "));
+            let message = format!("{healed}, and {} did not serve again.", names.join(", "));
             let why = stuck.iter().map(|(host, why)| format!("{host}: {why}"));
-            violated(Property::Unavailable, said, why.collect());
+            violated(Property::Unavailable, message, why.collect());
         }
-        Ended::Panicked { node: Some(node), said } => {
-            violated(Property::Panic, format!("{node} panicked: {said}"), Vec::new());
+        SimOutcome::Panicked { node: Some(node), message } => {
+            violated(Property::Panic, format!("{node} panicked: {message}"), Vec::new());
         }
-        Ended::Panicked { node: None, said } => judgement.broken = Some(said.clone()),
-        Ended::OutOfEvents => {
-            judgement.unknown.get_or_insert_with(|| "the run was cut short at its bound on events".into());
+        SimOutcome::Panicked { node: None, message } => checked.harness_failure = Some(message.clone()),
+        SimOutcome::OutOfEvents => {
+            checked.unknown.get_or_insert_with(|| "the run was cut short at its bound on events".into());
         }
     }
-    judgement
+    checked
 }
 
-impl Judgement {
+impl RunCheck {
     fn add(&mut self, report: Report, core: Vec<usize>, complete: bool) {
         match report.verdict {
             Verdict::Valid => {}

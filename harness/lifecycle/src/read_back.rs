@@ -148,6 +148,6 @@ fn is_repeatable(op: &Op) -> bool {
     match op.f {
         Function::Txn => op.value.as_sequence().is_some_and(|steps| steps.iter().all(reads)),
         Function::Dequeue => true,
-        _ => op.f.reads() || op.f.name() == "contains",
+        _ => op.f.is_read() || op.f.name() == "contains",
     }
 }

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use duress_core::history::{Client, Completion, Host, Invocation, Op, Outcome, Process, Value};
-use duress_scheduler::Course;
-use duress_workload_api::client::at_work;
+use duress_scheduler::RunConfig;
+use duress_workload_api::client::remaining_work;
 use duress_workload_api::probe;
 use smol_str::SmolStr;
 
@@ -95,10 +95,10 @@ pub struct Sessions {
 
 impl Sessions {
     /// The state at the start of a run.
-    pub fn new(course: &Course) -> Sessions {
+    pub fn new(course: &RunConfig) -> Sessions {
         Sessions {
             clients: course.clients.len(),
-            nodes: course.asked,
+            nodes: course.serving_nodes,
             next_process: course.concurrency as u64,
             probe_function: course.probe,
             next_probe: 0,
@@ -151,5 +151,5 @@ impl Sessions {
 ///
 /// `pending` yields the client host, the operation and the age of each pending call. Their order does not matter.
 pub fn lock_holder<'a>(pending: impl Iterator<Item = (usize, &'a Op, Duration)>) -> Option<usize> {
-    pending.filter_map(|(client, op, age)| Some((at_work(op, age)?, client))).max().map(|(_, client)| client)
+    pending.filter_map(|(client, op, age)| Some((remaining_work(op, age)?, client))).max().map(|(_, client)| client)
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use duress_core::history::{Header, Host, Phase};
-use duress_scheduler::{Course, HeldBack};
+use duress_scheduler::{QuorumSplit, RunConfig};
 use duress_workload_api::FinalOp;
 
 use crate::{Profile, ReadBack};
@@ -48,7 +48,7 @@ pub enum Milestone {
     /// An online checker has found a violation during the main phase.
     ViolationFound,
     /// All faults are healed, except for the one that keeps the nodes outside a quorum away.
-    QuorumHealed(Box<HeldBack>),
+    QuorumHealed(Box<QuorumSplit>),
     /// All faults are healed.
     Healed,
     /// No operation is pending and no node is starting.
@@ -123,7 +123,7 @@ pub struct Transition {
 /// The progress of one run through its [`Stage`]s.
 #[derive(Debug)]
 pub struct Lifecycle<'a> {
-    course: &'a Course,
+    course: &'a RunConfig,
     profile: Profile,
     stage: Stage,
     stage_began: Duration,
@@ -138,7 +138,7 @@ pub struct Lifecycle<'a> {
 
 impl<'a> Lifecycle<'a> {
     /// A run in [`Stage::Boot`] at time zero.
-    pub fn new(course: &'a Course, profile: Profile) -> Lifecycle<'a> {
+    pub fn new(course: &'a RunConfig, profile: Profile) -> Lifecycle<'a> {
         Lifecycle {
             course,
             profile,
@@ -175,9 +175,10 @@ impl<'a> Lifecycle<'a> {
             }
 
             (Stage::Healing, Milestone::QuorumHealed(held)) => {
-                let nodes = (0..self.course.asked).filter(|node| held.healed.contains(&self.course.nodes[*node]));
+                let nodes =
+                    (0..self.course.serving_nodes).filter(|node| held.healed.contains(&self.course.nodes[*node]));
                 let task = Task::Probe { nodes: nodes.collect(), timeout };
-                self.held_back = held.away;
+                self.held_back = held.unavailable;
                 (Stage::Quorum, task)
             }
             (Stage::Healing, Milestone::Healed) => {
@@ -198,7 +199,7 @@ impl<'a> Lifecycle<'a> {
             (Stage::Draining, Milestone::Drained) if self.interrupted => return Some(finish(Ending::Interrupted)),
             (Stage::Draining, Milestone::Drained) if self.quorum_failed => return Some(finish(Ending::Unavailable)),
             (Stage::Draining, Milestone::Drained) => {
-                (Stage::Recovery, Task::Probe { nodes: (0..self.course.asked).collect(), timeout })
+                (Stage::Recovery, Task::Probe { nodes: (0..self.course.serving_nodes).collect(), timeout })
             }
 
             (Stage::Recovery, Milestone::Serving) => {
@@ -266,7 +267,7 @@ fn finish(ending: Ending) -> Transition {
 }
 
 /// The first event of a run's history.
-pub fn header(course: &Course, started_unix_ms: u64) -> Header {
+pub fn header(course: &RunConfig, started_unix_ms: u64) -> Header {
     Header {
         version: Header::VERSION,
         scenario: course.scenario.clone(),

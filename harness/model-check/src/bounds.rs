@@ -2,12 +2,12 @@
 
 use std::fmt;
 
-use duress_workload_api::Small;
+use duress_workload_api::ModelWorkload;
 
 /// The bounds of an exploration. A result holds only within them, so print them with it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Bounds {
-    /// Each client's sequence of operations, from [`Small::names`]. An operation may go to any node at any time, and a
+    /// Each client's sequence of operations, from [`ModelWorkload::names`]. An operation may go to any node at any time, and a
     /// client stops after an unanswered one. Truncated to 255 clients of 255 operations.
     pub clients: Vec<Vec<&'static str>>,
     /// The number of timers that may fire, over all nodes.
@@ -42,7 +42,7 @@ pub struct Bounds {
 impl Bounds {
     /// Default bounds that suit most machines with two or three nodes. The `operations` repeat the pattern of one
     /// client that writes and another that reads twice.
-    pub fn new(small: &Small, operations: usize) -> Self {
+    pub fn new(small: &ModelWorkload, operations: usize) -> Self {
         let [first, second] = small.usual;
         let mut clients: Vec<Vec<&'static str>> = Vec::new();
         for i in 0..operations {

@@ -6,18 +6,18 @@ use std::io;
 use std::net::{SocketAddr, TcpListener};
 use std::time::{Duration, Instant};
 
-use duress_workload_api::Small;
+use duress_workload_api::ModelWorkload;
 use stateright::{Checker, HasDiscoveries, Model};
 
 use crate::bounds::Bounds;
-use crate::cluster::Cluster;
-use crate::counterexample::{Story, tell};
-use crate::model::{AGREEMENT, Checked, ONE_LEADER, is_failure};
-use crate::nodes::Nodes;
+use crate::cluster::ModelCluster;
+use crate::counterexample::{ViolationPath, describe_path};
+use crate::model::{AGREEMENT, ClusterModel, ONE_LEADER, is_failure};
+use crate::nodes::ModelNodes;
 
 /// The result of an exploration.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Outcome {
+pub struct Exploration {
     /// The bounds that were used.
     pub bounds: Bounds,
     /// How many different states were reached.
@@ -27,36 +27,36 @@ pub struct Outcome {
     /// The number of transitions, including those to known states.
     pub steps: usize,
     /// The reason why the exploration was incomplete, if it was.
-    pub stopped: Option<Stopped>,
+    pub stopped: Option<StopReason>,
     /// Reachability properties that never held. If there are any, a clean result may be vacuous.
     pub never_seen: Vec<&'static str>,
     /// A path to a violation. With one thread, it is a shortest path.
-    pub counterexample: Option<Story>,
+    pub counterexample: Option<ViolationPath>,
 }
 
-impl Outcome {
+impl Exploration {
     /// Every state within the bounds was reached.
-    pub fn complete(&self) -> bool {
+    pub fn is_complete(&self) -> bool {
         self.stopped.is_none()
     }
 }
 
 /// The reason for an early end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Stopped {
+pub enum StopReason {
     /// It found a counterexample.
     Found,
     /// [`Bounds::max_steps`].
     Steps,
-    /// [`Search::max_states`].
+    /// [`SearchLimits::max_states`].
     States,
-    /// [`Search::time`].
+    /// [`SearchLimits::time`].
     Time,
 }
 
 /// The resource limits of an exploration.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Search {
+pub struct SearchLimits {
     /// How many threads explore. More make it faster, but a counterexample may then not be the
     /// shortest.
     pub threads: usize,
@@ -66,16 +66,16 @@ pub struct Search {
     pub time: Duration,
 }
 
-impl Search {
+impl SearchLimits {
     /// An unlimited search on `threads` threads.
-    pub fn on(threads: usize) -> Self {
-        Search { threads, max_states: usize::MAX, time: Duration::MAX }
+    pub fn with_threads(threads: usize) -> Self {
+        SearchLimits { threads, max_states: usize::MAX, time: Duration::MAX }
     }
 }
 
 /// The progress of an exploration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Progress {
+pub struct ExplorationProgress {
     /// The time since the start.
     pub elapsed: Duration,
     /// Different states so far.
@@ -86,22 +86,22 @@ pub struct Progress {
     pub depth: usize,
 }
 
-impl fmt::Display for Outcome {
+impl fmt::Display for Exploration {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let extent = if self.complete() { "exhaustive" } else { "not exhaustive" };
+        let extent = if self.is_complete() { "exhaustive" } else { "not exhaustive" };
         writeln!(f, "{} states, {} steps deep; {extent} up to: {}", self.unique_states, self.max_depth, self.bounds)?;
         for never in &self.never_seen {
             writeln!(f, "Never seen: {never}.")?;
         }
         match &self.counterexample {
-            Some(story) => write!(f, "{story}"),
+            Some(trace) => write!(f, "{trace}"),
             None => f.write_str("Nothing found broken."),
         }
     }
 }
 
 /// The initial and maximum interval for polling the search.
-const LOOK: (Duration, Duration) = (Duration::from_millis(1), Duration::from_millis(100));
+const POLL_INTERVAL: (Duration, Duration) = (Duration::from_millis(1), Duration::from_millis(100));
 
 /// Explores every reachable state within the bounds, stopping early at an invalid history or at two leaders in one
 /// term. Diverging logs do not stop the search, because a violation that clients can see is the better counterexample;
@@ -109,32 +109,37 @@ const LOOK: (Duration, Duration) = (Duration::from_millis(1), Duration::from_mil
 ///
 /// [`Bounds::max_steps`] and `search` limit time and memory. `watch` is called several times per second.
 pub fn check(
-    machines: Box<dyn Nodes>,
-    small: Small,
+    machines: Box<dyn ModelNodes>,
+    small: ModelWorkload,
     bounds: Bounds,
-    search: &Search,
-    watch: &mut dyn FnMut(Progress),
-) -> Outcome {
-    let began = Instant::now();
+    search: &SearchLimits,
+    watch: &mut dyn FnMut(ExplorationProgress),
+) -> Exploration {
+    let started = Instant::now();
     let max_steps = bounds.max_steps.max(1);
-    let promise = small.promise;
-    let mut checker = Checked::new(Cluster::new(machines, small, bounds.clone()), true)
+    let guarantee = small.promise;
+    let mut checker = ClusterModel::new(ModelCluster::new(machines, small, bounds.clone()), true)
         .checker()
         .threads(search.threads.max(1))
         .target_state_count(max_steps)
-        .finish_when(HasDiscoveries::AnyOf(BTreeSet::from([promise, ONE_LEADER])))
+        .finish_when(HasDiscoveries::AnyOf(BTreeSet::from([guarantee, ONE_LEADER])))
         .spawn_bfs();
     let explorers = checker.handles();
     let mut stopped = None;
-    let mut pause = LOOK.0;
+    let mut pause = POLL_INTERVAL.0;
     while !explorers.iter().all(|explorer| explorer.is_finished()) {
-        let elapsed = began.elapsed();
+        let elapsed = started.elapsed();
         let unique_states = checker.unique_state_count();
-        watch(Progress { elapsed, unique_states, steps: checker.state_count(), depth: steps_of(checker.max_depth()) });
+        watch(ExplorationProgress {
+            elapsed,
+            unique_states,
+            steps: checker.state_count(),
+            depth: steps_of(checker.max_depth()),
+        });
         if stopped.is_none() {
             stopped = match () {
-                () if elapsed >= search.time => Some(Stopped::Time),
-                () if unique_states >= search.max_states => Some(Stopped::States),
+                () if elapsed >= search.time => Some(StopReason::Time),
+                () if unique_states >= search.max_states => Some(StopReason::States),
                 () => None,
             };
             if stopped.is_some() {
@@ -142,24 +147,24 @@ pub fn check(
             }
         }
         std::thread::sleep(pause);
-        pause = (pause * 2).min(LOOK.1);
+        pause = (pause * 2).min(POLL_INTERVAL.1);
     }
     for explorer in explorers {
         // Propagate a machine's panic.
         explorer.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
     }
     // stateright reconstructs a path by replaying it, so actions must be enabled again.
-    checker.model().go_on();
+    checker.model().resume();
     let mut discoveries = checker.discoveries();
-    if [promise, ONE_LEADER].iter().any(|name| discoveries.contains_key(name)) {
-        stopped = Some(Stopped::Found);
+    if [guarantee, ONE_LEADER].iter().any(|name| discoveries.contains_key(name)) {
+        stopped = Some(StopReason::Found);
     } else if checker.state_count() >= max_steps {
-        stopped = Some(Stopped::Steps);
+        stopped = Some(StopReason::Steps);
     }
-    let broken = [promise, ONE_LEADER, AGREEMENT].into_iter().find(|name| discoveries.contains_key(name));
-    let counterexample = broken.and_then(|name| {
+    let violated = [guarantee, ONE_LEADER, AGREEMENT].into_iter().find(|name| discoveries.contains_key(name));
+    let counterexample = violated.and_then(|name| {
         let path = discoveries.remove(name)?;
-        Some(tell(&checker.model().cluster, name, &path.into_actions()))
+        Some(describe_path(&checker.model().cluster, name, &path.into_actions()))
     });
     let expected = checker.model().properties();
     let never_seen = expected
@@ -167,7 +172,7 @@ pub fn check(
         .filter(|property| !is_failure(&property.expectation) && !discoveries.contains_key(property.name))
         .map(|property| property.name)
         .collect();
-    Outcome {
+    Exploration {
         bounds,
         unique_states: checker.unique_state_count(),
         max_depth: steps_of(checker.max_depth()),
@@ -189,8 +194,8 @@ fn steps_of(depth: usize) -> usize {
 /// # Errors
 /// If nothing can be served at the address.
 pub fn explore(
-    machines: Box<dyn Nodes>,
-    small: Small,
+    machines: Box<dyn ModelNodes>,
+    small: ModelWorkload,
     bounds: Bounds,
     addr: SocketAddr,
     serving: impl FnOnce(SocketAddr),
@@ -198,6 +203,6 @@ pub fn explore(
     // Stateright panics where it can't listen.
     let addr = TcpListener::bind(addr)?.local_addr()?;
     serving(addr);
-    Checked::new(Cluster::new(machines, small, bounds), false).checker().serve(addr);
+    ClusterModel::new(ModelCluster::new(machines, small, bounds), false).checker().serve(addr);
     Ok(())
 }

@@ -4,38 +4,38 @@ use std::fmt;
 
 use duress_target_api::NodeId;
 
-use crate::cluster::{Action, Cluster};
-use crate::describe::is_told;
+use crate::cluster::{ModelAction, ModelCluster};
+use crate::describe::is_response;
 use crate::model::{AGREEMENT, ONE_LEADER, disagreement};
-use crate::state::State;
+use crate::state::ModelState;
 
 /// The steps that lead to a violation.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Story {
+pub struct ViolationPath {
     /// The violated property.
-    pub broken: &'static str,
+    pub property: &'static str,
     /// A description of the initial state.
     pub start: String,
     /// The steps, in order.
-    pub steps: Vec<Step>,
+    pub steps: Vec<PathStep>,
     /// The reason why the final state violates the property.
     pub end: String,
 }
 
-/// One step of a [`Story`].
+/// One step of a [`ViolationPath`].
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Step {
+pub struct PathStep {
     /// The location of the step.
-    pub place: Place,
+    pub location: StepLocation,
     /// A description of the action.
-    pub what: String,
+    pub action: String,
     /// Descriptions of its effects.
-    pub then: Vec<String>,
+    pub effects: Vec<String>,
 }
 
-/// The location of a [`Step`].
+/// The location of a [`PathStep`].
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Place {
+pub enum StepLocation {
     /// A message arrives.
     Link {
         /// The sender.
@@ -51,19 +51,19 @@ pub enum Place {
     Client,
 }
 
-impl fmt::Display for Step {
+impl fmt::Display for PathStep {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.what)?;
-        if !self.then.is_empty() {
-            write!(f, " → {}", self.then.join("; "))?;
+        f.write_str(&self.action)?;
+        if !self.effects.is_empty() {
+            write!(f, " → {}", self.effects.join("; "))?;
         }
         Ok(())
     }
 }
 
-impl fmt::Display for Story {
+impl fmt::Display for ViolationPath {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "Broken: {}.", self.broken)?;
+        writeln!(f, "Broken: {}.", self.property)?;
         writeln!(f, "{}", self.start)?;
         let width = self.steps.len().to_string().len();
         for (i, step) in self.steps.iter().enumerate() {
@@ -74,46 +74,50 @@ impl fmt::Display for Story {
 }
 
 /// Replays a path and describes each step.
-pub(crate) fn tell(cluster: &Cluster, broken: &'static str, actions: &[Action]) -> Story {
+pub(crate) fn describe_path(cluster: &ModelCluster, property: &'static str, actions: &[ModelAction]) -> ViolationPath {
     let mut state = cluster.start();
     let start = start(cluster, &state);
     let mut steps = Vec::new();
-    let mut acts = Vec::new();
+    let mut client_events = Vec::new();
     for action in actions {
-        let mut then = Vec::new();
-        let next = cluster.follow(&state, action, Some(&mut then));
-        if let Action::Ask { client, .. } = action {
-            let again = state.clients.get(usize::from(*client)).is_some_and(|progress| progress.tried > 0);
+        let mut effects = Vec::new();
+        let next = cluster.apply(&state, action, Some(&mut effects));
+        if let ModelAction::Request { client, .. } = action {
+            let again = state.clients.get(usize::from(*client)).is_some_and(|progress| progress.attempts > 0);
             if !again {
-                acts.push(cluster.words(action, Some(&state)));
+                client_events.push(cluster.description(action, Some(&state)));
             }
         }
-        acts.extend(then.iter().filter(|words| is_told(words)).cloned());
-        steps.push(Step { place: place(cluster, action), what: cluster.words(action, Some(&state)), then });
+        client_events.extend(effects.iter().filter(|text| is_response(text)).cloned());
+        steps.push(PathStep {
+            location: location(cluster, action),
+            action: cluster.description(action, Some(&state)),
+            effects,
+        });
         let Some(next) = next else { break };
         state = next;
     }
-    let end = end(cluster, broken, &acts, &state);
-    Story { broken, start, steps, end }
+    let end = end(cluster, property, &client_events, &state);
+    ViolationPath { property, start, steps, end }
 }
 
-fn place(cluster: &Cluster, action: &Action) -> Place {
+fn location(cluster: &ModelCluster, action: &ModelAction) -> StepLocation {
     match action {
-        Action::Deliver { envelope, .. } => Place::Link {
+        ModelAction::Deliver { envelope, .. } => StepLocation::Link {
             from: envelope.from,
             to: envelope.to,
             message: cluster.machines.message_words(&envelope.message),
         },
-        Action::TimeOut { node, .. }
-        | Action::Synced { node }
-        | Action::Crash { node, .. }
-        | Action::Fence { node, .. }
-        | Action::Ask { node, .. } => Place::Node(*node),
-        Action::Hear { .. } => Place::Client,
+        ModelAction::TimeOut { node, .. }
+        | ModelAction::Synced { node }
+        | ModelAction::Crash { node, .. }
+        | ModelAction::Fence { node, .. }
+        | ModelAction::Request { node, .. } => StepLocation::Node(*node),
+        ModelAction::Receive { .. } => StepLocation::Client,
     }
 }
 
-fn start(cluster: &Cluster, state: &State) -> String {
+fn start(cluster: &ModelCluster, state: &ModelState) -> String {
     if !cluster.machines.facts().leads {
         return "At first all nodes are up.".into();
     }
@@ -128,8 +132,8 @@ fn start(cluster: &Cluster, state: &State) -> String {
     }
 }
 
-fn end(cluster: &Cluster, broken: &str, acts: &[String], state: &State) -> String {
-    match broken {
+fn end(cluster: &ModelCluster, property: &str, client_events: &[String], state: &ModelState) -> String {
+    match property {
         ONE_LEADER => match state.led_twice {
             Some(term) => format!("Two nodes have led in term {term}."),
             None => String::new(),
@@ -140,6 +144,6 @@ fn end(cluster: &Cluster, broken: &str, acts: &[String], state: &State) -> Strin
             }
             None => String::new(),
         },
-        _ => format!("{}: {}.", cluster.judged.small.broken, acts.join("; ")),
+        _ => format!("{}: {}.", cluster.checker.small.broken, client_events.join("; ")),
     }
 }

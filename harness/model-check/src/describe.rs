@@ -2,71 +2,71 @@
 
 use duress_core::history::{Op, Value};
 use duress_target_api::client::Disposition;
-use duress_target_api::{NodeId, Pace, Reply};
+use duress_target_api::{NodeId, Reply, TimerDelay};
 
-use crate::cluster::{Action, Cluster};
-use crate::state::{Envelope, State};
+use crate::cluster::{ModelAction, ModelCluster};
+use crate::state::{Envelope, ModelState};
 
-/// Describes a response to a client. [`is_told`] recognizes the text.
-pub(crate) fn told(client: u8, node: NodeId, reads: bool, reply: &Reply) -> String {
+/// Describes a response to a client. [`is_response`] recognizes the text.
+pub(crate) fn describe_response(client: u8, node: NodeId, reads: bool, reply: &Reply) -> String {
     let answer = match (&reply.disposition, &reply.result) {
         (Disposition::Ok, Value::Nil) if reads => "it is unset".into(),
-        (Disposition::Ok, value) if reads => format!("it is {}", plain(value)),
+        (Disposition::Ok, value) if reads => format!("it is {}", unquoted(value)),
         (Disposition::Ok, Value::Nil) => "done".into(),
-        (Disposition::Ok, value) => format!("done, with {}", plain(value)),
+        (Disposition::Ok, value) => format!("done, with {}", unquoted(value)),
         _ => reply.error.as_deref().unwrap_or("refused").to_owned(),
     };
     format!("{node} tells client {}: {answer}", client + 1)
 }
 
-/// Whether the text came from [`told`].
-pub(crate) fn is_told(words: &str) -> bool {
-    words.contains(" tells client ")
+/// Whether the text came from [`describe_response`].
+pub(crate) fn is_response(text: &str) -> bool {
+    text.contains(" tells client ")
 }
 
 /// Formats a value without quotes.
-fn plain(value: &Value) -> String {
+fn unquoted(value: &Value) -> String {
     value.as_text().map_or_else(|| value.to_string(), ToString::to_string)
 }
 
 /// Describes an operation. The key is omitted, because there is only one.
-fn asked(op: &Op) -> String {
+fn describe_op(op: &Op) -> String {
     match (op.name(), &op.value) {
         (name, Value::Nil | Value::Map(_)) => name.into(),
-        ("cas", Value::Vector(pair)) => format!("cas to {}", pair.last().map(plain).unwrap_or_default()),
-        (name, value) => format!("{name} {}", plain(value)),
+        ("cas", Value::Vector(pair)) => format!("cas to {}", pair.last().map(unquoted).unwrap_or_default()),
+        (name, value) => format!("{name} {}", unquoted(value)),
     }
 }
 
-impl Cluster {
+impl ModelCluster {
     /// Describes an action, in more detail if the preceding state is given.
-    pub(crate) fn words(&self, action: &Action, before: Option<&State>) -> String {
+    pub(crate) fn description(&self, action: &ModelAction, before: Option<&ModelState>) -> String {
         let kept = |kept: usize| match kept {
             0 => String::new(),
             1 => ", after one more write has reached its disk".into(),
             more => format!(", after {more} more writes have reached its disk"),
         };
         match action {
-            Action::Deliver { envelope: Envelope { from, to, message }, again } => {
+            ModelAction::Deliver { envelope: Envelope { from, to, message }, again } => {
                 let again = if *again { " (and will again)" } else { "" };
                 format!("{to} hears from {from}{again}: {}", self.machines.message_words(message))
             }
-            Action::TimeOut { node, timer, pace } => {
-                let words = before.and_then(|state| state.nodes.get(usize::from(node.0))).map_or_else(
+            ModelAction::TimeOut { node, timer, pace } => {
+                let description = before.and_then(|state| state.nodes.get(usize::from(node.0))).map_or_else(
                     || format!("has its timer {} run out", timer + 1),
                     |at| self.machines.timer_words(at, *timer, *pace),
                 );
-                let prefix = if *pace == Pace::Late { "much time passes; " } else { "" };
-                format!("{prefix}{node} {words}")
+                let prefix = if *pace == TimerDelay::Late { "much time passes; " } else { "" };
+                format!("{prefix}{node} {description}")
             }
-            Action::Hear { id } => format!("client {} hears the answer", (id.0 >> 16) + 1),
-            Action::Synced { node } => format!("{node}'s disk is done"),
-            Action::Crash { node, kept: count } => format!("{node} crashes{}, and starts again", kept(*count)),
-            Action::Fence { by, node, kept: count } => {
+            ModelAction::Receive { id } => format!("client {} hears the answer", (id.0 >> 16) + 1),
+            ModelAction::Synced { node } => format!("{node}'s disk is done"),
+            ModelAction::Crash { node, kept: count } => format!("{node} crashes{}, and starts again", kept(*count)),
+            ModelAction::Fence { by, node, kept: count } => {
                 format!("{node} is shut off for {by}{}, and started again", kept(*count))
             }
-            Action::Ask { client, node } => match before.and_then(|state| self.operation(*client, state)) {
-                Some(op) => format!("client {} asks {node} to {}", client + 1, asked(&op)),
+            ModelAction::Request { client, node } => match before.and_then(|state| self.operation(*client, state)) {
+                Some(op) => format!("client {} asks {node} to {}", client + 1, describe_op(&op)),
                 None => format!("client {} asks {node}", client + 1),
             },
         }

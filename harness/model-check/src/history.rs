@@ -6,11 +6,11 @@ use std::sync::{Mutex, PoisonError};
 
 use duress_checker_api::{Run, Settings, Span, Verdict};
 use duress_core::history::{Conventions, Function, Moment, Op, Operation, Outcome, Process, Time, Value};
-use duress_workload_api::Small;
+use duress_workload_api::ModelWorkload;
 
 /// How an operation ended.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) enum End {
+pub(crate) enum ModelOutcome {
     /// Succeeded with this result.
     Done(Value),
     /// Failed, and revealed this current value.
@@ -26,20 +26,20 @@ struct Call {
     /// real-time order, so that equivalent histories compare equal.
     after: Vec<u8>,
     op: Op,
-    end: Option<End>,
+    end: Option<ModelOutcome>,
 }
 
 /// The operations of each client, in their order.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct History {
+pub(crate) struct ModelHistory {
     clients: Vec<Vec<Call>>,
     /// Whether the history was valid after every completion.
-    pub good: bool,
+    pub is_valid: bool,
 }
 
-impl History {
+impl ModelHistory {
     pub(crate) fn new(clients: usize) -> Self {
-        History { clients: vec![Vec::new(); clients], good: true }
+        ModelHistory { clients: vec![Vec::new(); clients], is_valid: true }
     }
 
     /// Records an invocation. The client must have no pending operation.
@@ -50,11 +50,11 @@ impl History {
     }
 
     /// A client's operation ends.
-    pub(crate) fn end(&mut self, client: u8, end: End, judged: &Judged) {
+    pub(crate) fn end(&mut self, client: u8, end: ModelOutcome, checker: &CachedChecker) {
         if let Some(call) = self.clients[usize::from(client)].last_mut() {
             call.end = Some(end);
         }
-        self.good = self.good && judged.good(self);
+        self.is_valid = self.is_valid && checker.is_valid(self);
     }
 
     /// A client's operation by index.
@@ -65,7 +65,7 @@ impl History {
     /// The client's latest non-nil result.
     pub(crate) fn last(&self, client: u8) -> Value {
         let given = |call: &Call| match &call.end {
-            Some(End::Done(value)) if !value.is_nil() => Some(value.clone()),
+            Some(ModelOutcome::Done(value)) if !value.is_nil() => Some(value.clone()),
             _ => None,
         };
         self.clients[usize::from(client)].iter().rev().find_map(given).unwrap_or_default()
@@ -89,29 +89,29 @@ impl History {
         };
         let mut operations: Vec<Operation> = Vec::new();
         // For each client, the indexes of its operations and the number completed.
-        let mut places: Vec<(Vec<usize>, usize)> = vec![(Vec::new(), 0); self.clients.len()];
-        let end = |operations: &mut Vec<Operation>, (places, ended): &mut (Vec<usize>, usize), moment: Moment| {
-            operations[places[*ended]].completed = Some(moment);
+        let mut indexes: Vec<(Vec<usize>, usize)> = vec![(Vec::new(), 0); self.clients.len()];
+        let end = |operations: &mut Vec<Operation>, (indexes, ended): &mut (Vec<usize>, usize), moment: Moment| {
+            operations[indexes[*ended]].completed = Some(moment);
             *ended += 1;
         };
         for (client, call) in calls {
             for (other, ended) in call.after.iter().enumerate() {
-                while places[other].1 < usize::from(*ended) {
-                    end(&mut operations, &mut places[other], moment());
+                while indexes[other].1 < usize::from(*ended) {
+                    end(&mut operations, &mut indexes[other], moment());
                 }
             }
-            places[client].0.push(operations.len());
+            indexes[client].0.push(operations.len());
             let mut op = call.op.clone();
             let (result, outcome) = match &call.end {
                 // By convention, an operation without a result repeats its argument.
-                Some(End::Done(Value::Nil)) if !op.f.reads() => (Some(op.value.clone()), Outcome::Ok),
-                Some(End::Done(value)) => (Some(value.clone()), Outcome::Ok),
+                Some(ModelOutcome::Done(Value::Nil)) if !op.f.is_read() => (Some(op.value.clone()), Outcome::Ok),
+                Some(ModelOutcome::Done(value)) => (Some(value.clone()), Outcome::Ok),
                 // A failure that reveals the value counts as a read.
-                Some(End::Found(value)) => {
+                Some(ModelOutcome::Found(value)) => {
                     op = Op { f: Function::Read, value: Value::Nil, ..op };
                     (Some(value.clone()), Outcome::Ok)
                 }
-                Some(End::Refused) => (None, Outcome::Fail),
+                Some(ModelOutcome::Refused) => (None, Outcome::Fail),
                 None => (None, Outcome::Info),
             };
             operations.push(Operation {
@@ -128,10 +128,10 @@ impl History {
                 committed: None,
             });
         }
-        for (client, place) in places.iter_mut().enumerate() {
+        for (client, entry) in indexes.iter_mut().enumerate() {
             let ended = self.clients[client].iter().filter(|call| call.end.is_some()).count();
-            while place.1 < ended {
-                end(&mut operations, place, moment());
+            while entry.1 < ended {
+                end(&mut operations, entry, moment());
             }
         }
         operations
@@ -139,20 +139,20 @@ impl History {
 }
 
 /// A workload's checker with memoized verdicts, because many states share a history.
-pub(crate) struct Judged {
-    pub small: Small,
-    known: Mutex<HashMap<Vec<Vec<Call>>, bool>>,
+pub(crate) struct CachedChecker {
+    pub small: ModelWorkload,
+    cache: Mutex<HashMap<Vec<Vec<Call>>, bool>>,
 }
 
-impl Judged {
-    pub(crate) fn new(small: Small) -> Judged {
-        Judged { small, known: Mutex::default() }
+impl CachedChecker {
+    pub(crate) fn new(small: ModelWorkload) -> CachedChecker {
+        CachedChecker { small, cache: Mutex::default() }
     }
 
-    fn good(&self, history: &History) -> bool {
-        let known = || self.known.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(good) = known().get(&history.clients) {
-            return *good;
+    fn is_valid(&self, history: &ModelHistory) -> bool {
+        let cache = || self.cache.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(is_valid) = cache().get(&history.clients) {
+            return *is_valid;
         }
         let operations = history.operations();
         let span = |operation: &Operation| Span {
@@ -163,7 +163,7 @@ impl Judged {
             events: &[],
             spans: operations.iter().map(span).collect(),
             operations: Cow::Owned(operations),
-            conventions: Conventions::OWN,
+            conventions: Conventions::NATIVE,
             foreign: true,
             header: None,
             faults: Vec::new(),
@@ -174,9 +174,9 @@ impl Judged {
             excerpt: false,
             before: Vec::new(),
         };
-        let good = self.small.judge.judge(&run, &Settings::default()).verdict != Verdict::Invalid;
-        known().insert(history.clients.clone(), good);
-        good
+        let is_valid = self.small.judge.judge(&run, &Settings::default()).verdict != Verdict::Invalid;
+        cache().insert(history.clients.clone(), is_valid);
+        is_valid
     }
 }
 
@@ -186,25 +186,25 @@ mod tests {
 
     use super::*;
 
-    fn judged(workload: &str) -> Judged {
-        Judged::new(named(workload).and_then(|workload| workload.small()).unwrap())
+    fn checker(workload: &str) -> CachedChecker {
+        CachedChecker::new(named(workload).and_then(|workload| workload.small()).unwrap())
     }
 
     /// Checks a write and a read that returns `given`, either overlapping or in sequence.
     fn read(given: Value, overlapping: bool) -> bool {
-        let judged = judged("register");
-        let op = |name, number| (judged.small.op)(name, number, &Value::Nil);
-        let mut history = History::new(2);
+        let checker = checker("register");
+        let op = |name, number| (checker.small.op)(name, number, &Value::Nil);
+        let mut history = ModelHistory::new(2);
         history.invoke(0, op("write", 0));
         if overlapping {
             history.invoke(1, op("read", 1));
         }
-        history.end(0, End::Done(Value::Nil), &judged);
+        history.end(0, ModelOutcome::Done(Value::Nil), &checker);
         if !overlapping {
             history.invoke(1, op("read", 1));
         }
-        history.end(1, End::Done(given), &judged);
-        history.good
+        history.end(1, ModelOutcome::Done(given), &checker);
+        history.is_valid
     }
 
     #[test]
@@ -214,29 +214,29 @@ mod tests {
     }
 
     #[test]
-    fn who_is_told_what_was_there_has_read_it() {
-        let judged = judged("register");
-        let op = |name, number| (judged.small.op)(name, number, &Value::Nil);
-        for (found, good) in [("a", true), ("b", false)] {
-            let mut history = History::new(2);
+    fn a_failed_cas_counts_as_a_read() {
+        let checker = checker("register");
+        let op = |name, number| (checker.small.op)(name, number, &Value::Nil);
+        for (found, is_valid) in [("a", true), ("b", false)] {
+            let mut history = ModelHistory::new(2);
             history.invoke(0, op("cas", 0));
-            history.end(0, End::Done(Value::Nil), &judged);
+            history.end(0, ModelOutcome::Done(Value::Nil), &checker);
             history.invoke(1, op("cas", 1));
-            history.end(1, End::Found(found.into()), &judged);
-            assert_eq!(history.good, good);
+            history.end(1, ModelOutcome::Found(found.into()), &checker);
+            assert_eq!(history.is_valid, is_valid);
         }
     }
 
     #[test]
     fn tokens_grow() {
-        let judged = judged("lock");
-        for (second, good) in [(2, true), (1, false)] {
-            let mut history = History::new(2);
+        let checker = checker("lock");
+        for (second, is_valid) in [(2, true), (1, false)] {
+            let mut history = ModelHistory::new(2);
             for (client, token) in [(0, 1), (1, second)] {
-                history.invoke(client, (judged.small.op)("acquire", 0, &Value::Nil));
-                history.end(client, End::Done(Value::Int(token)), &judged);
+                history.invoke(client, (checker.small.op)("acquire", 0, &Value::Nil));
+                history.end(client, ModelOutcome::Done(Value::Int(token)), &checker);
             }
-            assert_eq!((history.good, history.last(0)), (good, Value::Int(1)));
+            assert_eq!((history.is_valid, history.last(0)), (is_valid, Value::Int(1)));
         }
     }
 }

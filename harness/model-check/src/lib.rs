@@ -6,19 +6,19 @@
 //! that keeps any prefix of the unsynced writes, fencing, and a client request. Loss, delay, pauses, partitions and
 //! dead nodes are paths on which a message is not delivered or a node takes no step.
 //!
-//! **Properties.** The history passes the workload's checker (see [`Small`]). At most one node leads in a term. Nodes
+//! **Properties.** The history passes the workload's checker (see [`ModelWorkload`]). At most one node leads in a term. Nodes
 //! with the same applied index have the same log. To rule out vacuous results, some state must have a leader, and in
 //! some state all operations must have succeeded.
 //!
-//! [`Machines`] implements [`Nodes`] for any [`ModelCheckable`](duress_target_api::ModelCheckable) protocol, which can
-//! reduce its state space with [`Explored`](duress_target_api::Explored).
+//! [`TypedModelNodes`] implements [`ModelNodes`] for any [`ModelCheckable`](duress_target_api::ModelCheckable) protocol, which can
+//! reduce its state space with [`ModelHints`](duress_target_api::ModelHints).
 //!
 //! **Abstractions**
 //! - All nodes share one monotonic clock. It advances only when a timer fires: to the timer's deadline, or past all
 //!   timeouts if the timer is late. Leases are therefore explored with perfect clocks, and for locks only fencing
 //!   tokens are checked.
 //! - Wall clocks are constant, and an hour apart with [`Bounds::skewed_clocks`].
-//! - A machine can normalize irrelevant durations (`Explored::tamed`).
+//! - A machine can normalize irrelevant durations (`ModelHints::tamed`).
 //! - Requests arrive instantly. So do responses, unless retries are enabled. A request with an immediate, definite
 //!   refusal is treated as never sent.
 //! - A disk loses a suffix of its unsynced writes, and never tears or corrupts one.
@@ -37,10 +37,10 @@ mod state;
 mod transition;
 mod typed;
 
-pub use duress_workload_api::Small;
+pub use duress_workload_api::ModelWorkload;
 
 pub use bounds::Bounds;
-pub use check::{Outcome, Progress, Search, Stopped, check, explore};
-pub use counterexample::{Place, Step, Story};
-pub use nodes::{Given, Node, Nodes, Part, Spoken, Turned};
-pub use typed::Machines;
+pub use check::{Exploration, ExplorationProgress, SearchLimits, StopReason, check, explore};
+pub use counterexample::{PathStep, StepLocation, ViolationPath};
+pub use nodes::{ErasedValue, ModelEffect, ModelInput, ModelNode, ModelNodes, ModelStepResult};
+pub use typed::TypedModelNodes;

@@ -9,21 +9,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use duress_core::history::Op;
-use duress_core::plugin::Facts;
-use duress_target_api::{Asker, NodeId, Pace, Reading, Reply, RequestId, Status};
+use duress_core::plugin::TargetFacts;
+use duress_target_api::{ClockReading, NodeId, Reply, RequestId, RequestOrigin, Status, TimerDelay};
 
 /// A type-erased value with a cached hash. Cloning is cheap.
 #[derive(Clone)]
-pub struct Part {
+pub struct ErasedValue {
     hash: u64,
-    held: Arc<dyn Held>,
+    inner: Arc<dyn DynValue>,
 }
 
-trait Held: Any + fmt::Debug + Send + Sync {
+trait DynValue: Any + fmt::Debug + Send + Sync {
     fn same(&self, other: &dyn Any) -> bool;
 }
 
-impl<T: Any + Eq + fmt::Debug + Send + Sync> Held for T {
+impl<T: Any + Eq + fmt::Debug + Send + Sync> DynValue for T {
     fn same(&self, other: &dyn Any) -> bool {
         other.downcast_ref::<T>().is_some_and(|other| self == other)
     }
@@ -53,49 +53,49 @@ impl Hasher for BufferedHasher {
     }
 }
 
-impl Part {
-    pub(crate) fn new<T: Any + Eq + Hash + fmt::Debug + Send + Sync>(value: T) -> Part {
+impl ErasedValue {
+    pub(crate) fn new<T: Any + Eq + Hash + fmt::Debug + Send + Sync>(value: T) -> ErasedValue {
         let mut hasher = BufferedHasher::new();
         value.hash(&mut hasher);
-        Part { hash: hasher.finish(), held: Arc::new(value) }
+        ErasedValue { hash: hasher.finish(), inner: Arc::new(value) }
     }
 
     /// Downcasts the value. All values in one exploration belong to the same machine type.
     pub(crate) fn get<T: Any>(&self) -> &T {
-        let held: &dyn Any = &*self.held;
-        held.downcast_ref().expect("the value belongs to this machine type")
+        let inner: &dyn Any = &*self.inner;
+        inner.downcast_ref().expect("the value belongs to this machine type")
     }
 
     /// An arbitrary but deterministic sort key.
-    pub(crate) fn place(&self) -> u64 {
+    pub(crate) fn sort_key(&self) -> u64 {
         self.hash
     }
 }
 
-impl PartialEq for Part {
+impl PartialEq for ErasedValue {
     fn eq(&self, other: &Self) -> bool {
-        self.hash == other.hash && (Arc::ptr_eq(&self.held, &other.held) || self.held.same(&*other.held))
+        self.hash == other.hash && (Arc::ptr_eq(&self.inner, &other.inner) || self.inner.same(&*other.inner))
     }
 }
 
-impl Eq for Part {}
+impl Eq for ErasedValue {}
 
-impl Hash for Part {
+impl Hash for ErasedValue {
     fn hash<H: Hasher>(&self, state: &mut H) {
         self.hash.hash(state);
     }
 }
 
-impl fmt::Debug for Part {
+impl fmt::Debug for ErasedValue {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.held.fmt(f)
+        self.inner.fmt(f)
     }
 }
 
 /// A node: its machine, its timers and its disk.
 #[derive(Clone)]
-pub struct Node {
-    pub(crate) whole: Part,
+pub struct ModelNode {
+    pub(crate) state: ErasedValue,
     /// The node's reported status.
     pub(crate) status: Status,
     /// The deadline of each pending timer, in timer order.
@@ -107,28 +107,28 @@ pub struct Node {
 }
 
 // The other fields are derived from `state`.
-impl PartialEq for Node {
+impl PartialEq for ModelNode {
     fn eq(&self, other: &Self) -> bool {
-        self.whole == other.whole
+        self.state == other.state
     }
 }
 
-impl Eq for Node {}
+impl Eq for ModelNode {}
 
-impl Hash for Node {
+impl Hash for ModelNode {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        self.whole.hash(state);
+        self.state.hash(state);
     }
 }
 
-impl fmt::Debug for Node {
+impl fmt::Debug for ModelNode {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.whole.fmt(f)
+        self.state.fmt(f)
     }
 }
 
 /// An input to a node.
-pub enum Given<'a> {
+pub enum ModelInput<'a> {
     /// The node starts from the contents of its disk.
     Started,
     /// A message arrives.
@@ -136,7 +136,7 @@ pub enum Given<'a> {
         /// The sender.
         from: NodeId,
         /// The message.
-        message: &'a Part,
+        message: &'a ErasedValue,
     },
     /// The pending timer with this index fires.
     Timer(usize),
@@ -145,7 +145,7 @@ pub enum Given<'a> {
         /// The identifier of the attempt.
         id: RequestId,
         /// The client and its sequence number.
-        who: Asker,
+        origin: RequestOrigin,
         /// The operation.
         op: &'a Op,
     },
@@ -156,13 +156,13 @@ pub enum Given<'a> {
 }
 
 /// An effect that is visible outside the node.
-pub enum Spoken {
+pub enum ModelEffect {
     /// A message to another node.
     Send {
         /// The receiver.
         to: NodeId,
         /// The message.
-        message: Part,
+        message: ErasedValue,
     },
     /// A response to a client.
     Respond {
@@ -176,28 +176,34 @@ pub enum Spoken {
 }
 
 /// The result of an input.
-pub struct Turned {
+pub struct ModelStepResult {
     /// The node's new state.
-    pub node: Node,
+    pub node: ModelNode,
     /// Whether the input changed the machine or had an effect.
     pub changed: bool,
     /// The external effects, in order.
-    pub spoken: Vec<Spoken>,
+    pub outputs: Vec<ModelEffect>,
 }
 
 /// Machines of one kind in one configuration, to be explored.
-pub trait Nodes: Send + Sync {
+pub trait ModelNodes: Send + Sync {
     /// The target's properties.
-    fn facts(&self) -> &Facts;
+    fn facts(&self) -> &TargetFacts;
 
     /// A node before its start. `crashed` is its previous incarnation, with the number of unsynced writes that survive.
-    fn fresh(&self, me: NodeId, left: Option<(&Node, usize)>) -> Node;
+    fn fresh(&self, me: NodeId, crashed: Option<(&ModelNode, usize)>) -> ModelNode;
 
     /// Applies an input. `op_of` looks up the operation of an attempt. Returns `None` for an unsupported request.
-    fn input(&self, node: &Node, given: Given<'_>, now: Reading, asked: &dyn Fn(RequestId) -> Op) -> Option<Turned>;
+    fn input(
+        &self,
+        node: &ModelNode,
+        event: ModelInput<'_>,
+        now: ClockReading,
+        op_of: &dyn Fn(RequestId) -> Op,
+    ) -> Option<ModelStepResult>;
 
     /// The ways in which the timer with this index may fire.
-    fn paces(&self, node: &Node, timer: usize) -> &'static [Pace];
+    fn paces(&self, node: &ModelNode, timer: usize) -> &'static [TimerDelay];
 
     /// Maps a term to the number that the term bound limits.
     fn round(&self, term: u64) -> u64;
@@ -206,10 +212,10 @@ pub trait Nodes: Send + Sync {
     fn wound_up(&self) -> bool;
 
     /// Describes a message.
-    fn message_words(&self, message: &Part) -> String;
+    fn message_words(&self, message: &ErasedValue) -> String;
 
     /// Describes the firing of a timer.
-    fn timer_words(&self, node: &Node, timer: usize, pace: Pace) -> String;
+    fn timer_words(&self, node: &ModelNode, timer: usize, pace: TimerDelay) -> String;
 }
 
 #[cfg(test)]
@@ -222,6 +228,6 @@ mod tests {
         let value = (1_u8, "key", Some(2_u16), vec![3_u64; 200], Duration::from_millis(4));
         let mut hasher = DefaultHasher::new();
         value.hash(&mut hasher);
-        assert_eq!(Part::new(value).hash, hasher.finish());
+        assert_eq!(ErasedValue::new(value).hash, hasher.finish());
     }
 }

@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use duress_target_api::{NodeId, Reply, RequestId};
 
-use crate::history::History;
-use crate::nodes::{Node, Part};
+use crate::history::ModelHistory;
+use crate::nodes::{ErasedValue, ModelNode};
 
 /// A value with its hash, cheap to clone.
 pub(crate) struct Shared<T> {
@@ -68,25 +68,25 @@ impl<T: fmt::Debug> fmt::Debug for Shared<T> {
 pub(crate) struct Envelope {
     pub from: NodeId,
     pub to: NodeId,
-    pub message: Part,
+    pub message: ErasedValue,
 }
 
 impl Envelope {
     /// The canonical order of messages when reordering is allowed.
-    pub(crate) fn place(&self) -> (NodeId, NodeId, u64) {
-        (self.from, self.to, self.message.place())
+    pub(crate) fn sort_key(&self) -> (NodeId, NodeId, u64) {
+        (self.from, self.to, self.message.sort_key())
     }
 }
 
 /// A client, following its script.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub(crate) struct Client {
+pub(crate) struct ClientProgress {
     /// The number of operations with a definite outcome.
     pub ended: u8,
     /// The number of successful operations.
     pub succeeded: u8,
     /// The number of attempts of the pending operation, or zero if there is none.
-    pub tried: u8,
+    pub attempts: u8,
 }
 
 /// The consumed part of each bound.
@@ -100,18 +100,18 @@ pub(crate) struct Used {
 
 /// The whole cluster with its clients.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct State {
-    pub nodes: Vec<Node>,
+pub(crate) struct ModelState {
+    pub nodes: Vec<ModelNode>,
     /// Messages in flight, sorted by link and then by delivery order.
     pub network: Vec<Envelope>,
     /// Pending fencing requests, as (requester, victim).
     pub fences: BTreeSet<(NodeId, NodeId)>,
     /// Every node's monotonic clock.
     pub clock: Duration,
-    pub clients: Vec<Client>,
+    pub clients: Vec<ClientProgress>,
     /// Responses in flight, with their senders. Used only if retries are enabled.
     pub answers: BTreeMap<RequestId, (NodeId, Reply)>,
-    pub history: Shared<History>,
+    pub history: Shared<ModelHistory>,
     /// The leader of each term.
     pub led: BTreeMap<u64, NodeId>,
     /// A term that had two leaders.

@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use duress_core::history::{Op, Value};
 use duress_target_api::client::Disposition;
-use duress_target_api::{Asker, NodeId, Reading, Reply, RequestId};
+use duress_target_api::{ClockReading, NodeId, Reply, RequestId, RequestOrigin};
 
-use crate::cluster::{Cluster, LONG};
-use crate::describe::told;
-use crate::history::End;
-use crate::nodes::{Given, Spoken, Turned};
-use crate::state::{Envelope, Shared, State};
+use crate::cluster::{LONG, ModelCluster};
+use crate::describe::describe_response;
+use crate::history::ModelOutcome;
+use crate::nodes::{ModelEffect, ModelInput, ModelStepResult};
+use crate::state::{Envelope, ModelState, Shared};
 
 /// How far each node's wall clock is ahead of the one before, when they are skewed.
 const SKEW: Duration = Duration::from_secs(3600);
@@ -19,28 +19,28 @@ const SKEW: Duration = Duration::from_secs(3600);
 const MAX_WARM_UP: usize = 10_000;
 
 /// A transition in progress.
-pub(crate) struct Turn<'a> {
-    pub cluster: &'a Cluster,
-    pub state: State,
+pub(crate) struct ModelTransition<'a> {
+    pub cluster: &'a ModelCluster,
+    pub state: ModelState,
     pub notes: Option<&'a mut Vec<String>>,
     /// The request that this transition sends.
-    pub asked: Option<RequestId>,
+    pub request_id: Option<RequestId>,
     /// Whether that request got an immediate, definite refusal.
     pub refused: bool,
 }
 
-impl Turn<'_> {
-    fn note(&mut self, words: impl FnOnce(&Cluster) -> String) {
+impl ModelTransition<'_> {
+    fn note(&mut self, description: impl FnOnce(&ModelCluster) -> String) {
         if let Some(notes) = &mut self.notes {
-            notes.push(words(self.cluster));
+            notes.push(description(self.cluster));
         }
     }
 
-    fn reading(&self, node: NodeId) -> Reading {
+    fn reading(&self, node: NodeId) -> ClockReading {
         // Wall clocks are constant. Only lock leases, which are not checked, and the tags of `timestamps: wall` depend
         // on them.
         let ahead = if self.cluster.bounds.skewed_clocks { SKEW * u32::from(node.0) } else { Duration::ZERO };
-        Reading { wall: SKEW + ahead, monotonic: self.state.clock }
+        ClockReading { wall: SKEW + ahead, monotonic: self.state.clock }
     }
 
     /// Removes a delivered message from the network.
@@ -65,7 +65,7 @@ impl Turn<'_> {
         }
         let network = &mut self.state.network;
         let at = match self.cluster.bounds.reordering {
-            true => network.partition_point(|one| one.place() <= envelope.place()),
+            true => network.partition_point(|one| one.sort_key() <= envelope.sort_key()),
             false => network.partition_point(|one| (one.from, one.to) <= (from, to)),
         };
         network.insert(at, envelope);
@@ -78,19 +78,21 @@ impl Turn<'_> {
     }
 
     /// Applies an input, and returns whether it had any effect.
-    pub(crate) fn input(&mut self, node: NodeId, given: Given<'_>) -> bool {
+    pub(crate) fn input(&mut self, node: NodeId, event: ModelInput<'_>) -> bool {
         let now = self.reading(node);
         let (history, before) = (self.state.history.clone(), self.state.nodes[usize::from(node.0)].status);
-        let asked = |id: RequestId| history.op((id.0 >> 16) as u8, (id.0 >> 8) as u8).cloned().unwrap_or_else(nothing);
-        let place = &mut self.state.nodes[usize::from(node.0)];
-        let Some(Turned { node: after, changed, spoken }) = self.cluster.machines.input(place, given, now, &asked)
+        let op_of =
+            |id: RequestId| history.op((id.0 >> 16) as u8, (id.0 >> 8) as u8).cloned().unwrap_or_else(placeholder_op);
+        let slot = &mut self.state.nodes[usize::from(node.0)];
+        let Some(ModelStepResult { node: after, changed, outputs }) =
+            self.cluster.machines.input(slot, event, now, &op_of)
         else {
             // The target does not support the operation.
             self.refused = true;
             return false;
         };
         let (was, is) = (before, after.status);
-        *place = after;
+        *slot = after;
         if is.role.leads() && *self.state.led.entry(is.term).or_insert(node) != node {
             self.state.led_twice.get_or_insert(is.term);
         }
@@ -103,11 +105,11 @@ impl Turn<'_> {
         if was.commit_index != is.commit_index {
             self.note(|_| format!("{node} has applied the log up to {}", is.commit_index));
         }
-        for said in spoken {
-            match said {
-                Spoken::Send { to, message } => self.send(Envelope { from: node, to, message }),
-                Spoken::Respond { id, reply } => self.answer(id, node, reply),
-                Spoken::Fence(other) => {
+        for output in outputs {
+            match output {
+                ModelEffect::Send { to, message } => self.send(Envelope { from: node, to, message }),
+                ModelEffect::Respond { id, reply } => self.respond(id, node, reply),
+                ModelEffect::Fence(other) => {
                     self.note(|_| format!("{node} asks the controller to shut off {other}"));
                     self.state.fences.insert((node, other));
                 }
@@ -123,19 +125,19 @@ impl Turn<'_> {
                 break;
             }
             let Envelope { from, to, message } = self.state.network.remove(0);
-            self.input(to, Given::Message { from, message: &message });
+            self.input(to, ModelInput::Message { from, message: &message });
             self.finish_syncs(to);
         }
     }
 
     /// Fires each of a node's timers once, late, with instant syncs.
-    pub(crate) fn wind_up(&mut self, node: NodeId) {
+    pub(crate) fn fire_all_timers(&mut self, node: NodeId) {
         self.state.clock = self.state.clock.max(LONG);
-        let set = |turn: &Self| turn.state.nodes[usize::from(node.0)].timers.len();
+        let set = |transition: &Self| transition.state.nodes[usize::from(node.0)].timers.len();
         let mut timer = 0;
         for _ in 0..set(self) {
             let before = set(self);
-            self.input(node, Given::Timer(timer));
+            self.input(node, ModelInput::Timer(timer));
             self.finish_syncs(node);
             // Advance only if the timer was set again.
             timer += usize::from(set(self) >= before);
@@ -143,7 +145,7 @@ impl Turn<'_> {
     }
 
     pub(crate) fn sync(&mut self, node: NodeId) {
-        self.input(node, Given::Synced);
+        self.input(node, ModelInput::Synced);
     }
 
     pub(crate) fn finish_syncs(&mut self, node: NodeId) {
@@ -153,17 +155,17 @@ impl Turn<'_> {
     }
 
     /// Completes the syncs that no crash or fencing can interrupt.
-    pub(crate) fn finish_dull_syncs(&mut self) {
+    pub(crate) fn finish_safe_syncs(&mut self) {
         let bounds = &self.cluster.bounds;
         if bounds.overlapping_syncs || self.state.used.crashes < bounds.crashes {
             return;
         }
         loop {
-            let dull = (0..self.state.nodes.len() as u16).map(NodeId).find(|node| {
+            let safe = (0..self.state.nodes.len() as u16).map(NodeId).find(|node| {
                 self.state.nodes[usize::from(node.0)].syncing
                     && !self.state.fences.iter().any(|(_, fenced)| fenced == node)
             });
-            match dull {
+            match safe {
                 Some(node) => self.sync(node),
                 None => return,
             }
@@ -172,18 +174,18 @@ impl Turn<'_> {
 
     /// Crashes and restarts a node.
     pub(crate) fn restart(&mut self, node: NodeId, kept: usize) {
-        let place = &mut self.state.nodes[usize::from(node.0)];
-        *place = self.cluster.machines.fresh(node, Some((place, kept)));
+        let slot = &mut self.state.nodes[usize::from(node.0)];
+        *slot = self.cluster.machines.fresh(node, Some((slot, kept)));
         // The node's own fencing requests die with it.
         self.state.fences.retain(|(by, _)| *by != node);
-        self.input(node, Given::Started);
+        self.input(node, ModelInput::Started);
     }
 
-    pub(crate) fn ask(&mut self, client: u8, node: NodeId) {
+    pub(crate) fn request(&mut self, client: u8, node: NodeId) {
         let Some(op) = self.cluster.operation(client, &self.state) else { return };
         let progress = &mut self.state.clients[usize::from(client)];
-        let (index, attempt) = (progress.ended, progress.tried);
-        progress.tried += 1;
+        let (index, attempt) = (progress.ended, progress.attempts);
+        progress.attempts += 1;
         if attempt == 0 {
             let mut history = (*self.state.history).clone();
             history.invoke(client, op.clone());
@@ -192,57 +194,57 @@ impl Turn<'_> {
             self.state.used.retries += 1;
         }
         let id = RequestId(u64::from(client) << 16 | u64::from(index) << 8 | u64::from(attempt));
-        self.asked = Some(id);
-        let who = Asker { client: u64::from(client) + 1, sequence: u64::from(index) + 1 };
-        self.input(node, Given::Request { id, who, op: &op });
+        self.request_id = Some(id);
+        let origin = RequestOrigin { client: u64::from(client) + 1, sequence: u64::from(index) + 1 };
+        self.input(node, ModelInput::Request { id, origin, op: &op });
     }
 
     /// Sends a response. It is delivered instantly unless a retry could make its delay matter.
-    fn answer(&mut self, id: RequestId, node: NodeId, reply: Reply) {
-        if tells(&reply) && self.cluster.bounds.retries > 0 {
+    fn respond(&mut self, id: RequestId, node: NodeId, reply: Reply) {
+        if reveals_state(&reply) && self.cluster.bounds.retries > 0 {
             self.note(|_| format!("{node} answers client {}", (id.0 >> 16) + 1));
             self.state.answers.insert(id, (node, reply));
         } else {
-            self.hear(id, node, reply);
+            self.receive(id, node, reply);
         }
     }
 
     /// Delivers a response. Responses to earlier operations are ignored.
-    pub(crate) fn hear(&mut self, id: RequestId, node: NodeId, reply: Reply) {
+    pub(crate) fn receive(&mut self, id: RequestId, node: NodeId, reply: Reply) {
         let (client, index, attempt) = ((id.0 >> 16) as u8, (id.0 >> 8) as u8, id.0 as u8);
         let Some(progress) = self.state.clients.get_mut(usize::from(client)) else { return };
-        if progress.ended != index || progress.tried <= attempt {
+        if progress.ended != index || progress.attempts <= attempt {
             return;
         }
-        let reads = self.state.history.op(client, index).is_some_and(|op| op.f.reads());
-        let words = told(client, node, reads, &reply);
+        let reads = self.state.history.op(client, index).is_some_and(|op| op.f.is_read());
+        let description = describe_response(client, node, reads, &reply);
         let end = match reply.disposition {
-            Disposition::Ok => End::Done(reply.result),
-            _ if tells(&reply) => End::Found(reply.result),
+            Disposition::Ok => ModelOutcome::Done(reply.result),
+            _ if reveals_state(&reply) => ModelOutcome::Found(reply.result),
             disposition => {
                 let definite = disposition != Disposition::Unknown;
-                self.refused |= definite && self.asked == Some(id);
-                if !definite || progress.tried > 1 {
+                self.refused |= definite && self.request_id == Some(id);
+                if !definite || progress.attempts > 1 {
                     // The operation may still take effect, possibly through another attempt.
-                    return self.note(|_| words);
+                    return self.note(|_| description);
                 }
-                End::Refused
+                ModelOutcome::Refused
             }
         };
-        progress.tried = 0;
+        progress.attempts = 0;
         progress.ended += 1;
         // Drop the responses to the other attempts.
         self.state.answers.retain(|id, _| (id.0 >> 16) as u8 != client);
-        progress.succeeded += u8::from(end != End::Refused);
+        progress.succeeded += u8::from(end != ModelOutcome::Refused);
         let mut history = (*self.state.history).clone();
-        history.end(client, end, &self.cluster.judged);
+        history.end(client, end, &self.cluster.checker);
         self.state.history = Shared::new(history);
-        self.note(|_| words);
+        self.note(|_| description);
     }
 }
 
 /// Whether a response reveals state, as a success or as a failure with the current value.
-fn tells(reply: &Reply) -> bool {
+fn reveals_state(reply: &Reply) -> bool {
     match reply.disposition {
         Disposition::Ok => true,
         Disposition::Fail => !reply.result.is_nil(),
@@ -251,6 +253,6 @@ fn tells(reply: &Reply) -> bool {
 }
 
 /// A placeholder operation for an unsolicited response.
-fn nothing() -> Op {
+fn placeholder_op() -> Op {
     Op::new(duress_core::history::Function::Read, Value::Nil)
 }

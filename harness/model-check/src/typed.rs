@@ -3,23 +3,25 @@
 use std::time::Duration;
 
 use duress_core::history::Op;
-use duress_core::plugin::Facts;
-use duress_target_api::{Effect, Effects, Explored, Input, ModelCheckable, NodeId, Pace, Reading, RequestId};
+use duress_core::plugin::TargetFacts;
+use duress_target_api::{
+    ClockReading, Effect, Effects, Input, ModelCheckable, ModelHints, NodeId, RequestId, TimerDelay,
+};
 
-use crate::nodes::{Given, Node, Nodes, Part, Spoken, Turned};
+use crate::nodes::{ErasedValue, ModelEffect, ModelInput, ModelNode, ModelNodes, ModelStepResult};
 
-/// [`Nodes`] of any [`ModelCheckable`] protocol.
-pub struct Machines<P: ModelCheckable> {
+/// [`ModelNodes`] of any [`ModelCheckable`] protocol.
+pub struct TypedModelNodes<P: ModelCheckable> {
     config: P::Config,
-    facts: Facts,
-    explored: Explored<P>,
+    facts: TargetFacts,
+    explored: ModelHints<P>,
 }
 
-impl<P: ModelCheckable> Machines<P> {
+impl<P: ModelCheckable> TypedModelNodes<P> {
     /// The nodes of one configuration.
-    pub fn new(config: &P::Config, facts: &Facts) -> Machines<P> {
+    pub fn new(config: &P::Config, facts: &TargetFacts) -> TypedModelNodes<P> {
         let explored = P::explored();
-        Machines { config: (explored.tamed)(config), facts: facts.clone(), explored }
+        TypedModelNodes { config: (explored.tamed)(config), facts: facts.clone(), explored }
     }
 }
 
@@ -32,7 +34,7 @@ enum Write<R> {
 
 /// The complete state of a node.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Whole<P: ModelCheckable> {
+struct NodeState<P: ModelCheckable> {
     machine: P,
     /// The pending timers in order, with their deadlines.
     timers: Vec<(P::Timer, Duration)>,
@@ -43,14 +45,14 @@ struct Whole<P: ModelCheckable> {
     /// The number of writes in this incarnation.
     written: u64,
     /// The number of writes that the latest sync request covers.
-    asked: u64,
+    sync_requested: u64,
     /// The number of durable writes.
     durable: u64,
 }
 
-impl<P: ModelCheckable> Whole<P> {
+impl<P: ModelCheckable> NodeState<P> {
     /// Makes the oldest `count` unsynced writes durable.
-    fn reach_disk(&mut self, count: usize) {
+    fn persist(&mut self, count: usize) {
         for write in self.unsynced.drain(..count) {
             match write {
                 Write::Append(record) => self.log.push(record),
@@ -59,98 +61,108 @@ impl<P: ModelCheckable> Whole<P> {
         }
     }
 
-    fn timer(&self, place: usize) -> Option<P::Timer> {
-        self.timers.get(place).map(|(timer, _)| *timer)
+    fn timer(&self, index: usize) -> Option<P::Timer> {
+        self.timers.get(index).map(|(timer, _)| *timer)
     }
 
     fn set(&mut self, timer: P::Timer, at: Option<Duration>) {
         self.timers.retain(|(other, _)| *other != timer);
         if let Some(at) = at {
-            let place = self.timers.partition_point(|(other, _)| *other < timer);
-            self.timers.insert(place, (timer, at));
+            let index = self.timers.partition_point(|(other, _)| *other < timer);
+            self.timers.insert(index, (timer, at));
         }
     }
 
-    fn seen_at(self, now: Reading) -> Node {
-        Node {
+    fn erase(self, now: ClockReading) -> ModelNode {
+        ModelNode {
             status: self.machine.status(now),
             timers: self.timers.iter().map(|(_, at)| *at).collect(),
             unsynced: self.unsynced.len(),
-            syncing: self.asked > self.durable,
-            whole: Part::new(self),
+            syncing: self.sync_requested > self.durable,
+            state: ErasedValue::new(self),
         }
     }
 }
 
-const NEVER: Reading = Reading { wall: Duration::ZERO, monotonic: Duration::ZERO };
+const ZERO_READING: ClockReading = ClockReading { wall: Duration::ZERO, monotonic: Duration::ZERO };
 
-impl<P: ModelCheckable> Nodes for Machines<P> {
-    fn facts(&self) -> &Facts {
+impl<P: ModelCheckable> ModelNodes for TypedModelNodes<P> {
+    fn facts(&self) -> &TargetFacts {
         &self.facts
     }
 
-    fn fresh(&self, me: NodeId, left: Option<(&Node, usize)>) -> Node {
-        let log = left.map_or_else(Vec::new, |(node, kept)| {
-            let mut whole = node.whole.get::<Whole<P>>().clone();
-            whole.reach_disk(kept.min(whole.unsynced.len()));
-            whole.log
+    fn fresh(&self, me: NodeId, crashed: Option<(&ModelNode, usize)>) -> ModelNode {
+        let log = crashed.map_or_else(Vec::new, |(node, kept)| {
+            let mut state = node.state.get::<NodeState<P>>().clone();
+            state.persist(kept.min(state.unsynced.len()));
+            state.log
         });
         let machine = P::new(&self.config, me);
         let (timers, unsynced) = (Vec::new(), Vec::new());
-        Whole { machine, timers, log, unsynced, written: 0, asked: 0, durable: 0 }.seen_at(NEVER)
+        NodeState { machine, timers, log, unsynced, written: 0, sync_requested: 0, durable: 0 }.erase(ZERO_READING)
     }
 
-    fn input(&self, node: &Node, given: Given<'_>, now: Reading, asked: &dyn Fn(RequestId) -> Op) -> Option<Turned> {
-        let before = node.whole.get::<Whole<P>>();
-        let mut whole = before.clone();
-        let input = match given {
-            Given::Started => Input::Started { recovered: whole.log.clone() },
-            Given::Message { from, message } => Input::Message { from, message: message.get::<P::Message>().clone() },
-            Given::Timer(place) => {
-                let timer = whole.timer(place)?;
-                whole.set(timer, None);
+    fn input(
+        &self,
+        node: &ModelNode,
+        event: ModelInput<'_>,
+        now: ClockReading,
+        op_of: &dyn Fn(RequestId) -> Op,
+    ) -> Option<ModelStepResult> {
+        let before = node.state.get::<NodeState<P>>();
+        let mut state = before.clone();
+        let input = match event {
+            ModelInput::Started => Input::Started { recovered: state.log.clone() },
+            ModelInput::Message { from, message } => {
+                Input::Message { from, message: message.get::<P::Message>().clone() }
+            }
+            ModelInput::Timer(index) => {
+                let timer = state.timer(index)?;
+                state.set(timer, None);
                 Input::Timer(timer)
             }
-            Given::Request { id, who, op } => Input::Request { id, request: P::request(who, op)? },
-            Given::Synced => {
-                let count = (whole.asked - whole.durable) as usize;
-                whole.durable = whole.asked;
-                whole.reach_disk(count);
-                Input::Durable { through: whole.durable }
+            ModelInput::Request { id, origin, op } => Input::Request { id, request: P::request(origin, op)? },
+            ModelInput::Synced => {
+                let count = (state.sync_requested - state.durable) as usize;
+                state.durable = state.sync_requested;
+                state.persist(count);
+                Input::Durable { through: state.durable }
             }
-            Given::Fenced(node) => Input::Fenced { node },
+            ModelInput::Fenced(node) => Input::Fenced { node },
         };
         let mut effects = Effects::default();
-        whole.machine.step(input, now, &mut effects);
-        let changed = !effects.as_slice().is_empty() || whole.machine != before.machine;
-        let mut spoken = Vec::new();
+        state.machine.step(input, now, &mut effects);
+        let changed = !effects.as_slice().is_empty() || state.machine != before.machine;
+        let mut outputs = Vec::new();
         for effect in effects.drain() {
             match effect {
-                Effect::SetTimer { timer, after } => whole.set(timer, Some(now.monotonic + after)),
-                Effect::CancelTimer { timer } => whole.set(timer, None),
+                Effect::SetTimer { timer, after } => state.set(timer, Some(now.monotonic + after)),
+                Effect::CancelTimer { timer } => state.set(timer, None),
                 Effect::Append { record } => {
-                    whole.unsynced.push(Write::Append(record));
-                    whole.written += 1;
+                    state.unsynced.push(Write::Append(record));
+                    state.written += 1;
                 }
                 Effect::Rewrite { records } => {
-                    whole.unsynced.push(Write::Rewrite(records));
-                    whole.written += 1;
+                    state.unsynced.push(Write::Rewrite(records));
+                    state.written += 1;
                 }
-                Effect::Sync => whole.asked = whole.written,
+                Effect::Sync => state.sync_requested = state.written,
                 Effect::Observe(_) => {}
-                Effect::Send { to, message } => spoken.push(Spoken::Send { to, message: Part::new(message) }),
-                Effect::Respond { id, response } => {
-                    spoken.push(Spoken::Respond { id, reply: P::reply(&asked(id), &response) });
+                Effect::Send { to, message } => {
+                    outputs.push(ModelEffect::Send { to, message: ErasedValue::new(message) })
                 }
-                Effect::Fence { node } => spoken.push(Spoken::Fence(node)),
+                Effect::Respond { id, response } => {
+                    outputs.push(ModelEffect::Respond { id, reply: P::reply(&op_of(id), &response) });
+                }
+                Effect::Fence { node } => outputs.push(ModelEffect::Fence(node)),
             }
         }
-        Some(Turned { node: whole.seen_at(now), changed, spoken })
+        Some(ModelStepResult { node: state.erase(now), changed, outputs })
     }
 
-    fn paces(&self, node: &Node, timer: usize) -> &'static [Pace] {
-        let whole = node.whole.get::<Whole<P>>();
-        whole.timer(timer).map_or(&[], |timer| (self.explored.paces)(&whole.machine, &self.config, timer))
+    fn paces(&self, node: &ModelNode, timer: usize) -> &'static [TimerDelay] {
+        let state = node.state.get::<NodeState<P>>();
+        state.timer(timer).map_or(&[], |timer| (self.explored.paces)(&state.machine, &self.config, timer))
     }
 
     fn round(&self, term: u64) -> u64 {
@@ -161,12 +173,12 @@ impl<P: ModelCheckable> Nodes for Machines<P> {
         self.explored.wound_up
     }
 
-    fn message_words(&self, message: &Part) -> String {
+    fn message_words(&self, message: &ErasedValue) -> String {
         (self.explored.message)(&self.config, message.get())
     }
 
-    fn timer_words(&self, node: &Node, timer: usize, pace: Pace) -> String {
-        let whole = node.whole.get::<Whole<P>>();
-        whole.timer(timer).map_or_else(String::new, |timer| (self.explored.timer)(&whole.machine, timer, pace))
+    fn timer_words(&self, node: &ModelNode, timer: usize, pace: TimerDelay) -> String {
+        let state = node.state.get::<NodeState<P>>();
+        state.timer(timer).map_or_else(String::new, |timer| (self.explored.timer)(&state.machine, timer, pace))
     }
 }

@@ -7,17 +7,17 @@ use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use duress_clock::{Change, Clock, ClockError, State, family, read, skew};
+use duress_clock::{Change, Clock, ClockError, ClockState, process_tree, read, skew};
 use duress_engine::Failure;
-use duress_local::{Identity, MARK};
+use duress_local::{CONTROLLER_VARIABLE, ProcessIdentity};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
-use crate::journal::{Journal, Noted, Undo};
+use crate::journal::{EntryHandle, Journal, Undo};
 
 /// Poll interval for new descendants.
-const LOOK: Duration = Duration::from_millis(20);
+const TREE_POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Poll interval without `--tree`, to detect that the process has executed another program. No single wait is longer.
-const GLANCE: Duration = Duration::from_millis(500);
+const EXEC_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The processes and clocks that a skew applies to.
 pub struct Selection<'a> {
@@ -28,7 +28,7 @@ pub struct Selection<'a> {
     /// The clocks to change.
     pub clocks: Vec<Clock>,
     /// Receives a process ID and its clock state after each read or change.
-    pub on_state: &'a dyn Fn(i32, &State),
+    pub on_state: &'a dyn Fn(i32, &ClockState),
 }
 
 impl Selection<'_> {
@@ -37,7 +37,7 @@ impl Selection<'_> {
     }
 
     fn processes(&self) -> Vec<i32> {
-        if self.tree { family(self.pid) } else { vec![self.pid] }
+        if self.tree { process_tree(self.pid) } else { vec![self.pid] }
     }
 }
 
@@ -65,15 +65,15 @@ fn failure(error: ClockError) -> Failure {
 pub fn hold_in_child(selection: &Selection<'_>, arguments: &[OsString]) -> Result<u8, Failure> {
     let failed = |e| Failure::infrastructure("can't start the process that holds the clocks", e);
     // A separate process group shields the child from the terminal's Ctrl-C.
-    let mut keeper = Command::new("/proc/self/exe")
+    let mut holder = Command::new("/proc/self/exe")
         .args(arguments)
         .stdin(Stdio::piped())
         .process_group(0)
         .spawn()
         .map_err(failed)?;
     // The child runs only while this pipe is open, and `wait` would close it.
-    let lifeline = keeper.stdin.take();
-    let status = keeper.wait().map_err(failed)?;
+    let lifeline = holder.stdin.take();
+    let status = holder.wait().map_err(failed)?;
     drop(lifeline);
     if let Some(code) = status.code() {
         return Ok(u8::try_from(code).unwrap_or(u8::MAX));
@@ -86,19 +86,19 @@ pub fn hold_in_child(selection: &Selection<'_>, arguments: &[OsString]) -> Resul
 }
 
 /// Applies the skew. With a duration, resets it after that time or when the parent exits.
-pub fn hold(selection: &Selection<'_>, change: Change, lasts: Option<Duration>) -> Result<(), Failure> {
+pub fn hold(selection: &Selection<'_>, change: Change, duration: Option<Duration>) -> Result<(), Failure> {
     let changes = selection.changes(change);
     let mut skewed: Vec<i32> = Vec::new();
-    let mut noted: Vec<Noted> = Vec::new();
+    let mut recorded: Vec<EntryHandle> = Vec::new();
     // Without --tree, descendants that exist already are left alone.
     let bystanders: Vec<i32> =
-        family(selection.pid).into_iter().filter(|pid| !selection.tree && *pid != selection.pid).collect();
+        process_tree(selection.pid).into_iter().filter(|pid| !selection.tree && *pid != selection.pid).collect();
     let mut skew_new = |first: bool| -> Result<(), Failure> {
-        for pid in family(selection.pid).into_iter().filter(|pid| !bystanders.contains(pid)) {
+        for pid in process_tree(selection.pid).into_iter().filter(|pid| !bystanders.contains(pid)) {
             let (known, state) = (skewed.contains(&pid), read(pid));
             // A child that was forked meanwhile has inherited the skew, and only needs the reset.
             if !first && !known && state.as_ref().is_ok_and(|state| state.replaced) {
-                noted.extend(note(selection, pid)?);
+                recorded.extend(record_skew(selection, pid)?);
                 skewed.push(pid);
                 continue;
             }
@@ -107,8 +107,8 @@ pub fn hold(selection: &Selection<'_>, change: Change, lasts: Option<Duration>) 
             if (known && !(stale && change != Change::Reset)) || (!selection.tree && pid != selection.pid) {
                 continue;
             }
-            if lasts.is_some() && !stale {
-                noted.extend(note(selection, pid)?);
+            if duration.is_some() && !stale {
+                recorded.extend(record_skew(selection, pid)?);
             }
             match skew(pid, &changes) {
                 Ok(state) => (selection.on_state)(pid, &state),
@@ -123,48 +123,50 @@ pub fn hold(selection: &Selection<'_>, change: Change, lasts: Option<Duration>) 
         }
         Ok(())
     };
-    let begun = skew_new(true);
-    let Some(lasts) = lasts else { return begun };
-    let until = Instant::now() + lasts;
-    let pause = if selection.tree { LOOK } else { GLANCE };
-    while begun.is_ok() && Instant::now() < until {
-        if broken(pause.min(until.saturating_duration_since(Instant::now()))) {
+    let applied = skew_new(true);
+    let Some(duration) = duration else { return applied };
+    let until = Instant::now() + duration;
+    let pause = if selection.tree { TREE_POLL_INTERVAL } else { EXEC_POLL_INTERVAL };
+    while applied.is_ok() && Instant::now() < until {
+        if wait_for_parent_exit(pause.min(until.saturating_duration_since(Instant::now()))) {
             break;
         }
         skew_new(false)?;
     }
     // A failure for one process must not prevent the reset of the others.
-    let mut ended: Vec<_> = skewed.iter().map(|pid| reset(selection, *pid)).collect();
+    let mut resets: Vec<_> = skewed.iter().map(|pid| reset(selection, *pid)).collect();
     // Children that were forked since the last poll.
     let is_late =
         |pid: &i32| !skewed.contains(pid) && !bystanders.contains(pid) && read(*pid).is_ok_and(|s| s.replaced);
-    ended.extend(family(selection.pid).into_iter().filter(is_late).map(|pid| reset(selection, pid)));
-    let ended = ended.into_iter().fold(Ok(()), Result::and);
-    if ended.is_ok() {
-        let struck = |noted: Noted| noted.undone().map_err(|e| Failure::infrastructure("can't strike out an entry", e));
-        noted.into_iter().map(struck).fold(Ok(()), Result::and)?;
+    resets.extend(process_tree(selection.pid).into_iter().filter(is_late).map(|pid| reset(selection, pid)));
+    let resets = resets.into_iter().fold(Ok(()), Result::and);
+    if resets.is_ok() {
+        let remove_entry = |recorded: EntryHandle| {
+            recorded.remove().map_err(|e| Failure::infrastructure("can't strike out an entry", e))
+        };
+        recorded.into_iter().map(remove_entry).fold(Ok(()), Result::and)?;
     }
-    begun.and(ended)
+    applied.and(resets)
 }
 
 /// Records a skew in the undo journal before it is applied. This is unnecessary in a sandbox, which the process cannot
 /// outlive.
-fn note(selection: &Selection<'_>, pid: i32) -> Result<Option<Noted>, Failure> {
-    if std::env::var_os(MARK).is_some() {
+fn record_skew(selection: &Selection<'_>, pid: i32) -> Result<Option<EntryHandle>, Failure> {
+    if std::env::var_os(CONTROLLER_VARIABLE).is_some() {
         return Ok(None);
     }
     // If the process has exited, the attempt to skew it reports the error.
-    let Ok(process) = Identity::of(pid.unsigned_abs()) else { return Ok(None) };
+    let Ok(process) = ProcessIdentity::from_pid(pid.unsigned_abs()) else { return Ok(None) };
     let clocks = selection.clocks.iter().map(Clock::to_string).collect();
-    let journal = Journal::of_this_user();
-    let noted = journal.note(Undo::Clocks { process: process.to_string(), clocks });
+    let journal = Journal::for_current_user();
+    let recorded = journal.record(Undo::Clocks { process: process.to_string(), clocks });
     let refused = |e| Failure::infrastructure(&format!("can't note the skew in {}", journal.directory().display()), e);
-    noted.map(Some).map_err(refused)
+    recorded.map(Some).map_err(refused)
 }
 
 /// Waits up to `timeout` for the parent process to exit, and returns whether it has.
-fn broken(within: Duration) -> bool {
-    let milliseconds = u16::try_from(within.as_millis().max(1)).unwrap_or(u16::MAX);
+fn wait_for_parent_exit(timeout: Duration) -> bool {
+    let milliseconds = u16::try_from(timeout.as_millis().max(1)).unwrap_or(u16::MAX);
     let stdin = std::io::stdin();
     let mut lifeline = [PollFd::new(stdin.as_fd(), PollFlags::POLLIN)];
     // The parent never writes to the pipe, so readability means end of file.

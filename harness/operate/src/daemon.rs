@@ -10,24 +10,24 @@ use std::time::Duration;
 
 use duress_artifacts::html;
 use duress_checker_api::{Class, Coverage, Report, Results, Verdict};
-use duress_engine::{Engine, Failure, Judged, RunDir, program, real, scenario};
+use duress_engine::{Engine, Failure, RunDir, RunResults, program, real, scenario};
 use duress_health::log_patterns;
-use duress_local::Identity;
+use duress_local::ProcessIdentity;
 use duress_report::text::shell_path;
 use duress_scenario::{Faults, Scenario};
 
-use crate::protocol::{Standing, Wanted};
+use crate::protocol::{ClusterRequest, StatusReply};
 use crate::registry;
-use crate::registry::Kept;
+use crate::registry::RegisteredCluster;
 
 /// Maximum lifetime of a cluster.
-const LONGEST: Duration = Duration::from_secs(24 * 3600);
+const MAX_LIFETIME: Duration = Duration::from_secs(24 * 3600);
 /// The time that a cluster has to shut down, on top of what the limits of its scenario allow.
 const SHUTDOWN_MARGIN: Duration = Duration::from_secs(300);
 
 /// Adapts a scenario to manual operation: no scheduled faults, and the longest allowed duration.
 pub fn make_interactive(scenario: &mut Scenario) {
-    (scenario.faults, scenario.time, scenario.limits.min_ok) = (Faults::None, LONGEST, 1);
+    (scenario.faults, scenario.time, scenario.limits.min_ok) = (Faults::None, MAX_LIFETIME, 1);
 }
 
 /// Creates a cluster's run directory under `out`, and stores the scenario in it.
@@ -43,44 +43,45 @@ pub fn create_run(engine: &Engine, scenario: &Scenario, out: &Path) -> Result<Ru
 }
 
 /// Starts a cluster in a daemon process, and waits until it is ready.
-pub fn start(engine: &Engine, directory: &RunDir, name: &str, world: &str) -> Result<Kept, Failure> {
-    let mut kept = described(engine, directory, name, std::process::id())?;
+pub fn start(engine: &Engine, directory: &RunDir, name: &str, backend: &str) -> Result<RegisteredCluster, Failure> {
+    let mut cluster = registry_entry(engine, directory, name, std::process::id())?;
     let failed = |e| Failure::infrastructure("its keeper can't be started", e);
     // Keep the log open: the daemon may unregister, deleting the file, before its error is read here.
     let mut log =
-        File::options().read(true).write(true).create(true).truncate(true).open(kept.log()?).map_err(failed)?;
+        File::options().read(true).write(true).create(true).truncate(true).open(cluster.log()?).map_err(failed)?;
     let mut command = Command::new(std::env::current_exe().map_err(failed)?);
-    command.arg("keep").arg("--run").arg(directory.path()).args(["--name", name, "--world", world]);
+    command.arg("keep").arg("--run").arg(directory.path()).args(["--name", name, "--world", backend]);
     command.stdin(Stdio::null()).stdout(log.try_clone().map_err(failed)?).stderr(log.try_clone().map_err(failed)?);
     // The daemon must outlive the terminal and not receive its signals.
-    let mut keeper = command.process_group(0).spawn().map_err(failed)?;
-    kept.keeper = Identity::of(keeper.id()).map_err(failed)?.to_string();
+    let mut daemon = command.process_group(0).spawn().map_err(failed)?;
+    cluster.keeper = ProcessIdentity::from_pid(daemon.id()).map_err(failed)?.to_string();
     loop {
-        if kept.socket()?.exists()
-            && let Ok(Standing { .. }) = kept.want(&Wanted::Look)
+        if cluster.socket()?.exists()
+            && let Ok(StatusReply { .. }) = cluster.request(&ClusterRequest::Look)
         {
-            return Ok(kept);
+            return Ok(cluster);
         }
-        if let Some(status) = keeper.try_wait().map_err(failed)? {
-            let mut said = Vec::new();
-            log.rewind().and_then(|()| log.read_to_end(&mut said)).map_err(failed)?;
-            kept.forget()?;
-            let said = String::from_utf8_lossy(&said);
-            return Err(Failure::Infrastructure(format!("{name} did not come up ({status}):\n{}", said.trim_end())));
+        if let Some(status) = daemon.try_wait().map_err(failed)? {
+            let mut output = Vec::new();
+            log.rewind().and_then(|()| log.read_to_end(&mut output)).map_err(failed)?;
+            cluster.unregister()?;
+            let output = String::from_utf8_lossy(&output);
+            return Err(Failure::Infrastructure(format!("{name} did not come up ({status}):\n{}", output.trim_end())));
         }
         std::thread::sleep(Duration::from_millis(20));
     }
 }
 
-fn described(engine: &Engine, directory: &RunDir, name: &str, keeper: u32) -> Result<Kept, Failure> {
+fn registry_entry(engine: &Engine, directory: &RunDir, name: &str, daemon: u32) -> Result<RegisteredCluster, Failure> {
     let scenario = scenario::stored(engine, directory)?.name;
-    let keeper = Identity::of(keeper).map_err(|e| Failure::infrastructure("/proc can't be read", e))?.to_string();
-    Ok(Kept { name: name.into(), scenario, directory: directory.path().into(), keeper })
+    let daemon =
+        ProcessIdentity::from_pid(daemon).map_err(|e| Failure::infrastructure("/proc can't be read", e))?.to_string();
+    Ok(RegisteredCluster { name: name.into(), scenario, directory: directory.path().into(), keeper: daemon })
 }
 
 /// Whether a cluster's daemon is attached to a terminal.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Keeper {
+pub enum DaemonMode {
     /// Runs in the user's terminal and shows progress.
     Foreground {
         /// Whether to hide the progress line.
@@ -91,30 +92,36 @@ pub enum Keeper {
 }
 
 /// Runs a cluster until it is shut down, and then checks its history.
-pub fn keep(engine: &Engine, directory: &RunDir, name: &str, world: &str, keeper: Keeper) -> Result<Judged, Failure> {
-    let quiet = keeper != Keeper::Foreground { quiet: false };
+pub fn run_cluster(
+    engine: &Engine,
+    directory: &RunDir,
+    name: &str,
+    backend: &str,
+    mode: DaemonMode,
+) -> Result<RunResults, Failure> {
+    let quiet = mode != DaemonMode::Foreground { quiet: false };
     let scenario = scenario::stored(engine, directory)?;
-    let kept = described(engine, directory, name, std::process::id())?;
-    match std::fs::remove_file(kept.socket()?) {
+    let cluster = registry_entry(engine, directory, name, std::process::id())?;
+    match std::fs::remove_file(cluster.socket()?) {
         Err(e) if e.kind() != ErrorKind::NotFound => return Err(Failure::infrastructure("its socket is in use", e)),
-        _ => kept.note()?,
+        _ => cluster.register()?,
     }
-    let socket = kept.socket()?;
-    let how = real::How { hand: Some(&socket), quiet, ..real::How::QUIET };
-    let again = record(directory);
-    let judged = real::carry_out(engine, real::backend(engine, world)?, directory, &scenario, how, |judged| {
-        html::page(engine, judged, directory, &scenario, again, String::new());
+    let socket = cluster.socket()?;
+    let options = real::LaunchOptions { control_socket: Some(&socket), quiet, ..real::LaunchOptions::QUIET };
+    let rerun_command = record_command(directory);
+    let checked = real::execute(engine, real::backend(engine, backend)?, directory, &scenario, options, |checked| {
+        html::page(engine, checked, directory, &scenario, rerun_command, String::new());
     });
     // A caller that waits for the shutdown reads the stored results. A failed background cluster stays registered, so
     // that a later command can report the failure.
-    if judged.is_ok() || keeper != Keeper::Background {
-        kept.forget()?;
+    if checked.is_ok() || mode != DaemonMode::Background {
+        cluster.unregister()?;
     }
-    judged
+    checked
 }
 
 /// The command that converts the run's manual faults into a scenario.
-fn record(directory: &RunDir) -> String {
+fn record_command(directory: &RunDir) -> String {
     format!("{} record {}", program::name(), shell_path(directory.path()))
 }
 
@@ -127,7 +134,7 @@ pub fn shutdown_verdict(results: &Results) -> Verdict {
         "faults-proven" if report.figures.get("unproven").is_some_and(|faults| *faults > 0.0) => false,
         _ => {
             let examined_all = report.coverage().iter().all(Coverage::is_complete);
-            report.class == Some(Class::Inconclusive) && examined_all && !report.gave_up() && !report.is_unfit()
+            report.class == Some(Class::Inconclusive) && examined_all && !report.gave_up() && !report.is_unsupported()
         }
     };
     let mut unknown = results.reports.iter().filter(|report| report.verdict == Verdict::Unknown);
@@ -138,30 +145,33 @@ pub fn shutdown_verdict(results: &Results) -> Verdict {
 }
 
 /// Time allowed for recovery, final reads and checking.
-fn shutdown_timeout(engine: &Engine, kept: &Kept) -> Duration {
-    let limits =
-        kept.run().and_then(|run| scenario::stored(engine, &run)).map(|scenario| scenario.limits).unwrap_or_default();
+fn shutdown_timeout(engine: &Engine, cluster: &RegisteredCluster) -> Duration {
+    let limits = cluster
+        .run()
+        .and_then(|run| scenario::stored(engine, &run))
+        .map(|scenario| scenario.limits)
+        .unwrap_or_default();
     // The history and the logs have a checking budget each.
     SHUTDOWN_MARGIN + (limits.recovery + limits.check_time) * 2
 }
 
 /// Stops a cluster, waits for its daemon to exit, and returns its results if they are conclusive.
-pub fn stop(engine: &Engine, kept: &Kept) -> Result<Option<Results>, Failure> {
-    registry::choose_no_more(&kept.name)?;
-    let was_up = kept.is_up();
+pub fn stop(engine: &Engine, cluster: &RegisteredCluster) -> Result<Option<Results>, Failure> {
+    registry::clear_context(&cluster.name)?;
+    let was_up = cluster.is_up();
     if was_up {
-        kept.want::<()>(&Wanted::End)?;
-        let timeout = shutdown_timeout(engine, kept);
-        if !kept.gone(timeout) {
-            return Err(Failure::Infrastructure(format!("{} is still there after {timeout:?}", kept.name)));
+        cluster.request::<()>(&ClusterRequest::End)?;
+        let timeout = shutdown_timeout(engine, cluster);
+        if !cluster.wait_for_exit(timeout) {
+            return Err(Failure::Infrastructure(format!("{} is still there after {timeout:?}", cluster.name)));
         }
     }
-    let results = if was_up && kept.came_to_its_end() {
-        kept.results()
+    let results = if was_up && cluster.has_completed() {
+        cluster.results()
     } else {
-        kept.forget()?;
+        cluster.unregister()?;
         // The run was not fully checked, so only a violation is conclusive.
-        kept.results().filter(|results| results.verdict == Verdict::Invalid)
+        cluster.results().filter(|results| results.verdict == Verdict::Invalid)
     };
     Ok(results)
 }
@@ -178,21 +188,21 @@ mod tests {
             change(&mut report);
             report
         };
-        let mut unproven = unknown("faults-proven", Class::Inconclusive);
-        unproven.figure("unproven", 1.0);
+        let mut unverified = unknown("faults-proven", Class::Inconclusive);
+        unverified.set_metric("unproven", 1.0);
         for (report, is_idle) in [
             (unknown("stats", Class::Unavailable), true),
             (unknown("linearizable", Class::Inconclusive), true),
             (unknown("linearizable", Class::Infrastructure), false),
             (unknown("faults-proven", Class::Inconclusive), true),
-            (unproven, false),
+            (unverified, false),
             (unknown("complete", Class::Unavailable), false),
             (unknown("log-patterns", Class::Inconclusive), false),
-            (with(|report| report.figure(Report::GIVEN_UP, 1.0)), false),
+            (with(|report| report.set_metric(Report::GIVEN_UP, 1.0)), false),
             (with(|report| report.cover("keys read back", 1, 2)), false),
         ] {
             let expected = if is_idle { Verdict::Valid } else { Verdict::Unknown };
-            assert_eq!(shutdown_verdict(&Results::of(vec![report.clone()])), expected, "{report:?}");
+            assert_eq!(shutdown_verdict(&Results::from_reports(vec![report.clone()])), expected, "{report:?}");
         }
     }
 }

@@ -7,62 +7,62 @@ use duress_fault::{Effect, Fault, Grudge, Host, Kind, On, Selector};
 use duress_scenario::fault_to_yaml;
 use serde_json::{Map, Value, json};
 
-use crate::protocol::Wanted;
-use crate::registry::Kept;
+use crate::protocol::ClusterRequest;
+use crate::registry::RegisteredCluster;
 
 /// The scenario settings of a typical fault of this kind on `node`, or on its links to `others`.
 pub(crate) fn typical(kind: Kind, node: &str, others: &[&str]) -> Value {
-    let mut settings = measure(kind);
+    let mut settings = default_settings(kind);
     match kind.on() {
         On::Links => settings.insert("links".into(), others.iter().map(|other| json!([node, other])).collect()),
         On::Hosts => settings.insert("who".into(), node.into()),
     };
     match settings.remove("who") {
-        Some(who) if settings.is_empty() => who,
-        who => {
-            settings.extend(who.map(|who| ("who".to_owned(), who)));
+        Some(selector) if settings.is_empty() => selector,
+        selector => {
+            settings.extend(selector.map(|selector| ("who".to_owned(), selector)));
             Value::Object(settings)
         }
     }
 }
 
 /// Formats a fault as one line of scenario YAML, quoting only where necessary.
-pub fn written(value: &Value) -> String {
+pub fn to_inline_yaml(value: &Value) -> String {
     let plain = |text: &str| text.chars().all(|c| c.is_ascii_alphanumeric() || "-_.+%".contains(c));
     match value {
         Value::Object(members) => {
             let members: Vec<String> =
-                members.iter().map(|(key, value)| format!("{key}: {}", written(value))).collect();
+                members.iter().map(|(key, value)| format!("{key}: {}", to_inline_yaml(value))).collect();
             format!("{{{}}}", members.join(", "))
         }
-        Value::Array(items) => format!("[{}]", items.iter().map(written).collect::<Vec<_>>().join(", ")),
+        Value::Array(items) => format!("[{}]", items.iter().map(to_inline_yaml).collect::<Vec<_>>().join(", ")),
         Value::String(text) if !text.is_empty() && plain(text) => text.clone(),
         other => other.to_string(),
     }
 }
 
 /// The default parameters of a fault kind, without a selector.
-fn measure(kind: Kind) -> Map<String, Value> {
-    let fault = kind.typical().into_iter().next().map(|effect| match effect {
-        Effect::Links(harm) => Fault::links(Grudge::Halves, harm),
-        Effect::Hosts(harm) => Fault::Hosts { who: Selector::One, harm },
+fn default_settings(kind: Kind) -> Map<String, Value> {
+    let fault = kind.default_effects().into_iter().next().map(|effect| match effect {
+        Effect::Links(parameters) => Fault::links(Grudge::Halves, parameters),
+        Effect::Hosts(parameters) => Fault::Hosts { selector: Selector::One, effect: parameters },
     });
-    let written = fault.and_then(|fault| serde_json::to_value(fault_to_yaml(&fault)).ok());
-    let mut settings = match written.map(|mut written| written[kind.name()].take()) {
+    let encoded = fault.and_then(|fault| serde_json::to_value(fault_to_yaml(&fault)).ok());
+    let mut settings = match encoded.map(|mut encoded| encoded[kind.name()].take()) {
         Some(Value::Object(settings)) => settings,
         _ => Map::new(),
     };
-    for whom in ["grudge", "clients", "who"] {
-        settings.remove(whom);
+    for key in ["grudge", "clients", "who"] {
+        settings.remove(key);
     }
     settings
 }
 
 /// Builds a fault in scenario syntax from its kind, selector and `KEY=VALUE` settings. For a link fault, a plain list
 /// of nodes selects the links between them and the rest of `nodes`.
-pub fn described(name: &str, whom: Option<&str>, set: &[String], nodes: &[Host]) -> Result<Value, Failure> {
+pub fn from_arguments(name: &str, selector: Option<&str>, set: &[String], nodes: &[Host]) -> Result<Value, Failure> {
     let kind = Kind::named(name).ok_or_else(|| Failure::Usage(format!("there is no fault {name}")))?;
-    let (links, mut settings) = (kind.on() == On::Links, measure(kind));
+    let (links, mut settings) = (kind.on() == On::Links, default_settings(kind));
     for one in set {
         let (key, value) = one.split_once('=').ok_or_else(|| Failure::Usage(format!("--set {one}: say KEY=VALUE")))?;
         // As in a scenario: a number, true, or text.
@@ -71,16 +71,16 @@ pub fn described(name: &str, whom: Option<&str>, set: &[String], nodes: &[Host])
     let names = |text: &str| -> Vec<String> {
         text.split([',', ' ']).filter(|name| !name.is_empty()).map(str::to_owned).collect()
     };
-    let sides = |whom: &str| -> Option<Vec<Vec<String>>> {
-        if whom.contains('|') {
-            return Some(whom.split('|').map(names).collect());
+    let sides = |selector: &str| -> Option<Vec<Vec<String>>> {
+        if selector.contains('|') {
+            return Some(selector.split('|').map(names).collect());
         }
-        let named = names(whom);
+        let named = names(selector);
         let (these, others): (Vec<_>, Vec<_>) =
             nodes.iter().map(Host::to_string).partition(|node| named.contains(node));
         (!these.is_empty() && these.len() == named.len()).then(|| vec![these, others])
     };
-    let whom = whom.map(|whom| match (links, sides(whom)) {
+    let selector = selector.map(|selector| match (links, sides(selector)) {
         (true, Some(sides)) => {
             let mut cut = Vec::new();
             for (at, side) in sides.iter().enumerate() {
@@ -90,23 +90,23 @@ pub fn described(name: &str, whom: Option<&str>, set: &[String], nodes: &[Host])
             }
             ("links", Value::Array(cut))
         }
-        (true, None) => ("grudge", whom.into()),
+        (true, None) => ("grudge", selector.into()),
         (false, _) => {
-            let names = names(whom);
+            let names = names(selector);
             ("who", if names.len() == 1 { names[0].as_str().into() } else { json!(names) })
         }
     });
     // A selector without other settings needs no key, unless it lists links.
-    let value = match whom {
-        Some(("grudge" | "who", whom)) if settings.is_empty() => whom,
-        Some((key, whom)) => {
-            settings.insert(key.into(), whom);
+    let value = match selector {
+        Some(("grudge" | "who", selector)) if settings.is_empty() => selector,
+        Some((key, selector)) => {
+            settings.insert(key.into(), selector);
             Value::Object(settings)
         }
         None if settings.is_empty() => if links { "halves" } else { "one" }.into(),
         None => {
-            let (key, whom) = if links { ("grudge", "halves") } else { ("who", "one") };
-            settings.entry(key).or_insert(whom.into());
+            let (key, selector) = if links { ("grudge", "halves") } else { ("who", "one") };
+            settings.entry(key).or_insert(selector.into());
             Value::Object(settings)
         }
     };
@@ -125,16 +125,16 @@ pub enum Recovery {
 }
 
 /// Measures the time until the target accepts a write again.
-pub fn recovery(engine: &Engine, kept: &Kept) -> Result<Recovery, Failure> {
+pub fn recovery(engine: &Engine, cluster: &RegisteredCluster) -> Result<Recovery, Failure> {
     let began = std::time::Instant::now();
-    let scenario = scenario::stored(engine, &kept.run()?)?;
+    let scenario = scenario::stored(engine, &cluster.run()?)?;
     if !scenario.target.facts().functions.contains(&"write") {
         return Ok(Recovery::NotProbed);
     }
     loop {
         let op = duress_workload_api::probe("write", 1_000_000_000 + std::process::id() as u64);
-        let asked = Wanted::Ask { op, who: "recovery".into(), node: None };
-        let completion: duress_core::history::Completion = kept.want(&asked)?;
+        let request = ClusterRequest::Invoke { op, who: "recovery".into(), node: None };
+        let completion: duress_core::history::Completion = cluster.request(&request)?;
         if completion.outcome == duress_core::history::Outcome::Ok {
             return Ok(Recovery::Recovered(began.elapsed()));
         }
@@ -149,13 +149,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn faults_by_hand_are_those_of_scenarios() {
+    fn manual_faults_parse_as_scenario_faults() {
         let scenario = duress_scenario::Scenario::default_for(
             "paxos",
             &duress_engine::Engine::from(duress_bundled::TARGETS).definitions(),
         )
         .unwrap();
-        for (words, wanted) in [
+        for (args, expected) in [
             (&["partition", "n1,n2 | n3"][..], "{partition: {links: [[n1, n3], [n2, n3]]}}"),
             (&["partition", "n1|n2|n3"], "{partition: {links: [[n1, n2], [n1, n3], [n2, n3]]}}"),
             (&["partition", "n2"], "{partition: {links: [[n2, n1], [n2, n3], [n2, n4], [n2, n5]]}}"),
@@ -165,22 +165,23 @@ mod tests {
             (&["loss", "halves", "--set", "share=20%"], "{loss: {grudge: halves, share: 20%}}"),
             (&["clock-jump", "n1", "--set", "by=2s"], "{clock-jump: {by: 2s, clocks: wall, who: n1}}"),
         ] {
-            let set: Vec<String> = words.iter().skip(3).map(ToString::to_string).collect();
-            let text = written(&described(words[0], words.get(1).copied(), &set, &scenario.node_names()).unwrap());
-            assert_eq!(text, wanted);
-            scenario.fault(&text, "the fault").unwrap_or_else(|error| panic!("{words:?}: {error}"));
+            let set: Vec<String> = args.iter().skip(3).map(ToString::to_string).collect();
+            let text =
+                to_inline_yaml(&from_arguments(args[0], args.get(1).copied(), &set, &scenario.node_names()).unwrap());
+            assert_eq!(text, expected);
+            scenario.fault(&text, "the fault").unwrap_or_else(|error| panic!("{args:?}: {error}"));
         }
     }
 
     #[test]
-    fn what_is_usual_of_each_kind_can_be_done_to_a_node() {
+    fn typical_fault_of_every_kind_is_valid() {
         let scenario = duress_scenario::Scenario::default_for(
             "paxos",
             &duress_engine::Engine::from(duress_bundled::TARGETS).definitions(),
         )
         .unwrap();
         for (kind, _) in Kind::ALL {
-            let text = written(&json!({ kind.name(): typical(*kind, "n1", &["n2", "n3"]) }));
+            let text = to_inline_yaml(&json!({ kind.name(): typical(*kind, "n1", &["n2", "n3"]) }));
             scenario.fault(&text, "the fault").unwrap_or_else(|error| panic!("{error}"));
         }
     }

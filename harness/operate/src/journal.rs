@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use std::{fs, io};
 
-use duress_local::Identity;
+use duress_local::ProcessIdentity;
 use nix::fcntl::OFlag;
 use nix::unistd::geteuid;
 use serde::{Deserialize, Serialize};
@@ -21,11 +21,11 @@ use serde::{Deserialize, Serialize};
 /// The version of the entries' format.
 const VERSION: u32 = 1;
 /// Maximum size of an entry.
-const MAX_ENTRY: u64 = 64 << 10;
+const MAX_ENTRY_BYTES: u64 = 64 << 10;
 /// Maximum number of entries that are read.
 const MAX_ENTRIES: usize = 10_000;
 /// A younger partial entry is kept, because it may still be being written.
-const HALF_WRITTEN: Duration = Duration::from_secs(60);
+const PARTIAL_GRACE_PERIOD: Duration = Duration::from_secs(60);
 
 /// A change to undo.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,7 +33,7 @@ const HALF_WRITTEN: Duration = Duration::from_secs(60);
 pub(crate) enum Undo {
     /// A process's clocks were skewed.
     Clocks {
-        /// The process, as a formatted [`Identity`].
+        /// The process, as a formatted [`ProcessIdentity`].
         process: String,
         /// The names of the skewed clocks.
         clocks: Vec<String>,
@@ -50,7 +50,7 @@ pub(crate) enum Undo {
 #[serde(deny_unknown_fields)]
 pub(crate) struct Entry {
     version: u32,
-    /// The controller that made the change and must undo it, as a formatted [`Identity`].
+    /// The controller that made the change and must undo it, as a formatted [`ProcessIdentity`].
     pub(crate) controller: String,
     pub(crate) undo: Undo,
 }
@@ -61,16 +61,16 @@ pub(crate) struct Journal {
     directory: PathBuf,
 }
 
-/// A handle to a journal entry. The entry persists, even across a crash, until it is [removed](Noted::undone).
+/// A handle to a journal entry. The entry persists, even across a crash, until it is [removed](EntryHandle::remove).
 #[derive(Debug)]
 #[must_use = "undo the change and then remove the entry"]
-pub(crate) struct Noted {
+pub(crate) struct EntryHandle {
     path: PathBuf,
 }
 
-impl Noted {
+impl EntryHandle {
     /// Removes the entry. Succeeds if it is already gone.
-    pub(crate) fn undone(self) -> io::Result<()> {
+    pub(crate) fn remove(self) -> io::Result<()> {
         match fs::remove_file(&self.path) {
             Err(e) if e.kind() != io::ErrorKind::NotFound => Err(e),
             _ => Ok(()),
@@ -80,26 +80,27 @@ impl Noted {
 
 /// One file in the journal.
 #[derive(Debug)]
-pub(crate) struct Found {
+pub(crate) struct JournalFile {
     pub(crate) path: PathBuf,
     /// The parsed entry, or the reason that it is unreadable.
     pub(crate) entry: Result<Entry, String>,
 }
 
-impl Found {
+impl JournalFile {
     /// A handle for removing the entry.
-    pub(crate) fn noted(&self) -> Noted {
-        Noted { path: self.path.clone() }
+    pub(crate) fn handle(&self) -> EntryHandle {
+        EntryHandle { path: self.path.clone() }
     }
 }
 
 impl Journal {
     /// The current user's journal, in their runtime directory or else under `/tmp`.
-    pub(crate) fn of_this_user() -> Journal {
+    pub(crate) fn for_current_user() -> Journal {
         let given = std::env::var_os("XDG_RUNTIME_DIR").filter(|given| Path::new(given).is_absolute());
         let user = geteuid();
-        let usual = || Some(OsString::from(format!("/run/user/{user}"))).filter(|usual| Path::new(usual).is_dir());
-        let directory = match given.or_else(usual) {
+        let default =
+            || Some(OsString::from(format!("/run/user/{user}"))).filter(|default| Path::new(default).is_dir());
+        let directory = match given.or_else(default) {
             Some(own) => Path::new(&own).join("duress"),
             None => Path::new("/tmp").join(format!("duress-{user}")),
         };
@@ -117,27 +118,28 @@ impl Journal {
     }
 
     /// Records a change that is about to be made.
-    pub(crate) fn note(&self, undo: Undo) -> io::Result<Noted> {
+    pub(crate) fn record(&self, undo: Undo) -> io::Result<EntryHandle> {
         static COUNT: AtomicU64 = AtomicU64::new(0);
-        self.make()?;
-        let controller = Identity::own()?.to_string();
+        self.create_directory()?;
+        let controller = ProcessIdentity::current()?.to_string();
         let name = format!("{controller}.{}", COUNT.fetch_add(1, Ordering::Relaxed));
         let text = serde_json::to_vec(&Entry { version: VERSION, controller, undo }).map_err(io::Error::other)?;
-        let half = self.directory.join(format!(".{name}.half"));
+        let partial = self.directory.join(format!(".{name}.half"));
         let options = OFlag::O_NOFOLLOW.bits();
-        let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).custom_flags(options).open(&half)?;
+        let mut file =
+            OpenOptions::new().write(true).create_new(true).mode(0o600).custom_flags(options).open(&partial)?;
         let path = self.directory.join(format!("{name}.json"));
-        let written = file.write_all(&text).and_then(|()| file.sync_all()).and_then(|()| fs::rename(&half, &path));
+        let written = file.write_all(&text).and_then(|()| file.sync_all()).and_then(|()| fs::rename(&partial, &path));
         if let Err(e) = written {
             // A partial file is never read as an entry, so failing to remove it is safe.
-            let _ = fs::remove_file(&half);
+            let _ = fs::remove_file(&partial);
             return Err(e);
         }
-        Ok(Noted { path })
+        Ok(EntryHandle { path })
     }
 
     /// Creates the directory if it is missing.
-    fn make(&self) -> io::Result<()> {
+    fn create_directory(&self) -> io::Result<()> {
         match DirBuilder::new().mode(0o700).create(&self.directory) {
             Err(e) if e.kind() != io::ErrorKind::AlreadyExists => Err(e),
             _ => self.check_owner(),
@@ -146,14 +148,14 @@ impl Journal {
 
     /// A private subdirectory for other per-user state, created if missing.
     pub(crate) fn folder(&self, name: &str) -> io::Result<PathBuf> {
-        self.make()?;
+        self.create_directory()?;
         let inner = Journal { directory: self.directory.join(name) };
-        inner.make()?;
+        inner.create_directory()?;
         Ok(inner.directory)
     }
 
     /// All entries, sorted by file name.
-    pub(crate) fn entries(&self) -> io::Result<Vec<Found>> {
+    pub(crate) fn entries(&self) -> io::Result<Vec<JournalFile>> {
         let listed = match fs::symlink_metadata(&self.directory) {
             Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
             Err(e) => return Err(e),
@@ -166,41 +168,41 @@ impl Journal {
         for entry in listed.take(MAX_ENTRIES) {
             let path = entry?.path();
             match path.extension().and_then(|extension| extension.to_str()) {
-                Some("half") => forget_half(&path)?,
+                Some("half") => remove_stale_partial(&path)?,
                 Some("json") => paths.push(path),
                 _ => {}
             }
         }
         paths.sort();
-        Ok(paths.into_iter().map(|path| Found { entry: read(&path), path }).collect())
+        Ok(paths.into_iter().map(|path| JournalFile { entry: read(&path), path }).collect())
     }
 
     /// Checks that the directory is private to this user and not a symlink, since any user could have created it in
     /// `/tmp`.
     fn check_owner(&self) -> io::Result<()> {
-        let seen = fs::symlink_metadata(&self.directory)?;
-        let wrong = if !seen.is_dir() {
+        let metadata = fs::symlink_metadata(&self.directory)?;
+        let problem = if !metadata.is_dir() {
             "is no directory"
-        } else if seen.uid() != geteuid().as_raw() {
+        } else if metadata.uid() != geteuid().as_raw() {
             "belongs to somebody else"
-        } else if seen.mode() & 0o077 != 0 {
+        } else if metadata.mode() & 0o077 != 0 {
             "is open to others"
         } else {
             return Ok(());
         };
-        let message = format!("{} {wrong}; remove it, or set XDG_RUNTIME_DIR", self.directory.display());
+        let message = format!("{} {problem}; remove it, or set XDG_RUNTIME_DIR", self.directory.display());
         Err(io::Error::new(io::ErrorKind::PermissionDenied, message))
     }
 }
 
 /// Removes a partial entry that is older than the grace period.
-fn forget_half(path: &Path) -> io::Result<()> {
+fn remove_stale_partial(path: &Path) -> io::Result<()> {
     let written = match fs::symlink_metadata(path) {
         Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(()),
         other => other?.modified()?,
     };
-    if written.elapsed().is_ok_and(|age| age > HALF_WRITTEN) {
-        return Noted { path: path.into() }.undone();
+    if written.elapsed().is_ok_and(|age| age > PARTIAL_GRACE_PERIOD) {
+        return EntryHandle { path: path.into() }.remove();
     }
     Ok(())
 }
@@ -209,14 +211,14 @@ fn read(path: &Path) -> Result<Entry, String> {
     let failed = |e: io::Error| e.to_string();
     let options = OFlag::O_NOFOLLOW | OFlag::O_NONBLOCK;
     let file: File = OpenOptions::new().read(true).custom_flags(options.bits()).open(path).map_err(failed)?;
-    let seen = file.metadata().map_err(failed)?;
-    if !seen.is_file() || seen.uid() != geteuid().as_raw() {
+    let metadata = file.metadata().map_err(failed)?;
+    if !metadata.is_file() || metadata.uid() != geteuid().as_raw() {
         return Err("it is no file of this user".into());
     }
     let mut bytes = Vec::new();
-    file.take(MAX_ENTRY + 1).read_to_end(&mut bytes).map_err(failed)?;
-    if bytes.len() as u64 > MAX_ENTRY {
-        return Err(format!("it is longer than {MAX_ENTRY} bytes"));
+    file.take(MAX_ENTRY_BYTES + 1).read_to_end(&mut bytes).map_err(failed)?;
+    if bytes.len() as u64 > MAX_ENTRY_BYTES {
+        return Err(format!("it is longer than {MAX_ENTRY_BYTES} bytes"));
     }
     let entry: Entry = serde_json::from_slice(&bytes).map_err(|e| format!("it can't be understood: {e}"))?;
     match entry.version {
@@ -242,36 +244,36 @@ mod tests {
     }
 
     #[test]
-    fn what_is_noted_is_there_until_it_is_undone() {
+    fn entries_persist_until_removed() {
         let (_parent, journal) = fresh();
         assert!(journal.entries().unwrap().is_empty(), "a journal that was never used");
         let clocks = Undo::Clocks { process: "7.1.1.boot".into(), clocks: vec!["realtime".into()] };
-        let first = journal.note(clocks.clone()).unwrap();
-        let second = journal.note(cgroup("/sys/fs/cgroup/duress-1")).unwrap();
+        let first = journal.record(clocks.clone()).unwrap();
+        let second = journal.record(cgroup("/sys/fs/cgroup/duress-1")).unwrap();
         let found = journal.entries().unwrap();
         let undo: Vec<Undo> = found.iter().map(|found| found.entry.clone().unwrap().undo).collect();
         assert_eq!(undo, [clocks, cgroup("/sys/fs/cgroup/duress-1")]);
-        let own = Identity::own().unwrap().to_string();
+        let own = ProcessIdentity::current().unwrap().to_string();
         assert!(found.iter().all(|found| found.entry.as_ref().unwrap().controller == own));
-        first.undone().unwrap();
+        first.remove().unwrap();
         assert_eq!(journal.entries().unwrap().len(), 1);
-        found[1].noted().undone().unwrap();
-        second.undone().unwrap();
+        found[1].handle().remove().unwrap();
+        second.remove().unwrap();
         assert!(journal.entries().unwrap().is_empty());
     }
 
     #[test]
-    fn a_directory_of_others_is_refused() {
+    fn rejects_directory_that_is_not_private() {
         let (parent, journal) = fresh();
         let elsewhere = parent.path().join("elsewhere");
         fs::create_dir(&elsewhere).unwrap();
         symlink(&elsewhere, &journal.directory).unwrap();
-        assert!(journal.note(cgroup("/x")).is_err() && journal.entries().is_err(), "a link");
+        assert!(journal.record(cgroup("/x")).is_err() && journal.entries().is_err(), "a link");
         assert_eq!(fs::read_dir(&elsewhere).unwrap().count(), 0);
         fs::remove_file(&journal.directory).unwrap();
         fs::create_dir(&journal.directory).unwrap();
         fs::set_permissions(&journal.directory, fs::Permissions::from_mode(0o777)).unwrap();
-        let error = journal.note(cgroup("/x")).unwrap_err().to_string();
+        let error = journal.record(cgroup("/x")).unwrap_err().to_string();
         assert!(error.contains("open to others"), "{error}");
         fs::remove_dir(&journal.directory).unwrap();
         fs::write(&journal.directory, "").unwrap();
@@ -279,28 +281,28 @@ mod tests {
     }
 
     #[test]
-    fn rubbish_is_told_and_no_link_is_followed() {
+    fn reports_invalid_entries_without_following_symlinks() {
         let (parent, journal) = fresh();
-        drop(journal.note(cgroup("/x")).unwrap());
-        let place = |name: &str| journal.directory.join(name);
+        drop(journal.record(cgroup("/x")).unwrap());
+        let entry_path = |name: &str| journal.directory.join(name);
         let target = parent.path().join("target");
         fs::copy(&journal.entries().unwrap()[0].path, &target).unwrap();
-        symlink(&target, place("a.json")).unwrap();
-        fs::write(place("b.json"), "{").unwrap();
-        fs::write(place("c.json"), vec![b' '; MAX_ENTRY as usize + 1]).unwrap();
-        fs::create_dir(place("d.json")).unwrap();
+        symlink(&target, entry_path("a.json")).unwrap();
+        fs::write(entry_path("b.json"), "{").unwrap();
+        fs::write(entry_path("c.json"), vec![b' '; MAX_ENTRY_BYTES as usize + 1]).unwrap();
+        fs::create_dir(entry_path("d.json")).unwrap();
         let text = fs::read_to_string(&target).unwrap();
-        fs::write(place("e.json"), text.replace("\"version\":1", "\"version\":2")).unwrap();
-        nix::unistd::mkfifo(&place("f.json"), nix::sys::stat::Mode::S_IRWXU).unwrap();
-        fs::write(place(".new.half"), "").unwrap();
+        fs::write(entry_path("e.json"), text.replace("\"version\":1", "\"version\":2")).unwrap();
+        nix::unistd::mkfifo(&entry_path("f.json"), nix::sys::stat::Mode::S_IRWXU).unwrap();
+        fs::write(entry_path(".new.half"), "").unwrap();
         let found = journal.entries().unwrap();
         let good: Vec<bool> = found.iter().map(|found| found.entry.is_ok()).collect();
         // The real entry sorts first, because its name starts with a digit.
         assert_eq!(good, [true, false, false, false, false, false, false], "{found:?}");
-        assert!(place(".new.half").exists(), "a recent partial entry must be kept");
+        assert!(entry_path(".new.half").exists(), "a recent partial entry must be kept");
         let old = std::time::SystemTime::now() - Duration::from_secs(3600);
-        File::options().write(true).open(place(".new.half")).unwrap().set_modified(old).unwrap();
+        File::options().write(true).open(entry_path(".new.half")).unwrap().set_modified(old).unwrap();
         journal.entries().unwrap();
-        assert!(!place(".new.half").exists());
+        assert!(!entry_path(".new.half").exists());
     }
 }

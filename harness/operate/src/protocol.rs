@@ -3,17 +3,18 @@
 use std::time::Duration;
 
 use duress_core::history::{Host, Op};
-use duress_run::Look;
+use duress_run::RunStatus;
 use serde::{Deserialize, Serialize};
 
 /// A request to a cluster. Each request and each reply is one line of JSON.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Wanted {
-    /// Queries the status. The reply is a [`Standing`].
+pub enum ClusterRequest {
+    /// Queries the status. The reply is a [`StatusReply`].
     Look,
     /// Invokes an operation. The reply is a [`Completion`](duress_core::history::Completion).
-    Ask {
+    #[serde(rename = "ask")]
+    Invoke {
         /// The operation to invoke.
         op: Op,
         /// The client's name. Each client has one operation in flight.
@@ -21,8 +22,9 @@ pub enum Wanted {
         /// The node to contact first.
         node: Option<Host>,
     },
-    /// Injects a fault. The reply is a [`Shown`](duress_run::Shown).
-    Harm {
+    /// Injects a fault. The reply is a [`FaultEvidence`](duress_run::FaultEvidence).
+    #[serde(rename = "harm")]
+    Inject {
         /// The fault in scenario syntax.
         fault: String,
         /// The time until the fault heals by itself.
@@ -51,9 +53,9 @@ pub enum Wanted {
 
 /// The status of a long-running cluster.
 #[derive(Clone, Debug, Deserialize)]
-pub struct Standing {
+pub struct StatusReply {
     /// The nodes, active faults and operation counts.
-    pub look: Look,
+    pub look: RunStatus,
     /// Whether the online checker has found a violation.
     pub violated: bool,
 }

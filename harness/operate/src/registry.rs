@@ -7,17 +7,17 @@ use std::time::{Duration, Instant};
 
 use duress_checker_api::Results;
 use duress_engine::{Failure, RunDir, check, program};
-use duress_local::{Identity, Life};
+use duress_local::{ProcessIdentity, ProcessLiveness};
 use duress_report::text::shell_word;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::journal::Journal;
-use crate::protocol::Wanted;
+use crate::protocol::ClusterRequest;
 
 /// A registered long-running cluster. The entry remains if its daemon is killed.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Kept {
+pub struct RegisteredCluster {
     /// The cluster's name, unique for this user.
     pub name: String,
     /// The name of the cluster's scenario.
@@ -25,7 +25,7 @@ pub struct Kept {
     /// The run directory. The path need not be UTF-8.
     #[serde(with = "path")]
     pub directory: PathBuf,
-    /// The daemon process, as a formatted [`Identity`].
+    /// The daemon process, as a formatted [`ProcessIdentity`].
     pub keeper: String,
 }
 
@@ -47,7 +47,7 @@ mod path {
 }
 
 /// The file that holds the name of the default cluster.
-const CHOSEN: &str = "chosen";
+const CONTEXT_FILE: &str = "chosen";
 
 /// Validates a cluster name, which must be usable as a path component.
 pub fn name(text: &str) -> Result<String, String> {
@@ -59,41 +59,41 @@ pub fn name(text: &str) -> Result<String, String> {
 }
 
 fn folder() -> Result<PathBuf, Failure> {
-    let folder = Journal::of_this_user().folder("clusters");
+    let folder = Journal::for_current_user().folder("clusters");
     folder.map_err(|e| Failure::infrastructure("there is no place for clusters", e))
 }
 
-impl Kept {
+impl RegisteredCluster {
     /// All registered clusters, sorted by name.
-    pub fn all() -> Result<Vec<Kept>, Failure> {
+    pub fn all() -> Result<Vec<RegisteredCluster>, Failure> {
         let folder = folder()?;
         let files = std::fs::read_dir(&folder).map_err(|e| Failure::infrastructure("clusters can't be listed", e))?;
         let files = files.flatten().map(|entry| entry.path());
         let files = files.filter(|path| path.extension().is_some_and(|extension| extension == "json"));
-        let mut all: Vec<Kept> =
+        let mut all: Vec<RegisteredCluster> =
             files.filter_map(|path| serde_json::from_slice(&std::fs::read(path).ok()?).ok()).collect();
         all.sort_by(|a, b| a.name.cmp(&b.name));
         Ok(all)
     }
 
     /// The cluster with this name, whether or not it is running.
-    pub fn named(name: &str) -> Result<Option<Kept>, Failure> {
-        Ok(Kept::all()?.into_iter().find(|kept| kept.name == name))
+    pub fn named(name: &str) -> Result<Option<RegisteredCluster>, Failure> {
+        Ok(RegisteredCluster::all()?.into_iter().find(|cluster| cluster.name == name))
     }
 
     /// Selects a cluster by `name`, else by the current context, else as the only one. Fails unless it is running.
-    pub fn meant(name: Option<&str>) -> Result<Kept, Failure> {
-        let mut all = Kept::all()?;
-        let asked = name.map(str::to_owned).or_else(chosen);
-        let found = match &asked {
-            Some(name) => all.into_iter().find(|kept| kept.name == *name),
+    pub fn resolve(name: Option<&str>) -> Result<RegisteredCluster, Failure> {
+        let mut all = RegisteredCluster::all()?;
+        let requested = name.map(str::to_owned).or_else(current_context);
+        let found = match &requested {
+            Some(name) => all.into_iter().find(|cluster| cluster.name == *name),
             None => {
                 // Keep a sole stopped cluster, so that the error can say why it stopped.
                 if all.len() > 1 {
-                    all.retain(Kept::is_up);
+                    all.retain(RegisteredCluster::is_up);
                 }
                 if all.len() > 1 {
-                    let names: Vec<String> = all.into_iter().map(|kept| kept.name).collect();
+                    let names: Vec<String> = all.into_iter().map(|cluster| cluster.name).collect();
                     let (names, program) = (names.join(", "), program::name());
                     return Err(Failure::Usage(format!(
                         "which of {names}? Say --cluster, or `{program} context use NAME`"
@@ -102,9 +102,11 @@ impl Kept {
                 all.pop()
             }
         };
-        match (found, asked) {
-            (Some(kept), _) if kept.is_up() => Ok(kept),
-            (Some(kept), _) => Err(Failure::Usage(format!("{} is not up any more: {}", kept.name, kept.fate()))),
+        match (found, requested) {
+            (Some(cluster), _) if cluster.is_up() => Ok(cluster),
+            (Some(cluster), _) => {
+                Err(Failure::Usage(format!("{} is not up any more: {}", cluster.name, cluster.exit_reason())))
+            }
             (None, Some(name)) => Err(Failure::Usage(format!(
                 "there is no cluster {name}; `{} up --name {}` makes one",
                 program::name(),
@@ -136,12 +138,14 @@ impl Kept {
 
     /// Whether the daemon is alive.
     pub fn is_up(&self) -> bool {
-        self.keeper.parse::<Identity>().is_ok_and(|keeper| keeper.life().is_ok_and(|life| life == Life::Alive))
+        self.keeper
+            .parse::<ProcessIdentity>()
+            .is_ok_and(|daemon| daemon.liveness().is_ok_and(|liveness| liveness == ProcessLiveness::Alive))
     }
 
     /// Whether the run completed. Only a completed run writes its summary file.
-    pub fn came_to_its_end(&self) -> bool {
-        self.run().is_ok_and(|run| run.ended().is_file())
+    pub fn has_completed(&self) -> bool {
+        self.run().is_ok_and(|run| run.run_summary().is_file())
     }
 
     /// The stored results, if any. An aborted run is checked too.
@@ -150,25 +154,25 @@ impl Kept {
     }
 
     /// Explains why a cluster is no longer running.
-    pub fn fate(&self) -> String {
-        let what = match (self.came_to_its_end(), self.results().is_some()) {
+    pub fn exit_reason(&self) -> String {
+        let reason = match (self.has_completed(), self.results().is_some()) {
             (true, _) => "it has ended; its run is in",
             (false, true) => "its run could not be carried out; see duress.log in",
             (false, false) => "whoever kept it was killed, and all of it went, too; what happened until then is in",
         };
-        format!("{what} {}", self.directory.display())
+        format!("{reason} {}", self.directory.display())
     }
 
     /// Registers the cluster atomically.
-    pub(crate) fn note(&self) -> Result<(), Failure> {
-        let (half, path) = (self.path("half")?, self.path("json")?);
+    pub(crate) fn register(&self) -> Result<(), Failure> {
+        let (partial, path) = (self.path("half")?, self.path("json")?);
         let text = serde_json::to_string(self).map_err(|e| Failure::infrastructure("the cluster can't be noted", e))?;
-        let written = std::fs::write(&half, text).and_then(|()| std::fs::rename(&half, &path));
+        let written = std::fs::write(&partial, text).and_then(|()| std::fs::rename(&partial, &path));
         written.map_err(|e| Failure::infrastructure("the cluster can't be put on the list", e))
     }
 
     /// Unregisters the cluster. Succeeds if it is not registered.
-    pub(crate) fn forget(&self) -> Result<(), Failure> {
+    pub(crate) fn unregister(&self) -> Result<(), Failure> {
         for extension in ["json", "sock", "log"] {
             match std::fs::remove_file(self.path(extension)?) {
                 Err(e) if e.kind() != ErrorKind::NotFound => {
@@ -181,25 +185,25 @@ impl Kept {
     }
 
     /// Sends a request and waits for the reply.
-    pub fn want<T: DeserializeOwned>(&self, wanted: &Wanted) -> Result<T, Failure> {
+    pub fn request<T: DeserializeOwned>(&self, message: &ClusterRequest) -> Result<T, Failure> {
         let lost = |e: &dyn std::fmt::Display| match self.is_up() {
             true => Failure::Infrastructure(format!("{} does not answer: {e}", self.name)),
-            false => Failure::Infrastructure(format!("{} is not up any more: {}", self.name, self.fate())),
+            false => Failure::Infrastructure(format!("{} is not up any more: {}", self.name, self.exit_reason())),
         };
         let mut stream = UnixStream::connect(self.socket()?).map_err(|e| lost(&e))?;
-        let line = serde_json::to_string(wanted).unwrap_or_default() + "\n";
+        let line = serde_json::to_string(message).unwrap_or_default() + "\n";
         stream.write_all(line.as_bytes()).map_err(|e| lost(&e))?;
-        let mut answer = String::new();
-        BufReader::new(stream).read_line(&mut answer).map_err(|e| lost(&e))?;
-        let answer: Result<T, String> = serde_json::from_str(&answer).map_err(|e| lost(&e))?;
-        answer.map_err(Failure::Usage)
+        let mut reply = String::new();
+        BufReader::new(stream).read_line(&mut reply).map_err(|e| lost(&e))?;
+        let reply: Result<T, String> = serde_json::from_str(&reply).map_err(|e| lost(&e))?;
+        reply.map_err(Failure::Usage)
     }
 
     /// Waits for the daemon to exit. Returns false on timeout.
-    pub(crate) fn gone(&self, within: Duration) -> bool {
+    pub(crate) fn wait_for_exit(&self, timeout: Duration) -> bool {
         let began = Instant::now();
         while self.is_up() {
-            if began.elapsed() > within {
+            if began.elapsed() > timeout {
                 return false;
             }
             std::thread::sleep(Duration::from_millis(10));
@@ -209,20 +213,20 @@ impl Kept {
 }
 
 /// The default cluster's name: `DURESS_CONTEXT`, or else the stored context.
-pub fn chosen() -> Option<String> {
+pub fn current_context() -> Option<String> {
     let given = std::env::var("DURESS_CONTEXT").ok().filter(|name| !name.is_empty());
-    given.or_else(|| std::fs::read_to_string(folder().ok()?.join(CHOSEN)).ok()).filter(|name| !name.is_empty())
+    given.or_else(|| std::fs::read_to_string(folder().ok()?.join(CONTEXT_FILE)).ok()).filter(|name| !name.is_empty())
 }
 
 /// Clears the stored context if it names this cluster.
-pub(crate) fn choose_no_more(name: &str) -> Result<(), Failure> {
-    match std::fs::read_to_string(folder()?.join(CHOSEN)) {
-        Ok(chosen) if chosen == name => choose(""),
+pub(crate) fn clear_context(name: &str) -> Result<(), Failure> {
+    match std::fs::read_to_string(folder()?.join(CONTEXT_FILE)) {
+        Ok(stored) if stored == name => set_context(""),
         _ => Ok(()),
     }
 }
 
 /// Stores the context. An empty name clears it.
-pub fn choose(name: &str) -> Result<(), Failure> {
-    std::fs::write(folder()?.join(CHOSEN), name).map_err(|e| Failure::infrastructure("that can't be kept", e))
+pub fn set_context(name: &str) -> Result<(), Failure> {
+    std::fs::write(folder()?.join(CONTEXT_FILE), name).map_err(|e| Failure::infrastructure("that can't be kept", e))
 }

@@ -8,18 +8,18 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use duress_engine::real::{Controller, online_checker};
 use duress_engine::{Engine, Failure, RunDir, assemble};
-use duress_run::{Onlooker, Wish};
+use duress_run::{ControlRequest, OnlineCheck};
 use duress_scenario::Scenario;
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::{mpsc, oneshot};
 
-use crate::protocol::Wanted;
-use crate::recording::ByHand;
+use crate::protocol::ClusterRequest;
+use crate::recording::ManualFaultRecord;
 
 /// Maximum number of bytes read from one connection.
-const LONGEST: u64 = 1 << 20;
+const MAX_REQUEST_BYTES: u64 = 1 << 20;
 
 /// Serves the control protocol on `socket` for a run that is about to start, and returns the run's control channel.
 /// Must be called within a tokio runtime.
@@ -28,45 +28,45 @@ pub fn attach(
     socket: &Path,
     directory: &RunDir,
     controller: &mut Controller,
-) -> Result<mpsc::Sender<Wish>, Failure> {
+) -> Result<mpsc::Sender<ControlRequest>, Failure> {
     let scenario = controller.scenario().clone();
     let violated = Arc::new(AtomicBool::new(false));
-    let checker = online_checker::of(&scenario).map(|checker| onlooker(checker, violated.clone()));
-    let to = controller.control_channel(checker);
-    let notes = directory.by_hand();
+    let checker = online_checker::for_scenario(&scenario).map(|checker| flag_violations(checker, violated.clone()));
+    let control = controller.control_channel(checker);
+    let fault_log = directory.manual_log();
     let failed = |e| Failure::infrastructure("nobody can reach this cluster", e);
-    std::fs::File::create(&notes).map_err(failed)?;
+    std::fs::File::create(&fault_log).map_err(failed)?;
     let socket = tokio::net::UnixListener::bind(socket).map_err(failed)?;
-    let listener = Listener { engine: engine.clone(), scenario, to: to.clone(), violated, notes };
+    let listener = ControlServer { engine: engine.clone(), scenario, control: control.clone(), violated, fault_log };
     tokio::spawn(listener.listen(socket));
-    Ok(to)
+    Ok(control)
 }
 
 /// The control server of one run.
-struct Listener {
+struct ControlServer {
     /// The plugins.
     engine: Engine,
     /// The cluster's scenario, against which requests are validated.
     scenario: Scenario,
     /// The run's control channel.
-    to: mpsc::Sender<Wish>,
+    control: mpsc::Sender<ControlRequest>,
     /// Whether the online checker has found a violation.
     violated: Arc<AtomicBool>,
     /// The file in which manual faults are recorded.
-    notes: PathBuf,
+    fault_log: PathBuf,
 }
 
 /// Wraps an online checker so that a violation sets `violated` and does not end the run.
-fn onlooker(mut looks: Onlooker, violated: Arc<AtomicBool>) -> Onlooker {
+fn flag_violations(mut checker: OnlineCheck, violated: Arc<AtomicBool>) -> OnlineCheck {
     Box::new(move |event| {
-        if !violated.load(Ordering::Relaxed) && looks(event) {
+        if !violated.load(Ordering::Relaxed) && checker(event) {
             violated.store(true, Ordering::Relaxed);
         }
         false
     })
 }
 
-impl Listener {
+impl ControlServer {
     /// Accepts connections until the run ends.
     async fn listen(self, socket: UnixListener) {
         let this = Arc::new(self);
@@ -81,16 +81,16 @@ impl Listener {
 
     async fn serve(&self, stream: UnixStream) -> std::io::Result<()> {
         let (read, mut write) = stream.into_split();
-        let mut lines = BufReader::new(tokio::io::AsyncReadExt::take(read, LONGEST)).lines();
+        let mut lines = BufReader::new(tokio::io::AsyncReadExt::take(read, MAX_REQUEST_BYTES)).lines();
         while let Some(line) = lines.next_line().await? {
             let answer = match serde_json::from_str(&line) {
                 // A program is stopped when its client disconnects. All other requests run to completion and are
                 // recorded.
-                Ok(wanted @ Wanted::Execute { .. }) => tokio::select! {
-                    answer = self.answer(wanted) => answer,
+                Ok(request @ ClusterRequest::Execute { .. }) => tokio::select! {
+                    answer = self.answer(request) => answer,
                     _ = lines.next_line() => return Ok(()),
                 },
-                Ok(wanted) => self.answer(wanted).await,
+                Ok(request) => self.answer(request).await,
                 Err(error) => Err(format!("that can't be understood: {error}")),
             };
             let text = serde_json::to_string(&answer).map_err(std::io::Error::other)? + "\n";
@@ -100,46 +100,59 @@ impl Listener {
     }
 
     /// Sends a command to the run and waits for the reply.
-    async fn wish<T>(&self, wish: impl FnOnce(oneshot::Sender<T>) -> Wish) -> Result<T, String> {
-        let (answer, answered) = oneshot::channel();
-        let over = || "the cluster is going down".to_owned();
-        self.to.send(wish(answer)).await.map_err(|_| over())?;
-        answered.await.map_err(|_| over())
+    async fn command<T>(&self, command: impl FnOnce(oneshot::Sender<T>) -> ControlRequest) -> Result<T, String> {
+        let (answer, receiver) = oneshot::channel();
+        let shutting_down = || "the cluster is going down".to_owned();
+        self.control.send(command(answer)).await.map_err(|_| shutting_down())?;
+        receiver.await.map_err(|_| shutting_down())
     }
 
-    async fn answer(&self, wanted: Wanted) -> Result<Value, String> {
-        Ok(match wanted {
-            Wanted::Look => {
-                let look = self.wish(Wish::Look).await?;
+    async fn answer(&self, request: ClusterRequest) -> Result<Value, String> {
+        Ok(match request {
+            ClusterRequest::Look => {
+                let look = self.command(ControlRequest::Status).await?;
                 json!({ "look": look, "violated": self.violated.load(Ordering::Relaxed) })
             }
-            Wanted::Ask { op, who, node } => {
-                assemble::can_be_asked(&self.engine, &self.scenario, &op)?;
-                json!(self.wish(|answer| Wish::Ask { op, who, node, answer }).await??)
+            ClusterRequest::Invoke { op, who: client, node } => {
+                assemble::validate_manual_op(&self.engine, &self.scenario, &op)?;
+                json!(
+                    self.command(|answer| ControlRequest::Invoke { op, session_name: client, node, reply: answer })
+                        .await??
+                )
             }
-            Wanted::Harm { fault: text, lasts } => {
+            ClusterRequest::Inject { fault: text, lasts: duration } => {
                 let fault = self.scenario.fault(&text, "the fault").map_err(|error| error.to_string())?;
-                let shown = self.wish(|answer| Wish::Harm { fault, lasts, answer }).await??;
-                self.note(&ByHand { number: shown.number, fault: text }).map_err(|e| e.to_string())?;
-                json!(shown)
+                let injected =
+                    self.command(|answer| ControlRequest::Inject { fault, duration, reply: answer }).await??;
+                self.record_fault(&ManualFaultRecord { number: injected.number, fault: text })
+                    .map_err(|e| e.to_string())?;
+                json!(injected)
             }
-            Wanted::Heal { faults } => json!(self.wish(|answer| Wish::Heal { faults, answer }).await?),
-            Wanted::Load { rate } => json!(self.wish(|answer| Wish::Load { rate, answer }).await?),
-            Wanted::Execute { host, command } => {
+            ClusterRequest::Heal { faults } => {
+                json!(self.command(|answer| ControlRequest::Heal { faults, reply: answer }).await?)
+            }
+            ClusterRequest::Load { rate } => {
+                json!(self.command(|answer| ControlRequest::Load { rate, reply: answer }).await?)
+            }
+            ClusterRequest::Execute { host, command } => {
                 let command = command.into_iter().map(Into::into).collect();
-                let (status, log) = self.wish(|answer| Wish::Execute { host, command, answer }).await??;
+                let (status, log) =
+                    self.command(|answer| ControlRequest::Execute { host, command, reply: answer }).await??;
                 // Paths need not be UTF-8.
                 json!((status, log.as_os_str().as_bytes()))
             }
-            Wanted::End => {
-                self.to.send(Wish::End).await.map_err(|_| "the cluster is going down already".to_owned())?;
+            ClusterRequest::End => {
+                self.control
+                    .send(ControlRequest::End)
+                    .await
+                    .map_err(|_| "the cluster is going down already".to_owned())?;
                 Value::Null
             }
         })
     }
 
-    fn note(&self, done: &ByHand) -> std::io::Result<()> {
-        let mut file = std::fs::File::options().append(true).create(true).open(&self.notes)?;
-        file.write_all((serde_json::to_string(done).map_err(std::io::Error::other)? + "\n").as_bytes())
+    fn record_fault(&self, record: &ManualFaultRecord) -> std::io::Result<()> {
+        let mut file = std::fs::File::options().append(true).create(true).open(&self.fault_log)?;
+        file.write_all((serde_json::to_string(record).map_err(std::io::Error::other)? + "\n").as_bytes())
     }
 }

@@ -1,15 +1,15 @@
 //! Formats a cluster's status for `status` and `top`.
 
-use duress_run::{Look, NodeLook};
+use duress_run::{LiveNodeStatus, RunStatus};
 
 /// Operations per second between two status snapshots.
-pub fn rate(before: &Look, now: &Look) -> f64 {
-    let all = |look: &Look| (look.ok + look.fail + look.info) as f64;
-    (all(now) - all(before)) / (now.seconds - before.seconds).max(0.001)
+pub fn rate(before: &RunStatus, now: &RunStatus) -> f64 {
+    let total = |status: &RunStatus| (status.ok + status.fail + status.info) as f64;
+    (total(now) - total(before)) / (now.seconds - before.seconds).max(0.001)
 }
 
 /// A node's row in the status table.
-pub fn cells(node: &NodeLook, wide: bool) -> Vec<String> {
+pub fn cells(node: &LiveNodeStatus, wide: bool) -> Vec<String> {
     let or_dash = |text: Option<String>| text.unwrap_or_else(|| "-".into());
     let number = |number: Option<u64>| or_dash(number.map(|number| number.to_string()));
     let clock = match node.ahead_ns {
@@ -17,7 +17,7 @@ pub fn cells(node: &NodeLook, wide: bool) -> Vec<String> {
         ahead => format!("{:+.0} ms", ahead as f64 / 1e6),
     };
     let lead = if node.leads { " *" } else { "" };
-    let harmed = if node.harmed_from.is_empty() {
+    let links = if node.harmed_from.is_empty() {
         "whole".into()
     } else {
         format!("harmed from {}", node.harmed_from.join(","))
@@ -29,7 +29,7 @@ pub fn cells(node: &NodeLook, wide: bool) -> Vec<String> {
         number(node.term),
         number(node.behind),
         clock,
-        harmed,
+        links,
     ];
     if wide {
         cells.extend([number(node.index), or_dash(node.address.map(|address| address.to_string()))]);

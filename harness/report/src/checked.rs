@@ -5,34 +5,34 @@ use std::fmt::Write;
 use std::time::Duration;
 
 use duress_checker_api::{Budget, Results, Verdict};
-use duress_core::history::packed::Compact;
-use duress_core::history::{Failed, Format, Imported, NilRead, Operation};
+use duress_core::history::packed::CompactHistory;
+use duress_core::history::{FailureSemantics, Format, Imported, NilRead, Operation};
 
 use crate::terminal::{self, Options};
 use crate::timeline::{self, Timeline};
 
 /// The number of leading lines shown of an abbreviated explanation.
-const LINES: usize = 16;
+const HEAD_LINES: usize = 16;
 /// The number of trailing lines shown, which contain the operation that no order explains.
-const LAST_LINES: usize = 8;
+const TAIL_LINES: usize = 8;
 
 /// A history and the results of checking it.
 #[derive(Debug)]
-pub struct Checked<'a> {
+pub struct HistoryReport<'a> {
     /// The name of the input.
     pub name: &'a str,
     /// The size of the input in bytes, if known.
     pub bytes: Option<u64>,
     /// The whole history; `None` if the time budget ended while it was being read.
-    pub whole: Option<&'a Compact>,
+    pub whole: Option<&'a CompactHistory>,
     /// The history, with at least the operations that reports cite.
     pub history: &'a Imported,
     /// The index in `history` of each cited operation, where it differs from that in `whole`.
-    pub places: &'a BTreeMap<usize, usize>,
+    pub cited_indices: &'a BTreeMap<usize, usize>,
     /// The time spent reading.
     pub read: Duration,
     /// The model behind each report.
-    pub judgements: &'a [Judgement],
+    pub model_summaries: &'a [ModelSummary],
     /// The limits that applied.
     pub budget: Budget,
     /// The reports.
@@ -41,13 +41,13 @@ pub struct Checked<'a> {
 
 /// The choice and the cost of one model.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Judgement {
+pub struct ModelSummary {
     /// The model.
     pub model: String,
     /// The reason for choosing the model, if it was inferred.
     pub guess: Option<String>,
     /// The time spent checking.
-    pub took: Duration,
+    pub elapsed: Duration,
 }
 
 /// Counts of operations by outcome, and of processes and keys.
@@ -71,7 +71,7 @@ pub struct Counts {
 }
 
 impl Counts {
-    fn of(history: &Compact) -> Counts {
+    fn from_history(history: &CompactHistory) -> Counts {
         let (counts, sample) = (history.counts(), history.sample());
         Counts {
             operations: counts.operations,
@@ -85,7 +85,7 @@ impl Counts {
     }
 }
 
-impl Checked<'_> {
+impl HistoryReport<'_> {
     /// The name of the history's format, or `unknown` if the history was not read to its end.
     pub fn format_name(&self) -> &'static str {
         self.whole.map_or("unknown", |_| self.history.format.name())
@@ -93,15 +93,15 @@ impl Checked<'_> {
 
     /// The totals of the history.
     pub fn counts(&self) -> Counts {
-        self.whole.map(Counts::of).unwrap_or_default()
+        self.whole.map(Counts::from_history).unwrap_or_default()
     }
 
-    /// The results, with operations numbered as in [`Checked::history`].
+    /// The results, with operations numbered as in [`HistoryReport::history`].
     pub(crate) fn renumbered_results(&self) -> Results {
         let mut results = self.results.clone();
         for report in &mut results.reports {
             let orders = report.orders.iter_mut().flat_map(|end| end.order.iter_mut().chain([&mut end.impossible]));
-            report.core.iter_mut().chain(orders).for_each(|number| *number = self.place(*number));
+            report.core.iter_mut().chain(orders).for_each(|number| *number = self.cited_index(*number));
         }
         results
     }
@@ -109,8 +109,8 @@ impl Checked<'_> {
     /// Renders the report as text. `explain` adds the full counterexample and a timeline.
     pub fn text(&self, explain: bool, options: Options) -> String {
         let mut text = String::new();
-        for (what, words) in self.facts() {
-            let _ = writeln!(text, "{what:<8} {words}");
+        for (label, description) in self.facts() {
+            let _ = writeln!(text, "{label:<8} {description}");
         }
         text.push('\n');
         for report in &self.results.reports {
@@ -119,7 +119,7 @@ impl Checked<'_> {
             if let Some(coverage) = terminal::coverage(report) {
                 let _ = writeln!(text, "  Coverage: {coverage}.");
             }
-            let folded = if explain { 0..0 } else { LINES..report.explanation.len().saturating_sub(LAST_LINES) };
+            let folded = if explain { 0..0 } else { HEAD_LINES..report.explanation.len().saturating_sub(TAIL_LINES) };
             for (at, line) in report.explanation.iter().enumerate() {
                 if folded.len() < 2 || !folded.contains(&at) {
                     let _ = writeln!(text, "  {line}");
@@ -159,16 +159,16 @@ impl Checked<'_> {
 
     /// The indices of a report's core operations in `history`.
     fn core(&self, report: &duress_checker_api::Report) -> Vec<usize> {
-        report.core.iter().map(|at| self.place(*at)).collect()
+        report.core.iter().map(|at| self.cited_index(*at)).collect()
     }
 
-    fn place(&self, number: usize) -> usize {
-        self.places.get(&number).copied().unwrap_or(number)
+    fn cited_index(&self, number: usize) -> usize {
+        self.cited_indices.get(&number).copied().unwrap_or(number)
     }
 
     /// The operation that a report cites by `number`.
     fn operation(&self, number: usize) -> Option<&Operation> {
-        self.history.operations.get(self.place(number))
+        self.history.operations.get(self.cited_index(number))
     }
 
     /// One line for each named process in a report's counterexample.
@@ -178,7 +178,7 @@ impl Checked<'_> {
         processes.sort_by_key(|operation| operation.process);
         processes.dedup_by_key(|operation| operation.process);
         let name = |operation: &&Operation| Some((operation.process.0, self.history.account.name(operation.process)?));
-        let named = processes.iter().filter_map(name).take(LINES);
+        let named = processes.iter().filter_map(name).take(HEAD_LINES);
         named.map(|(number, name)| format!("Process {number} is {name}.")).collect()
     }
 
@@ -232,8 +232,8 @@ impl Checked<'_> {
             Some(bytes) => format!(", {}/s", size(bytes as f64 / self.read.as_secs_f64().max(1e-9))),
             None => String::new(),
         };
-        let rate = |took: Duration| {
-            format!("{} operations/s", metric(counts.operations as f64 / took.as_secs_f64().max(1e-9)))
+        let rate = |elapsed: Duration| {
+            format!("{} operations/s", metric(counts.operations as f64 / elapsed.as_secs_f64().max(1e-9)))
         };
         facts.push(("read", format!("in {:.1?} ({}{speed})", self.read, rate(self.read))));
         let conventions = self.history.conventions;
@@ -246,19 +246,19 @@ impl Checked<'_> {
                     NilRead::Unknown => "a read of nil as telling nothing",
                 },
                 match conventions.failed {
-                    Failed::Drop => "a failed operation as telling nothing",
-                    Failed::Assert => "a failed cas as having seen another value",
+                    FailureSemantics::Drop => "a failed operation as telling nothing",
+                    FailureSemantics::Assert => "a failed cas as having seen another value",
                 }
             ),
         ));
         for remark in &self.history.account.remarks {
             facts.push(("note", format!("{}: {}, the first on line {}", remark.what, remark.count, remark.line)));
         }
-        for judgement in self.judgements {
-            let why = judgement.guess.as_ref().map_or(String::new(), |why| format!(", because {why}"));
+        for summary in self.model_summaries {
+            let reason = summary.guess.as_ref().map_or(String::new(), |reason| format!(", because {reason}"));
             facts.push((
                 "model",
-                format!("{}{why}; judged in {:.1?} ({})", judgement.model, judgement.took, rate(judgement.took)),
+                format!("{}{reason}; judged in {:.1?} ({})", summary.model, summary.elapsed, rate(summary.elapsed)),
             ));
         }
         facts.push(budget);
@@ -267,11 +267,11 @@ impl Checked<'_> {
 }
 
 /// Formats a count with its noun: `1 key`, `2 keys`.
-fn count(n: usize, what: &str) -> String {
-    match (n, what.ends_with('s')) {
-        (1, _) => format!("1 {what}"),
-        (n, false) => format!("{n} {what}s"),
-        (n, true) => format!("{n} {what}es"),
+fn count(n: usize, label: &str) -> String {
+    match (n, label.ends_with('s')) {
+        (1, _) => format!("1 {label}"),
+        (n, false) => format!("{n} {label}s"),
+        (n, true) => format!("{n} {label}es"),
     }
 }
 

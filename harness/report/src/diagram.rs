@@ -10,7 +10,7 @@ use maud::{Markup, html};
 use crate::markup::{finish, px};
 
 /// The maximum number of messages and events in a readable diagram.
-const MOST: usize = 260;
+const MAX_EVENTS: usize = 260;
 
 /// Dimensions in pixels.
 const NOTES: f64 = 380.0;
@@ -31,7 +31,7 @@ pub struct Diagram {
     points: Vec<(Time, usize, String)>,
     notes: Vec<(Time, String)>,
     /// The arrow indices of in-flight messages, by sender, receiver and text.
-    travelling: BTreeMap<(usize, usize, String), VecDeque<usize>>,
+    in_flight: BTreeMap<(usize, usize, String), VecDeque<usize>>,
 }
 
 #[derive(Clone, Debug)]
@@ -57,14 +57,14 @@ impl Diagram {
     /// Records that a message was sent.
     pub fn sent(&mut self, at: Time, from: &Host, to: &Host, text: &str) {
         let (Some(from), Some(to)) = (self.column(from), self.column(to)) else { return };
-        self.travelling.entry((from, to, text.to_owned())).or_default().push_back(self.arrows.len());
+        self.in_flight.entry((from, to, text.to_owned())).or_default().push_back(self.arrows.len());
         self.arrows.push(Arrow { from, to, sent: at, received: None, text: text.to_owned() });
     }
 
     /// Records the delivery of the oldest in-flight message with this text.
     pub fn received(&mut self, at: Time, from: &Host, to: &Host, text: &str) {
         let (Some(from), Some(to)) = (self.column(from), self.column(to)) else { return };
-        let first = self.travelling.get_mut(&(from, to, text.to_owned())).and_then(VecDeque::pop_front);
+        let first = self.in_flight.get_mut(&(from, to, text.to_owned())).and_then(VecDeque::pop_front);
         match first {
             Some(arrow) => self.arrows[arrow].received = Some(at),
             // A duplicate delivery.
@@ -86,7 +86,7 @@ impl Diagram {
 
     /// Renders a time range, keeping the last events if there are too many. Empty if there are none. `standalone`
     /// embeds the styles.
-    pub fn svg(&self, from: Time, to: Time, alone: bool) -> String {
+    pub fn svg(&self, from: Time, to: Time, standalone: bool) -> String {
         let within = |at: Time| at >= from && at <= to;
         let mut times: Vec<Time> = self.arrows.iter().map(|arrow| arrow.sent).filter(|at| within(*at)).collect();
         times.extend(self.points.iter().map(|point| point.0).filter(|at| within(*at)));
@@ -94,13 +94,13 @@ impl Diagram {
         if times.is_empty() {
             return String::new();
         }
-        let left_out = times.len().saturating_sub(MOST);
+        let left_out = times.len().saturating_sub(MAX_EVENTS);
         let from = if left_out > 0 { times[left_out] } else { from };
         let within = |at: Time| at >= from && at <= to;
         let arrows: Vec<&Arrow> = self.arrows.iter().filter(|arrow| within(arrow.sent)).collect();
         let points: Vec<_> = self.points.iter().filter(|point| within(point.0)).collect();
         let notes: Vec<_> = self.notes.iter().filter(|note| within(note.0)).collect();
-        let scale = Scale::of(&arrows, &points, &notes, to);
+        let scale = Scale::new(&arrows, &points, &notes, to);
         let (width, height) = (NOTES + COLUMN * self.nodes.len() as f64 + 20.0, scale.end + 30.0);
         let (width, height) = (px(width), px(height));
         // One item per line keeps diffs of stored diagrams readable.
@@ -109,7 +109,7 @@ impl Diagram {
                 viewBox={ "0 0 " (width) " " (height) } role="img" aria-label="Messages between nodes, time downwards"
             {
                 "\n"
-                @if alone { style { (STYLE) } rect width="100%" height="100%" fill="#fff" {} }
+                @if standalone { style { (STYLE) } rect width="100%" height="100%" fill="#fff" {} }
                 defs {
                     marker #head viewBox="0 0 8 8" refX="8" refY="4" markerWidth="7" markerHeight="7" orient="auto" {
                         path d="M0 0 L8 4 L0 8 z" fill="#0b6e99" {}
@@ -189,19 +189,23 @@ fn draw_arrow(arrow: &Arrow, scale: &Scale) -> Markup {
     }
 }
 
-fn short(text: &str, most: usize) -> String {
-    if text.chars().count() <= most { text.to_owned() } else { text.chars().take(most - 1).chain(['…']).collect() }
+fn short(text: &str, max_chars: usize) -> String {
+    if text.chars().count() <= max_chars {
+        text.to_owned()
+    } else {
+        text.chars().take(max_chars - 1).chain(['…']).collect()
+    }
 }
 
 /// Maps times to vertical positions, leaving room for labels.
 struct Scale {
-    places: BTreeMap<Time, f64>,
+    positions: BTreeMap<Time, f64>,
     end: f64,
     last: Time,
 }
 
 impl Scale {
-    fn of(arrows: &[&Arrow], points: &[&(Time, usize, String)], notes: &[&(Time, String)], last: Time) -> Scale {
+    fn new(arrows: &[&Arrow], points: &[&(Time, usize, String)], notes: &[&(Time, String)], last: Time) -> Scale {
         // The label height needed at each time.
         let mut moments: BTreeMap<Time, f64> = BTreeMap::new();
         for arrow in arrows {
@@ -212,20 +216,20 @@ impl Scale {
         }
         points.iter().for_each(|point| *moments.entry(point.0).or_default() += TEXT);
         notes.iter().for_each(|note| *moments.entry(note.0).or_default() += TEXT);
-        let (mut places, mut y, mut before) = (BTreeMap::new(), TOP, None::<Time>);
+        let (mut positions, mut y, mut before) = (BTreeMap::new(), TOP, None::<Time>);
         for (at, room) in moments {
             // One line per 10 ms, up to three lines.
             let gap = before.map_or(0.0, |before| (at.0 - before.0) as f64 / 1e7 * TEXT);
             y += gap.clamp(3.0, 3.0 * TEXT);
-            places.insert(at, y);
+            positions.insert(at, y);
             y += room.min(8.0 * TEXT);
             before = Some(at);
         }
-        Scale { places, end: y, last }
+        Scale { positions, end: y, last }
     }
 
     fn at(&self, time: Time) -> f64 {
-        self.places.range(..=time).next_back().map_or(TOP, |(_, y)| *y)
+        self.positions.range(..=time).next_back().map_or(TOP, |(_, y)| *y)
     }
 }
 
@@ -250,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn of_too_much_the_end_is_drawn() {
+    fn oversized_diagram_keeps_last_events() {
         let [n1, n2]: [Host; 2] = ["n1".into(), "n2".into()];
         let mut diagram = Diagram::new(vec![n1.clone(), n2.clone()]);
         (0..1_000).for_each(|at| diagram.sent(Time(at * 1_000_000), &n1, &n2, &format!("Ping {at}")));

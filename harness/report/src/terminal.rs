@@ -20,7 +20,7 @@ pub struct Options {
 impl Options {
     /// The options for standard output. Colours are disabled by `NO_COLOR` (<https://no-color.org>) and on dumb
     /// terminals.
-    pub fn of_stdout() -> Options {
+    pub fn for_stdout() -> Options {
         let stdout = std::io::stdout();
         if !stdout.is_terminal() {
             return Options::default();
@@ -28,12 +28,12 @@ impl Options {
         let set = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty());
         let colour = set("NO_COLOR").is_none() && set("TERM").is_some_and(|term| term != "dumb");
         let width = terminal_size::terminal_size_of(stdout).map(|(width, _)| usize::from(width.0));
-        Options { colour, width: width.map(|width| width.max(NARROWEST)) }
+        Options { colour, width: width.map(|width| width.max(MIN_WIDTH)) }
     }
 }
 
 /// The minimum wrapping width in columns.
-const NARROWEST: usize = 40;
+const MIN_WIDTH: usize = 40;
 
 /// Wraps long lines at word boundaries, with a hanging indent. Tables, drawings and commands are not wrapped.
 pub fn fold(text: &str, options: Options) -> String {
@@ -41,10 +41,10 @@ pub fn fold(text: &str, options: Options) -> String {
     let mut folded = String::with_capacity(text.len() + text.len() / 16);
     for line in text.split_inclusive('\n') {
         let (line, end) = line.strip_suffix('\n').map_or((line, ""), |line| (line, "\n"));
-        if textwrap::core::display_width(line) <= width || stays_whole(line) {
+        if textwrap::core::display_width(line) <= width || is_preformatted(line) {
             folded.push_str(line);
         } else {
-            let indent = " ".repeat(hanging(line, width));
+            let indent = " ".repeat(hanging_indent(line, width));
             let options = textwrap::Options::new(width)
                 .subsequent_indent(&indent)
                 .break_words(false)
@@ -58,12 +58,12 @@ pub fn fold(text: &str, options: Options) -> String {
 }
 
 /// Whether a line is a drawing or a command.
-fn stays_whole(line: &str) -> bool {
+fn is_preformatted(line: &str) -> bool {
     line.contains(['│', '─', '├']) || line.contains("|-") || line.contains("  duress ") || line.contains(": duress ")
 }
 
 /// The hanging indent: the start of the last column in the first half of the width, or else the line's indent plus two.
-fn hanging(line: &str, width: usize) -> usize {
+fn hanging_indent(line: &str, width: usize) -> usize {
     let (mut column, mut gap) = (0, 0);
     let (mut first, mut last) = (None, 0);
     let mut escape = false;
@@ -97,8 +97,8 @@ pub fn summary(results: &Results, facts: &[Fact], caveat: Option<&str>, options:
     for table in results.reports.iter().flat_map(|report| &report.tables) {
         push_table(&mut text, table, options);
     }
-    for (what, how_much) in facts {
-        let _ = writeln!(text, "{what:<22} {how_much}");
+    for (label, value) in facts {
+        let _ = writeln!(text, "{label:<22} {value}");
     }
     if !facts.is_empty() {
         text.push('\n');
@@ -145,17 +145,17 @@ pub(crate) fn push_table(text: &mut String, table: &Table, options: Options) {
     for row in &table.rows {
         builder.push_record(row);
     }
-    let _ = writeln!(text, "{}\n{}\n", table.title, drawn(builder, options));
+    let _ = writeln!(text, "{}\n{}\n", table.title, rendered(builder, options));
 }
 
 /// A table, no wider than the terminal.
-pub fn drawn(table: Builder, options: Options) -> String {
-    let mut drawn = table.build();
-    drawn.with(Style::sharp());
+pub fn rendered(table: Builder, options: Options) -> String {
+    let mut rendered = table.build();
+    rendered.with(Style::sharp());
     if let Some(width) = options.width {
-        drawn.with(Width::wrap(width).priority(Priority::max(true)).keep_words(true));
+        rendered.with(Width::wrap(width).priority(Priority::max(true)).keep_words(true));
     }
-    drawn.to_string()
+    rendered.to_string()
 }
 
 fn push_explanation(text: &mut String, report: &Report, options: Options) {
@@ -173,8 +173,10 @@ fn push_explanation(text: &mut String, report: &Report, options: Options) {
 pub fn verdict(results: &Results, options: Options) -> String {
     let reasons: Vec<_> =
         results.reports.iter().filter(|report| report.verdict == results.verdict).map(|r| r.summary.as_str()).collect();
-    let words = match (results.verdict, results.class) {
-        (Verdict::Valid, _) if unharmed(results) => "VALID: no promise was broken. There were no faults.".to_string(),
+    let message = match (results.verdict, results.class) {
+        (Verdict::Valid, _) if had_no_faults(results) => {
+            "VALID: no promise was broken. There were no faults.".to_string()
+        }
         (Verdict::Valid, _) => "VALID: no promise was broken, and every fault was proven to have happened.".to_string(),
         (Verdict::Invalid, _) => format!("INVALID: {}", reasons.join(" ")),
         (Verdict::Unknown, Some(Class::Unavailable)) => {
@@ -185,24 +187,24 @@ pub fn verdict(results: &Results, options: Options) -> String {
         }
         (Verdict::Unknown, _) => format!("UNKNOWN: {}", reasons.join(" ")),
     };
-    paint(results.verdict, &words, options)
+    paint(results.verdict, &message, options)
 }
 
 /// Whether no fault was injected.
-fn unharmed(results: &Results) -> bool {
+fn had_no_faults(results: &Results) -> bool {
     results.reports.iter().any(|report| report.figures.get("faults") == Some(&0.0))
 }
 
-pub(crate) fn paint(verdict: Verdict, words: &str, options: Options) -> String {
+pub(crate) fn paint(verdict: Verdict, message: &str, options: Options) -> String {
     if !options.colour {
-        return words.to_string();
+        return message.to_string();
     }
     let code = match verdict {
         Verdict::Valid => 32,
         Verdict::Unknown => 33,
         Verdict::Invalid => 31,
     };
-    format!("\x1b[{code}m{words}\x1b[0m")
+    format!("\x1b[{code}m{message}\x1b[0m")
 }
 
 #[cfg(test)]
@@ -210,7 +212,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_summary_says_what_is_wrong_and_ends_with_the_verdict() {
+    fn summary_explains_violations_and_ends_with_verdict() {
         let mut bad = Report::invalid("split-brain", "Two nodes led.");
         bad.explanation.push("n1 and n2 both acknowledged writes.".into());
         let mut good = Report::valid("stats", "12 operations.");
@@ -219,7 +221,7 @@ mod tests {
             columns: vec!["f".into(), "ok".into()],
             rows: vec![vec!["read".into(), "12".into()]],
         });
-        let results = Results::of(vec![good, bad]);
+        let results = Results::from_reports(vec![good, bad]);
         let text = summary(&results, &[("nodes".into(), "2".into())], None, Options::default());
         insta::assert_snapshot!(text, @r"
         Operations
@@ -259,7 +261,7 @@ mod tests {
         short
         ");
         assert_eq!(fold(text, Options::default()), text);
-        for width in NARROWEST..120 {
+        for width in MIN_WIDTH..120 {
             let folded = fold(text, Options { colour: false, width: Some(width) });
             let prose = |line: &&str| !line.contains("duress run");
             assert!(folded.lines().filter(prose).all(|line| line.len() <= width), "{folded}");
@@ -277,7 +279,7 @@ mod tests {
             columns,
             rows: vec![vec![long.into(), "1s".into(), "5 ms".into()]],
         });
-        let results = Results::of(vec![report]);
+        let results = Results::from_reports(vec![report]);
         let text = summary(&results, &[], None, Options { colour: false, width: Some(72) });
         let widest = text.lines().filter(|line| line.contains('│')).map(|line| line.chars().count()).max();
         assert!(widest.is_some_and(|widest| widest <= 72), "{text}");

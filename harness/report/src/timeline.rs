@@ -1,7 +1,7 @@
 //! The operations that show a violation, as intervals that overlap where they did.
 
 use duress_checker_api::{DeadEnd, Report};
-use duress_core::history::{Conventions, Known, Operation, Outcome, Value};
+use duress_core::history::{Conventions, KnownEffect, Operation, Outcome, Value};
 
 /// The maximum number of operations in a readable timeline.
 const MAX_ROWS: usize = 200;
@@ -10,7 +10,7 @@ const MAX_ROWS: usize = 200;
 const MAX_CHART: usize = 60;
 
 /// The maximum length of an operation's label, in characters.
-const MAX_WORDS: usize = 60;
+const MAX_LABEL_CHARS: usize = 60;
 
 /// One operation of a timeline.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,7 +20,7 @@ pub struct Row {
     /// The rendered key. Empty in histories without keys.
     pub key: String,
     /// The rendered request and result.
-    pub words: String,
+    pub label: String,
     /// The input lines of the invocation and, unless indeterminate, the completion.
     pub lines: (usize, Option<usize>),
     /// The start and end columns. Columns rank invocations and completions, and are not to scale.
@@ -39,14 +39,14 @@ pub struct Timeline {
     /// The number of columns.
     pub columns: usize,
     /// The number of omitted operations.
-    pub left_out: usize,
+    pub omitted: usize,
 }
 
 impl Timeline {
     /// The timeline of the operations with these indices; the last ones, if there are too many.
     pub fn new(history: &[Operation], conventions: Conventions, operations: &[usize]) -> Timeline {
-        let left_out = operations.len().saturating_sub(MAX_ROWS);
-        let mut chosen: Vec<&Operation> = operations[left_out..].iter().filter_map(|at| history.get(*at)).collect();
+        let omitted = operations.len().saturating_sub(MAX_ROWS);
+        let mut chosen: Vec<&Operation> = operations[omitted..].iter().filter_map(|at| history.get(*at)).collect();
         chosen.sort_by_key(|operation| operation.invoked.index);
         let end = |operation: &Operation| match operation.outcome {
             Outcome::Info => None,
@@ -63,13 +63,13 @@ impl Timeline {
         let row = |operation: &&Operation| Row {
             process: operation.process.0,
             key: operation.op.key.as_ref().map_or(String::new(), |key| short(&key.to_string())),
-            words: words(operation, conventions),
+            label: label(operation, conventions),
             lines: (operation.invoked.line, end(operation).map(|moment| moment.line)),
             columns: (column(operation.invoked.index), end(operation).map(|moment| column(moment.index))),
             times_ns: (operation.invoked.time_ns, end(operation).and_then(|moment| moment.time_ns)),
             outcome: operation.outcome,
         };
-        Timeline { rows: chosen.iter().map(row).collect(), columns: moments.len(), left_out }
+        Timeline { rows: chosen.iter().map(row).collect(), columns: moments.len(), omitted }
     }
 
     /// The timeline as text, a line for each operation.
@@ -77,12 +77,12 @@ impl Timeline {
         // Wide enough to see, narrow enough for a terminal: many moments share a column.
         let last = self.columns.saturating_sub(1).max(1);
         let width = (last * 4).min(MAX_CHART);
-        let place = |column: usize| column * width / last;
+        let position = |column: usize| column * width / last;
         let mut table = vec![["process", "key", "operation", "lines"].map(String::from)];
         for row in &self.rows {
             let lines =
                 row.lines.1.map_or_else(|| format!("{}–?", row.lines.0), |end| format!("{}–{end}", row.lines.0));
-            table.push([row.process.to_string(), row.key.clone(), row.words.clone(), lines]);
+            table.push([row.process.to_string(), row.key.clone(), row.label.clone(), lines]);
         }
         let keyed = self.rows.iter().any(|row| !row.key.is_empty());
         let length = |cell: &String| cell.chars().count();
@@ -96,12 +96,12 @@ impl Timeline {
                 line.extend(std::iter::repeat_n(' ', widths[column] + 2 - length(cell)));
             }
             if let Some(row) = at.checked_sub(1).map(|at| &self.rows[at]) {
-                line.push_str(&bar(place(row.columns.0), row.columns.1.map(place), width + 1));
+                line.push_str(&bar(position(row.columns.0), row.columns.1.map(position), width + 1));
             }
             text.push(line.trim_end().to_string());
         }
-        if self.left_out > 0 {
-            text.push(format!("({} more before these)", self.left_out));
+        if self.omitted > 0 {
+            text.push(format!("({} more before these)", self.omitted));
         }
         text
     }
@@ -110,21 +110,21 @@ impl Timeline {
 /// Describes each attempted order and the operation that cannot follow it. `lookup` resolves the report's operation
 /// indices.
 pub fn orders<'o>(
-    named: impl Fn(usize) -> Option<&'o Operation>,
+    lookup: impl Fn(usize) -> Option<&'o Operation>,
     conventions: Conventions,
     report: &Report,
 ) -> Vec<(String, String)> {
-    let told = |at: &usize| {
-        let operation = named(*at)?;
-        Some(format!("{} (process {})", words(operation, conventions), operation.process.0))
+    let describe = |at: &usize| {
+        let operation = lookup(*at)?;
+        Some(format!("{} (process {})", label(operation, conventions), operation.process.0))
     };
-    let tell = |end: &DeadEnd| {
-        let order: Vec<String> = end.order.iter().filter_map(told).collect();
+    let describe_dead_end = |end: &DeadEnd| {
+        let order: Vec<String> = end.order.iter().filter_map(describe).collect();
         let order = if order.is_empty() { "at first".into() } else { order.join(", ") };
-        let why = end.instead.as_ref().map_or(String::new(), |instead| format!(": {instead}"));
-        Some((order, format!("{}{why}", told(&end.impossible)?)))
+        let reason = end.instead.as_ref().map_or(String::new(), |instead| format!(": {instead}"));
+        Some((order, format!("{}{reason}", describe(&end.impossible)?)))
     };
-    report.orders.iter().filter_map(tell).collect()
+    report.orders.iter().filter_map(describe_dead_end).collect()
 }
 
 /// `|-----|`, or `|----?` for an interval without a known end.
@@ -137,29 +137,30 @@ fn bar(from: usize, to: Option<usize>, width: usize) -> String {
 }
 
 /// An operation and its answer: `write 5`, `read → 3`, `cas [1 2] failed`.
-fn words(operation: &Operation, conventions: Conventions) -> String {
-    let mut words = operation.op.f.to_string();
+fn label(operation: &Operation, conventions: Conventions) -> String {
+    let mut label = operation.op.f.to_string();
     if operation.op.value != Value::Nil {
-        words = format!("{words} {}", operation.op.value);
+        label = format!("{label} {}", operation.op.value);
     }
-    let end = match (operation.known(conventions), operation.outcome) {
+    let end = match (operation.effect(conventions), operation.outcome) {
         (_, Outcome::Fail) => " failed".to_string(),
         (_, Outcome::Info) => " (unknown whether)".to_string(),
-        (Known::Happened(result), _) if *result != operation.op.value => match (result, operation.op.f.reads()) {
+        (KnownEffect::Happened(result), _) if *result != operation.op.value => match (result, operation.op.f.is_read())
+        {
             (Value::Nil, false) => String::new(),
             _ => format!(" → {result}"),
         },
-        _ if operation.op.f.reads() => format!(" → {}", operation.result.clone().unwrap_or_default()),
+        _ if operation.op.f.is_read() => format!(" → {}", operation.result.clone().unwrap_or_default()),
         _ => String::new(),
     };
-    format!("{}{}", short(&words), short(&end))
+    format!("{}{}", short(&label), short(&end))
 }
 
 /// A text of bounded length, without control characters.
 fn short(text: &str) -> String {
     let clean = |c: char| if c.is_control() { ' ' } else { c };
-    let mut short: String = text.chars().map(clean).take(MAX_WORDS).collect();
-    if text.chars().nth(MAX_WORDS).is_some() {
+    let mut short: String = text.chars().map(clean).take(MAX_LABEL_CHARS).collect();
+    if text.chars().nth(MAX_LABEL_CHARS).is_some() {
         short.push('…');
     }
     short

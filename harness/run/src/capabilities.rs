@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use duress_deploy_api::{Backend, Family, Lacking, Places};
-use duress_fault::{Effect, Fault, HostHarm, Kind, LinkHarm, Selector, Timed};
+use duress_deploy_api::{Backend, FaultFamily, Placement, UnsupportedFamily};
+use duress_fault::{Effect, Fault, HostFault, Kind, LinkFault, Selector, TimedFault};
 use thiserror::Error;
 
 use crate::clock_skew;
@@ -11,14 +11,14 @@ use crate::clock_skew;
 /// The schedule needs a capability that the backend does not have. Faults are never skipped silently, so the run does
 /// not start.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
-#[error("this scenario's faults of {} ({}) need {}: {}", .lacking.family, .kinds.join(", "), .lacking.needs, .lacking.why)]
-pub struct Refusal {
+#[error("this scenario's faults of {} ({}) need {}: {}", .unsupported.family, .kinds.join(", "), .unsupported.needs, .unsupported.why)]
+pub struct UnsupportedFaults {
     /// The name of the backend.
     pub backend: &'static str,
     /// The affected fault kinds, by their scenario names, sorted.
     pub kinds: Vec<&'static str>,
     /// The missing capability and the remedy.
-    pub lacking: Lacking,
+    pub unsupported: UnsupportedFamily,
 }
 
 /// Checks that a backend supports a schedule with the given node placement. `heal_first` means that some nodes are
@@ -26,76 +26,81 @@ pub struct Refusal {
 ///
 /// # Errors
 /// The first required fault family that is unsupported.
-pub fn check(backend: &dyn Backend, places: &Places, schedule: &[Timed], heal_first: bool) -> Result<(), Refusal> {
-    for family in Family::ALL {
+pub fn check(
+    backend: &dyn Backend,
+    places: &Placement,
+    schedule: &[TimedFault],
+    heal_first: bool,
+) -> Result<(), UnsupportedFaults> {
+    for family in FaultFamily::ALL {
         let faults = schedule.iter().map(|timed| &timed.fault);
         let needing = faults.filter(|fault| families(fault).contains(&family));
         let mut kinds: BTreeSet<&'static str> = needing.map(|fault| fault.kind().name()).collect();
-        if heal_first && family == Family::Links {
+        if heal_first && family == FaultFamily::Links {
             kinds.insert("healing a quorum first");
         }
         if kinds.is_empty() {
             continue;
         }
-        if let Some(lacking) = backend.lacks(family, places) {
-            return Err(Refusal { backend: backend.name(), kinds: kinds.into_iter().collect(), lacking });
+        if let Some(unsupported) = backend.lacks(family, places) {
+            return Err(UnsupportedFaults { backend: backend.name(), kinds: kinds.into_iter().collect(), unsupported });
         }
     }
     for fault in schedule.iter().map(|timed| &timed.fault) {
-        if let Fault::Hosts { harm: HostHarm::Clock { clocks, change }, .. } = fault
-            && let Some(lacking) = backend.lacks_for_clocks(&clock_skew::alone(*clocks, *change), places)
+        if let Fault::Hosts { effect: HostFault::Clock { clocks, change }, .. } = fault
+            && let Some(unsupported) = backend.lacks_for_clocks(&clock_skew::initial_changes(*clocks, *change), places)
         {
-            return Err(Refusal { backend: backend.name(), kinds: vec![fault.kind().name()], lacking });
+            return Err(UnsupportedFaults { backend: backend.name(), kinds: vec![fault.kind().name()], unsupported });
         }
     }
     Ok(())
 }
 
 /// The fault families that a backend must support to inject this kind.
-pub fn families_of(kind: Kind) -> &'static [Family] {
-    let effect = kind.typical().into_iter().next();
+pub fn families_of(kind: Kind) -> &'static [FaultFamily] {
+    let effect = kind.default_effects().into_iter().next();
     match effect {
-        Some(Effect::Hosts(harm)) => families(&Fault::Hosts { who: Selector::All, harm }),
-        Some(Effect::Links(harm)) => of_links(&harm),
-        None => &[Family::Links],
+        Some(Effect::Hosts(fault)) => families(&Fault::Hosts { selector: Selector::All, effect: fault }),
+        Some(Effect::Links(fault)) => link_families(&fault),
+        None => &[FaultFamily::Links],
     }
 }
 
 /// Describes the evidence that verifies faults of a family.
-pub fn shown_by(family: Family) -> &'static str {
+pub fn evidence_description(family: FaultFamily) -> &'static str {
     match family {
-        Family::Links | Family::Frames => "datagrams over every link, and what became of each frame",
-        Family::Processes => "the processes as the kernel has them",
-        Family::Clocks => "the clocks as the process is told them, and that it asks for them",
-        Family::Disks => "calls on the disk itself, and how programs' calls ended",
+        FaultFamily::Links | FaultFamily::Frames => "datagrams over every link, and what became of each frame",
+        FaultFamily::Processes => "the processes as the kernel has them",
+        FaultFamily::Clocks => "the clocks as the process is told them, and that it asks for them",
+        FaultFamily::Disks => "calls on the disk itself, and how programs' calls ended",
     }
 }
 
 /// The families that a fault requires. Killing and restarting processes is not a family, because every backend supports
 /// it.
-fn families(fault: &Fault) -> &'static [Family] {
+fn families(fault: &Fault) -> &'static [FaultFamily] {
     match fault {
-        Fault::Links { harm, .. } => of_links(harm),
-        Fault::Hosts { harm, .. } if harm.needs_disk() => &[Family::Disks],
-        Fault::Hosts { harm, .. } => match harm {
-            HostHarm::Kill | HostHarm::Shutdown | HostHarm::CrashLoop { .. } => &[],
-            HostHarm::NewAddress => &[Family::Frames],
-            HostHarm::Clock { .. } => &[Family::Clocks],
-            HostHarm::Suspend => &[Family::Processes, Family::Clocks],
-            _ => &[Family::Processes],
+        Fault::Links { effect: action, .. } => link_families(action),
+        Fault::Hosts { effect: action, .. } if action.needs_disk() => &[FaultFamily::Disks],
+        Fault::Hosts { effect: action, .. } => match action {
+            HostFault::Kill | HostFault::Shutdown | HostFault::CrashLoop { .. } => &[],
+            HostFault::NewAddress => &[FaultFamily::Frames],
+            HostFault::Clock { .. } => &[FaultFamily::Clocks],
+            HostFault::Suspend => &[FaultFamily::Processes, FaultFamily::Clocks],
+            _ => &[FaultFamily::Processes],
         },
     }
 }
 
 /// Any packet filter can cut links and drop packets. Other link faults require the fabric.
-fn of_links(harm: &LinkHarm) -> &'static [Family] {
-    match harm {
-        LinkHarm::Cut | LinkHarm::Loss(_) => &[Family::Links],
-        _ => &[Family::Frames],
+fn link_families(effect: &LinkFault) -> &'static [FaultFamily] {
+    match effect {
+        LinkFault::Cut | LinkFault::Loss(_) => &[FaultFamily::Links],
+        _ => &[FaultFamily::Frames],
     }
 }
 
 /// Whether a fault acts on disks.
 pub(crate) fn needs_disk(fault: &Fault) -> bool {
-    families(fault).contains(&Family::Disks)
+    families(fault).contains(&FaultFamily::Disks)
 }

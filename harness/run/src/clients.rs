@@ -7,13 +7,13 @@ use std::time::{Duration, Instant};
 
 use duress_core::history::{Completion, EventKind, Function, Op, Value};
 use duress_lifecycle::{Done, MIN_SLOT_WAIT, Session, Sessions, lock_holder};
-use duress_workload_api::client::{Resource, Write};
+use duress_workload_api::client::{Resource, ResourceWrite};
 use duress_workload_api::{Generator, Next, Slot};
 use smol_str::SmolStr;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::cluster::Cluster;
-use crate::{ClientReport, Plan, Progress, Recorder};
+use crate::{ClientReport, Progress, Recorder, RunPlan};
 
 /// The generator that all slots of a run share.
 pub(crate) type SharedGenerator = Arc<Mutex<Box<dyn Generator>>>;
@@ -27,7 +27,7 @@ pub(crate) struct Clients {
     cluster: Arc<Cluster>,
     recorder: Recorder,
     progress: Progress,
-    calls: Mutex<HashMap<u64, Waiting>>,
+    calls: Mutex<HashMap<u64, PendingCall>>,
     next_call: AtomicU64,
     sessions: Mutex<Sessions>,
     resource: Mutex<Resource>,
@@ -36,10 +36,10 @@ pub(crate) struct Clients {
     /// The keys that manual operations wrote. The workload's generator does not know them.
     manual_keys: Mutex<BTreeSet<Value>>,
     /// How long to wait for a client host to complete a call.
-    patience: Duration,
+    call_timeout: Duration,
 }
 
-struct Waiting {
+struct PendingCall {
     op: Op,
     since: Instant,
     client: usize,
@@ -47,18 +47,18 @@ struct Waiting {
 }
 
 impl Clients {
-    pub(crate) fn new(cluster: Arc<Cluster>, progress: Progress, plan: &Plan) -> Arc<Clients> {
+    pub(crate) fn new(cluster: Arc<Cluster>, progress: Progress, plan: &RunPlan) -> Arc<Clients> {
         Arc::new(Clients {
             recorder: cluster.recorder.clone(),
             cluster,
             progress,
             calls: Mutex::default(),
             next_call: AtomicU64::new(0),
-            sessions: Mutex::new(Sessions::new(&plan.course)),
-            resource: Mutex::new(Resource::new(plan.course.fencing)),
+            sessions: Mutex::new(Sessions::new(&plan.config)),
+            resource: Mutex::new(Resource::new(plan.config.fencing)),
             last_error: Mutex::default(),
             manual_keys: Mutex::default(),
-            patience: plan.course.patience,
+            call_timeout: plan.config.operation_timeout,
         })
     }
 
@@ -102,9 +102,10 @@ impl Clients {
         let (done, end) = oneshot::channel();
         session.begin();
         let frame = self.cluster.target.invoke(call, session.process, session.sequence, &op, session.contact);
-        lock(&self.calls).insert(call, Waiting { op: op.clone(), since: Instant::now(), client: session.client, done });
-        self.cluster.tell_client(session.client, frame);
-        let done = match tokio::time::timeout(self.patience, end).await {
+        lock(&self.calls)
+            .insert(call, PendingCall { op: op.clone(), since: Instant::now(), client: session.client, done });
+        self.cluster.send_to_client(session.client, frame);
+        let done = match tokio::time::timeout(self.call_timeout, end).await {
             Ok(Ok(done)) => done,
             _ => Done::client_timeout(),
         };
@@ -130,8 +131,8 @@ impl Clients {
                 Ok(ClientReport::ResourceWrite { call, lock: name, token }) => {
                     let client = lock(&self.calls).get(&call).map(|waiting| waiting.client);
                     if let Some(client) = client {
-                        let refused = lock(&self.resource).write(Write { lock: name, token }).err();
-                        self.cluster.tell_client(client, self.cluster.target.resource_answer(call, refused));
+                        let refused = lock(&self.resource).write(ResourceWrite { lock: name, token }).err();
+                        self.cluster.send_to_client(client, self.cluster.target.resource_answer(call, refused));
                     }
                 }
                 Err(e) => tracing::warn!("a client host was not understood: {e}"),
@@ -147,7 +148,7 @@ impl Clients {
 
 /// Runs one slot until the generator is exhausted or `stop` is set. With `pace`, performs at most one operation per
 /// tick.
-pub(crate) async fn work(
+pub(crate) async fn run_slot(
     clients: Arc<Clients>,
     generator: SharedGenerator,
     slot: usize,
@@ -166,8 +167,8 @@ pub(crate) async fn work(
         if *stop.borrow() {
             return;
         }
-        let who = Slot { index: slot, process: session.process };
-        let next = lock(&generator).next(who, began.elapsed());
+        let caller = Slot { index: slot, process: session.process };
+        let next = lock(&generator).next(caller, began.elapsed());
         match next {
             Next::Done => return,
             Next::Wait(until) => {
@@ -179,8 +180,8 @@ pub(crate) async fn work(
             }
             Next::Op(op) => {
                 let completion = clients.perform(&mut session, op).await;
-                clients.cluster.conducting.operation();
-                lock(&generator).completed(who, &completion, began.elapsed());
+                clients.cluster.scheduler.operation();
+                lock(&generator).completed(caller, &completion, began.elapsed());
             }
         }
     }

@@ -11,46 +11,46 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::{mpsc, oneshot};
 
 /// The control channel of an interactive run. Closing it ends the main phase.
-pub type Hand = mpsc::Receiver<Wish>;
+pub type ControlChannel = mpsc::Receiver<ControlRequest>;
 
 /// A request to an interactive run. The requester may disconnect before the reply.
 #[derive(Debug)]
-pub enum Wish {
+pub enum ControlRequest {
     /// Returns the current status.
-    Look(oneshot::Sender<Look>),
+    Status(oneshot::Sender<RunStatus>),
     /// Invokes an operation on the target.
-    Ask {
+    Invoke {
         /// The operation.
         op: Op,
         /// The name of the manual session. Each session is a process that performs one operation at a time.
-        who: String,
+        session_name: String,
         /// The node to contact first, if any.
         node: Option<Host>,
         /// Receives the completion, or the reason why the operation could not be invoked.
-        answer: oneshot::Sender<Result<Completion, String>>,
+        reply: oneshot::Sender<Result<Completion, String>>,
     },
     /// Injects a fault.
-    Harm {
+    Inject {
         /// The fault.
         fault: Fault,
         /// How long the fault lasts unless it is healed earlier.
-        lasts: Duration,
+        duration: Duration,
         /// Receives the fault's number and evidence, or the reason why it can't be injected.
-        answer: oneshot::Sender<Result<Shown, String>>,
+        reply: oneshot::Sender<Result<FaultEvidence, String>>,
     },
     /// Heals faults.
     Heal {
         /// The numbers of the faults to heal; empty means all.
         faults: Vec<u64>,
         /// Receives the evidence for each fault that was active.
-        answer: oneshot::Sender<Vec<Shown>>,
+        reply: oneshot::Sender<Vec<FaultEvidence>>,
     },
     /// Starts or stops the scenario's workload.
     Load {
         /// Total operations per second; 0 means unlimited. `None` stops the workload.
         rate: Option<f64>,
         /// Signalled once the change has taken effect.
-        answer: oneshot::Sender<()>,
+        reply: oneshot::Sender<()>,
     },
     /// Runs a program on a host.
     Execute {
@@ -59,7 +59,7 @@ pub enum Wish {
         /// The program and its arguments.
         command: Vec<OsString>,
         /// Receives the wait(2) status and the path of the output file, or an error.
-        answer: oneshot::Sender<Result<(i32, PathBuf), String>>,
+        reply: oneshot::Sender<Result<(i32, PathBuf), String>>,
     },
     /// Ends the main phase.
     End,
@@ -68,7 +68,7 @@ pub enum Wish {
 /// The evidence for a manually injected or healed fault.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
-pub struct Shown {
+pub struct FaultEvidence {
     /// The fault's number.
     pub number: u64,
     /// Whether the injection or heal was verified.
@@ -80,7 +80,7 @@ pub struct Shown {
 /// The status of a run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
-pub struct Look {
+pub struct RunStatus {
     /// Seconds since the main phase began.
     pub seconds: f64,
     /// The number of successful operations.
@@ -94,15 +94,15 @@ pub struct Look {
     /// The workload's rate, if it is running; 0 means unlimited.
     pub load: Option<f64>,
     /// Every node.
-    pub nodes: Vec<NodeLook>,
+    pub nodes: Vec<LiveNodeStatus>,
     /// The active faults.
-    pub faults: Vec<FaultLook>,
+    pub faults: Vec<FaultStatus>,
 }
 
 /// The status of a node.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
-pub struct NodeLook {
+pub struct LiveNodeStatus {
     /// The node's name.
     pub name: Host,
     /// The address on the cluster's network.
@@ -128,7 +128,7 @@ pub struct NodeLook {
 /// The status of an active fault.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
-pub struct FaultLook {
+pub struct FaultStatus {
     /// The number that identifies the fault when healing it.
     pub number: u64,
     /// The fault kind.

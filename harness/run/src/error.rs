@@ -10,14 +10,14 @@ use duress_core::history::Host;
 use smol_str::SmolStr;
 use thiserror::Error;
 
-use crate::{Refusal, TargetError};
+use crate::{TargetError, UnsupportedFaults};
 
 /// An error that aborts a run. The target is not to blame unless the variant says so.
 #[derive(Debug, Error)]
 pub enum RunError {
     /// The backend does not support the schedule. Nothing was started.
     #[error(transparent)]
-    Refused(#[from] Refusal),
+    Refused(#[from] UnsupportedFaults),
     /// The backend failed to deploy, control a process or inject a fault.
     #[error(transparent)]
     Backend(#[from] duress_deploy_api::Error),
@@ -45,7 +45,7 @@ pub enum RunError {
         /// The node's log.
         log: PathBuf,
         /// The tail of the log.
-        end: End,
+        end: LogTail,
     },
     /// A node exited before it became ready.
     #[error("{node} ended before it was ready; its log is {}{end}", log.display())]
@@ -55,7 +55,7 @@ pub enum RunError {
         /// The node's log.
         log: PathBuf,
         /// The tail of the log.
-        end: End,
+        end: LogTail,
     },
     /// A setup command of a node did not succeed in time.
     #[error("the setup of {node} failed: {why}")]
@@ -90,7 +90,7 @@ pub enum RunError {
         /// The log of a client host.
         log: PathBuf,
         /// The tail of the log.
-        end: End,
+        end: LogTail,
     },
     /// An internal error in Duress.
     #[error("{0}")]
@@ -109,31 +109,31 @@ fn remedy(error: &std::io::Error) -> &'static str {
 
 /// The last lines of a log, which usually explain an exit. Displays as nothing if the log is empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct End(String);
+pub struct LogTail(String);
 
 /// Limits on the bytes read and the lines shown from the end of a log.
-const BYTES: u64 = 16 << 10;
-const LINES: usize = 8;
+const MAX_TAIL_BYTES: u64 = 16 << 10;
+const MAX_TAIL_LINES: usize = 8;
 
-impl End {
-    pub(crate) fn of(log: &Path) -> End {
+impl LogTail {
+    pub(crate) fn read(log: &Path) -> LogTail {
         let read = || {
             let mut file = File::open(log)?;
             let length = file.metadata()?.len();
-            file.seek(SeekFrom::Start(length.saturating_sub(BYTES)))?;
+            file.seek(SeekFrom::Start(length.saturating_sub(MAX_TAIL_BYTES)))?;
             let mut end = Vec::new();
-            file.take(BYTES).read_to_end(&mut end)?;
+            file.take(MAX_TAIL_BYTES).read_to_end(&mut end)?;
             Ok::<_, io::Error>(String::from_utf8_lossy(&end).into_owned())
         };
         // An unreadable log is treated as empty; the error still gives its path.
-        End(read().unwrap_or_default())
+        LogTail(read().unwrap_or_default())
     }
 }
 
-impl fmt::Display for End {
+impl fmt::Display for LogTail {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let lines: Vec<&str> = self.0.lines().filter(|line| !line.trim().is_empty()).collect();
-        let shown = &lines[lines.len().saturating_sub(LINES)..];
+        let shown = &lines[lines.len().saturating_sub(MAX_TAIL_LINES)..];
         if !shown.is_empty() {
             f.write_str(", and ends:")?;
         }

@@ -14,28 +14,28 @@ use duress_core::history::{Evidence, Host, Stage};
 use duress_core::seed::Seed;
 use duress_deploy_api::clocks::Clock;
 use duress_deploy_api::{Backend, ProcessSpec};
-use duress_fault::{Fault, Timed};
+use duress_fault::{Fault, TimedFault};
 use duress_lifecycle::Session;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior};
 
 use crate::capabilities::{self, needs_disk};
-use crate::clients::{Clients, SharedGenerator, work};
+use crate::clients::{Clients, SharedGenerator, run_slot};
 use crate::cluster::Cluster;
-use crate::control::{FaultLook, Hand, Look, NodeLook, Shown, Wish};
+use crate::control::{ControlChannel, ControlRequest, FaultEvidence, FaultStatus, LiveNodeStatus, RunStatus};
 use crate::nemesis::Nemesis;
-use crate::{Plan, Progress};
+use crate::{Progress, RunPlan};
 
 /// A running workload.
-struct Load {
+struct RunningWorkload {
     rate: f64,
     halt: watch::Sender<bool>,
     slots: JoinSet<()>,
 }
 
 /// Serves the requests of the control channel.
-pub(crate) struct Hands {
+pub(crate) struct ControlHandler {
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) clients: Arc<Clients>,
     pub(crate) nemesis: Arc<Nemesis>,
@@ -43,95 +43,98 @@ pub(crate) struct Hands {
     pub(crate) progress: Progress,
     pub(crate) main: Instant,
     /// Set when the user ends the run, to kill programs that are still running.
-    pub(crate) over: AtomicBool,
+    pub(crate) stopping: AtomicBool,
 }
 
 /// How long to wait for a fault's evidence. An injection may wait for a primary, and a heal for nodes to start.
-const EVIDENCE: Duration = Duration::from_secs(30);
+const EVIDENCE_TIMEOUT: Duration = Duration::from_secs(30);
 /// How often to poll for evidence.
-const GLANCE: Duration = Duration::from_millis(5);
+const EVIDENCE_POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// How often to check that the requester is still waiting for a program.
-const WAITS: Duration = Duration::from_millis(250);
+const PROGRAM_POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The time limit of a manually run program.
-const PROGRAM: Duration = Duration::from_secs(600);
+const PROGRAM_TIMEOUT: Duration = Duration::from_secs(600);
 
-impl Hands {
+impl ControlHandler {
     /// Serves requests until the user ends the main phase.
-    pub(crate) async fn attend(self, plan: &Plan, backend: &dyn Backend, hand: &mut Hand) {
-        let hands = Arc::new(self);
-        let mut load: Option<Load> = None;
+    pub(crate) async fn serve(self, plan: &RunPlan, backend: &dyn Backend, channel: &mut ControlChannel) {
+        let handler = Arc::new(self);
+        let mut load: Option<RunningWorkload> = None;
         let mut sessions: BTreeMap<String, Arc<tokio::sync::Mutex<Session>>> = BTreeMap::new();
-        while let Some(wish) = hand.recv().await {
+        while let Some(request) = channel.recv().await {
             // Slow requests are spawned so that they don't block the next one. The requester may be gone, so send
             // errors are ignored.
-            match wish {
-                Wish::End => {
-                    hands.over.store(true, Ordering::Relaxed);
+            match request {
+                ControlRequest::End => {
+                    handler.stopping.store(true, Ordering::Relaxed);
                     break;
                 }
-                Wish::Look(answer) => {
-                    let (hands, load) = (hands.clone(), load.as_ref().map(|load| load.rate));
-                    tokio::task::spawn_blocking(move || answer.send(hands.look(load)));
+                ControlRequest::Status(reply) => {
+                    let (handler, load) = (handler.clone(), load.as_ref().map(|load| load.rate));
+                    tokio::task::spawn_blocking(move || reply.send(handler.status(load)));
                 }
-                Wish::Ask { op, who, node, answer } => {
+                ControlRequest::Invoke { op, session_name, node, reply } => {
                     let first = match &node {
                         None => Ok(0),
-                        Some(name) => hands.cluster.node_index(name).ok_or_else(|| format!("there is no node {name}")),
+                        Some(name) => {
+                            handler.cluster.node_index(name).ok_or_else(|| format!("there is no node {name}"))
+                        }
                     };
                     let first = match first {
                         Ok(first) => first,
                         Err(why) => {
-                            let _ = answer.send(Err(why));
+                            let _ = reply.send(Err(why));
                             continue;
                         }
                     };
-                    let new = || Arc::new(tokio::sync::Mutex::new(hands.clients.sessions().open(0, 0)));
-                    let (session, hands) = (sessions.entry(who).or_insert_with(new).clone(), hands.clone());
-                    let asked = node.is_some();
+                    let new = || Arc::new(tokio::sync::Mutex::new(handler.clients.sessions().open(0, 0)));
+                    let (session, handler) =
+                        (sessions.entry(session_name).or_insert_with(new).clone(), handler.clone());
+                    let has_contact = node.is_some();
                     tokio::spawn(async move {
                         let mut session = session.lock().await;
-                        if asked {
+                        if has_contact {
                             session.assign(first);
                         }
-                        let completion = hands.clients.perform_manually(&mut session, op).await;
-                        hands.cluster.conducting.operation();
-                        let _ = answer.send(Ok(completion));
+                        let completion = handler.clients.perform_manually(&mut session, op).await;
+                        handler.cluster.scheduler.operation();
+                        let _ = reply.send(Ok(completion));
                     });
                 }
-                Wish::Harm { fault, lasts, answer } => {
-                    if let Err(why) = hands.can(plan, backend, &fault) {
-                        let _ = answer.send(Err(why));
+                ControlRequest::Inject { fault, duration, reply } => {
+                    if let Err(why) = handler.check_supported(plan, backend, &fault) {
+                        let _ = reply.send(Err(why));
                         continue;
                     }
-                    let hands = hands.clone();
+                    let handler = handler.clone();
                     tokio::spawn(async move {
-                        let number = hands.nemesis.harm(fault, lasts).await;
-                        let _ = answer.send(Ok(hands.shown(number, Stage::Start).await));
+                        let number = handler.nemesis.inject(fault, duration).await;
+                        let _ = reply.send(Ok(handler.evidence(number, Stage::Start).await));
                     });
                 }
-                Wish::Heal { faults, answer } => {
-                    let hands = hands.clone();
+                ControlRequest::Heal { faults, reply } => {
+                    let handler = handler.clone();
                     tokio::spawn(async move {
-                        let healed = hands.nemesis.heal_these(&faults).await;
-                        let mut shown = Vec::new();
+                        let healed = handler.nemesis.heal_selected(&faults).await;
+                        let mut evidence = Vec::new();
                         for number in healed {
-                            shown.push(hands.shown(number, Stage::End).await);
+                            evidence.push(handler.evidence(number, Stage::End).await);
                         }
-                        let _ = answer.send(shown);
+                        let _ = reply.send(evidence);
                     });
                 }
-                Wish::Load { rate, answer } => {
+                ControlRequest::Load { rate, reply } => {
                     if let Some(load) = load.take() {
                         load.end().await;
                     }
-                    load = rate.map(|rate| hands.load(plan.course.concurrency, rate));
-                    let _ = answer.send(());
+                    load = rate.map(|rate| handler.load(plan.config.concurrency, rate));
+                    let _ = reply.send(());
                 }
-                Wish::Execute { host, command, answer } => {
-                    let (hands, folder) = (hands.clone(), plan.directory.join("by-hand"));
+                ControlRequest::Execute { host, command, reply } => {
+                    let (handler, folder) = (handler.clone(), plan.directory.join("by-hand"));
                     tokio::task::spawn_blocking(move || {
-                        let done = hands.execute(&host, command, &folder, &|| answer.is_closed());
-                        answer.send(done)
+                        let done = handler.execute(&host, command, &folder, &|| reply.is_closed());
+                        reply.send(done)
                     });
                 }
             }
@@ -142,7 +145,7 @@ impl Hands {
     }
 
     /// Starts the workload with fresh client processes.
-    fn load(&self, concurrency: usize, rate: f64) -> Load {
+    fn load(&self, concurrency: usize, rate: f64) -> RunningWorkload {
         let (halt, halted) = watch::channel(false);
         let mut slots = JoinSet::new();
         let every = (rate > 0.0).then(|| Duration::from_secs_f64((concurrency as f64 / rate).min(3600.0)));
@@ -156,7 +159,7 @@ impl Hands {
                 pace.set_missed_tick_behavior(MissedTickBehavior::Skip);
                 pace
             });
-            slots.spawn(work(
+            slots.spawn(run_slot(
                 self.clients.clone(),
                 self.generator.clone(),
                 slot,
@@ -166,22 +169,22 @@ impl Hands {
                 halted.clone(),
             ));
         }
-        Load { rate, halt, slots }
+        RunningWorkload { rate, halt, slots }
     }
 
     /// Checks that this deployment supports the fault.
-    fn can(&self, plan: &Plan, backend: &dyn Backend, fault: &Fault) -> Result<(), String> {
-        let timed = Timed::new(0, Duration::ZERO, Duration::ZERO, fault.clone());
-        capabilities::check(backend, &plan.places, &[timed], false).map_err(|refusal| refusal.to_string())?;
+    fn check_supported(&self, plan: &RunPlan, backend: &dyn Backend, fault: &Fault) -> Result<(), String> {
+        let timed = TimedFault::new(0, Duration::ZERO, Duration::ZERO, fault.clone());
+        capabilities::check(backend, &plan.placement, &[timed], false).map_err(|refusal| refusal.to_string())?;
         if let Fault::Links { .. } = fault {
             // The deployed site has the final say.
-            self.cluster.site.links().map_err(|lacking| lacking.to_string())?;
+            self.cluster.site.links().map_err(|unsupported| unsupported.to_string())?;
         }
         if needs_disk(fault) && self.cluster.disk(0).is_none() {
             return Err("the nodes' disks are plain directories here, to which nothing can be done".into());
         }
-        if let Fault::Hosts { harm, .. } = fault
-            && harm.tampers()
+        if let Fault::Hosts { effect: action, .. } = fault
+            && action.tampers()
             && self.cluster.target.tamper(0, &[], Seed(0)).is_none()
         {
             return Err("nobody here understands what these programs say to each other".into());
@@ -190,36 +193,36 @@ impl Hands {
     }
 
     /// Waits for a fault's evidence.
-    async fn shown(&self, number: u64, stage: Stage) -> Shown {
+    async fn evidence(&self, number: u64, stage: Stage) -> FaultEvidence {
         let began = Instant::now();
         loop {
-            if let Some(Evidence { proven, what, .. }) = self.cluster.conducting.evidence(number, stage) {
-                return Shown { number, proven, what };
+            if let Some(Evidence { proven, what, .. }) = self.cluster.scheduler.evidence(number, stage) {
+                return FaultEvidence { number, proven, what };
             }
-            if began.elapsed() > EVIDENCE {
-                return Shown { number, proven: false, what: "nothing was measured yet".into() };
+            if began.elapsed() > EVIDENCE_TIMEOUT {
+                return FaultEvidence { number, proven: false, what: "nothing was measured yet".into() };
             }
-            tokio::time::sleep(GLANCE).await;
+            tokio::time::sleep(EVIDENCE_POLL_INTERVAL).await;
         }
     }
 
-    fn look(&self, load: Option<f64>) -> Look {
+    fn status(&self, load: Option<f64>) -> RunStatus {
         let seen = self.progress.snapshot();
         let reports = self.cluster.reports();
         let furthest = reports.iter().flatten().filter_map(|report| report.index).max();
-        let conductor = self.cluster.conducting.lock();
-        let standing: Vec<_> = conductor.in_force().iter().map(|one| (one.number, one.resolved.clone())).collect();
-        drop(conductor);
+        let scheduler = self.cluster.scheduler.lock();
+        let active: Vec<_> = scheduler.active_faults().iter().map(|one| (one.number, one.resolved.clone())).collect();
+        drop(scheduler);
         let node = |(name, report): (&Host, &Option<duress_core::history::NodeReport>)| {
-            let from = standing.iter().flat_map(|(_, resolved)| &resolved.links).filter(|(_, to)| to == name);
+            let from = active.iter().flat_map(|(_, resolved)| &resolved.links).filter(|(_, to)| to == name);
             let mut harmed_from: Vec<Host> = from.map(|(from, _)| from.clone()).collect();
             harmed_from.sort_unstable();
             harmed_from.dedup();
-            let clocks = self.cluster.site.clocks().ok().filter(|_| !self.cluster.skews.of(name).is_empty());
-            let told = clocks.and_then(|clocks| clocks.read(name, self.cluster.process_id(name)?).ok());
+            let clocks = self.cluster.site.clocks().ok().filter(|_| !self.cluster.skews.active_on(name).is_empty());
+            let clock_state = clocks.and_then(|clocks| clocks.read(name, self.cluster.process_id(name)?).ok());
             let report = report.as_ref();
             let index = report.and_then(|report| report.index);
-            NodeLook {
+            LiveNodeStatus {
                 name: name.clone(),
                 address: self.cluster.site.address(name),
                 state: self.cluster.process_state(name).to_string(),
@@ -228,17 +231,17 @@ impl Hands {
                 term: report.and_then(|report| report.term),
                 index,
                 behind: furthest.zip(index).map(|(furthest, index)| furthest - index),
-                ahead_ns: told.map_or(0, |state| state.of(Clock::Realtime).ahead_ns),
+                ahead_ns: clock_state.map_or(0, |state| state.reading(Clock::Realtime).ahead_ns),
                 harmed_from,
             }
         };
-        let fault = |(number, resolved): &(u64, duress_fault::Resolved)| FaultLook {
+        let fault = |(number, resolved): &(u64, duress_fault::ResolvedFault)| FaultStatus {
             number: *number,
             kind: resolved.kind.into(),
-            what: resolved.what.clone(),
+            what: resolved.description.clone(),
             hosts: resolved.hosts.clone(),
         };
-        Look {
+        RunStatus {
             seconds: self.main.elapsed().as_secs_f64(),
             ok: seen.ok,
             fail: seen.fail,
@@ -246,7 +249,7 @@ impl Hands {
             busy_seconds: seen.busy.as_secs_f64(),
             load,
             nodes: self.cluster.node_names.iter().zip(&reports).map(node).collect(),
-            faults: standing.iter().map(fault).collect(),
+            faults: active.iter().map(fault).collect(),
         }
     }
 
@@ -256,7 +259,7 @@ impl Hands {
         host: &str,
         command: Vec<OsString>,
         folder: &std::path::Path,
-        forsaken: &dyn Fn() -> bool,
+        is_cancelled: &dyn Fn() -> bool,
     ) -> Result<(i32, PathBuf), String> {
         static COUNT: AtomicU64 = AtomicU64::new(1);
         let mut command = VecDeque::from(command);
@@ -267,10 +270,10 @@ impl Hands {
         let process = self.cluster.site.spawn(host, spec).map_err(|e| e.to_string())?;
         let began = Instant::now();
         loop {
-            if let Some(exit) = process.wait(WAITS).map_err(|e| e.to_string())? {
+            if let Some(exit) = process.wait(PROGRAM_POLL_INTERVAL).map_err(|e| e.to_string())? {
                 return Ok((exit.0, log));
             }
-            if began.elapsed() >= PROGRAM || forsaken() || self.over.load(Ordering::Relaxed) {
+            if began.elapsed() >= PROGRAM_TIMEOUT || is_cancelled() || self.stopping.load(Ordering::Relaxed) {
                 let _ = process.kill();
                 let after = began.elapsed().as_secs();
                 return Err(format!("it was ended after {after} s; what it said is in {}", log.display()));
@@ -279,7 +282,7 @@ impl Hands {
     }
 }
 
-impl Load {
+impl RunningWorkload {
     async fn end(mut self) {
         self.halt.send_replace(true);
         while self.slots.join_next().await.is_some() {}

@@ -30,11 +30,11 @@ mod self_test;
 mod setup;
 mod target;
 
-pub use capabilities::{Refusal, check, families_of, shown_by};
-pub use control::{FaultLook, Hand, Look, NodeLook, Shown, Wish};
+pub use capabilities::{UnsupportedFaults, check, evidence_description, families_of};
+pub use control::{ControlChannel, ControlRequest, FaultEvidence, FaultStatus, LiveNodeStatus, RunStatus};
 pub use error::RunError;
-pub use plan::{Ended, Plan, SelfTest, Stop};
+pub use plan::{RealRunSummary, RunPlan, SelfTest, StopSignal};
 pub use progress::{Progress, Snapshot};
-pub use recorder::{Onlooker, Recorder};
+pub use recorder::{OnlineCheck, Recorder};
 pub use setup::run;
-pub use target::{ClientReport, Ending, Moved, NodeMessage, ProcessPlan, Tampered, Target, TargetError};
+pub use target::{AddressChange, ClientReport, GracefulStop, NodeMessage, ProcessPlan, Tampered, Target, TargetError};

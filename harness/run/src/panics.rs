@@ -10,10 +10,10 @@ use tokio::sync::watch;
 /// The message and location of the latest panic in this process. Panics are still printed.
 static LATEST: LazyLock<watch::Sender<String>> = LazyLock::new(|| {
     let latest = watch::Sender::new(String::new());
-    let (tell, print) = (latest.clone(), std::panic::take_hook());
+    let (sender, print) = (latest.clone(), std::panic::take_hook());
     std::panic::set_hook(Box::new(move |panic| {
         print(panic);
-        tell.send_replace(panic.to_string().replace('\n', " "));
+        sender.send_replace(panic.to_string().replace('\n', " "));
     }));
     latest
 });
@@ -31,10 +31,10 @@ pub(crate) fn next() -> impl Future<Output = String> {
 #[cfg(test)]
 mod tests {
     #[tokio::test]
-    async fn a_task_that_nobody_joins_is_heard_of() {
+    async fn detects_panic_in_detached_task() {
         let next = super::next();
         tokio::spawn(async { panic!("on purpose") });
-        let said = next.await;
-        assert!(said.contains("on purpose") && said.contains("panics.rs"), "{said}");
+        let message = next.await;
+        assert!(message.contains("on purpose") && message.contains("panics.rs"), "{message}");
     }
 }

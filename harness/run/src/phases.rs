@@ -7,27 +7,27 @@ use std::time::Duration;
 use duress_core::history::{EventKind, Phase};
 use duress_deploy_api::Backend;
 use duress_lifecycle::{Ending, Lifecycle, Milestone, Task, Transition};
-use duress_scheduler::Wake;
+use duress_scheduler::FaultTimer;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-use crate::clients::{Clients, SharedGenerator, work};
+use crate::clients::{Clients, SharedGenerator, run_slot};
 use crate::cluster::Cluster;
-use crate::error::End;
-use crate::interactive::Hands;
+use crate::error::LogTail;
+use crate::interactive::ControlHandler;
 use crate::nemesis::Nemesis;
-use crate::probes::Answering::{All, Any};
-use crate::probes::serves;
+use crate::probes::RequiredReplies::{All, Any};
+use crate::probes::wait_until_serving;
 use crate::read_back::{read_back, wait_for_replicas};
-use crate::{Ended, Hand, Plan, Progress, RunError, Stop};
+use crate::{ControlChannel, Progress, RealRunSummary, RunError, RunPlan, StopSignal};
 
 /// The pause between two checks of the operation limit.
 const LIMIT_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A run whose processes have been started.
 pub(crate) struct Driver<'a> {
-    pub(crate) plan: &'a Plan,
+    pub(crate) plan: &'a RunPlan,
     pub(crate) backend: &'a dyn Backend,
     pub(crate) lifecycle: Lifecycle<'a>,
     /// The start of the deployment, which is the lifecycle's time zero.
@@ -37,10 +37,10 @@ pub(crate) struct Driver<'a> {
     pub(crate) nemesis: Arc<Nemesis>,
     pub(crate) generator: SharedGenerator,
     /// The control channel of an interactive run. It is closed when the main phase ends.
-    pub(crate) control: Option<Hand>,
+    pub(crate) control: Option<ControlChannel>,
     pub(crate) progress: Progress,
-    pub(crate) stop: Stop,
-    pub(crate) ended: Ended,
+    pub(crate) stop: StopSignal,
+    pub(crate) summary: RealRunSummary,
 }
 
 /// The slots of the main phase, and the clock and CPU readings at its start.
@@ -70,17 +70,20 @@ impl MainPhase {
 
 impl Driver<'_> {
     /// Runs all phases and shuts the cluster down. `wakeups` delivers the fault scheduler's timers.
-    pub(crate) async fn run(mut self, woken: mpsc::UnboundedReceiver<Wake>) -> Result<Ended, RunError> {
+    pub(crate) async fn run(
+        mut self,
+        wakeups: mpsc::UnboundedReceiver<FaultTimer>,
+    ) -> Result<RealRunSummary, RunError> {
         let booted = self.boot().await?;
         let mut next = self.advance(booted);
         if let Task::Finish(_) = next.task {
             self.cluster.stop()?;
             self.cluster.site.down()?;
-            return Ok(Ended { interrupted: true, ..self.ended });
+            return Ok(RealRunSummary { interrupted: true, ..self.summary });
         }
         self.record(next.phase);
         let mut main = MainPhase::begin(&self.cluster);
-        let follower = tokio::spawn(self.nemesis.clone().follow(woken));
+        let timer_task = tokio::spawn(self.nemesis.clone().handle_timers(wakeups));
         let samples = tokio::spawn(self.cluster.clone().sample_disks());
         let ending = loop {
             let milestone = self.execute(next.task, &mut main).await?;
@@ -90,7 +93,7 @@ impl Driver<'_> {
             }
             self.record(next.phase);
         };
-        self.nemesis.end(follower).await;
+        self.nemesis.end(timer_task).await;
         samples.abort();
         self.progress.phase(Phase::End);
         // A history is marked as complete only if no host was lost.
@@ -113,10 +116,10 @@ impl Driver<'_> {
     /// Waits until the cluster serves, and tests the network and the client. A real cluster that never serves is a
     /// setup error, not a finding.
     async fn boot(&mut self) -> Result<Milestone, RunError> {
-        let Driver { plan, began, cluster, clients, nemesis, stop, ended, .. } = self;
+        let Driver { plan, began, cluster, clients, nemesis, stop, summary, .. } = self;
         let ready = async {
-            for node in 0..plan.course.nodes.len() {
-                cluster.wait_ready(node, plan.ready).await?;
+            for node in 0..plan.config.nodes.len() {
+                cluster.wait_ready(node, plan.ready_timeout).await?;
             }
             Ok::<_, RunError>(())
         };
@@ -130,22 +133,23 @@ impl Driver<'_> {
         };
         let Some(ready) = unless_stopped(stop, ready).await else { return Ok(Milestone::Interrupted) };
         ready?;
-        ended.deployed = began.elapsed();
+        summary.deployed = began.elapsed();
         // A backend without link faults cannot probe links. There, a broken network fails the probes below.
         if cluster.site.links().is_ok() {
             nemesis.check_network().await?;
         }
-        let nodes: Vec<usize> = (0..plan.course.asked).collect();
-        match unless_stopped(stop, serves(clients, &nodes, plan.ready, Any)).await {
+        let nodes: Vec<usize> = (0..plan.config.serving_nodes).collect();
+        match unless_stopped(stop, wait_until_serving(clients, &nodes, plan.ready_timeout, Any)).await {
             None => return Ok(Milestone::Interrupted),
             Some(false) => {
                 let (last, log) = (clients.last_error(), cluster.client_log(0));
-                return Err(RunError::NeverServed { within: plan.ready, last, end: End::of(&log), log });
+                return Err(RunError::NeverServed { within: plan.ready_timeout, last, end: LogTail::read(&log), log });
             }
-            Some(true) => ended.serving = began.elapsed(),
+            Some(true) => summary.serving = began.elapsed(),
         }
         if let Some(self_test) = plan.self_test {
-            let Some(tested) = unless_stopped(stop, self_test.run(clients, nodes.len(), plan.ready)).await else {
+            let Some(tested) = unless_stopped(stop, self_test.run(clients, nodes.len(), plan.ready_timeout)).await
+            else {
                 return Ok(Milestone::Interrupted);
             };
             tested?;
@@ -168,7 +172,8 @@ impl Driver<'_> {
                 unless_stopped(&mut self.stop, main.join_slots()).await.map(|()| Milestone::Drained)
             }
             Task::Probe { nodes, timeout } => {
-                let served = unless_stopped(&mut self.stop, serves(&self.clients, &nodes, timeout, All)).await;
+                let served =
+                    unless_stopped(&mut self.stop, wait_until_serving(&self.clients, &nodes, timeout, All)).await;
                 served.map(|served| if served { Milestone::Serving } else { timed_out })
             }
             Task::Converge { timeout } => {
@@ -176,7 +181,7 @@ impl Driver<'_> {
                 agree.map(|agree| if agree { Milestone::Converged } else { timed_out })
             }
             Task::ReadBack => {
-                let nodes = self.plan.course.asked;
+                let nodes = self.plan.config.serving_nodes;
                 let reads = read_back(&self.lifecycle, self.began, &self.clients, &self.generator, nodes);
                 unless_stopped(&mut self.stop, reads).await.map(|()| Milestone::ReadBackOver)
             }
@@ -186,41 +191,41 @@ impl Driver<'_> {
     }
 
     async fn run_workload(&mut self, main: &mut MainPhase) -> Milestone {
-        self.cluster.conducting.begin();
+        self.cluster.scheduler.begin();
         if let Some(control) = self.control.take() {
             return self.run_interactively(control, main.began).await;
         }
-        for slot in 0..self.plan.course.concurrency {
+        for slot in 0..self.plan.config.concurrency {
             let session = self.clients.sessions().slot(slot);
             let (clients, generator) = (self.clients.clone(), self.generator.clone());
-            main.slots.spawn(work(clients, generator, slot, session, None, main.began, main.halt.subscribe()));
+            main.slots.spawn(run_slot(clients, generator, slot, session, None, main.began, main.halt.subscribe()));
         }
         let idle = async {
             main.join_slots().await;
-            sleep(self.lifecycle.remaining_when_idle(self.began.elapsed()).unwrap_or(self.plan.course.time)).await;
+            sleep(self.lifecycle.remaining_when_idle(self.began.elapsed()).unwrap_or(self.plan.config.time)).await;
         };
         tokio::select! {
-            () = sleep(self.plan.course.time) => {}
+            () = sleep(self.plan.config.time) => {}
             () = idle => {}
-            () = history_full(&self.lifecycle, &self.progress) => self.ended.history_full = true,
-            () = self.cluster.recorder.seen_enough() => self.ended.seen_enough = true,
+            () = history_full(&self.lifecycle, &self.progress) => self.summary.history_full = true,
+            () = self.cluster.recorder.stop_requested() => self.summary.seen_enough = true,
             () = stopped(&mut self.stop) => return Milestone::Interrupted,
         }
-        if self.ended.seen_enough { Milestone::ViolationFound } else { Milestone::MainOver }
+        if self.summary.seen_enough { Milestone::ViolationFound } else { Milestone::MainOver }
     }
 
-    async fn run_interactively(&mut self, mut control: Hand, main: Instant) -> Milestone {
-        let handler = Hands {
+    async fn run_interactively(&mut self, mut control: ControlChannel, main: Instant) -> Milestone {
+        let handler = ControlHandler {
             cluster: self.cluster.clone(),
             clients: self.clients.clone(),
             nemesis: self.nemesis.clone(),
             generator: self.generator.clone(),
             progress: self.progress.clone(),
             main,
-            over: AtomicBool::new(false),
+            stopping: AtomicBool::new(false),
         };
         tokio::select! {
-            () = handler.attend(self.plan, self.backend, &mut control) => {}
+            () = handler.serve(self.plan, self.backend, &mut control) => {}
             // The stop signal is also a regular way to end the main phase of a long-running cluster.
             () = stopped(&mut self.stop) => {}
         }
@@ -229,29 +234,29 @@ impl Driver<'_> {
 
     async fn heal(&mut self, main: &MainPhase, quorum_first: bool) -> Result<Milestone, RunError> {
         // This precedes all heals, so that the nodes outside the quorum are never reachable in between.
-        self.nemesis.main_over(quorum_first).await;
+        self.nemesis.end_main_phase(quorum_first).await;
         main.halt.send_replace(true);
-        self.ended.main = main.began.elapsed();
-        self.ended.harness_cpu = self.cluster.site.cpu_time().saturating_sub(main.harness_cpu);
-        self.ended.clients_cpu = self.cluster.cpu_times().1.saturating_sub(main.clients_cpu);
+        self.summary.main = main.began.elapsed();
+        self.summary.harness_cpu = self.cluster.site.cpu_time().saturating_sub(main.harness_cpu);
+        self.summary.clients_cpu = self.cluster.cpu_times().1.saturating_sub(main.clients_cpu);
         self.nemesis.heal_all().await?;
-        let held = self.cluster.conducting.lock().held().cloned();
+        let held = self.cluster.scheduler.lock().held().cloned();
         Ok(held.map_or(Milestone::Healed, |held| Milestone::QuorumHealed(Box::new(held))))
     }
 
-    fn shut_down(self, ending: Ending) -> Result<Ended, RunError> {
-        let Driver { cluster, lifecycle, mut ended, .. } = self;
-        ended.interrupted = ending == Ending::Interrupted;
-        ended.away = lifecycle.outside_failed_quorum().to_vec();
+    fn shut_down(self, ending: Ending) -> Result<RealRunSummary, RunError> {
+        let Driver { cluster, lifecycle, mut summary, .. } = self;
+        summary.interrupted = ending == Ending::Interrupted;
+        summary.away = lifecycle.outside_failed_quorum().to_vec();
         if let Ending::Complete { recovery } = ending {
-            ended.recovery = Some(recovery);
+            summary.recovery = Some(recovery);
         }
         cluster.write_statuses()?;
         cluster.stop()?;
-        ended.mishaps = cluster.site.mishaps();
-        ended.captured = cluster.site.captured().map(|captured| (captured.frames, captured.missed));
+        summary.mishaps = cluster.site.mishaps();
+        summary.captured = cluster.site.captured().map(|captured| (captured.frames, captured.missed));
         cluster.site.down()?;
-        Ok(ended)
+        Ok(summary)
     }
 }
 
@@ -267,14 +272,14 @@ async fn history_full(lifecycle: &Lifecycle<'_>, progress: &Progress) {
 }
 
 /// Waits for the stop signal, which may never come.
-async fn stopped(stop: &mut Stop) {
+async fn stopped(stop: &mut StopSignal) {
     if stop.wait_for(|stop| *stop).await.is_err() {
         std::future::pending::<()>().await;
     }
 }
 
 /// Awaits `work`, or returns `None` if the run is stopped first.
-async fn unless_stopped<T>(stop: &mut Stop, work: impl Future<Output = T>) -> Option<T> {
+async fn unless_stopped<T>(stop: &mut StopSignal, work: impl Future<Output = T>) -> Option<T> {
     tokio::select! {
         biased;
         () = stopped(stop) => None,

@@ -4,46 +4,46 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use duress_core::history::Host;
-use duress_deploy_api::Places;
-use duress_fault::{DiskModel, Fault, HostHarm, Timed};
-use duress_scheduler::Course;
+use duress_deploy_api::Placement;
+use duress_fault::{DiskModel, Fault, HostFault, TimedFault};
+use duress_scheduler::RunConfig;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 use tokio::sync::watch;
 
 use crate::capabilities::needs_disk;
-use crate::{Hand, Onlooker};
+use crate::{ControlChannel, OnlineCheck};
 
 /// The input of a run on real processes.
-pub struct Plan {
+pub struct RunPlan {
     /// The configuration shared with the simulator.
-    pub course: Course,
+    pub config: RunConfig,
     /// The test of the client that precedes the workload, if there is one.
     pub self_test: Option<SelfTest>,
     /// The run directory; it exists, and `history.jsonl` in it does not.
     pub directory: PathBuf,
     /// How long a node may take to become ready.
-    pub ready: Duration,
+    pub ready_timeout: Duration,
     /// The pause between all nodes responding and the final reads.
     pub settle: Duration,
     /// Fault kinds that are recorded but not injected, to test that such a run fails verification.
     pub sabotage: Vec<SmolStr>,
     /// An online checker, which may end the main phase early.
-    pub onlooker: Option<Onlooker>,
+    pub online_checker: Option<OnlineCheck>,
     /// The control channel of an interactive run. Without one, the main phase runs the workload for the configured
     /// time.
-    pub hand: Option<Hand>,
+    pub control: Option<ControlChannel>,
     /// Where to write every frame between hosts, as a pcapng file, if anywhere.
     pub capture: Option<PathBuf>,
     /// The placement of the nodes.
-    pub places: Places,
+    pub placement: Placement,
 }
 
-impl Plan {
+impl RunPlan {
     /// The durability model that the schedule's power losses select.
     pub(crate) fn disk_model(&self) -> DiskModel {
-        let selected = self.course.schedule.iter().find_map(|timed| match timed.fault {
-            Fault::Hosts { harm, .. } => harm.disk_model(),
+        let selected = self.config.schedule.iter().find_map(|timed| match timed.fault {
+            Fault::Hosts { effect: fault, .. } => fault.disk_model(),
             Fault::Links { .. } => None,
         });
         selected.unwrap_or_default()
@@ -51,15 +51,15 @@ impl Plan {
 
     /// Whether the schedule or a manual fault may skew clocks.
     pub(crate) fn may_skew_clocks(&self) -> bool {
-        let skews_clocks = |timed: &Timed| {
-            matches!(timed.fault, Fault::Hosts { harm: HostHarm::Clock { .. } | HostHarm::Suspend, .. })
+        let skews_clocks = |timed: &TimedFault| {
+            matches!(timed.fault, Fault::Hosts { effect: HostFault::Clock { .. } | HostFault::Suspend, .. })
         };
-        self.hand.is_some() || self.course.schedule.iter().any(skews_clocks)
+        self.control.is_some() || self.config.schedule.iter().any(skews_clocks)
     }
 
     /// Whether the schedule contains disk faults.
-    pub(crate) fn harms_disks(&self) -> bool {
-        self.course.schedule.iter().any(|timed| needs_disk(&timed.fault))
+    pub(crate) fn has_disk_faults(&self) -> bool {
+        self.config.schedule.iter().any(|timed| needs_disk(&timed.fault))
     }
 }
 
@@ -74,7 +74,7 @@ pub struct SelfTest {
 
 /// How a run ended, apart from its history.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Ended {
+pub struct RealRunSummary {
     /// From the start of deployment until every node was ready.
     pub deployed: Duration,
     /// From the start of deployment until a client got its first answer.
@@ -109,4 +109,4 @@ pub struct Ended {
 }
 
 /// Signals a run to stop early. The run still heals, stops the target and completes its history.
-pub type Stop = watch::Receiver<bool>;
+pub type StopSignal = watch::Receiver<bool>;

@@ -12,13 +12,18 @@ use crate::clients::Clients;
 
 /// Which of the probed nodes must reply.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Answering {
+pub(crate) enum RequiredReplies {
     Any,
     All,
 }
 
 /// Probes all `nodes` concurrently until they reply or `within` has passed. Only that time limits the attempts.
-pub(crate) async fn serves(clients: &Arc<Clients>, nodes: &[usize], within: Duration, which: Answering) -> bool {
+pub(crate) async fn wait_until_serving(
+    clients: &Arc<Clients>,
+    nodes: &[usize],
+    within: Duration,
+    which: RequiredReplies,
+) -> bool {
     let mut probes = JoinSet::new();
     let began = Instant::now();
     let deadline = began + within;
@@ -42,14 +47,14 @@ pub(crate) async fn serves(clients: &Arc<Clients>, nodes: &[usize], within: Dura
         let mut all_replied = true;
         while let Some(result) = probes.join_next().await {
             let ok = result.unwrap_or(false);
-            if ok && which == Answering::Any {
+            if ok && which == RequiredReplies::Any {
                 // The remaining probes end at their first reply or at the deadline.
                 probes.detach_all();
                 return true;
             }
             all_replied &= ok;
         }
-        all_replied && which == Answering::All
+        all_replied && which == RequiredReplies::All
     });
     replied.await.unwrap_or(false)
 }

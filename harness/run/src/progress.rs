@@ -58,8 +58,8 @@ impl Progress {
         }
     }
 
-    pub(crate) fn operation(&self, outcome: Outcome, took: Duration) {
-        self.0.busy.fetch_add(took.as_micros() as u64, Ordering::Relaxed);
+    pub(crate) fn operation(&self, outcome: Outcome, latency: Duration) {
+        self.0.busy.fetch_add(latency.as_micros() as u64, Ordering::Relaxed);
         let counter = match outcome {
             Outcome::Ok => &self.0.ok,
             Outcome::Fail => &self.0.fail,
@@ -72,10 +72,10 @@ impl Progress {
         self.0.state.lock().unwrap_or_else(PoisonError::into_inner).phase = Some(phase);
     }
 
-    pub(crate) fn fault(&self, fault: u64, what: Option<String>) {
+    pub(crate) fn fault(&self, fault: u64, description: Option<String>) {
         let mut state = self.0.state.lock().unwrap_or_else(PoisonError::into_inner);
-        match what {
-            Some(what) => state.faults.insert(fault, what),
+        match description {
+            Some(description) => state.faults.insert(fault, description),
             None => state.faults.remove(&fault),
         };
     }

@@ -9,7 +9,7 @@ use duress_workload_api::FinalOp;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-use crate::Plan;
+use crate::RunPlan;
 use crate::clients::{Clients, SharedGenerator};
 use crate::cluster::Cluster;
 
@@ -66,12 +66,12 @@ async fn read(
 
 /// Gives the replicas time to catch up: a fixed time, and for targets with a log until their logs agree. Returns false
 /// on a timeout.
-pub(crate) async fn wait_for_replicas(plan: &Plan, cluster: &Cluster, timeout: Duration) -> bool {
+pub(crate) async fn wait_for_replicas(plan: &RunPlan, cluster: &Cluster, timeout: Duration) -> bool {
     sleep(plan.settle).await;
     if !cluster.target.has_log() {
         return true;
     }
-    let reports = || cluster.reports().into_iter().take(plan.course.asked);
+    let reports = || cluster.reports().into_iter().take(plan.config.serving_nodes);
     let agreement = async {
         while !logs_agree(reports().map(|report| report.map(|report| (report.index, report.digest)))) {
             sleep(CONVERGENCE_POLL_INTERVAL).await;

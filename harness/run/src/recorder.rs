@@ -12,7 +12,7 @@ use duress_core::history::{Event, EventKind, Time, jsonl};
 use tokio::sync::watch;
 
 /// Receives every recorded event, and returns true to end the main phase. Runs on the writer thread.
-pub type Onlooker = Box<dyn FnMut(&Event) -> bool + Send>;
+pub type OnlineCheck = Box<dyn FnMut(&Event) -> bool + Send>;
 
 /// How many events may wait for the writer. A disk that falls further behind ends the run, because neither
 /// dropping events nor delaying clients and faults would leave a truthful history.
@@ -30,9 +30,9 @@ pub struct Recorder {
 #[derive(Debug)]
 struct Shared {
     started: Instant,
-    line: Mutex<Option<Sender<Event>>>,
+    queue: Mutex<Option<Sender<Event>>>,
     /// Whether the online checker has requested the end of the main phase.
-    enough: watch::Receiver<bool>,
+    stop: watch::Receiver<bool>,
     /// How many events have been recorded and not yet taken by the writer.
     queued: Arc<AtomicUsize>,
     max_queued: usize,
@@ -46,21 +46,21 @@ impl Recorder {
     ///
     /// # Errors
     /// If the file exists or can't be created.
-    pub fn create(path: &Path, onlooker: Option<Onlooker>) -> io::Result<Recorder> {
-        Recorder::writing_to(std::fs::File::create_new(path)?, onlooker, MAX_QUEUED)
+    pub fn create(path: &Path, online_checker: Option<OnlineCheck>) -> io::Result<Recorder> {
+        Recorder::writing_to(std::fs::File::create_new(path)?, online_checker, MAX_QUEUED)
     }
 
     fn writing_to(
         file: impl Write + Send + 'static,
-        onlooker: Option<Onlooker>,
+        online_checker: Option<OnlineCheck>,
         max_queued: usize,
     ) -> io::Result<Self> {
         let (sender, receiver) = channel();
-        let (seen, enough) = watch::channel(false);
+        let (seen, stop) = watch::channel(false);
         let (broken, queued) = (watch::Sender::new(false), Arc::new(AtomicUsize::new(0)));
         let (failed, waiting) = (broken.clone(), queued.clone());
         let writer = std::thread::Builder::new().name("recorder".into()).spawn(move || {
-            let result = write_all(receiver, file, onlooker, &seen, &waiting);
+            let result = write_all(receiver, file, online_checker, &seen, &waiting);
             if result.is_err() {
                 failed.send_replace(true);
             }
@@ -69,8 +69,8 @@ impl Recorder {
         Ok(Recorder {
             shared: Arc::new(Shared {
                 started: Instant::now(),
-                line: Mutex::new(Some(sender)),
-                enough,
+                queue: Mutex::new(Some(sender)),
+                stop,
                 queued,
                 max_queued,
                 broken,
@@ -90,8 +90,8 @@ impl Recorder {
     }
 
     /// Waits until the online checker ends the main phase. Never returns if there is no checker.
-    pub async fn seen_enough(&self) {
-        becomes_true(self.shared.enough.clone()).await;
+    pub async fn stop_requested(&self) {
+        becomes_true(self.shared.stop.clone()).await;
     }
 
     /// Waits until events can no longer be written, for example because the disk is full. [`finish`](Recorder::finish)
@@ -102,14 +102,14 @@ impl Recorder {
 
     /// Records an event as happening now. After [`finish`](Recorder::finish) it is dropped.
     pub fn record(&self, kind: EventKind) -> Time {
-        let mut line = self.shared.line.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut queue = self.shared.queue.lock().unwrap_or_else(PoisonError::into_inner);
         let time = self.now();
-        if line.is_some() && self.shared.queued.fetch_add(1, Ordering::Relaxed) >= self.shared.max_queued {
+        if queue.is_some() && self.shared.queued.fetch_add(1, Ordering::Relaxed) >= self.shared.max_queued {
             // Closing the queue leaves a history without gaps, which only ends early.
-            *line = None;
+            *queue = None;
             self.shared.broken.send_replace(true);
         }
-        if let Some(sender) = &*line {
+        if let Some(sender) = &*queue {
             // A writer that is gone has met an error, which `finish` reports.
             let _ = sender.send(Event { time, kind });
         }
@@ -121,7 +121,7 @@ impl Recorder {
     /// # Errors
     /// When some of it could not be written.
     pub fn finish(&self) -> io::Result<()> {
-        self.shared.line.lock().unwrap_or_else(PoisonError::into_inner).take();
+        self.shared.queue.lock().unwrap_or_else(PoisonError::into_inner).take();
         let writer = self.shared.writer.lock().unwrap_or_else(PoisonError::into_inner).take();
         match writer.map(JoinHandle::join) {
             Some(Ok(Ok(()))) if *self.shared.broken.borrow() => {
@@ -144,27 +144,27 @@ async fn becomes_true(mut seen: watch::Receiver<bool>) {
 fn write_all(
     events: Receiver<Event>,
     mut file: impl Write,
-    mut onlooker: Option<Onlooker>,
+    mut online_checker: Option<OnlineCheck>,
     seen: &watch::Sender<bool>,
     queued: &AtomicUsize,
 ) -> io::Result<()> {
     let mut buffer = Vec::new();
-    let mut show = |event: &Event| {
+    let mut observe = |event: &Event| {
         queued.fetch_sub(1, Ordering::Relaxed);
-        if let Some(looks_on) = &mut onlooker
-            && looks_on(event)
+        if let Some(check) = &mut online_checker
+            && check(event)
         {
             seen.send_replace(true);
-            onlooker = None;
+            online_checker = None;
         }
     };
     while let Ok(first) = events.recv() {
         buffer.clear();
         jsonl::write(&first, &mut buffer)?;
-        show(&first);
+        observe(&first);
         for event in events.try_iter().take(1000) {
             jsonl::write(&event, &mut buffer)?;
-            show(&event);
+            observe(&event);
         }
         file.write_all(&buffer)?;
     }

@@ -8,7 +8,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use duress_core::history::{EventKind, Evidence, NodeReport, Stage};
-use duress_scheduler::{Conductor, Order, Wake};
+use duress_scheduler::{FaultCommand, FaultScheduler, FaultTimer};
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -17,29 +17,33 @@ use crate::Recorder;
 
 /// The fault scheduler with its clock and recorder.
 #[derive(Debug)]
-pub(crate) struct Conducting {
-    conductor: Mutex<Conductor>,
+pub(crate) struct SchedulerHandle {
+    scheduler: Mutex<FaultScheduler>,
     recorder: Recorder,
     begun: AtomicBool,
     /// The origin of the scheduler's timestamps.
-    zero: Instant,
+    origin: Instant,
     runtime: Handle,
-    woken: mpsc::UnboundedSender<Wake>,
+    wakeups: mpsc::UnboundedSender<FaultTimer>,
     /// The evidence of each fault, kept for interactive requests.
     evidence: Mutex<Vec<Evidence>>,
 }
 
-impl Conducting {
+impl SchedulerHandle {
     /// Must be called inside a tokio runtime. Expired timers are sent to `wakeups`.
-    pub(crate) fn new(conductor: Conductor, recorder: Recorder, woken: mpsc::UnboundedSender<Wake>) -> Conducting {
-        let (zero, runtime) = (Instant::now(), Handle::current());
-        Conducting {
-            conductor: Mutex::new(conductor),
+    pub(crate) fn new(
+        scheduler: FaultScheduler,
+        recorder: Recorder,
+        wakeups: mpsc::UnboundedSender<FaultTimer>,
+    ) -> SchedulerHandle {
+        let (origin, runtime) = (Instant::now(), Handle::current());
+        SchedulerHandle {
+            scheduler: Mutex::new(scheduler),
             recorder,
             begun: AtomicBool::new(false),
-            zero,
+            origin,
             runtime,
-            woken,
+            wakeups,
             evidence: Mutex::default(),
         }
     }
@@ -51,24 +55,24 @@ impl Conducting {
     }
 
     /// Locks the scheduler. The holder must not wait or lock a node.
-    pub(crate) fn lock(&self) -> MutexGuard<'_, Conductor> {
-        self.conductor.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(crate) fn lock(&self) -> MutexGuard<'_, FaultScheduler> {
+        self.scheduler.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The current time on the scheduler's clock.
     pub(crate) fn now(&self) -> u64 {
-        u64::try_from(self.zero.elapsed().as_nanos()).unwrap_or(u64::MAX)
+        u64::try_from(self.origin.elapsed().as_nanos()).unwrap_or(u64::MAX)
     }
 
     /// Converts a scheduler timestamp to an instant.
-    pub(crate) fn moment(&self, at: u64) -> Instant {
-        self.zero + Duration::from_nanos(at).min(FOREVER)
+    pub(crate) fn instant_at(&self, at: u64) -> Instant {
+        self.origin + Duration::from_nanos(at).min(FOREVER)
     }
 
     /// The main phase begins.
     pub(crate) fn begin(&self) {
         self.begun.store(true, Ordering::SeqCst);
-        self.tell(Conductor::begin);
+        self.notify(FaultScheduler::begin);
     }
 
     /// Whether the main phase has begun.
@@ -80,52 +84,52 @@ impl Conducting {
         // Checkpoints carry no role.
         if let Some(role) = &report.role {
             let term = report.term.unwrap_or_default();
-            self.tell(|conductor, now| conductor.role(node, role, report.leads, term, now));
+            self.notify(|scheduler, now| scheduler.role(node, role, report.leads, term, now));
         }
     }
 
     pub(crate) fn down(&self, node: usize) {
-        self.tell(|conductor, now| conductor.down(node, now));
+        self.notify(|scheduler, now| scheduler.down(node, now));
     }
 
     pub(crate) fn operation(&self) {
-        self.tell(Conductor::operation);
+        self.notify(FaultScheduler::operation);
     }
 
     /// Passes an event to the scheduler. The resulting commands must only record events or set timers.
-    pub(crate) fn tell(&self, what: impl FnOnce(&mut Conductor, u64) -> Vec<Order>) {
-        let orders = self.ask(what);
-        for order in orders {
-            let done = self.obey(&order);
-            debug_assert!(done, "only the nemesis can execute {order:?}");
+    pub(crate) fn notify(&self, event: impl FnOnce(&mut FaultScheduler, u64) -> Vec<FaultCommand>) {
+        let commands = self.step(event);
+        for command in commands {
+            let done = self.execute(&command);
+            debug_assert!(done, "only the nemesis can execute {command:?}");
         }
     }
 
     /// Passes an event to the scheduler and returns the resulting commands.
-    pub(crate) fn ask(&self, what: impl FnOnce(&mut Conductor, u64) -> Vec<Order>) -> Vec<Order> {
+    pub(crate) fn step(&self, event: impl FnOnce(&mut FaultScheduler, u64) -> Vec<FaultCommand>) -> Vec<FaultCommand> {
         let now = self.now();
-        what(&mut self.lock(), now)
+        event(&mut self.lock(), now)
     }
 
     /// Executes a command that records an event or sets a timer. Returns false for any other command.
-    pub(crate) fn obey(&self, order: &Order) -> bool {
-        match order {
-            Order::Fault(event) => {
+    pub(crate) fn execute(&self, command: &FaultCommand) -> bool {
+        match command {
+            FaultCommand::Fault(event) => {
                 self.recorder.record(EventKind::Fault(event.clone()));
             }
-            Order::Evidence(evidence) => {
+            FaultCommand::Evidence(evidence) => {
                 self.recorder.record(EventKind::Evidence(evidence.clone()));
                 self.evidence.lock().unwrap_or_else(PoisonError::into_inner).push(evidence.clone());
             }
-            Order::Wait { at, wake } => {
-                let (at, wake, woken) = (self.moment(*at), *wake, self.woken.clone());
+            FaultCommand::Wait { at, timer: wake } => {
+                let (at, wake, wakeups) = (self.instant_at(*at), *wake, self.wakeups.clone());
                 self.runtime.spawn(async move {
                     tokio::time::sleep_until(at).await;
                     // The receiver is dropped once all faults are healed.
-                    let _ = woken.send(wake);
+                    let _ = wakeups.send(wake);
                 });
             }
-            Order::GaveUp { .. } => {}
+            FaultCommand::Abandoned { .. } => {}
             _ => return false,
         }
         true

@@ -27,7 +27,7 @@ const SECOND: i64 = 72;
 const THIRD: i64 = 73;
 
 /// Why one pass over the sequence did not succeed.
-enum Setback {
+enum PassFailure {
     /// An operation was indeterminate, or could not be tried, so nothing is known about the client.
     Inconclusive,
     /// The client reported something that cannot be true.
@@ -49,7 +49,7 @@ impl SelfTest {
             let mut pass = Pass { clients, session, key, transcript: Vec::new() };
             match self.sequence(&mut pass).await {
                 Ok(()) => return Ok(()),
-                Err(Setback::Wrong(why)) if furthest.as_ref().is_none_or(|(n, _)| pass.transcript.len() > *n) => {
+                Err(PassFailure::Wrong(why)) if furthest.as_ref().is_none_or(|(n, _)| pass.transcript.len() > *n) => {
                     furthest = Some((pass.transcript.len(), pass.describe(&why)));
                 }
                 Err(_) => {}
@@ -68,12 +68,12 @@ impl SelfTest {
         }
     }
 
-    async fn sequence(self, pass: &mut Pass<'_>) -> Result<(), Setback> {
+    async fn sequence(self, pass: &mut Pass<'_>) -> Result<(), PassFailure> {
         match pass.perform(Function::Write, FIRST.into()).await.outcome {
             Outcome::Ok => {}
-            Outcome::Fail if self.any_key => return Err(Setback::Wrong("a write failed".into())),
+            Outcome::Fail if self.any_key => return Err(PassFailure::Wrong("a write failed".into())),
             Outcome::Info if self.any_key => return Err(pass.indeterminate()),
-            _ => return Err(Setback::Inconclusive),
+            _ => return Err(PassFailure::Inconclusive),
         }
         pass.expect(FIRST, "an acknowledged write").await?;
         if !self.cas {
@@ -84,14 +84,14 @@ impl SelfTest {
             Outcome::Fail => {
                 // Shows in the transcript whether the cas took effect nevertheless.
                 pass.perform(Function::Read, Value::Nil).await;
-                return Err(Setback::Wrong("a cas that expected the current value was reported as failed".into()));
+                return Err(PassFailure::Wrong("a cas that expected the current value was reported as failed".into()));
             }
             Outcome::Info => return Err(pass.indeterminate()),
         }
         // An indeterminate outcome is acceptable here: it is imprecise, but never leads to a wrong verdict.
         if pass.perform(Function::Cas, vec![Value::Int(FIRST), Value::Int(THIRD)].into()).await.outcome == Outcome::Ok {
             pass.perform(Function::Read, Value::Nil).await;
-            return Err(Setback::Wrong("a cas that expected another value was reported as successful".into()));
+            return Err(PassFailure::Wrong("a cas that expected another value was reported as successful".into()));
         }
         pass.expect(SECOND, "a cas that expected another value").await
     }
@@ -113,7 +113,7 @@ impl Pass<'_> {
     }
 
     /// Reads the key until it holds `value`. Only the last read stays in the transcript.
-    async fn expect(&mut self, value: i64, after: &str) -> Result<(), Setback> {
+    async fn expect(&mut self, value: i64, after: &str) -> Result<(), PassFailure> {
         let deadline = Instant::now() + MAX_STALENESS;
         loop {
             let read = self.perform(Function::Read, Value::Nil).await;
@@ -123,9 +123,9 @@ impl Pass<'_> {
             if Instant::now() > deadline {
                 return Err(match read.outcome {
                     Outcome::Ok => {
-                        Setback::Wrong(format!("a read after {after} returned {}, not {value}", read.result))
+                        PassFailure::Wrong(format!("a read after {after} returned {}, not {value}", read.result))
                     }
-                    Outcome::Fail => Setback::Wrong(format!("a read after {after} failed")),
+                    Outcome::Fail => PassFailure::Wrong(format!("a read after {after} failed")),
                     Outcome::Info => self.indeterminate(),
                 });
             }
@@ -135,13 +135,13 @@ impl Pass<'_> {
     }
 
     /// The meaning of an indeterminate last operation. A reply that a built-in client cannot interpret will recur.
-    fn indeterminate(&self) -> Setback {
+    fn indeterminate(&self) -> PassFailure {
         const UNREADABLE: [&str; 5] = ["unexpected-reply", "no-row", "no-value", "not-json", "not-base64"];
         match self.transcript.last().and_then(|completion| completion.error.as_ref()) {
             Some(error) if UNREADABLE.iter().any(|code| error.starts_with(code)) => {
-                Setback::Wrong("the client could not interpret a reply".into())
+                PassFailure::Wrong("the client could not interpret a reply".into())
             }
-            _ => Setback::Inconclusive,
+            _ => PassFailure::Inconclusive,
         }
     }
 
@@ -150,7 +150,7 @@ impl Pass<'_> {
         let mut text = why.to_owned();
         for Completion { op, outcome, result, error, .. } in &self.transcript {
             let reply = match (outcome, error) {
-                (Outcome::Ok, _) if op.f.reads() => format!("ok {result}"),
+                (Outcome::Ok, _) if op.f.is_read() => format!("ok {result}"),
                 (Outcome::Ok, _) => "ok".to_owned(),
                 (Outcome::Fail, error) => format!("fail {}", error.as_deref().unwrap_or_default().escape_debug()),
                 (Outcome::Info, error) => format!("info {}", error.as_deref().unwrap_or_default().escape_debug()),

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use duress_core::history::EventKind;
-use duress_deploy_api::{Backend, HostSpec, Options};
+use duress_deploy_api::{Backend, DeployOptions, HostSpec};
 use duress_lifecycle::{Lifecycle, Profile, header};
 use duress_workload_api::Generator;
 use tokio::sync::mpsc;
@@ -15,7 +15,7 @@ use crate::clients::Clients;
 use crate::cluster::Cluster;
 use crate::nemesis::Nemesis;
 use crate::phases::Driver;
-use crate::{Ended, Plan, Progress, Recorder, RunError, Stop, Target, capabilities, panics};
+use crate::{Progress, RealRunSummary, Recorder, RunError, RunPlan, StopSignal, Target, capabilities, panics};
 
 /// How many replies of client hosts may wait for the controller. When the queue is full, the hosts' control
 /// channels are not read until it has room.
@@ -28,34 +28,34 @@ const MAX_QUEUED_REPLIES: usize = 4096;
 /// If the backend does not support the plan, nothing is started. If the harness or the infrastructure fails, the
 /// history file holds the events so far.
 pub fn run(
-    plan: Plan,
+    plan: RunPlan,
     backend: &dyn Backend,
     target: Arc<dyn Target>,
     generator: Box<dyn Generator>,
     progress: Progress,
-    stop: Stop,
-) -> Pin<Box<dyn Future<Output = Result<Ended, RunError>> + '_>> {
+    stop: StopSignal,
+) -> Pin<Box<dyn Future<Output = Result<RealRunSummary, RunError>> + '_>> {
     // Boxed, so that crates that await the run don't compile it again.
-    Box::pin(carry_out(plan, backend, target, generator, progress, stop))
+    Box::pin(run_recorded(plan, backend, target, generator, progress, stop))
 }
 
-async fn carry_out(
-    mut plan: Plan,
+async fn run_recorded(
+    mut plan: RunPlan,
     backend: &dyn Backend,
     target: Arc<dyn Target>,
     generator: Box<dyn Generator>,
     progress: Progress,
-    stop: Stop,
-) -> Result<Ended, RunError> {
-    capabilities::check(backend, &plan.places, &plan.course.schedule, plan.course.heal_first.is_some())?;
-    let recorder = Recorder::create(&plan.directory.join("history.jsonl"), plan.onlooker.take())?;
+    stop: StopSignal,
+) -> Result<RealRunSummary, RunError> {
+    capabilities::check(backend, &plan.placement, &plan.config.schedule, plan.config.heal_first.is_some())?;
+    let recorder = Recorder::create(&plan.directory.join("history.jsonl"), plan.online_checker.take())?;
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    recorder.record(EventKind::Header(header(&plan.course, u64::try_from(now.as_millis()).unwrap_or(u64::MAX))));
+    recorder.record(EventKind::Header(header(&plan.config, u64::try_from(now.as_millis()).unwrap_or(u64::MAX))));
     let result = tokio::select! {
         // Panics are polled first, so that a run never completes after one.
         biased;
         panic = panics::next() => Err(RunError::Harness(format!("a bug in Duress ended the run: it {panic}"))),
-        result = go(&mut plan, backend, target, generator, &recorder, progress, stop) => result,
+        result = deploy_and_run(&mut plan, backend, target, generator, &recorder, progress, stop) => result,
         // Further events would be lost. The deployment ends with this process.
         () = recorder.broken() => Err(RunError::Harness("the history's writer has ended".into())),
     };
@@ -63,37 +63,37 @@ async fn carry_out(
     result
 }
 
-async fn go(
-    plan: &mut Plan,
+async fn deploy_and_run(
+    plan: &mut RunPlan,
     backend: &dyn Backend,
     target: Arc<dyn Target>,
     generator: Box<dyn Generator>,
     recorder: &Recorder,
     progress: Progress,
-    stop: Stop,
-) -> Result<Ended, RunError> {
+    stop: StopSignal,
+) -> Result<RealRunSummary, RunError> {
     let began = Instant::now();
-    let nodes = plan.course.nodes.iter().map(|name| HostSpec::node(name.as_str()));
-    let hosts: Vec<_> = nodes.chain(plan.course.clients.iter().map(|name| HostSpec::new(name.as_str()))).collect();
-    let options = Options {
-        seed: plan.course.seed.derive("fabric"),
+    let nodes = plan.config.nodes.iter().map(|name| HostSpec::node(name.as_str()));
+    let hosts: Vec<_> = nodes.chain(plan.config.clients.iter().map(|name| HostSpec::new(name.as_str()))).collect();
+    let options = DeployOptions {
+        seed: plan.config.seed.derive("fabric"),
         capture: plan.capture.clone(),
         directory: plan.directory.clone(),
-        places: plan.places.clone(),
-        disks: plan.hand.is_some() || plan.harms_disks(),
+        places: plan.placement.clone(),
+        disks: plan.control.is_some() || plan.has_disk_faults(),
     };
     let site = backend.up(&hosts, &options)?;
     let (client_frames, frames) = mpsc::channel(MAX_QUEUED_REPLIES);
-    let (waker, woken) = mpsc::unbounded_channel();
+    let (waker, wakeups) = mpsc::unbounded_channel();
     let cluster = Cluster::start(site, target, recorder.clone(), plan, client_frames, waker)?;
     let clients = Clients::new(cluster.clone(), progress.clone(), plan);
     tokio::spawn(clients.clone().listen(frames));
-    let seed = plan.course.seed.derive("nemesis");
+    let seed = plan.config.seed.derive("nemesis");
     let driver = Driver {
-        control: plan.hand.take(),
+        control: plan.control.take(),
         plan,
         backend,
-        lifecycle: Lifecycle::new(&plan.course, Profile::REAL),
+        lifecycle: Lifecycle::new(&plan.config, Profile::REAL),
         began,
         nemesis: Nemesis::new(cluster.clone(), clients.clone(), progress.clone(), seed, plan.sabotage.clone()),
         cluster: cluster.clone(),
@@ -101,18 +101,18 @@ async fn go(
         generator: Arc::new(Mutex::new(generator)),
         progress,
         stop,
-        ended: Ended::default(),
+        summary: RealRunSummary::default(),
     };
     tokio::select! {
         biased;
         // The target is not blamed for its behaviour after the infrastructure loses a host.
-        lost = a_host_is_lost(&cluster) => Err(lost),
-        ended = driver.run(woken) => ended,
+        lost = wait_for_lost_host(&cluster) => Err(lost),
+        ended = driver.run(wakeups) => ended,
     }
 }
 
 /// Waits until the site loses a host, which may never happen.
-async fn a_host_is_lost(cluster: &Cluster) -> RunError {
+async fn wait_for_lost_host(cluster: &Cluster) -> RunError {
     loop {
         if let Err(lost) = cluster.site.is_whole() {
             return lost.into();

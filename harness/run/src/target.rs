@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use duress_core::history::{Fact, NodeReport, Op, Outcome, Process, Value};
 use duress_core::seed::Seed;
-use duress_fault::HostHarm;
+use duress_fault::HostFault;
 use smol_str::SmolStr;
 use thiserror::Error;
 
@@ -25,24 +25,24 @@ pub struct ProcessPlan {
     /// For a node without a control channel: the arguments that run the current executable as the node's monitor. The
     /// monitor runs on the same host, reports for the node and is exempt from process faults. `None` if the node
     /// reports for itself.
-    pub attendant: Option<Vec<OsString>>,
+    pub monitor: Option<Vec<OsString>>,
     /// How to stop the process gracefully.
-    pub stop: Ending,
+    pub stop: GracefulStop,
 }
 
 /// How to stop a process gracefully.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Ending {
+pub struct GracefulStop {
     /// The signal to send.
     pub signal: i32,
     /// How long to wait before killing the process.
-    pub within: Duration,
+    pub timeout: Duration,
 }
 
-impl Default for Ending {
+impl Default for GracefulStop {
     /// SIGTERM, which most servers handle.
-    fn default() -> Ending {
-        Ending { signal: 15, within: Duration::from_secs(10) }
+    fn default() -> GracefulStop {
+        GracefulStop { signal: 15, timeout: Duration::from_secs(10) }
     }
 }
 
@@ -101,7 +101,7 @@ pub struct Tampered {
 
 /// The frames that announce a node's new address.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Moved {
+pub struct AddressChange {
     /// For every other node.
     pub for_nodes: Vec<u8>,
     /// For every client host.
@@ -168,13 +168,13 @@ pub trait Target: Send + Sync {
 
     /// The frames that announce a node's new address in `addresses`; `None` if addresses can't change while the cluster
     /// runs.
-    fn moved(&self, _node: usize, _addresses: &[Ipv4Addr]) -> Option<Moved> {
+    fn moved(&self, _node: usize, _addresses: &[Ipv4Addr]) -> Option<AddressChange> {
         None
     }
 
     /// The frame that makes a node tamper with its messages according to the [combined](duress_fault::tampered) faults;
     /// `None` if unsupported. `order` is the command's sequence number, and `seed` determines the forged content.
-    fn tamper(&self, _order: u64, _harms: &[HostHarm], _seed: Seed) -> Option<Vec<u8>> {
+    fn tamper(&self, _order: u64, _faults: &[HostFault], _seed: Seed) -> Option<Vec<u8>> {
         None
     }
 

@@ -15,10 +15,10 @@ use duress_core::seed::Seed;
 use duress_kv::{paxos, primary_backup, quorum};
 use duress_runtime::client::Client;
 use duress_runtime::{NodeConfig, run_node};
-use duress_target_api::client::{Outcome, Policy};
-use duress_target_api::{Asker, NodeId};
+use duress_target_api::client::{Outcome, RetryPolicy};
+use duress_target_api::{NodeId, RequestOrigin};
 
-const POLICY: Policy = Policy {
+const POLICY: RetryPolicy = RetryPolicy {
     timeout: Duration::from_secs(10),
     attempt_timeout: Duration::from_secs(5),
     max_attempts: 200,
@@ -34,7 +34,7 @@ fn main() -> ExitCode {
     }
     let mode = arguments.first().map_or("paxos", String::as_str);
     let number =
-        |position: usize, otherwise: usize| arguments.get(position).and_then(|n| n.parse().ok()).unwrap_or(otherwise);
+        |position: usize, default: usize| arguments.get(position).and_then(|n| n.parse().ok()).unwrap_or(default);
     load(mode, number(1, 3), number(2, 10), number(3, 50_000));
     ExitCode::SUCCESS
 }
@@ -79,9 +79,9 @@ fn node(arguments: &[String]) -> ExitCode {
 }
 
 /// A child process that is killed on drop.
-struct Killed(Child);
+struct KillOnDrop(Child);
 
-impl Drop for Killed {
+impl Drop for KillOnDrop {
     fn drop(&mut self) {
         // The process may have exited already.
         let _ = self.0.kill();
@@ -97,45 +97,45 @@ fn load(mode: &str, nodes: usize, clients: usize, requests: usize) {
     let (peers, http) = addresses.split_at(nodes);
     let joined = |some: &[SocketAddr]| some.iter().map(SocketAddr::to_string).collect::<Vec<_>>().join(",");
     let program = std::env::current_exe().expect("the program's own path");
-    let processes: Vec<Killed> = (0..nodes)
+    let processes: Vec<KillOnDrop> = (0..nodes)
         .map(|id| {
             let id = id.to_string();
             let mut command = Command::new(&program);
             command.args(["node", mode, &id]).arg(directory.path()).args([joined(peers), joined(http)]);
-            Killed(command.spawn().expect("a process"))
+            KillOnDrop(command.spawn().expect("a process"))
         })
         .collect();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
     runtime.block_on(async {
         let client = Arc::new(Client::new(http.to_vec(), POLICY));
-        let begun = Instant::now();
-        client.call(Asker { client: 1, sequence: 0 }, &Op::on(Function::Write, "k", "v"), NodeId(0)).await;
-        println!("{nodes} nodes of {mode} serve after {:.0?}", begun.elapsed());
+        let started = Instant::now();
+        client.call(RequestOrigin { client: 1, sequence: 0 }, &Op::on(Function::Write, "k", "v"), NodeId(0)).await;
+        println!("{nodes} nodes of {mode} serve after {:.0?}", started.elapsed());
 
-        let cpu = |process: &Killed| cpu_seconds(process.0.id());
+        let cpu = |process: &KillOnDrop| cpu_seconds(process.0.id());
         let before: Vec<f64> = processes.iter().map(cpu).collect();
         let own = cpu_seconds(std::process::id());
-        let begun = Instant::now();
+        let started = Instant::now();
         let each = requests / clients.max(1);
         let tasks: Vec<_> = (0..clients)
             .map(|index| {
                 let client = Arc::clone(&client);
-                tokio::spawn(async move { one_client(&client, index as u64, each as u64, nodes as u64).await })
+                tokio::spawn(async move { run_client(&client, index as u64, each as u64, nodes as u64).await })
             })
             .collect();
         let mut latencies = Vec::new();
-        let mut others = 0;
+        let mut failures = 0;
         for task in tasks {
             let (mine, bad) = task.await.expect("a client task");
             latencies.extend(mine);
-            others += bad;
+            failures += bad;
         }
-        let seconds = begun.elapsed().as_secs_f64();
+        let seconds = started.elapsed().as_secs_f64();
         latencies.sort_unstable();
         let at =
             |share: f64| latencies.get(((latencies.len() as f64 - 1.0) * share) as usize).copied().unwrap_or_default();
         let count = latencies.len() as f64;
-        println!("{count} ok, {others} not, {:.0} op/s", count / seconds);
+        println!("{count} ok, {failures} not, {:.0} op/s", count / seconds);
         println!("latency: median {:.0?}, 99% {:.0?}, longest {:.0?}", at(0.5), at(0.99), at(1.0));
         let after: Vec<f64> = processes.iter().map(cpu).collect();
         for (id, (before, after)) in before.iter().zip(&after).enumerate() {
@@ -145,9 +145,9 @@ fn load(mode: &str, nodes: usize, clients: usize, requests: usize) {
     });
 }
 
-async fn one_client(client: &Client, index: u64, requests: u64, nodes: u64) -> (Vec<Duration>, u64) {
+async fn run_client(client: &Client, index: u64, requests: u64, nodes: u64) -> (Vec<Duration>, u64) {
     let mut latencies = Vec::with_capacity(requests as usize);
-    let mut others = 0;
+    let mut failures = 0;
     let mut node = NodeId((index % nodes) as u16);
     for sequence in 1..=requests {
         let key = format!("k{}", Seed(index).decide(&[sequence]).below(100));
@@ -155,16 +155,16 @@ async fn one_client(client: &Client, index: u64, requests: u64, nodes: u64) -> (
             0 => Op::on(Function::Read, &*key, Value::Nil),
             _ => Op::on(Function::Write, &*key, sequence),
         };
-        let begun = Instant::now();
-        match client.call(Asker { client: 100 + index, sequence }, &op, node).await {
+        let started = Instant::now();
+        match client.call(RequestOrigin { client: 100 + index, sequence }, &op, node).await {
             Outcome::Ok { node: answered, .. } => {
                 node = answered;
-                latencies.push(begun.elapsed());
+                latencies.push(started.elapsed());
             }
-            Outcome::Failed { .. } | Outcome::Unknown { .. } => others += 1,
+            Outcome::Failed { .. } | Outcome::Unknown { .. } => failures += 1,
         }
     }
-    (latencies, others)
+    (latencies, failures)
 }
 
 /// User and system time of a process so far, all threads.

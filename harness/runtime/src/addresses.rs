@@ -8,20 +8,20 @@ use tokio::sync::watch;
 
 /// The peer addresses or the HTTP addresses of all nodes.
 #[derive(Debug)]
-pub(crate) struct Addresses(Vec<watch::Sender<SocketAddr>>);
+pub(crate) struct AddressTable(Vec<watch::Sender<SocketAddr>>);
 
-impl Addresses {
-    pub(crate) fn new(addresses: &[SocketAddr]) -> Addresses {
-        Addresses(addresses.iter().map(|address| watch::Sender::new(*address)).collect())
+impl AddressTable {
+    pub(crate) fn new(addresses: &[SocketAddr]) -> AddressTable {
+        AddressTable(addresses.iter().map(|address| watch::Sender::new(*address)).collect())
     }
 
     /// The current address of `node`, if the node exists.
-    pub(crate) fn of(&self, node: NodeId) -> Option<SocketAddr> {
+    pub(crate) fn get(&self, node: NodeId) -> Option<SocketAddr> {
         self.0.get(usize::from(node.0)).map(|address| *address.borrow())
     }
 
     /// Subscribes to changes of the address of `node`.
-    pub(crate) fn follow(&self, node: NodeId) -> Option<watch::Receiver<SocketAddr>> {
+    pub(crate) fn subscribe(&self, node: NodeId) -> Option<watch::Receiver<SocketAddr>> {
         self.0.get(usize::from(node.0)).map(watch::Sender::subscribe)
     }
 

@@ -8,21 +8,21 @@ use std::time::Duration;
 
 use axum::body::Bytes;
 use duress_core::history::Op;
-use duress_target_api::client::{Action, Call, Event, Outcome, Policy};
-use duress_target_api::{Asker, NodeId, Reply};
+use duress_target_api::client::{Action, Call, Event, Outcome, RetryPolicy};
+use duress_target_api::{NodeId, Reply, RequestOrigin};
 use http_body_util::Full;
 use hyper::header::{CONTENT_TYPE, HeaderValue};
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
 use crate::checksum;
-use crate::server::Server;
+use crate::server::HttpPool;
 
 /// The body of `POST /ask`.
 #[derive(Serialize)]
-struct Question<'a> {
+struct RequestBody<'a> {
     #[serde(flatten)]
-    who: Asker,
+    origin: RequestOrigin,
     op: &'a Op,
 }
 
@@ -32,29 +32,29 @@ struct Question<'a> {
 /// Requires a tokio runtime with time and IO enabled.
 #[derive(Debug)]
 pub struct Client {
-    nodes: Vec<Server>,
-    policy: Policy,
+    nodes: Vec<HttpPool>,
+    policy: RetryPolicy,
     started: Instant,
 }
 
 impl Client {
     /// A client of the nodes whose HTTP addresses are `nodes`, in the order of their ids.
-    pub fn new(nodes: Vec<SocketAddr>, policy: Policy) -> Client {
-        Client { nodes: nodes.into_iter().map(Server::new).collect(), policy, started: Instant::now() }
+    pub fn new(nodes: Vec<SocketAddr>, policy: RetryPolicy) -> Client {
+        Client { nodes: nodes.into_iter().map(HttpPool::new).collect(), policy, started: Instant::now() }
     }
 
     /// Updates the address of `node`. Requests in flight to the old address are not redirected.
-    pub fn moved(&self, node: NodeId, address: SocketAddr) {
+    pub fn set_address(&self, node: NodeId, address: SocketAddr) {
         if let Some(node) = self.nodes.get(usize::from(node.0)) {
-            node.moved(address);
+            node.set_address(address);
         }
     }
 
     /// Makes one call, starting at node `first`. Returns within the policy's timeout.
-    pub async fn call(&self, who: Asker, op: &Op, first: NodeId) -> Outcome<Reply> {
+    pub async fn call(&self, origin: RequestOrigin, op: &Op, first: NodeId) -> Outcome<Reply> {
         let count = u16::try_from(self.nodes.len()).unwrap_or(u16::MAX);
         let first = if first.0 < count { first } else { NodeId(0) };
-        let Ok(body) = serde_json::to_vec(&Question { who, op }) else {
+        let Ok(body) = serde_json::to_vec(&RequestBody { origin, op }) else {
             // A request consists of numbers and text, which JSON has; nothing was sent.
             return Outcome::Failed { answer: None };
         };
@@ -68,7 +68,7 @@ impl Client {
                     Event::Paused
                 }
                 Action::Send { to, within } => match self.nodes.get(usize::from(to.0)) {
-                    Some(node) => ask(node, &body, within).await,
+                    Some(node) => send_request(node, &body, within).await,
                     None => Event::NotSent,
                 },
             };
@@ -78,16 +78,16 @@ impl Client {
 }
 
 /// Sends one request and waits for the response. A truncated, corrupt or foreign response counts as no response.
-async fn ask(node: &Server, body: &Bytes, within: Duration) -> Event<Reply> {
+async fn send_request(node: &HttpPool, body: &Bytes, timeout: Duration) -> Event<Reply> {
     let request = || {
         let mut request = hyper::Request::post("/ask").body(Full::new(body.clone())).unwrap_or_default();
         request.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
-        request.headers_mut().insert(checksum::CHECKSUM, checksum::of(body));
+        request.headers_mut().insert(checksum::CHECKSUM, checksum::compute(body));
         request
     };
     let read = |head: &hyper::http::response::Parts, body: &Bytes| {
         let good = head.status == hyper::StatusCode::OK && checksum::matches(&head.headers, body);
         if good { serde_json::from_slice(body).ok() } else { None }
     };
-    node.ask(request, within, read).await
+    node.send(request, timeout, read).await
 }

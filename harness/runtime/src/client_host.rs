@@ -14,9 +14,9 @@ use std::os::unix::net::UnixStream;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use duress_core::history::Op;
-use duress_target_api::client::{self as machine, Policy};
-use duress_target_api::{Asker, Ended, NodeId, Reply};
-use duress_workload_api::client::{Begin, ClientMachine, Leases, Write};
+use duress_target_api::client::{self as machine, RetryPolicy};
+use duress_target_api::{CallCompletion, NodeId, Reply, RequestOrigin};
+use duress_workload_api::client::{ClientAction, ClientMachine, Leases, ResourceWrite};
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 use thiserror::Error;
@@ -32,7 +32,7 @@ use crate::control::{self, FrameError};
 const MAX_IN_PROGRESS: usize = 4096;
 
 /// Maximum number of completions queued for the controller.
-const QUEUE: usize = 4096;
+const QUEUE_CAPACITY: usize = 4096;
 
 /// The configuration of a client host.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -40,7 +40,7 @@ pub struct ClientHostConfig {
     /// The HTTP address of every node, in the order of their ids.
     pub nodes: Vec<SocketAddr>,
     /// The timeout and retry policy.
-    pub policy: Policy,
+    pub policy: RetryPolicy,
 }
 
 /// A message from the controller to a client host. The controller assigns the ID `call`, and the completion echoes it.
@@ -51,7 +51,7 @@ pub enum Command {
         /// The call ID.
         call: u64,
         /// The client ID and sequence number.
-        who: Asker,
+        origin: RequestOrigin,
         /// The operation.
         op: Op,
         /// The node to try first.
@@ -105,9 +105,9 @@ impl From<machine::Outcome<Reply>> for CallOutcome {
     }
 }
 
-impl From<CallOutcome> for Ended {
-    fn from(outcome: CallOutcome) -> Ended {
-        Ended::from(match outcome {
+impl From<CallOutcome> for CallCompletion {
+    fn from(outcome: CallOutcome) -> CallCompletion {
+        CallCompletion::from(match outcome {
             CallOutcome::Ok { reply: answer, node } => machine::Outcome::Ok { answer, node },
             CallOutcome::Failed { reply: answer } => machine::Outcome::Failed { answer },
             CallOutcome::Unknown { reply: answer } => machine::Outcome::Unknown { answer },
@@ -168,32 +168,45 @@ pub enum ClientHostError {
 }
 
 /// The client through which a client host sends operations to a target.
-pub trait Asks: fmt::Debug + Send + Sync + 'static {
+pub trait TargetClient: fmt::Debug + Send + Sync + 'static {
     /// Executes one operation at node `first`. A client that fails over may then try other nodes. The future must
     /// complete.
-    fn ask(&self, who: Asker, op: &Op, first: NodeId) -> impl Future<Output = machine::Outcome<Reply>> + Send;
+    fn invoke(
+        &self,
+        origin: RequestOrigin,
+        op: &Op,
+        first: NodeId,
+    ) -> impl Future<Output = machine::Outcome<Reply>> + Send;
 
     /// Updates the address of `node`.
-    fn moved(&self, node: NodeId, address: SocketAddr);
+    fn set_address(&self, node: NodeId, address: SocketAddr);
 }
 
-impl Asks for Client {
-    fn ask(&self, who: Asker, op: &Op, first: NodeId) -> impl Future<Output = machine::Outcome<Reply>> + Send {
-        self.call(who, op, first)
+impl TargetClient for Client {
+    fn invoke(
+        &self,
+        origin: RequestOrigin,
+        op: &Op,
+        first: NodeId,
+    ) -> impl Future<Output = machine::Outcome<Reply>> + Send {
+        self.call(origin, op, first)
     }
 
-    fn moved(&self, node: NodeId, address: SocketAddr) {
-        Client::moved(self, node, address);
+    fn set_address(&self, node: NodeId, address: SocketAddr) {
+        Client::set_address(self, node, address);
     }
 }
 
 /// Runs a client host until the controller closes the control channel. Blocks.
 pub fn run_client_host(config: ClientHostConfig, control: UnixStream) -> Result<(), ClientHostError> {
-    run_client_host_of(|| Client::new(config.nodes, config.policy), control)
+    run_client_host_with(|| Client::new(config.nodes, config.policy), control)
 }
 
 /// Like [`run_client_host`], with a custom client, which is constructed inside the tokio runtime.
-pub fn run_client_host_of<C: Asks>(client: impl FnOnce() -> C, control: UnixStream) -> Result<(), ClientHostError> {
+pub fn run_client_host_with<C: TargetClient>(
+    client: impl FnOnce() -> C,
+    control: UnixStream,
+) -> Result<(), ClientHostError> {
     let system = |action| move |source| ClientHostError::System { action, source };
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(system("start a runtime"))?;
@@ -204,9 +217,9 @@ pub fn run_client_host_of<C: Asks>(client: impl FnOnce() -> C, control: UnixStre
     })
 }
 
-async fn run<C: Asks>(client: C, stream: tokio::net::UnixStream) -> Result<(), ClientHostError> {
+async fn run<C: TargetClient>(client: C, stream: tokio::net::UnixStream) -> Result<(), ClientHostError> {
     let (reading, mut writing) = stream.into_split();
-    let (completions, mut queue) = mpsc::channel::<Completion>(QUEUE);
+    let (completions, mut queue) = mpsc::channel::<Completion>(QUEUE_CAPACITY);
     let writer = async move {
         let mut batch = Vec::new();
         let mut frames = Vec::new();
@@ -219,33 +232,33 @@ async fn run<C: Asks>(client: C, stream: tokio::net::UnixStream) -> Result<(), C
         }
         Ok(())
     };
-    let host = Arc::new(Host { client, machine: Mutex::default(), writes: Mutex::default(), completions });
-    let places = Arc::new(Semaphore::new(MAX_IN_PROGRESS));
+    let host = Arc::new(ClientHostState { client, machine: Mutex::default(), writes: Mutex::default(), completions });
+    let permits = Arc::new(Semaphore::new(MAX_IN_PROGRESS));
     let reader = async move {
         let mut commands = control::reader(reading);
         while let Some(command) = commands.next::<Command>().await? {
             // This response completes an access, so it must never wait for a permit that an access holds.
             if let Command::ResourceAnswer { call, refused } = command {
-                host.resource_answered(call, refused).await;
+                host.on_resource_response(call, refused).await;
                 continue;
             }
             if let Command::Moved { node, address } = command {
-                host.client.moved(node, address);
+                host.client.set_address(node, address);
                 continue;
             }
-            let Ok(place) = Arc::clone(&places).acquire_owned().await else { break };
+            let Ok(permit) = Arc::clone(&permits).acquire_owned().await else { break };
             let host = Arc::clone(&host);
             tokio::spawn(async move {
-                host.carry_out(command).await;
-                drop(place);
+                host.execute(command).await;
+                drop(permit);
             });
         }
         Ok(())
     };
     // When the controller closes the channel, the process exits and abandons the calls in flight.
     tokio::select! {
-        end = reader => end,
-        end = writer => end,
+        result = reader => result,
+        result = writer => result,
     }
 }
 
@@ -258,12 +271,12 @@ fn encode(completion: Completion, frames: &mut Vec<u8>) -> Result<(), FrameError
             let Completion::Called { call, .. } = completion else { return Ok(()) };
             control::encode_into(&Completion::Called { call, outcome: CallOutcome::Unknown { reply: None } }, frames)
         }
-        end => end,
+        result => result,
     }
 }
 
 #[derive(Debug)]
-struct Host<C> {
+struct ClientHostState<C> {
     client: C,
     machine: Mutex<Leases>,
     /// The IDs of the calls that are waiting for the resource.
@@ -275,46 +288,46 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl<C: Asks> Host<C> {
-    async fn say(&self, completion: Completion) {
+impl<C: TargetClient> ClientHostState<C> {
+    async fn send(&self, completion: Completion) {
         // If the writer has stopped, the process is about to exit.
         let _ = self.completions.send(completion).await;
     }
 
-    async fn resource_answered(&self, call: u64, refused: Option<SmolStr>) {
+    async fn on_resource_response(&self, call: u64, refused: Option<SmolStr>) {
         if lock(&self.writes).remove(&call) {
-            self.say(Completion::Written { call, refused }).await;
+            self.send(Completion::Written { call, refused }).await;
         }
     }
 
-    async fn carry_out(&self, command: Command) {
+    async fn execute(&self, command: Command) {
         match command {
-            Command::Perform { call, who, op, first } => self.perform(call, who, &op, first).await,
-            Command::ResourceAnswer { call, refused } => self.resource_answered(call, refused).await,
-            Command::Moved { node, address } => self.client.moved(node, address),
+            Command::Perform { call, origin, op, first } => self.perform(call, origin, &op, first).await,
+            Command::ResourceAnswer { call, refused } => self.on_resource_response(call, refused).await,
+            Command::Moved { node, address } => self.client.set_address(node, address),
         }
     }
 
-    async fn perform(&self, call: u64, who: Asker, op: &Op, first: NodeId) {
+    async fn perform(&self, call: u64, origin: RequestOrigin, op: &Op, first: NodeId) {
         let sent = clock::monotonic();
         let begin = lock(&self.machine).begin(op, sent);
         match begin {
-            Begin::Refuse(error) => self.say(Completion::Refused { call, error: error.into() }).await,
-            Begin::Ask => {
-                let outcome = CallOutcome::from(self.client.ask(who, op, first).await);
-                let Ended { outcome: ended, result, .. } = outcome.clone().into();
+            ClientAction::Refuse(error) => self.send(Completion::Refused { call, error: error.into() }).await,
+            ClientAction::Ask => {
+                let outcome = CallOutcome::from(self.client.invoke(origin, op, first).await);
+                let CallCompletion { outcome: ended, result, .. } = outcome.clone().into();
                 lock(&self.machine).learn(op, ended, &result, sent);
-                self.say(Completion::Called { call, outcome }).await;
+                self.send(Completion::Called { call, outcome }).await;
             }
-            Begin::Work(work) => {
+            ClientAction::Work(work) => {
                 tokio::time::sleep(work).await;
                 // The lease is deliberately not checked again: fencing tokens exist to protect against this mistake.
                 let write = lock(&self.machine).worked(op);
-                let Some(Write { lock: name, token }) = write else {
-                    return self.say(Completion::Refused { call, error: "nothing-to-write".into() }).await;
+                let Some(ResourceWrite { lock: name, token }) = write else {
+                    return self.send(Completion::Refused { call, error: "nothing-to-write".into() }).await;
                 };
                 lock(&self.writes).insert(call);
-                self.say(Completion::Write { call, lock: name, token }).await;
+                self.send(Completion::Write { call, lock: name, token }).await;
             }
         }
     }

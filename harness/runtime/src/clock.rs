@@ -5,13 +5,13 @@
 use std::io;
 use std::time::Duration;
 
-use duress_target_api::Reading;
+use duress_target_api::ClockReading;
 use nix::sys::time::TimeSpec;
 use nix::time::{ClockId, clock_gettime};
 
 /// Reads `CLOCK_REALTIME` and `CLOCK_MONOTONIC`.
-pub(crate) fn now() -> Reading {
-    Reading { wall: read(ClockId::CLOCK_REALTIME), monotonic: monotonic() }
+pub(crate) fn now() -> ClockReading {
+    ClockReading { wall: read(ClockId::CLOCK_REALTIME), monotonic: monotonic() }
 }
 
 /// Reads `CLOCK_MONOTONIC`.

@@ -1,7 +1,7 @@
 //! The out-of-band control channel between a controller and the processes that it started.
 //!
 //! The channel is an inherited Unix stream socket, so network faults never hide an observation. Each frame is a
-//! little-endian `u32` length followed by a postcard payload. A node sends [`Report`] and receives [`Order`]. A client
+//! little-endian `u32` length followed by a postcard payload. A node sends [`RuntimeMessage`] and receives [`NodeCommand`]. A client
 //! host uses the types in [`client_host`](crate::client_host).
 
 use std::io::Read;
@@ -14,14 +14,14 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 
-pub use crate::frame::{FrameError, Reader};
+pub use crate::frame::{FrameError, FrameReader};
 
 /// Maximum frame size, in bytes. The largest message is the final read of a set after a long run.
 pub const MAX_FRAME: usize = 16 << 20;
 
 /// A message from a node to its controller.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Report {
+pub enum RuntimeMessage {
     /// The node has recovered and is listening for peers and HTTP clients.
     Ready,
     /// An observation emitted by the state machine.
@@ -42,7 +42,7 @@ pub enum Report {
         /// Bytes sent in this incarnation.
         bytes: u64,
     },
-    /// Acknowledges [`Order::Tamper`].
+    /// Acknowledges [`NodeCommand::Tamper`].
     Tampered {
         /// The ID of the acknowledged command.
         order: u64,
@@ -51,7 +51,7 @@ pub enum Report {
         /// Messages delayed in this incarnation.
         stalled: u64,
     },
-    /// Requests that another node be fenced. The controller confirms with [`Order::Fenced`].
+    /// Requests that another node be fenced. The controller confirms with [`NodeCommand::Fenced`].
     Fence {
         /// The node to fence.
         node: NodeId,
@@ -60,7 +60,7 @@ pub enum Report {
 
 /// A command from the controller to a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Order {
+pub enum NodeCommand {
     /// A node has been fenced and is confirmed dead.
     Fenced {
         /// The fenced node.
@@ -75,7 +75,7 @@ pub enum Order {
         /// The new HTTP address.
         http: SocketAddr,
     },
-    /// Configures message tampering. Acknowledged by [`Report::Tampered`].
+    /// Configures message tampering. Acknowledged by [`RuntimeMessage::Tampered`].
     Tamper {
         /// The ID of this command.
         order: u64,
@@ -84,7 +84,7 @@ pub enum Order {
         /// The seed for forged messages.
         seed: u64,
     },
-    /// Send a [`Report::Status`].
+    /// Send a [`RuntimeMessage::Status`].
     GetStatus,
     /// Shut down gracefully.
     Shutdown,
@@ -108,8 +108,8 @@ pub fn decode<T: DeserializeOwned>(payload: &[u8]) -> Result<T, FrameError> {
 }
 
 /// Reads the frames of an asynchronous stream.
-pub fn reader<S: AsyncRead + Unpin>(stream: S) -> Reader<S> {
-    Reader::new(stream, MAX_FRAME)
+pub fn reader<S: AsyncRead + Unpin>(stream: S) -> FrameReader<S> {
+    FrameReader::new(stream, MAX_FRAME)
 }
 
 /// Writes one frame to an asynchronous stream. Not cancel-safe.
@@ -125,7 +125,7 @@ pub fn read_blocking<T: DeserializeOwned>(stream: &mut impl Read) -> Result<Opti
     while filled < header.len() {
         match stream.read(&mut header[filled..]) {
             Ok(0) if filled == 0 => return Ok(None),
-            Ok(0) => return Err(FrameError::Cut),
+            Ok(0) => return Err(FrameError::Truncated),
             Ok(n) => filled += n,
             Err(error) if error.kind() == std::io::ErrorKind::Interrupted => {}
             Err(error) => return Err(error.into()),
@@ -137,7 +137,7 @@ pub fn read_blocking<T: DeserializeOwned>(stream: &mut impl Read) -> Result<Opti
     }
     let mut payload = Vec::new();
     if stream.take(length as u64).read_to_end(&mut payload)? < length {
-        return Err(FrameError::Cut);
+        return Err(FrameError::Truncated);
     }
     decode(&payload).map(Some)
 }
@@ -150,10 +150,10 @@ mod tests {
     #[test]
     fn blocking_and_buffered_readers_agree() {
         let reports = [
-            Report::Ready,
-            Report::Fence { node: NodeId(3) },
-            Report::Observation(Observation::Committed { index: 64, digest: u64::MAX }),
-            Report::Status {
+            RuntimeMessage::Ready,
+            RuntimeMessage::Fence { node: NodeId(3) },
+            RuntimeMessage::Observation(Observation::Committed { index: 64, digest: u64::MAX }),
+            RuntimeMessage::Status {
                 status: Status { role: Role::Leader, term: 7, leader: Some(NodeId(0)), commit_index: 9, digest: 1 },
                 wall: Duration::new(1_700_000_000, 1),
                 monotonic: Duration::from_millis(5),
@@ -164,11 +164,11 @@ mod tests {
         let mut buffered = reader(&bytes[..]);
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         for report in &reports {
-            assert_eq!(read_blocking::<Report>(&mut blocking).unwrap().as_ref(), Some(report));
-            assert_eq!(runtime.block_on(buffered.next::<Report>()).unwrap().as_ref(), Some(report));
+            assert_eq!(read_blocking::<RuntimeMessage>(&mut blocking).unwrap().as_ref(), Some(report));
+            assert_eq!(runtime.block_on(buffered.next::<RuntimeMessage>()).unwrap().as_ref(), Some(report));
         }
-        assert!(read_blocking::<Report>(&mut blocking).unwrap().is_none());
-        assert!(matches!(read_blocking::<Report>(&mut &bytes[..3]), Err(FrameError::Cut)));
-        assert!(matches!(read_blocking::<Order>(&mut &bytes[..1]), Err(FrameError::Cut)));
+        assert!(read_blocking::<RuntimeMessage>(&mut blocking).unwrap().is_none());
+        assert!(matches!(read_blocking::<RuntimeMessage>(&mut &bytes[..3]), Err(FrameError::Truncated)));
+        assert!(matches!(read_blocking::<NodeCommand>(&mut &bytes[..1]), Err(FrameError::Truncated)));
     }
 }

@@ -16,7 +16,7 @@ use crate::log::{Log, LogError};
 
 /// An operation for the disk thread. Tasks run in order.
 #[derive(Debug)]
-pub(crate) enum Task {
+pub(crate) enum DiskTask {
     /// Append a record.
     Append(Box<dyn Encode>),
     /// Replace the log.
@@ -27,7 +27,7 @@ pub(crate) enum Task {
 
 /// The progress of the disk thread.
 #[derive(Clone, Debug)]
-pub(crate) enum Progress {
+pub(crate) enum DiskProgress {
     /// The number of durable writes in this incarnation.
     Durable(u64),
     /// A write or a sync failed; the thread has ended and nothing more is durable.
@@ -36,65 +36,65 @@ pub(crate) enum Progress {
 
 /// A handle to the disk thread.
 #[derive(Debug)]
-pub(crate) struct Disk {
-    shared: Arc<Shared>,
+pub(crate) struct DiskThread {
+    shared: Arc<DiskThreadState>,
     /// Tasks buffered since the last [`submit`](Self::submit).
-    gathered: Vec<Task>,
+    buffered: Vec<DiskTask>,
     thread: Option<JoinHandle<()>>,
 }
 
 #[derive(Debug)]
-struct Shared {
-    queue: Mutex<Queue>,
+struct DiskThreadState {
+    queue: Mutex<DiskQueue>,
     wake: Condvar,
     /// Tasks queued or in progress.
     backlog: AtomicUsize,
 }
 
 #[derive(Debug)]
-struct Queue {
-    tasks: Vec<Task>,
+struct DiskQueue {
+    tasks: Vec<DiskTask>,
     closed: bool,
 }
 
-impl Shared {
-    fn queue(&self) -> MutexGuard<'_, Queue> {
+impl DiskThreadState {
+    fn queue(&self) -> MutexGuard<'_, DiskQueue> {
         // Nothing that holds the lock can panic half-way through a change.
         self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Disk {
+impl DiskThread {
     /// Starts the thread. The receiver reports durable progress and failures.
-    pub(crate) fn start(log: Log) -> std::io::Result<(Disk, watch::Receiver<Progress>)> {
-        let queue = Mutex::new(Queue { tasks: Vec::new(), closed: false });
-        let shared = Arc::new(Shared { queue, wake: Condvar::new(), backlog: AtomicUsize::new(0) });
-        let (progress, watching) = watch::channel(Progress::Durable(0));
-        let theirs = Arc::clone(&shared);
+    pub(crate) fn start(log: Log) -> std::io::Result<(DiskThread, watch::Receiver<DiskProgress>)> {
+        let queue = Mutex::new(DiskQueue { tasks: Vec::new(), closed: false });
+        let shared = Arc::new(DiskThreadState { queue, wake: Condvar::new(), backlog: AtomicUsize::new(0) });
+        let (progress, receiver) = watch::channel(DiskProgress::Durable(0));
+        let thread_state = Arc::clone(&shared);
         let thread = thread::Builder::new().name("disk".into()).spawn(move || {
-            if let Err(error) = run(log, &theirs, &progress) {
-                progress.send_replace(Progress::Failed(Arc::new(error)));
+            if let Err(error) = run(log, &thread_state, &progress) {
+                progress.send_replace(DiskProgress::Failed(Arc::new(error)));
             }
         })?;
-        Ok((Disk { shared, gathered: Vec::new(), thread: Some(thread) }, watching))
+        Ok((DiskThread { shared, buffered: Vec::new(), thread: Some(thread) }, receiver))
     }
 
     /// Buffers a task until the next [`submit`](Self::submit).
-    pub(crate) fn push(&mut self, task: Task) {
-        self.gathered.push(task);
+    pub(crate) fn push(&mut self, task: DiskTask) {
+        self.buffered.push(task);
     }
 
     /// Passes the buffered tasks to the thread.
-    pub(crate) fn kick(&mut self) {
-        if self.gathered.is_empty() {
+    pub(crate) fn submit(&mut self) {
+        if self.buffered.is_empty() {
             return;
         }
-        self.shared.backlog.fetch_add(self.gathered.len(), Ordering::Relaxed);
+        self.shared.backlog.fetch_add(self.buffered.len(), Ordering::Relaxed);
         let mut queue = self.shared.queue();
         if queue.tasks.is_empty() {
-            mem::swap(&mut queue.tasks, &mut self.gathered);
+            mem::swap(&mut queue.tasks, &mut self.buffered);
         } else {
-            queue.tasks.append(&mut self.gathered);
+            queue.tasks.append(&mut self.buffered);
         }
         drop(queue);
         self.shared.wake.notify_one();
@@ -102,11 +102,11 @@ impl Disk {
 
     /// The number of pending or running tasks, used for backpressure.
     pub(crate) fn backlog(&self) -> usize {
-        self.shared.backlog.load(Ordering::Relaxed) + self.gathered.len()
+        self.shared.backlog.load(Ordering::Relaxed) + self.buffered.len()
     }
 }
 
-impl Drop for Disk {
+impl Drop for DiskThread {
     /// Waits for the thread to finish the submitted tasks and exit.
     fn drop(&mut self) {
         self.shared.queue().closed = true;
@@ -118,8 +118,8 @@ impl Drop for Disk {
     }
 }
 
-fn run(mut log: Log, shared: &Shared, progress: &watch::Sender<Progress>) -> Result<(), LogError> {
-    let mut tasks: Vec<Task> = Vec::new();
+fn run(mut log: Log, shared: &DiskThreadState, progress: &watch::Sender<DiskProgress>) -> Result<(), LogError> {
+    let mut tasks: Vec<DiskTask> = Vec::new();
     let mut position = 0;
     loop {
         let mut queue = shared.queue();
@@ -135,20 +135,20 @@ fn run(mut log: Log, shared: &Shared, progress: &watch::Sender<Progress>) -> Res
         let mut sync = false;
         for task in tasks.drain(..) {
             match task {
-                Task::Append(record) => {
+                DiskTask::Append(record) => {
                     log.append(&*record)?;
                     position += 1;
                 }
-                Task::Rewrite(records) => {
+                DiskTask::Rewrite(records) => {
                     log.rewrite(&records.iter().map(|record| &**record).collect::<Vec<_>>())?;
                     position += 1;
                 }
-                Task::Sync => sync = true,
+                DiskTask::Sync => sync = true,
             }
         }
         if sync {
             log.sync()?;
-            progress.send_replace(Progress::Durable(position));
+            progress.send_replace(DiskProgress::Durable(position));
         } else {
             log.write()?;
         }
@@ -161,17 +161,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn writes_are_reported_durable_and_are() {
+    fn writes_reported_durable_survive_reopening() {
         let directory = tempfile::tempdir().unwrap();
         let (log, _) = Log::open::<u32>(directory.path()).unwrap();
-        let (mut disk, mut progress) = Disk::start(log).unwrap();
+        let (mut disk, mut progress) = DiskThread::start(log).unwrap();
         for record in 0..500_u32 {
-            disk.push(Task::Append(Box::new(record)));
-            disk.push(Task::Sync);
-            disk.kick();
+            disk.push(DiskTask::Append(Box::new(record)));
+            disk.push(DiskTask::Sync);
+            disk.submit();
         }
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
-        let end = runtime.block_on(progress.wait_for(|progress| matches!(progress, Progress::Durable(500))));
+        let end = runtime.block_on(progress.wait_for(|progress| matches!(progress, DiskProgress::Durable(500))));
         assert!(end.is_ok());
         drop(end);
         drop(disk);

@@ -10,21 +10,21 @@ use std::time::Duration;
 
 use duress_core::history::Op;
 use duress_core::seed::Seed;
-use duress_target_api::{Asker, NodeId, Reading, Reply, RequestId, Status, Tamper};
+use duress_target_api::{ClockReading, NodeId, Reply, RequestId, RequestOrigin, Status, Tamper};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, MissedTickBehavior};
 use tracing::warn;
 
 use crate::NodeError;
 use crate::clock;
-use crate::control::Report;
-use crate::disk::Progress;
-use crate::erased::{Event, Member};
-use crate::outputs::{Outputs, Waiting};
-use crate::transport::Received;
+use crate::control::RuntimeMessage;
+use crate::disk::DiskProgress;
+use crate::erased::{DynMachine, ErasedInput};
+use crate::outputs::{EffectSinks, PendingReply};
+use crate::transport::ReceivedBatch;
 
 /// Maximum number of inputs of each kind per round, so that no kind starves another.
-const ROUND: usize = 256;
+const MAX_BATCH: usize = 256;
 
 /// The disk backlog at which the driver stops accepting messages and requests.
 const MAX_BACKLOG: usize = 16 << 10;
@@ -36,26 +36,26 @@ const MAX_PENDING: usize = 16 << 10;
 pub(crate) const STATUS_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The number of status ticks between two reports of the traffic counters.
-const COUNTED_EVERY: u64 = 5;
+const TICKS_PER_TRAFFIC_REPORT: u64 = 5;
 
 /// A client request and its reply channel. The reply is `None` if the machine does not support the operation.
 #[derive(Debug)]
-pub(crate) struct Call {
-    pub(crate) who: Asker,
+pub(crate) struct IncomingCall {
+    pub(crate) origin: RequestOrigin,
     pub(crate) op: Op,
     pub(crate) reply: oneshot::Sender<Option<Reply>>,
 }
 
 /// A node's status, timestamped with the node's clocks.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Snapshot {
+pub(crate) struct StatusSnapshot {
     pub(crate) status: Status,
-    pub(crate) reading: Reading,
+    pub(crate) reading: ClockReading,
 }
 
 /// A command to the driver from the controller or the HTTP server.
 #[derive(Debug)]
-pub(crate) enum Wish {
+pub(crate) enum DriverCommand {
     /// Another node has been fenced.
     Fenced(NodeId),
     /// Report the status to the controller.
@@ -63,98 +63,98 @@ pub(crate) enum Wish {
     /// Configure message tampering and acknowledge the command.
     Tamper { order: u64, tamper: Tamper, seed: Seed },
     /// Send the status on this channel.
-    Status(oneshot::Sender<Snapshot>),
+    Status(oneshot::Sender<StatusSnapshot>),
     /// Stop the event loop.
     Shutdown,
 }
 
 /// The driver's input channels.
 #[derive(Debug)]
-pub(crate) struct Inputs {
-    pub(crate) received: mpsc::Receiver<Received>,
-    pub(crate) calls: mpsc::Receiver<Call>,
-    pub(crate) wishes: mpsc::Receiver<Wish>,
-    pub(crate) progress: watch::Receiver<Progress>,
+pub(crate) struct DriverInputs {
+    pub(crate) received: mpsc::Receiver<ReceivedBatch>,
+    pub(crate) calls: mpsc::Receiver<IncomingCall>,
+    pub(crate) commands: mpsc::Receiver<DriverCommand>,
+    pub(crate) progress: watch::Receiver<DiskProgress>,
 }
 
 pub(crate) struct Driver {
-    member: Box<dyn Member>,
+    machine: Box<dyn DynMachine>,
     requests: u64,
-    out: Outputs,
+    out: EffectSinks,
     ticks: u64,
     shutdown: bool,
 }
 
 impl Driver {
     /// Starts a machine that has already recovered its log.
-    pub(crate) fn start(member: Box<dyn Member>, out: Outputs) -> Driver {
-        let mut driver = Driver { member, requests: 0, out, ticks: 0, shutdown: false };
-        driver.step(Event::Started);
+    pub(crate) fn start(machine: Box<dyn DynMachine>, out: EffectSinks) -> Driver {
+        let mut driver = Driver { machine, requests: 0, out, ticks: 0, shutdown: false };
+        driver.step(ErasedInput::Started);
         driver.finish_round();
-        driver.out.report(Report::Ready);
+        driver.out.report(RuntimeMessage::Ready);
         driver.report_status();
         driver
     }
 
     /// Runs until shutdown or a disk failure.
-    pub(crate) async fn run(mut self, mut inputs: Inputs) -> Result<(), NodeError> {
+    pub(crate) async fn run(mut self, mut inputs: DriverInputs) -> Result<(), NodeError> {
         let mut tick = tokio::time::interval(STATUS_INTERVAL);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let alarm = tokio::time::sleep(Duration::ZERO);
         tokio::pin!(alarm);
         let mut alarm_at = None;
         while !self.shutdown {
-            if self.member.next_timer() != alarm_at {
-                alarm_at = self.member.next_timer();
+            if self.machine.next_timer() != alarm_at {
+                alarm_at = self.machine.next_timer();
                 if let Some(deadline) = alarm_at {
                     alarm.as_mut().reset(Instant::now() + deadline.saturating_sub(clock::monotonic()));
                 }
             }
-            let room = self.out.disk.backlog() < MAX_BACKLOG;
+            let has_capacity = self.out.disk.backlog() < MAX_BACKLOG;
             tokio::select! {
                 biased;
                 changed = inputs.progress.changed() => {
-                    changed.map_err(|_| disk_ended(&inputs.progress))?;
-                    self.durable(&mut inputs.progress)?;
+                    changed.map_err(|_| disk_error(&inputs.progress))?;
+                    self.on_disk_progress(&mut inputs.progress)?;
                 }
-                Some(command) = inputs.wishes.recv() => self.on_command(command),
-                Some(received) = inputs.received.recv(), if room => self.received(received),
-                Some(call) = inputs.calls.recv(), if room && self.out.waiting.len() < MAX_PENDING => self.call(call),
+                Some(command) = inputs.commands.recv() => self.on_command(command),
+                Some(received) = inputs.received.recv(), if has_capacity => self.received(received),
+                Some(call) = inputs.calls.recv(), if has_capacity && self.out.waiting.len() < MAX_PENDING => self.call(call),
                 // The next iteration rearms the alarm if it fired early by the node's clock.
                 () = &mut alarm, if alarm_at.is_some() => alarm_at = None,
                 _ = tick.tick() => self.tick(),
             }
-            self.take_what_is_there(&mut inputs)?;
+            self.drain_ready_inputs(&mut inputs)?;
             self.finish_round();
         }
         Ok(())
     }
 
     /// Handles a bounded batch of inputs that are already available.
-    fn take_what_is_there(&mut self, inputs: &mut Inputs) -> Result<(), NodeError> {
-        if inputs.progress.has_changed().map_err(|_| disk_ended(&inputs.progress))? {
-            self.durable(&mut inputs.progress)?;
+    fn drain_ready_inputs(&mut self, inputs: &mut DriverInputs) -> Result<(), NodeError> {
+        if inputs.progress.has_changed().map_err(|_| disk_error(&inputs.progress))? {
+            self.on_disk_progress(&mut inputs.progress)?;
         }
-        for _ in 0..ROUND {
-            let Ok(command) = inputs.wishes.try_recv() else { break };
+        for _ in 0..MAX_BATCH {
+            let Ok(command) = inputs.commands.try_recv() else { break };
             self.on_command(command);
         }
-        for _ in 0..ROUND {
+        for _ in 0..MAX_BATCH {
             if self.out.disk.backlog() >= MAX_BACKLOG {
                 break;
             }
             let Ok(received) = inputs.received.try_recv() else { break };
             self.received(received);
         }
-        for _ in 0..ROUND {
+        for _ in 0..MAX_BATCH {
             if self.out.disk.backlog() >= MAX_BACKLOG || self.out.waiting.len() >= MAX_PENDING {
                 break;
             }
             let Ok(call) = inputs.calls.try_recv() else { break };
             self.call(call);
         }
-        for _ in 0..ROUND {
-            if !self.step(Event::Time) {
+        for _ in 0..MAX_BATCH {
+            if !self.step(ErasedInput::Time) {
                 break;
             }
         }
@@ -163,68 +163,68 @@ impl Driver {
 
     /// Flushes the round's buffered network and disk writes.
     fn finish_round(&mut self) {
-        self.out.disk.kick();
+        self.out.disk.submit();
         self.out.links.flush();
     }
 
-    fn durable(&mut self, progress: &mut watch::Receiver<Progress>) -> Result<(), NodeError> {
+    fn on_disk_progress(&mut self, progress: &mut watch::Receiver<DiskProgress>) -> Result<(), NodeError> {
         let progress = progress.borrow_and_update().clone();
         match progress {
-            Progress::Durable(through) => self.step(Event::Durable { through }),
-            Progress::Failed(error) => return Err(NodeError::Disk(error)),
+            DiskProgress::Durable(through) => self.step(ErasedInput::Durable { through }),
+            DiskProgress::Failed(error) => return Err(NodeError::Disk(error)),
         };
         Ok(())
     }
 
-    fn received(&mut self, received: Received) {
-        let Received { from, messages } = received;
-        let mut strange = 0;
+    fn received(&mut self, received: ReceivedBatch) {
+        let ReceivedBatch { from, messages } = received;
+        let mut undecodable = 0;
         for bytes in messages.iter() {
-            strange += u32::from(!self.step(Event::Message { from, bytes }));
+            undecodable += u32::from(!self.step(ErasedInput::Message { from, bytes }));
         }
-        if strange > 0 {
-            warn!("{strange} messages of {from} mean nothing here and were dropped");
+        if undecodable > 0 {
+            warn!("{undecodable} messages of {from} mean nothing here and were dropped");
         }
     }
 
-    fn call(&mut self, call: Call) {
-        let Call { who, op, reply } = call;
+    fn call(&mut self, call: IncomingCall) {
+        let IncomingCall { origin, op, reply } = call;
         self.requests += 1;
         let id = RequestId(self.requests);
-        self.out.waiting.insert(id, Waiting { op: op.clone(), reply });
-        if !self.step(Event::Request { id, who, op: &op })
+        self.out.waiting.insert(id, PendingReply { op: op.clone(), reply });
+        if !self.step(ErasedInput::Request { id, origin, op: &op })
             && let Some(waiting) = self.out.waiting(id)
         {
-            waiting.answer(None);
+            waiting.complete(None);
         }
     }
 
-    fn on_command(&mut self, command: Wish) {
+    fn on_command(&mut self, command: DriverCommand) {
         match command {
-            Wish::Fenced(node) => {
-                self.step(Event::Fenced { node });
+            DriverCommand::Fenced(node) => {
+                self.step(ErasedInput::Fenced { node });
             }
-            Wish::Report => self.report_status(),
-            Wish::Status(reply) => {
+            DriverCommand::Report => self.report_status(),
+            DriverCommand::Status(reply) => {
                 // The requester may have disconnected.
                 let _ = reply.send(self.snapshot());
             }
-            Wish::Tamper { order, tamper, seed } => {
-                let tampering = self.member.tampering();
+            DriverCommand::Tamper { order, tamper, seed } => {
+                let tampering = self.machine.tampering();
                 tampering.set(tamper, seed);
                 let (forged, stalled) = (tampering.forged, tampering.stalled);
-                self.out.report(Report::Tampered { order, forged, stalled });
+                self.out.report(RuntimeMessage::Tampered { order, forged, stalled });
             }
-            Wish::Shutdown => self.shutdown = true,
+            DriverCommand::Shutdown => self.shutdown = true,
         }
     }
 
     fn tick(&mut self) {
         self.report_status();
         self.ticks += 1;
-        if self.ticks.is_multiple_of(COUNTED_EVERY) {
+        if self.ticks.is_multiple_of(TICKS_PER_TRAFFIC_REPORT) {
             let (messages, bytes) = self.out.links.sent;
-            self.out.report(Report::Sent { messages, bytes });
+            self.out.report(RuntimeMessage::Sent { messages, bytes });
         }
         // Drop the requests of disconnected clients.
         self.out.waiting.retain(|_, waiting| !waiting.reply.is_closed());
@@ -234,30 +234,30 @@ impl Driver {
         }
     }
 
-    fn step(&mut self, event: Event<'_>) -> bool {
-        let done = self.member.step(event, clock::now(), &mut self.out);
-        if std::mem::take(&mut self.out.changed) {
+    fn step(&mut self, event: ErasedInput<'_>) -> bool {
+        let done = self.machine.step(event, clock::now(), &mut self.out);
+        if std::mem::take(&mut self.out.status_changed) {
             self.report_status();
         }
         done
     }
 
-    fn snapshot(&self) -> Snapshot {
+    fn snapshot(&self) -> StatusSnapshot {
         let reading = clock::now();
-        Snapshot { status: self.member.status(reading), reading }
+        StatusSnapshot { status: self.machine.status(reading), reading }
     }
 
     fn report_status(&mut self) {
-        let Snapshot { status, reading } = self.snapshot();
+        let StatusSnapshot { status, reading } = self.snapshot();
         self.out.term.store(status.term, Ordering::Relaxed);
-        self.out.report(Report::Status { status, wall: reading.wall, monotonic: reading.monotonic });
+        self.out.report(RuntimeMessage::Status { status, wall: reading.wall, monotonic: reading.monotonic });
     }
 }
 
 /// The error that stopped the disk thread. Its final update may still be unread.
-fn disk_ended(progress: &watch::Receiver<Progress>) -> NodeError {
+fn disk_error(progress: &watch::Receiver<DiskProgress>) -> NodeError {
     match &*progress.borrow() {
-        Progress::Failed(error) => NodeError::Disk(Arc::clone(error)),
-        Progress::Durable(_) => NodeError::DiskThread,
+        DiskProgress::Failed(error) => NodeError::Disk(Arc::clone(error)),
+        DiskProgress::Durable(_) => NodeError::DiskThread,
     }
 }

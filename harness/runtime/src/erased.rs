@@ -7,25 +7,25 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use duress_core::history::Op;
-use duress_target_api::wal::{Damage, Recovered, Tail};
+use duress_target_api::wal::{LogCorruption, Recovered, Tail};
 use duress_target_api::{
-    Asker, CloneFn, Effect, Effects, Input, NodeId, Protocol, Reading, RequestId, Status, Tampering,
+    ClockReading, CloneFn, Effect, Effects, Input, NodeId, Protocol, RequestId, RequestOrigin, Status, Tampering,
 };
 
-use crate::disk::Task;
-use crate::outputs::Outputs;
+use crate::disk::DiskTask;
+use crate::outputs::EffectSinks;
 use crate::timers::Timers;
 
 /// A type-erased input.
-pub(crate) enum Event<'a> {
-    /// The node starts with the records that [`Member::recover`] read.
+pub(crate) enum ErasedInput<'a> {
+    /// The node starts with the records that [`DynMachine::recover`] read.
     Started,
     /// A message arrived.
     Message { from: NodeId, bytes: &'a [u8] },
     /// The earliest timer may have expired.
     Time,
     /// A client request arrived.
-    Request { id: RequestId, who: Asker, op: &'a Op },
+    Request { id: RequestId, origin: RequestOrigin, op: &'a Op },
     /// The first `through` writes of this incarnation are durable.
     Durable { through: u64 },
     /// Another node has been fenced.
@@ -33,26 +33,26 @@ pub(crate) enum Event<'a> {
 }
 
 /// The object-safe interface of a node's state machine.
-pub(crate) trait Member: Send {
+pub(crate) trait DynMachine: Send {
     /// Decodes the log. Returns the number of records, their total length in bytes, and the state of the tail.
-    fn recover(&mut self, bytes: &[u8]) -> Result<(usize, usize, Tail), Damage>;
+    fn recover(&mut self, bytes: &[u8]) -> Result<(usize, usize, Tail), LogCorruption>;
 
     /// Handles one event. Returns `false` if no timer had expired, the message could not be decoded, or the operation
     /// is unsupported.
-    fn step(&mut self, event: Event<'_>, now: Reading, out: &mut Outputs) -> bool;
+    fn step(&mut self, event: ErasedInput<'_>, now: ClockReading, out: &mut EffectSinks) -> bool;
 
     /// The next timer's deadline on the monotonic clock.
     fn next_timer(&self) -> Option<Duration>;
 
     /// The machine's current status.
-    fn status(&self, now: Reading) -> Status;
+    fn status(&self, now: ClockReading) -> Status;
 
     /// The message tampering state.
     fn tampering(&mut self) -> &mut Tampering;
 }
 
-/// Implements [`Member`] for any protocol.
-pub(crate) struct Machinery<P: Protocol> {
+/// Implements [`DynMachine`] for any protocol.
+pub(crate) struct HostedMachine<P: Protocol> {
     config: P::Config,
     machine: P,
     clone: CloneFn<P>,
@@ -61,12 +61,12 @@ pub(crate) struct Machinery<P: Protocol> {
     timers: Timers<P::Timer>,
     tampering: Tampering,
     /// Delayed messages, each with the time of its next delivery attempt.
-    held: VecDeque<(Duration, NodeId, P::Message)>,
+    delayed: VecDeque<(Duration, NodeId, P::Message)>,
 }
 
-impl<P: Protocol> Machinery<P> {
-    pub(crate) fn new(config: P::Config, me: NodeId, clone: CloneFn<P>) -> Machinery<P> {
-        Machinery {
+impl<P: Protocol> HostedMachine<P> {
+    pub(crate) fn new(config: P::Config, me: NodeId, clone: CloneFn<P>) -> HostedMachine<P> {
+        HostedMachine {
             machine: P::new(&config, me),
             config,
             clone,
@@ -74,44 +74,44 @@ impl<P: Protocol> Machinery<P> {
             effects: Effects::default(),
             timers: Timers::default(),
             tampering: Tampering::default(),
-            held: VecDeque::new(),
+            delayed: VecDeque::new(),
         }
     }
 
     /// Converts an event to the machine's typed input.
-    fn input(&mut self, event: Event<'_>, now: Reading) -> Option<Input<P>> {
+    fn input(&mut self, event: ErasedInput<'_>, now: ClockReading) -> Option<Input<P>> {
         Some(match event {
-            Event::Started => Input::Started { recovered: std::mem::take(&mut self.recovered) },
-            Event::Message { from, bytes } => Input::Message { from, message: postcard::from_bytes(bytes).ok()? },
-            Event::Time => match self.timers.pop(now.monotonic) {
+            ErasedInput::Started => Input::Started { recovered: std::mem::take(&mut self.recovered) },
+            ErasedInput::Message { from, bytes } => Input::Message { from, message: postcard::from_bytes(bytes).ok()? },
+            ErasedInput::Time => match self.timers.pop(now.monotonic) {
                 Some(timer) => Input::Timer(timer),
                 None => {
-                    self.held.front().filter(|(when, ..)| *when <= now.monotonic)?;
-                    let (_, from, message) = self.held.pop_front()?;
+                    self.delayed.front().filter(|(when, ..)| *when <= now.monotonic)?;
+                    let (_, from, message) = self.delayed.pop_front()?;
                     Input::Message { from, message }
                 }
             },
-            Event::Request { id, who, op } => Input::Request { id, request: P::request(who, op)? },
-            Event::Durable { through } => Input::Durable { through },
-            Event::Fenced { node } => Input::Fenced { node },
+            ErasedInput::Request { id, origin, op } => Input::Request { id, request: P::request(origin, op)? },
+            ErasedInput::Durable { through } => Input::Durable { through },
+            ErasedInput::Fenced { node } => Input::Fenced { node },
         })
     }
 
-    fn perform(&mut self, effect: Effect<P>, now: Reading, out: &mut Outputs) {
+    fn perform(&mut self, effect: Effect<P>, now: ClockReading, out: &mut EffectSinks) {
         match effect {
-            Effect::Send { to, message } if self.tampering.is_on() => {
-                if let Some(message) = self.tampering.say(&self.machine, to, message) {
+            Effect::Send { to, message } if self.tampering.is_active() => {
+                if let Some(message) = self.tampering.filter_outgoing(&self.machine, to, message) {
                     out.links.send(to, &message);
                 }
             }
             Effect::Send { to, message } => out.links.send(to, &message),
             Effect::SetTimer { timer, after } => self.timers.set(timer, now.monotonic + after),
             Effect::CancelTimer { timer } => self.timers.cancel(timer),
-            Effect::Append { record } => out.disk.push(Task::Append(Box::new(record))),
+            Effect::Append { record } => out.disk.push(DiskTask::Append(Box::new(record))),
             Effect::Rewrite { records } => {
-                out.disk.push(Task::Rewrite(records.into_iter().map(|record| Box::new(record) as _).collect()));
+                out.disk.push(DiskTask::Rewrite(records.into_iter().map(|record| Box::new(record) as _).collect()));
             }
-            Effect::Sync => out.disk.push(Task::Sync),
+            Effect::Sync => out.disk.push(DiskTask::Sync),
             Effect::Respond { id, response } => out.respond(id, &|op| P::reply(op, &response)),
             Effect::Observe(observation) => out.observe(observation),
             Effect::Fence { node } => out.fence(node),
@@ -119,21 +119,21 @@ impl<P: Protocol> Machinery<P> {
     }
 }
 
-impl<P: Protocol> Member for Machinery<P> {
-    fn recover(&mut self, bytes: &[u8]) -> Result<(usize, usize, Tail), Damage> {
+impl<P: Protocol> DynMachine for HostedMachine<P> {
+    fn recover(&mut self, bytes: &[u8]) -> Result<(usize, usize, Tail), LogCorruption> {
         let Recovered { records, length, tail } = P::read_log(&self.config, bytes)?;
         self.recovered = records;
         Ok((self.recovered.len(), length, tail))
     }
 
-    fn step(&mut self, event: Event<'_>, now: Reading, out: &mut Outputs) -> bool {
-        let waited = matches!(event, Event::Time);
+    fn step(&mut self, event: ErasedInput<'_>, now: ClockReading, out: &mut EffectSinks) -> bool {
+        let waited = matches!(event, ErasedInput::Time);
         let Some(input) = self.input(event, now) else { return false };
         if let Input::Message { from, message } = &input
-            && self.tampering.is_on()
-            && !self.tampering.shows_with(self.clone, &self.machine, (*from, message), now, waited)
+            && self.tampering.is_active()
+            && !self.tampering.should_deliver_with(self.clone, &self.machine, (*from, message), now, waited)
         {
-            self.held.push_back((now.monotonic + self.tampering.stalls(), *from, message.clone()));
+            self.delayed.push_back((now.monotonic + self.tampering.stalls(), *from, message.clone()));
             return true;
         }
         self.machine.step(input, now, &mut self.effects);
@@ -147,10 +147,10 @@ impl<P: Protocol> Member for Machinery<P> {
     }
 
     fn next_timer(&self) -> Option<Duration> {
-        self.timers.next().into_iter().chain(self.held.front().map(|(when, ..)| *when)).min()
+        self.timers.next().into_iter().chain(self.delayed.front().map(|(when, ..)| *when)).min()
     }
 
-    fn status(&self, now: Reading) -> Status {
+    fn status(&self, now: ClockReading) -> Status {
         self.machine.status(now)
     }
 

@@ -17,7 +17,7 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 
 /// Header sizes in bytes, without and with checksums.
 const HEADER: usize = 4;
-const SEALED_HEADER: usize = 12;
+const CHECKSUMMED_HEADER: usize = 12;
 
 /// The read buffer's growth step, in bytes.
 const CHUNK: usize = 64 << 10;
@@ -41,10 +41,10 @@ pub enum FrameError {
     Malformed(#[from] postcard::Error),
     /// A checksum does not match.
     #[error("a frame was damaged on its way")]
-    Damaged,
+    Corrupt,
     /// The stream ended within a frame.
     #[error("the stream ended in the middle of a frame")]
-    Cut,
+    Truncated,
 }
 
 /// Appends `value` as one frame. On error, `buffer` is unchanged.
@@ -53,13 +53,13 @@ pub(crate) fn push(value: &dyn Encode, limit: usize, buffer: &mut Vec<u8>) -> Re
 }
 
 /// Like [`push`], with checksums.
-pub(crate) fn push_sealed(value: &dyn Encode, limit: usize, buffer: &mut Vec<u8>) -> Result<(), FrameError> {
+pub(crate) fn push_checksummed(value: &dyn Encode, limit: usize, buffer: &mut Vec<u8>) -> Result<(), FrameError> {
     let start = buffer.len();
-    append(value, limit, buffer, SEALED_HEADER)?;
-    let payload = crc32fast::hash(&buffer[start + SEALED_HEADER..]);
+    append(value, limit, buffer, CHECKSUMMED_HEADER)?;
+    let payload = crc32fast::hash(&buffer[start + CHECKSUMMED_HEADER..]);
     buffer[start + 4..start + 8].copy_from_slice(&payload.to_le_bytes());
     let header = crc32fast::hash(&buffer[start..start + 8]);
-    buffer[start + 8..start + SEALED_HEADER].copy_from_slice(&header.to_le_bytes());
+    buffer[start + 8..start + CHECKSUMMED_HEADER].copy_from_slice(&header.to_le_bytes());
     Ok(())
 }
 
@@ -80,51 +80,51 @@ fn append(value: &dyn Encode, limit: usize, buffer: &mut Vec<u8>, header: usize)
 }
 
 /// Returns the payload and total length of the first frame in `bytes`, or `None` if the frame is incomplete.
-fn first(bytes: &[u8], limit: usize, sealed: bool) -> Result<Option<(&[u8], usize)>, FrameError> {
-    let header = if sealed { SEALED_HEADER } else { HEADER };
+fn parse_frame(bytes: &[u8], limit: usize, checksummed: bool) -> Result<Option<(&[u8], usize)>, FrameError> {
+    let header = if checksummed { CHECKSUMMED_HEADER } else { HEADER };
     if bytes.len() < header {
         return Ok(None);
     }
     let word = |at: usize| u32::from_le_bytes([bytes[at], bytes[at + 1], bytes[at + 2], bytes[at + 3]]);
-    if sealed && crc32fast::hash(&bytes[..8]) != word(8) {
-        return Err(FrameError::Damaged);
+    if checksummed && crc32fast::hash(&bytes[..8]) != word(8) {
+        return Err(FrameError::Corrupt);
     }
     let length = word(0) as usize;
     if length > limit {
         return Err(FrameError::TooLong { length, limit });
     }
     let Some(payload) = bytes[header..].get(..length) else { return Ok(None) };
-    if sealed && crc32fast::hash(payload) != word(4) {
-        return Err(FrameError::Damaged);
+    if checksummed && crc32fast::hash(payload) != word(4) {
+        return Err(FrameError::Corrupt);
     }
     Ok(Some((payload, header + length)))
 }
 
 /// A buffered frame reader. One system call can read many frames.
 #[derive(Debug)]
-pub struct Reader<S> {
+pub struct FrameReader<S> {
     stream: S,
     buffer: Vec<u8>,
     /// The offset in `buffer` of the first unconsumed frame.
     start: usize,
     limit: usize,
-    sealed: bool,
+    checksummed: bool,
 }
 
-impl<S> Reader<S> {
+impl<S> FrameReader<S> {
     /// Reads frames of at most `limit` bytes from `stream`.
     pub(crate) fn new(stream: S, limit: usize) -> Self {
-        Reader { stream, buffer: Vec::new(), start: 0, limit, sealed: false }
+        FrameReader { stream, buffer: Vec::new(), start: 0, limit, checksummed: false }
     }
 
     /// Reads checksummed frames of at most `limit` bytes from `stream`.
-    pub(crate) fn sealed(stream: S, limit: usize) -> Self {
-        Reader { sealed: true, ..Reader::new(stream, limit) }
+    pub(crate) fn checksummed(stream: S, limit: usize) -> Self {
+        FrameReader { checksummed: true, ..FrameReader::new(stream, limit) }
     }
 
     /// Consumes the next frame if it is fully buffered. The returned payload range is valid until the next read.
-    pub(crate) fn taken(&mut self) -> Result<Option<Range<usize>>, FrameError> {
-        let Some((payload, length)) = first(&self.buffer[self.start..], self.limit, self.sealed)? else {
+    pub(crate) fn next_buffered(&mut self) -> Result<Option<Range<usize>>, FrameError> {
+        let Some((payload, length)) = parse_frame(&self.buffer[self.start..], self.limit, self.checksummed)? else {
             return Ok(None);
         };
         let length_of_payload = payload.len();
@@ -150,22 +150,22 @@ impl<S> Reader<S> {
     }
 }
 
-impl<S: AsyncRead + Unpin> Reader<S> {
+impl<S: AsyncRead + Unpin> FrameReader<S> {
     /// Returns the next frame, or `None` at a clean EOF. Cancel-safe: a partial frame stays buffered.
     pub async fn next<T: DeserializeOwned>(&mut self) -> Result<Option<T>, FrameError> {
-        let Some(payload) = self.arrival().await? else { return Ok(None) };
+        let Some(payload) = self.next_payload().await? else { return Ok(None) };
         Ok(Some(postcard::from_bytes(self.bytes(payload))?))
     }
 
     /// Waits for the next frame without decoding it. The returned payload range is valid until the next read.
-    pub(crate) async fn arrival(&mut self) -> Result<Option<Range<usize>>, FrameError> {
+    pub(crate) async fn next_payload(&mut self) -> Result<Option<Range<usize>>, FrameError> {
         loop {
-            if let Some(payload) = self.taken()? {
+            if let Some(payload) = self.next_buffered()? {
                 return Ok(Some(payload));
             }
             self.make_room();
             if self.stream.read_buf(&mut self.buffer).await? == 0 {
-                return if self.buffer.is_empty() { Ok(None) } else { Err(FrameError::Cut) };
+                return if self.buffer.is_empty() { Ok(None) } else { Err(FrameError::Truncated) };
             }
         }
     }
@@ -180,21 +180,21 @@ mod tests {
     }
 
     #[test]
-    fn frames_come_back_whatever_the_pieces() {
-        let words: Vec<String> = (0..200).map(|i| "x".repeat(i * 7)).collect();
+    fn round_trips_with_any_chunk_size() {
+        let messages: Vec<String> = (0..200).map(|i| "x".repeat(i * 7)).collect();
         let mut bytes = Vec::new();
-        for word in &words {
+        for word in &messages {
             push(word, 1 << 20, &mut bytes).unwrap();
         }
         for piece in [1, 3, 1000, bytes.len()] {
             let found = block_on(async {
-                let (mut near, far) = tokio::io::duplex(piece);
+                let (mut sender, receiver) = tokio::io::duplex(piece);
                 let writing = async {
-                    tokio::io::AsyncWriteExt::write_all(&mut near, &bytes).await.unwrap();
-                    drop(near);
+                    tokio::io::AsyncWriteExt::write_all(&mut sender, &bytes).await.unwrap();
+                    drop(sender);
                 };
                 let reading = async {
-                    let mut reader = Reader::new(far, 1 << 20);
+                    let mut reader = FrameReader::new(receiver, 1 << 20);
                     let mut found: Vec<String> = Vec::new();
                     while let Some(word) = reader.next().await.unwrap() {
                         found.push(word);
@@ -203,18 +203,18 @@ mod tests {
                 };
                 tokio::join!(writing, reading).1
             });
-            assert_eq!(found, words, "in pieces of {piece}");
+            assert_eq!(found, messages, "in pieces of {piece}");
         }
     }
 
     /// After any single bit flip, the reader returns a prefix of the original frames and then an error.
     #[test]
-    fn damage_is_never_taken_for_a_message() {
-        let words = ["one", "two", "", "a longer one"];
+    fn detects_every_bit_flip() {
+        let messages = ["one", "two", "", "a longer one"];
         let mut bytes = Vec::new();
-        words.iter().for_each(|word| push_sealed(word, 1 << 10, &mut bytes).unwrap());
+        messages.iter().for_each(|word| push_checksummed(word, 1 << 10, &mut bytes).unwrap());
         let read = |bytes: &[u8]| {
-            let mut reader = Reader::sealed(bytes, 1 << 10);
+            let mut reader = FrameReader::checksummed(bytes, 1 << 10);
             let mut found: Vec<String> = Vec::new();
             let error = loop {
                 match block_on(reader.next()) {
@@ -226,26 +226,27 @@ mod tests {
             (found, error)
         };
         let (found, error) = read(&bytes);
-        assert!(found == words && error.is_none(), "{found:?}, {error:?}");
+        assert!(found == messages && error.is_none(), "{found:?}, {error:?}");
         for bit in 0..bytes.len() * 8 {
             let mut damaged = bytes.clone();
             damaged[bit / 8] ^= 1 << (bit % 8);
             let (found, error) = read(&damaged);
             assert!(
-                found.len() < words.len() && words.starts_with(&found.iter().map(String::as_str).collect::<Vec<_>>())
+                found.len() < messages.len()
+                    && messages.starts_with(&found.iter().map(String::as_str).collect::<Vec<_>>())
             );
-            assert!(matches!(error, Some(FrameError::Damaged)), "bit {bit}: {error:?}");
+            assert!(matches!(error, Some(FrameError::Corrupt)), "bit {bit}: {error:?}");
         }
     }
 
     #[test]
     fn bad_frames_are_refused() {
-        let long = block_on(Reader::new(&[0xff_u8, 0xff, 0xff, 0x7f, 0][..], 100).next::<String>());
+        let long = block_on(FrameReader::new(&[0xff_u8, 0xff, 0xff, 0x7f, 0][..], 100).next::<String>());
         assert!(matches!(long, Err(FrameError::TooLong { length: 0x7fff_ffff, limit: 100 })), "{long:?}");
-        let cut = block_on(Reader::new(&[5_u8, 0, 0, 0, 1][..], 100).next::<String>());
-        assert!(matches!(cut, Err(FrameError::Cut)), "{cut:?}");
-        let rubbish = block_on(Reader::new(&[2_u8, 0, 0, 0, 9, 9][..], 100).next::<String>());
-        assert!(matches!(rubbish, Err(FrameError::Malformed(_))), "{rubbish:?}");
+        let cut = block_on(FrameReader::new(&[5_u8, 0, 0, 0, 1][..], 100).next::<String>());
+        assert!(matches!(cut, Err(FrameError::Truncated)), "{cut:?}");
+        let garbage = block_on(FrameReader::new(&[2_u8, 0, 0, 0, 9, 9][..], 100).next::<String>());
+        assert!(matches!(garbage, Err(FrameError::Malformed(_))), "{garbage:?}");
         let mut buffer = b"before".to_vec();
         assert!(push(&"y".repeat(101), 100, &mut buffer).is_err());
         assert_eq!(buffer, b"before");

@@ -28,7 +28,7 @@ use axum::{Json, Router};
 use duress_core::history::Op;
 use duress_core::seed::Seed;
 use duress_target_api::client::Disposition;
-use duress_target_api::{Asker, NodeId, Reply};
+use duress_target_api::{NodeId, Reply, RequestOrigin};
 use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
 use nix::sys::socket::{setsockopt, sockopt};
@@ -39,10 +39,10 @@ use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::{sleep, timeout};
 use tracing::{debug, warn};
 
-use crate::addresses::Addresses;
+use crate::addresses::AddressTable;
 use crate::checksum;
 use crate::clock;
-use crate::driver::{Call, Snapshot, Wish};
+use crate::driver::{DriverCommand, IncomingCall, StatusSnapshot};
 
 const JSON: HeaderValue = HeaderValue::from_static("application/json");
 
@@ -53,48 +53,49 @@ const MAX_BODY: usize = 1 << 20;
 const MAX_CONNECTIONS: usize = 1024;
 
 /// The timeout for the state machine's reply.
-const PATIENCE: Duration = Duration::from_secs(30);
+const REPLY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Set in generated client IDs, to keep them apart from the smaller IDs that clients choose.
-const MADE_UP: u64 = 1 << 63;
+const GENERATED_ID_BIT: u64 = 1 << 63;
 
 /// The state that connects HTTP handlers to the driver.
 #[derive(Debug)]
 pub(crate) struct Api {
     node: NodeId,
     mode: &'static str,
-    peers: Arc<Addresses>,
-    calls: mpsc::Sender<Call>,
-    wishes: mpsc::Sender<Wish>,
+    peers: Arc<AddressTable>,
+    calls: mpsc::Sender<IncomingCall>,
+    commands: mpsc::Sender<DriverCommand>,
     term: Arc<AtomicU64>,
     /// Generates client IDs that are unique across nodes and incarnations.
-    identities: Seed,
-    made_up: AtomicU64,
+    id_seed: Seed,
+    generated_ids: AtomicU64,
 }
 
 impl Api {
     pub(crate) fn new(
         node: NodeId,
         mode: &'static str,
-        peers: Arc<Addresses>,
-        calls: mpsc::Sender<Call>,
-        wishes: mpsc::Sender<Wish>,
+        peers: Arc<AddressTable>,
+        calls: mpsc::Sender<IncomingCall>,
+        commands: mpsc::Sender<DriverCommand>,
         term: Arc<AtomicU64>,
     ) -> Arc<Self> {
         let started = clock::now();
-        let life = Seed(started.wall.as_nanos() as u64).decide(&[node.0.into(), started.monotonic.as_nanos() as u64]);
-        let identities = Seed(life.bits());
-        Arc::new(Api { node, mode, peers, calls, wishes, term, identities, made_up: AtomicU64::new(0) })
+        let incarnation =
+            Seed(started.wall.as_nanos() as u64).decide(&[node.0.into(), started.monotonic.as_nanos() as u64]);
+        let id_seed = Seed(incarnation.bits());
+        Arc::new(Api { node, mode, peers, calls, commands, term, id_seed, generated_ids: AtomicU64::new(0) })
     }
 
     /// Submits an operation to the machine. A missing reply is a definite failure only if the machine never accepted
     /// the request.
-    async fn ask(&self, who: Asker, op: Op) -> Reply {
+    async fn invoke(&self, origin: RequestOrigin, op: Op) -> Reply {
         let (reply, answer) = oneshot::channel();
-        if self.calls.try_send(Call { who, op, reply }).is_err() {
+        if self.calls.try_send(IncomingCall { origin, op, reply }).is_err() {
             return self.refuse(Disposition::Retry, "unavailable");
         }
-        match timeout(PATIENCE, answer).await {
+        match timeout(REPLY_TIMEOUT, answer).await {
             Ok(Ok(Some(reply))) => reply,
             Ok(Ok(None)) => self.refuse(Disposition::Fail, "not-supported"),
             // The machine received the request, so the outcome is indeterminate.
@@ -107,31 +108,31 @@ impl Api {
     }
 
     /// Reads the request's client ID and sequence number from the headers, or generates them.
-    fn asker(&self, headers: &HeaderMap) -> Result<Asker, Bad> {
+    fn request_origin(&self, headers: &HeaderMap) -> Result<RequestOrigin, BadRequest> {
         let client = number(headers, "duress-client")?;
         let sequence = number(headers, "duress-sequence")?;
         let (client, sequence) = match (client, sequence) {
             (Some(client), Some(sequence)) => (client, sequence),
             // A fresh client ID per request prevents requests from superseding each other.
             (None, None) => {
-                let made_up = self.made_up.fetch_add(1, Ordering::Relaxed);
-                (self.identities.decide(&[made_up]).bits() | MADE_UP, 1)
+                let generated_ids = self.generated_ids.fetch_add(1, Ordering::Relaxed);
+                (self.id_seed.decide(&[generated_ids]).bits() | GENERATED_ID_BIT, 1)
             }
             // Lock requests need a stable client ID, but have no sequence numbers of their own.
             (Some(client), None) => (client, clock::now().wall.as_nanos() as u64),
-            (None, Some(_)) => return Err(Bad("`duress-sequence` needs `duress-client`".into())),
+            (None, Some(_)) => return Err(BadRequest("`duress-sequence` needs `duress-client`".into())),
         };
-        Ok(Asker { client, sequence })
+        Ok(RequestOrigin { client, sequence })
     }
 
     /// Runs one operation and renders the reply as an HTTP response.
     async fn operation(&self, headers: &HeaderMap, uri: &Uri, body: &[u8]) -> HttpResponse {
-        let asked = self.asker(headers).and_then(|who| Ok((who, parse::<Op>(body)?)));
-        let (who, op) = match asked {
-            Ok(asked) => asked,
-            Err(bad) => return self.bad(&bad),
+        let parsed = self.request_origin(headers).and_then(|origin| Ok((origin, parse::<Op>(body)?)));
+        let (origin, op) = match parsed {
+            Ok(parsed) => parsed,
+            Err(bad_request) => return self.bad_request(&bad_request),
         };
-        let reply = self.ask(who, op).await;
+        let reply = self.invoke(origin, op).await;
         let mut body = Map::new();
         if let Some(node) = reply.node {
             body.insert("node".into(), json!(node.to_string()));
@@ -167,14 +168,14 @@ impl Api {
     /// The URL of the same request at another node.
     fn location(&self, node: NodeId, uri: &Uri) -> Option<String> {
         let rest = uri.path_and_query().map_or("/", |rest| rest.as_str());
-        Some(format!("http://{}{rest}", self.peers.of(node)?))
+        Some(format!("http://{}{rest}", self.peers.get(node)?))
     }
 
-    fn bad(&self, bad: &Bad) -> HttpResponse {
+    fn bad_request(&self, bad_request: &BadRequest) -> HttpResponse {
         let body = json!({
             "error": "bad-request",
             "definite": true,
-            "message": bad.0,
+            "message": bad_request.0,
             "node": self.node.to_string(),
             "term": self.term.load(Ordering::Relaxed),
         });
@@ -183,8 +184,8 @@ impl Api {
 
     async fn status(&self) -> HttpResponse {
         let (reply, answer) = oneshot::channel();
-        let asked = self.wishes.try_send(Wish::Status(reply)).is_ok();
-        let Some(Snapshot { status, reading }) = (if asked { answer.await.ok() } else { None }) else {
+        let sent = self.commands.try_send(DriverCommand::Status(reply)).is_ok();
+        let Some(StatusSnapshot { status, reading }) = (if sent { answer.await.ok() } else { None }) else {
             let body =
                 json!({ "error": "unavailable", "definite": true, "message": "the node is overloaded or ending" });
             return (StatusCode::SERVICE_UNAVAILABLE, Json(body)).into_response();
@@ -208,23 +209,23 @@ impl Api {
 
 /// The error message for an invalid request.
 #[derive(Debug)]
-struct Bad(String);
+struct BadRequest(String);
 
-fn number(headers: &HeaderMap, name: &'static str) -> Result<Option<u64>, Bad> {
+fn number(headers: &HeaderMap, name: &'static str) -> Result<Option<u64>, BadRequest> {
     let Some(value) = headers.get(HeaderName::from_static(name)) else { return Ok(None) };
     let number = value.to_str().ok().and_then(|text| text.trim().parse().ok());
-    number.map(Some).ok_or_else(|| Bad(format!("the header `{name}` must be a whole number below 2^64")))
+    number.map(Some).ok_or_else(|| BadRequest(format!("the header `{name}` must be a whole number below 2^64")))
 }
 
 /// Parses a JSON body. Ignores the content type, because `curl -d` sets its own.
-fn parse<T: for<'de> Deserialize<'de>>(bytes: &[u8]) -> Result<T, Bad> {
-    serde_json::from_slice(bytes).map_err(|error| Bad(format!("the body is not what is expected here: {error}")))
+fn parse<T: for<'de> Deserialize<'de>>(bytes: &[u8]) -> Result<T, BadRequest> {
+    serde_json::from_slice(bytes).map_err(|error| BadRequest(format!("the body is not what is expected here: {error}")))
 }
 
 /// Like [`parse`], for a body that must match its checksum.
-fn parse_checked<T: for<'de> Deserialize<'de>>(headers: &HeaderMap, body: &[u8]) -> Result<T, Bad> {
+fn parse_checked<T: for<'de> Deserialize<'de>>(headers: &HeaderMap, body: &[u8]) -> Result<T, BadRequest> {
     if !checksum::matches(headers, body) {
-        return Err(Bad("the header `duress-checksum` must be the CRC-32 of the body".into()));
+        return Err(BadRequest("the header `duress-checksum` must be the CRC-32 of the body".into()));
     }
     parse(body)
 }
@@ -232,14 +233,14 @@ fn parse_checked<T: for<'de> Deserialize<'de>>(headers: &HeaderMap, body: &[u8])
 /// A JSON response with its checksum.
 fn with_checksum(answer: &impl Serialize) -> HttpResponse {
     let answer = serde_json::to_vec(answer).unwrap_or_default();
-    ([(checksum::CHECKSUM, checksum::of(&answer)), (header::CONTENT_TYPE, JSON)], answer).into_response()
+    ([(checksum::CHECKSUM, checksum::compute(&answer)), (header::CONTENT_TYPE, JSON)], answer).into_response()
 }
 
 /// The body of `POST /ask`.
 #[derive(Deserialize)]
-struct Question {
+struct InvokeBody {
     #[serde(flatten)]
-    who: Asker,
+    origin: RequestOrigin,
     op: Op,
 }
 
@@ -250,10 +251,10 @@ pub(crate) fn router(api: Arc<Api>) -> Router {
     async fn operation(State(api): S, headers: HeaderMap, uri: Uri, body: Bytes) -> HttpResponse {
         api.operation(&headers, &uri, &body).await
     }
-    async fn ask(State(api): S, headers: HeaderMap, body: Bytes) -> HttpResponse {
+    async fn invoke(State(api): S, headers: HeaderMap, body: Bytes) -> HttpResponse {
         match parse_checked(&headers, &body) {
-            Ok(Question { who, op }) => with_checksum(&api.ask(who, op).await),
-            Err(bad) => api.bad(&bad),
+            Ok(InvokeBody { origin, op }) => with_checksum(&api.invoke(origin, op).await),
+            Err(bad_request) => api.bad_request(&bad_request),
         }
     }
     async fn status(State(api): S) -> HttpResponse {
@@ -261,7 +262,7 @@ pub(crate) fn router(api: Arc<Api>) -> Router {
     }
 
     Router::new()
-        .route("/ask", post(ask))
+        .route("/ask", post(invoke))
         .route("/op", post(operation))
         .route("/status", get(status))
         .merge(kv::routes())
@@ -271,11 +272,11 @@ pub(crate) fn router(api: Arc<Api>) -> Router {
 
 /// Serves connections until the process ends.
 pub(crate) async fn serve(listener: TcpListener, router: Router) {
-    let places = Arc::new(Semaphore::new(MAX_CONNECTIONS));
+    let permits = Arc::new(Semaphore::new(MAX_CONNECTIONS));
     let service = TowerToHyperService::new(router);
     let protocol = hyper::server::conn::http1::Builder::new();
     loop {
-        let Ok(place) = Arc::clone(&places).acquire_owned().await else { return };
+        let Ok(permit) = Arc::clone(&permits).acquire_owned().await else { return };
         let stream = match listener.accept().await {
             Ok((stream, _)) => stream,
             Err(error) => {
@@ -293,7 +294,7 @@ pub(crate) async fn serve(listener: TcpListener, router: Router) {
             if let Err(error) = connection.await {
                 debug!("a client's connection ended: {error}");
             }
-            drop(place);
+            drop(permit);
         });
     }
 }

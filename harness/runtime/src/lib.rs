@@ -28,4 +28,4 @@ mod timers;
 mod transport;
 
 pub use error::NodeError;
-pub use node::{NodeConfig, Place, run_machine, run_node};
+pub use node::{NodeConfig, NodeSettings, run_machine, run_node};

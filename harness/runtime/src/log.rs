@@ -14,7 +14,7 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use duress_target_api::wal::{self, Damage, Encode, EncodeError, Tail};
+use duress_target_api::wal::{self, Encode, EncodeError, LogCorruption, Tail};
 use serde::de::DeserializeOwned;
 use thiserror::Error;
 
@@ -22,9 +22,9 @@ use thiserror::Error;
 const GROWTH: std::ops::RangeInclusive<u64> = 256 << 10..=4 << 20;
 
 /// The time limit for retrying `open` while file descriptors are exhausted.
-const DESCRIPTOR_PATIENCE: Duration = Duration::from_secs(120);
+const OPEN_RETRY_TIMEOUT: Duration = Duration::from_secs(120);
 /// The pause between two attempts.
-const DESCRIPTOR_PAUSE: Duration = Duration::from_millis(20);
+const OPEN_RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Maximum log size, in bytes. Snapshots normally keep a log far smaller.
 pub const MAX_LOG: u64 = 4 << 30;
@@ -48,7 +48,7 @@ pub enum LogError {
         /// The log's file.
         path: PathBuf,
         /// The kind and location of the corruption.
-        damage: Damage,
+        damage: LogCorruption,
     },
     /// Another process uses the same directory.
     #[error("{path} is in use by another node", path = path.display())]
@@ -68,12 +68,12 @@ pub enum LogError {
 }
 
 /// Wraps an IO error in a [`LogError`] with the action and path.
-fn failed(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> LogError {
+fn io_error(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> LogError {
     move |source| LogError::Io { action, path: path.to_path_buf(), source }
 }
 
 /// Decodes a log. Returns the total length of the records and the state of the tail.
-pub type Reading<'r> = dyn FnMut(&[u8]) -> Result<(usize, Tail), Damage> + 'r;
+pub type LogDecoder<'r> = dyn FnMut(&[u8]) -> Result<(usize, Tail), LogCorruption> + 'r;
 
 /// A node's log, open for appending. One process at a time.
 #[derive(Debug)]
@@ -109,12 +109,12 @@ impl Log {
     }
 
     /// Like [`open`](Log::open), but the bytes are read by `read`.
-    pub fn open_with(directory: &Path, read: &mut Reading<'_>) -> Result<Log, LogError> {
-        fs::create_dir_all(directory).map_err(failed("make the directory", directory))?;
+    pub fn open_with(directory: &Path, read: &mut LogDecoder<'_>) -> Result<Log, LogError> {
+        fs::create_dir_all(directory).map_err(io_error("make the directory", directory))?;
         let lock = lock(directory)?;
         let leftover = directory.join("log.new");
         match fs::remove_file(&leftover) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(failed("remove", &leftover)(error)),
+            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(io_error("remove", &leftover)(error)),
             _ => {}
         }
         let path = directory.join("log");
@@ -124,20 +124,20 @@ impl Log {
             .create(true)
             .truncate(false)
             .open(&path)
-            .map_err(failed("open", &path))?;
-        let bytes = fs::read(&path).map_err(failed("read", &path))?;
-        let (whole, tail) = read(&bytes).map_err(|damage| LogError::Damaged { path: path.clone(), damage })?;
-        let length = whole as u64;
+            .map_err(io_error("open", &path))?;
+        let bytes = fs::read(&path).map_err(io_error("read", &path))?;
+        let (valid_length, tail) = read(&bytes).map_err(|damage| LogError::Damaged { path: path.clone(), damage })?;
+        let length = valid_length as u64;
         let mut allocated = length.max(bytes.len() as u64);
         if tail == Tail::Torn {
             // Otherwise, leftover bytes beyond a later append could be mistaken for records.
-            file.set_len(length).map_err(failed("cut the torn tail off", &path))?;
+            file.set_len(length).map_err(io_error("cut the torn tail off", &path))?;
             allocated = length;
         }
         // After a failed fsync, Linux marks the unwritten pages clean. They remain readable, but the next fsync skips
         // them unless they are rewritten.
-        file.write_all_at(bytes.get(..whole).unwrap_or(&bytes), 0).map_err(failed("write again", &path))?;
-        file.sync_all().map_err(failed("sync", &path))?;
+        file.write_all_at(bytes.get(..valid_length).unwrap_or(&bytes), 0).map_err(io_error("write again", &path))?;
+        file.sync_all().map_err(io_error("sync", &path))?;
         sync_directory(directory)?;
         Ok(Log {
             directory: directory.to_path_buf(),
@@ -169,7 +169,7 @@ impl Log {
         if end > self.allocated {
             self.grow(end)?;
         }
-        self.file.write_all_at(&self.buffer, self.written).map_err(failed("write", &self.path))?;
+        self.file.write_all_at(&self.buffer, self.written).map_err(io_error("write", &self.path))?;
         self.written = end;
         self.buffer.clear();
         Ok(())
@@ -179,7 +179,7 @@ impl Log {
     pub fn sync(&mut self) -> Result<(), LogError> {
         self.write()?;
         if self.synced < self.written {
-            self.file.sync_data().map_err(failed("sync", &self.path))?;
+            self.file.sync_data().map_err(io_error("sync", &self.path))?;
             self.synced = self.written;
         }
         Ok(())
@@ -195,11 +195,11 @@ impl Log {
         // Preallocate space for the next appends.
         bytes.resize(bytes.len() + growth(length) as usize, 0);
         let new = self.directory.join("log.new");
-        let file = patiently(|| OpenOptions::new().read(true).write(true).create(true).truncate(true).open(&new))
-            .map_err(failed("open", &new))?;
-        file.write_all_at(&bytes, 0).map_err(failed("write", &new))?;
-        file.sync_all().map_err(failed("sync", &new))?;
-        fs::rename(&new, &self.path).map_err(failed("rename to log", &new))?;
+        let file = open_with_retry(|| OpenOptions::new().read(true).write(true).create(true).truncate(true).open(&new))
+            .map_err(io_error("open", &new))?;
+        file.write_all_at(&bytes, 0).map_err(io_error("write", &new))?;
+        file.sync_all().map_err(io_error("sync", &new))?;
+        fs::rename(&new, &self.path).map_err(io_error("rename to log", &new))?;
         sync_directory(&self.directory)?;
         self.file = file;
         self.buffer.clear();
@@ -219,8 +219,8 @@ impl Log {
     fn grow(&mut self, end: u64) -> Result<(), LogError> {
         let goal = end + growth(end);
         let zeros = vec![0; (goal - self.allocated) as usize];
-        self.file.write_all_at(&zeros, self.allocated).map_err(failed("extend", &self.path))?;
-        self.file.sync_all().map_err(failed("sync", &self.path))?;
+        self.file.write_all_at(&zeros, self.allocated).map_err(io_error("extend", &self.path))?;
+        self.file.sync_all().map_err(io_error("sync", &self.path))?;
         self.allocated = goal;
         Ok(())
     }
@@ -233,22 +233,22 @@ fn growth(used: u64) -> u64 {
 fn lock(directory: &Path) -> Result<File, LogError> {
     let path = directory.join("lock");
     let file =
-        OpenOptions::new().write(true).create(true).truncate(false).open(&path).map_err(failed("open", &path))?;
+        OpenOptions::new().write(true).create(true).truncate(false).open(&path).map_err(io_error("open", &path))?;
     match file.try_lock() {
         Ok(()) => Ok(file),
         Err(TryLockError::WouldBlock) => Err(LogError::Locked { path: directory.to_path_buf() }),
-        Err(TryLockError::Error(error)) => Err(failed("lock", &path)(error)),
+        Err(TryLockError::Error(error)) => Err(io_error("lock", &path)(error)),
     }
 }
 
 /// Calls `open`, retrying for a bounded time while file descriptors are exhausted. Exhaustion is not a disk failure and
 /// does not affect stored data.
-fn patiently(open: impl Fn() -> io::Result<File>) -> io::Result<File> {
-    let deadline = Instant::now() + DESCRIPTOR_PATIENCE;
+fn open_with_retry(open: impl Fn() -> io::Result<File>) -> io::Result<File> {
+    let deadline = Instant::now() + OPEN_RETRY_TIMEOUT;
     loop {
         match open() {
             Err(e) if out_of_descriptors(&e) && Instant::now() < deadline => {
-                std::thread::sleep(DESCRIPTOR_PAUSE);
+                std::thread::sleep(OPEN_RETRY_INTERVAL);
             }
             other => return other,
         }
@@ -262,9 +262,9 @@ fn out_of_descriptors(error: &io::Error) -> bool {
 
 /// Makes the names in a directory durable.
 fn sync_directory(directory: &Path) -> Result<(), LogError> {
-    patiently(|| File::open(directory))
+    open_with_retry(|| File::open(directory))
         .and_then(|handle| handle.sync_all())
-        .map_err(failed("sync the directory", directory))
+        .map_err(io_error("sync the directory", directory))
 }
 
 #[cfg(test)]
@@ -279,11 +279,11 @@ mod tests {
     }
 
     #[test]
-    fn a_lack_of_descriptors_is_waited_out_and_nothing_else() {
+    fn retries_only_on_descriptor_exhaustion() {
         let attempts = std::cell::Cell::new(0);
         let open = |fails: u32, with: nix::errno::Errno| {
             attempts.set(0);
-            patiently(|| {
+            open_with_retry(|| {
                 attempts.set(attempts.get() + 1);
                 if attempts.get() <= fails { Err(with.into()) } else { File::open("/dev/null") }
             })
@@ -296,7 +296,7 @@ mod tests {
     }
 
     #[test]
-    fn records_come_back_and_rewrites_replace_them() {
+    fn recovers_appended_and_rewritten_records() {
         let directory = tempfile::tempdir().unwrap();
         let (mut log, found) = open(directory.path());
         assert!(found.is_empty());
@@ -316,24 +316,24 @@ mod tests {
     }
 
     #[test]
-    fn damage_anywhere_in_a_log_that_replaced_another_is_found() {
+    fn detects_corruption_anywhere_in_a_rewritten_log() {
         let directory = tempfile::tempdir().unwrap();
         let (mut log, _) = open(directory.path());
         log.rewrite(&[&vec![7_u8; 9], &vec![8_u8], &vec![9_u8]]).unwrap();
         let length = log.durable_length();
         drop(log);
         let path = directory.path().join("log");
-        let whole = fs::read(&path).unwrap();
-        for place in 0..length as usize {
-            let mut bytes = whole.clone();
-            bytes[place] ^= 1;
+        let intact = fs::read(&path).unwrap();
+        for offset in 0..length as usize {
+            let mut bytes = intact.clone();
+            bytes[offset] ^= 1;
             fs::write(&path, &bytes).unwrap();
             let found = Log::open::<Record>(directory.path());
-            assert!(matches!(found, Err(LogError::Damaged { .. })), "byte {place}: {found:?}");
+            assert!(matches!(found, Err(LogError::Damaged { .. })), "byte {offset}: {found:?}");
             // The log was not truncated, so repairing the corruption restores every record.
-            assert_eq!(fs::read(&path).unwrap(), bytes, "byte {place}");
+            assert_eq!(fs::read(&path).unwrap(), bytes, "byte {offset}");
         }
-        fs::write(&path, &whole).unwrap();
+        fs::write(&path, &intact).unwrap();
         assert_eq!(open(directory.path()).1, [vec![7; 9], vec![8], vec![9]]);
     }
 
@@ -358,7 +358,7 @@ mod tests {
     }
 
     #[test]
-    fn damage_is_refused_and_says_where() {
+    fn reports_the_location_of_corruption() {
         let directory = tempfile::tempdir().unwrap();
         let (mut log, _) = open(directory.path());
         for word in ["one", "two", "three"] {
@@ -399,7 +399,7 @@ mod tests {
         #[test]
         fn a_crash_at_any_byte_keeps_all_that_was_durable(
             records in prop::collection::vec((prop::collection::vec(any::<u8>(), 0..12), any::<bool>()), 1..5),
-            rubbish in prop::collection::vec(any::<u8>(), 0..30),
+            garbage in prop::collection::vec(any::<u8>(), 0..30),
         ) {
             let directory = tempfile::tempdir().unwrap();
             let (durable, bytes, length) = written(directory.path(), &records);
@@ -409,7 +409,7 @@ mod tests {
             // Data that was not durable may be missing, zeroed or garbage.
             for cut in (length as usize..=end).step_by(3) {
                 let mut torn = bytes[..cut.min(bytes.len())].to_vec();
-                torn.extend_from_slice(&rubbish);
+                torn.extend_from_slice(&garbage);
                 fs::write(&path, &torn).unwrap();
                 let (mut log, found) = open(directory.path());
                 prop_assert!(found.len() >= durable, "{} of {durable} durable records", found.len());

@@ -14,22 +14,22 @@ use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tracing::{info, warn};
 
-use crate::addresses::Addresses;
-use crate::control::{self, Order, Report};
-use crate::disk::Disk;
-use crate::driver::{Driver, Inputs, Wish};
-use crate::erased::{Machinery, Member};
+use crate::addresses::AddressTable;
+use crate::control::{self, NodeCommand, RuntimeMessage};
+use crate::disk::DiskThread;
+use crate::driver::{Driver, DriverCommand, DriverInputs};
+use crate::erased::{DynMachine, HostedMachine};
 use crate::error::NodeError;
 use crate::http::{self, Api};
 use crate::log::Log;
-use crate::outputs::Outputs;
-use crate::transport::{self, Links};
+use crate::outputs::EffectSinks;
+use crate::transport::{self, PeerLinks};
 
 /// The capacity of each of the driver's input channels.
-const QUEUE: usize = 1024;
+const QUEUE_CAPACITY: usize = 1024;
 
 /// Maximum number of reports queued for the controller.
-const REPORTS: usize = 16 << 10;
+const REPORT_QUEUE_CAPACITY: usize = 16 << 10;
 
 /// The complete configuration of one node.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -66,23 +66,23 @@ mod any_path {
 
     #[derive(Serialize, Deserialize)]
     #[serde(untagged)]
-    enum Written {
+    enum SerializedPath {
         Text(String),
         Bytes(Vec<u8>),
     }
 
     pub(super) fn serialize<S: Serializer>(path: &Path, serializer: S) -> Result<S::Ok, S::Error> {
-        let written = match path.to_str() {
-            Some(text) => Written::Text(text.into()),
-            None => Written::Bytes(path.as_os_str().as_bytes().into()),
+        let serialized = match path.to_str() {
+            Some(text) => SerializedPath::Text(text.into()),
+            None => SerializedPath::Bytes(path.as_os_str().as_bytes().into()),
         };
-        written.serialize(serializer)
+        serialized.serialize(serializer)
     }
 
     pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<PathBuf, D::Error> {
-        Ok(match Written::deserialize(deserializer)? {
-            Written::Text(text) => text.into(),
-            Written::Bytes(bytes) => OsString::from_vec(bytes).into(),
+        Ok(match SerializedPath::deserialize(deserializer)? {
+            SerializedPath::Text(text) => text.into(),
+            SerializedPath::Bytes(bytes) => OsString::from_vec(bytes).into(),
         })
     }
 }
@@ -94,12 +94,12 @@ pub fn run_node<P: Protocol>(
     clone: CloneFn<P>,
 ) -> Result<(), NodeError> {
     run_configured(config, control, P::target().name(), &move |config, id| {
-        Ok(Box::new(Machinery::<P>::new(P::Config::deserialize(config)?, id, clone)))
+        Ok(Box::new(HostedMachine::<P>::new(P::Config::deserialize(config)?, id, clone)))
     })
 }
 
 /// Builds a node's machine from its JSON configuration.
-type Factory = dyn Fn(&serde_json::Value, NodeId) -> serde_json::Result<Box<dyn Member>>;
+type Factory = dyn Fn(&serde_json::Value, NodeId) -> serde_json::Result<Box<dyn DynMachine>>;
 
 fn run_configured(
     config: NodeConfig,
@@ -108,13 +108,13 @@ fn run_configured(
     factory: &Factory,
 ) -> Result<(), NodeError> {
     let NodeConfig { id, cluster, peers, http, http_peers, data_dir, target, config } = config;
-    let member = factory(&config, id).map_err(|e| NodeError::Config(format!("{target}: {e}")))?;
-    run_member(Place { id, cluster, peers, http, http_peers, data_dir, mode }, member, control)
+    let machine = factory(&config, id).map_err(|e| NodeError::Config(format!("{target}: {e}")))?;
+    run_erased(NodeSettings { id, cluster, peers, http, http_peers, data_dir, mode }, machine, control)
 }
 
 /// The protocol-independent part of a node's configuration.
 #[derive(Clone, Debug)]
-pub struct Place {
+pub struct NodeSettings {
     /// The node's ID, which is its index in `peers`.
     pub id: NodeId,
     /// The cluster's name, if it has one.
@@ -137,60 +137,69 @@ pub struct Place {
 /// Returns an error if the node cannot start or its disk fails. The caller should then print the error and exit with a
 /// nonzero status.
 pub fn run_machine<M: Protocol + Clone>(
-    place: Place,
+    settings: NodeSettings,
     config: &M::Config,
     control: Option<UnixStream>,
 ) -> Result<(), NodeError> {
-    let id = place.id;
-    run_member(place, Box::new(Machinery::<M>::new(config.clone(), id, Some(M::clone))), control)
+    let id = settings.id;
+    run_erased(settings, Box::new(HostedMachine::<M>::new(config.clone(), id, Some(M::clone))), control)
 }
 
-fn run_member(place: Place, mut member: Box<dyn Member>, control: Option<UnixStream>) -> Result<(), NodeError> {
-    let me = usize::from(place.id.0);
-    if me >= place.peers.len() || place.peers.len() != place.http_peers.len() {
+fn run_erased(
+    settings: NodeSettings,
+    mut machine: Box<dyn DynMachine>,
+    control: Option<UnixStream>,
+) -> Result<(), NodeError> {
+    let me = usize::from(settings.id.0);
+    if me >= settings.peers.len() || settings.peers.len() != settings.http_peers.len() {
         return Err(NodeError::Config(format!(
             "{} among {} nodes with {} HTTP addresses",
-            place.id,
-            place.peers.len(),
-            place.http_peers.len()
+            settings.id,
+            settings.peers.len(),
+            settings.http_peers.len()
         )));
     }
     let mut records = 0;
-    let log = Log::open_with(&place.data_dir, &mut |bytes| {
-        let (found, length, tail) = member.recover(bytes)?;
+    let log = Log::open_with(&settings.data_dir, &mut |bytes| {
+        let (found, length, tail) = machine.recover(bytes)?;
         records = found;
         Ok((length, tail))
     })?;
-    info!("{} recovered {records} records from {}", place.id, place.data_dir.display());
+    info!("{} recovered {records} records from {}", settings.id, settings.data_dir.display());
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
         .map_err(|source| NodeError::System { action: "start a runtime", source })?;
-    runtime.block_on(run(place, member, control, log))
+    runtime.block_on(run(settings, machine, control, log))
 }
 
-async fn run(place: Place, member: Box<dyn Member>, control: Option<UnixStream>, log: Log) -> Result<(), NodeError> {
-    let own = place.peers[usize::from(place.id.0)];
+async fn run(
+    settings: NodeSettings,
+    machine: Box<dyn DynMachine>,
+    control: Option<UnixStream>,
+    log: Log,
+) -> Result<(), NodeError> {
+    let own = settings.peers[usize::from(settings.id.0)];
     let peers = listen("other nodes", own).await?;
-    let clients = listen("HTTP", place.http).await?;
+    let clients = listen("HTTP", settings.http).await?;
     let (disk, progress) =
-        Disk::start(log).map_err(|source| NodeError::System { action: "start the disk thread", source })?;
-    let (received_in, received) = mpsc::channel(QUEUE);
-    let (calls_in, calls) = mpsc::channel(QUEUE);
-    let (wishes_in, wishes) = mpsc::channel(QUEUE);
+        DiskThread::start(log).map_err(|source| NodeError::System { action: "start the disk thread", source })?;
+    let (received_in, received) = mpsc::channel(QUEUE_CAPACITY);
+    let (calls_in, calls) = mpsc::channel(QUEUE_CAPACITY);
+    let (commands_in, commands) = mpsc::channel(QUEUE_CAPACITY);
     let term = Arc::new(AtomicU64::new(0));
-    let nodes = place.peers.len();
-    let cluster = transport::cluster_id(place.cluster.as_deref(), &place.peers);
+    let nodes = settings.peers.len();
+    let cluster = transport::cluster_id(settings.cluster.as_deref(), &settings.peers);
     let (peer_addresses, http_addresses) =
-        (Arc::new(Addresses::new(&place.peers)), Arc::new(Addresses::new(&place.http_peers)));
-    let moves = (Arc::clone(&peer_addresses), Arc::clone(&http_addresses));
-    let reports = control.map(|stream| start_control(stream, wishes_in.clone(), moves)).transpose()?;
-    tokio::spawn(transport::accept(place.id, cluster, nodes, peers, received_in));
-    let links = Links::start(place.id, cluster, nodes, &peer_addresses);
-    let api = Api::new(place.id, place.mode, http_addresses, calls_in, wishes_in, Arc::clone(&term));
+        (Arc::new(AddressTable::new(&settings.peers)), Arc::new(AddressTable::new(&settings.http_peers)));
+    let address_tables = (Arc::clone(&peer_addresses), Arc::clone(&http_addresses));
+    let reports = control.map(|stream| start_control(stream, commands_in.clone(), address_tables)).transpose()?;
+    tokio::spawn(transport::accept(settings.id, cluster, nodes, peers, received_in));
+    let links = PeerLinks::start(settings.id, cluster, nodes, &peer_addresses);
+    let api = Api::new(settings.id, settings.mode, http_addresses, calls_in, commands_in, Arc::clone(&term));
     tokio::spawn(http::serve(clients, http::router(api)));
-    let driver = Driver::start(member, Outputs::new(links, disk, reports, term));
-    driver.run(Inputs { received, calls, wishes, progress }).await
+    let driver = Driver::start(machine, EffectSinks::new(links, disk, reports, term));
+    driver.run(DriverInputs { received, calls, commands, progress }).await
 }
 
 async fn listen(purpose: &'static str, address: SocketAddr) -> Result<TcpListener, NodeError> {
@@ -200,14 +209,14 @@ async fn listen(purpose: &'static str, address: SocketAddr) -> Result<TcpListene
 /// Spawns the control channel's reader and writer. The node keeps running if the channel closes.
 fn start_control(
     stream: UnixStream,
-    wishes: mpsc::Sender<Wish>,
-    (peers, clients): (Arc<Addresses>, Arc<Addresses>),
-) -> Result<mpsc::Sender<Report>, NodeError> {
-    let refused = |source| NodeError::System { action: "use the control channel", source };
-    stream.set_nonblocking(true).map_err(refused)?;
-    let stream = tokio::net::UnixStream::from_std(stream).map_err(refused)?;
+    commands: mpsc::Sender<DriverCommand>,
+    (peers, clients): (Arc<AddressTable>, Arc<AddressTable>),
+) -> Result<mpsc::Sender<RuntimeMessage>, NodeError> {
+    let channel_error = |source| NodeError::System { action: "use the control channel", source };
+    stream.set_nonblocking(true).map_err(channel_error)?;
+    let stream = tokio::net::UnixStream::from_std(stream).map_err(channel_error)?;
     let (reading, mut writing) = stream.into_split();
-    let (sender, mut reports) = mpsc::channel::<Report>(REPORTS);
+    let (sender, mut reports) = mpsc::channel::<RuntimeMessage>(REPORT_QUEUE_CAPACITY);
     tokio::spawn(async move {
         let mut frames = Vec::new();
         let mut batch = Vec::new();
@@ -226,21 +235,23 @@ fn start_control(
     tokio::spawn(async move {
         let mut orders = control::reader(reading);
         loop {
-            let wish = match orders.next::<Order>().await {
-                Ok(Some(Order::Fenced { node })) => Wish::Fenced(node),
-                Ok(Some(Order::Moved { node, peer, http })) => {
+            let command = match orders.next::<NodeCommand>().await {
+                Ok(Some(NodeCommand::Fenced { node })) => DriverCommand::Fenced(node),
+                Ok(Some(NodeCommand::Moved { node, peer, http })) => {
                     info!("{node} is at {peer} from now on");
                     peers.set(node, peer);
                     clients.set(node, http);
                     continue;
                 }
-                Ok(Some(Order::GetStatus)) => Wish::Report,
-                Ok(Some(Order::Tamper { order, tamper, seed })) => Wish::Tamper { order, tamper, seed: Seed(seed) },
-                Ok(Some(Order::Shutdown)) => Wish::Shutdown,
+                Ok(Some(NodeCommand::GetStatus)) => DriverCommand::Report,
+                Ok(Some(NodeCommand::Tamper { order, tamper, seed })) => {
+                    DriverCommand::Tamper { order, tamper, seed: Seed(seed) }
+                }
+                Ok(Some(NodeCommand::Shutdown)) => DriverCommand::Shutdown,
                 Ok(None) => return info!("the controller closed the control channel; the node goes on"),
                 Err(error) => return warn!("the control channel broke ({error}); the node goes on"),
             };
-            if wishes.send(wish).await.is_err() {
+            if commands.send(command).await.is_err() {
                 return;
             }
         }

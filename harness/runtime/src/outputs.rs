@@ -9,19 +9,19 @@ use duress_target_api::{NodeId, Observation, Reply, RequestId};
 use tokio::sync::{mpsc, oneshot};
 use tracing::info;
 
-use crate::control::Report;
-use crate::disk::Disk;
-use crate::transport::Links;
+use crate::control::RuntimeMessage;
+use crate::disk::DiskThread;
+use crate::transport::PeerLinks;
 
 /// A request that the machine is processing, and its reply channel.
 #[derive(Debug)]
-pub(crate) struct Waiting {
+pub(crate) struct PendingReply {
     pub(crate) op: Op,
     pub(crate) reply: oneshot::Sender<Option<Reply>>,
 }
 
-impl Waiting {
-    pub(crate) fn answer(self, reply: Option<Reply>) {
+impl PendingReply {
+    pub(crate) fn complete(self, reply: Option<Reply>) {
         // The client may have disconnected.
         let _ = self.reply.send(reply);
     }
@@ -29,30 +29,30 @@ impl Waiting {
 
 /// The destinations of a machine's effects.
 #[derive(Debug)]
-pub(crate) struct Outputs {
-    pub(crate) links: Links,
-    pub(crate) disk: Disk,
-    reports: Option<mpsc::Sender<Report>>,
+pub(crate) struct EffectSinks {
+    pub(crate) links: PeerLinks,
+    pub(crate) disk: DiskThread,
+    reports: Option<mpsc::Sender<RuntimeMessage>>,
     pub(crate) reports_dropped: u64,
     /// The last observed term, for replies that bypass the machine.
     pub(crate) term: Arc<AtomicU64>,
-    pub(crate) waiting: BTreeMap<RequestId, Waiting>,
+    pub(crate) waiting: BTreeMap<RequestId, PendingReply>,
     /// Whether the machine has reported a status change.
-    pub(crate) changed: bool,
+    pub(crate) status_changed: bool,
 }
 
-impl Outputs {
+impl EffectSinks {
     pub(crate) fn new(
-        links: Links,
-        disk: Disk,
-        reports: Option<mpsc::Sender<Report>>,
+        links: PeerLinks,
+        disk: DiskThread,
+        reports: Option<mpsc::Sender<RuntimeMessage>>,
         term: Arc<AtomicU64>,
-    ) -> Outputs {
-        Outputs { links, disk, reports, reports_dropped: 0, term, waiting: BTreeMap::new(), changed: false }
+    ) -> EffectSinks {
+        EffectSinks { links, disk, reports, reports_dropped: 0, term, waiting: BTreeMap::new(), status_changed: false }
     }
 
     /// Removes and returns a request, if it is still pending.
-    pub(crate) fn waiting(&mut self, id: RequestId) -> Option<Waiting> {
+    pub(crate) fn waiting(&mut self, id: RequestId) -> Option<PendingReply> {
         self.waiting.remove(&id)
     }
 
@@ -60,7 +60,7 @@ impl Outputs {
     pub(crate) fn respond(&mut self, id: RequestId, reply: &dyn Fn(&Op) -> Reply) {
         if let Some(waiting) = self.waiting(id) {
             let reply = reply(&waiting.op);
-            waiting.answer(Some(reply));
+            waiting.complete(Some(reply));
         }
     }
 
@@ -69,17 +69,17 @@ impl Outputs {
         if let Observation::Status(status) = &observation {
             self.term.store(status.term, Ordering::Relaxed);
             info!("{} in term {}", status.role, status.term);
-            self.changed = true;
+            self.status_changed = true;
         }
-        self.report(Report::Observation(observation));
+        self.report(RuntimeMessage::Observation(observation));
     }
 
     /// Asks the controller to fence another node.
     pub(crate) fn fence(&mut self, node: NodeId) {
-        self.report(Report::Fence { node });
+        self.report(RuntimeMessage::Fence { node });
     }
 
-    pub(crate) fn report(&mut self, report: Report) {
+    pub(crate) fn report(&mut self, report: RuntimeMessage) {
         let Some(reports) = &self.reports else { return };
         match reports.try_send(report) {
             Ok(()) => {}

@@ -19,13 +19,13 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout, timeout_at};
 
 /// The time limit for establishing a connection.
-const CONNECT: Duration = Duration::from_millis(500);
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Maximum number of idle connections to one server.
 const MAX_IDLE: usize = 64;
 
 /// Maximum response size, in bytes. Sized for a full scan.
-const MAX_ANSWER: usize = 64 << 20;
+const MAX_RESPONSE: usize = 64 << 20;
 
 /// An HTTP request with a buffered body.
 pub type Request = hyper::Request<Full<Bytes>>;
@@ -33,23 +33,23 @@ pub type Request = hyper::Request<Full<Bytes>>;
 /// Keep-alive connections to one server. Each request in flight has its own connection. Requires a tokio runtime with
 /// time and IO enabled.
 #[derive(Debug)]
-pub struct Server {
-    at: Mutex<At>,
+pub struct HttpPool {
+    server: Mutex<ServerAddress>,
     idle: Mutex<Vec<Connection>>,
 }
 
 /// The address of a server.
 #[derive(Clone, Debug)]
-struct At {
+struct ServerAddress {
     address: SocketAddr,
-    /// The `Host` header.
+    /// The `ClientHostState` header.
     host: HeaderValue,
 }
 
-impl At {
-    fn new(address: SocketAddr) -> At {
+impl ServerAddress {
+    fn new(address: SocketAddr) -> ServerAddress {
         let host = HeaderValue::from_str(&address.to_string()).unwrap_or(HeaderValue::from_static("node"));
-        At { address, host }
+        ServerAddress { address, host }
     }
 }
 
@@ -57,35 +57,35 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl Server {
+impl HttpPool {
     /// Creates an empty pool. Connections are opened on demand.
-    pub fn new(address: SocketAddr) -> Server {
-        Server { at: Mutex::new(At::new(address)), idle: Mutex::default() }
+    pub fn new(address: SocketAddr) -> HttpPool {
+        HttpPool { server: Mutex::new(ServerAddress::new(address)), idle: Mutex::default() }
     }
 
     /// Updates the server's address. Requests in flight to the old address are not redirected.
-    pub fn moved(&self, address: SocketAddr) {
-        *lock(&self.at) = At::new(address);
+    pub fn set_address(&self, address: SocketAddr) {
+        *lock(&self.server) = ServerAddress::new(address);
         lock(&self.idle).clear();
     }
 
-    /// Sends one request, adding its `Host` header, and decodes the response with `read`. If decoding fails, the
+    /// Sends one request, adding its `ClientHostState` header, and decodes the response with `read`. If decoding fails, the
     /// outcome is indeterminate.
-    pub async fn ask<T>(
+    pub async fn send<T>(
         &self,
         request: impl Fn() -> Request,
-        within: Duration,
+        time_limit: Duration,
         read: impl Fn(&Parts, &Bytes) -> Option<T>,
     ) -> Event<T> {
-        let deadline = Instant::now() + within;
+        let deadline = Instant::now() + time_limit;
         loop {
-            let At { address, host } = lock(&self.at).clone();
+            let ServerAddress { address, host } = lock(&self.server).clone();
             // The most recently used connection is the most likely to be alive.
             let idle = lock(&self.idle).pop();
             let reused = idle.is_some();
             let mut connection = match idle {
                 Some(connection) => connection,
-                None => match timeout(within.min(CONNECT), Connection::open(address)).await {
+                None => match timeout(time_limit.min(CONNECT_TIMEOUT), Connection::open(address)).await {
                     Ok(Ok(connection)) => connection,
                     Ok(Err(_)) | Err(_) => return Event::NotSent,
                 },
@@ -152,7 +152,7 @@ impl Connection {
             Err(mut error) => return if error.take_message().is_some() { Exchange::NotSent } else { Exchange::Lost },
         };
         let (head, body) = response.into_parts();
-        match Limited::new(body, MAX_ANSWER).collect().await {
+        match Limited::new(body, MAX_RESPONSE).collect().await {
             Ok(body) => Exchange::Answered(head, body.to_bytes()),
             // The body is incomplete.
             Err(_) => Exchange::Lost,

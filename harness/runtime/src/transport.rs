@@ -2,7 +2,7 @@
 //!
 //! State machines tolerate message loss, but a link must recover quickly after a long partition heals. TCP's
 //! exponential backoff could double the outage. A connection is therefore closed when its data stays unacknowledged for
-//! [`UNACKNOWLEDGED`], and the transport keeps reconnecting.
+//! [`ACK_TIMEOUT`], and the transport keeps reconnecting.
 
 use std::mem;
 use std::net::SocketAddr;
@@ -21,8 +21,8 @@ use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{sleep, timeout};
 use tracing::{debug, info, warn};
 
-use crate::addresses::Addresses;
-use crate::frame::{self, FrameError, Reader};
+use crate::addresses::AddressTable;
+use crate::frame::{self, FrameError, FrameReader};
 
 /// The version of the peer protocol.
 const VERSION: u32 = 1;
@@ -32,32 +32,32 @@ const MAX_FRAME: usize = 16 << 20;
 
 /// Maximum bytes queued for a connected peer. Further messages are dropped, but an empty queue accepts one larger
 /// message.
-const MAX_WAITING: usize = 8 << 20;
+const MAX_QUEUED_BYTES: usize = 8 << 20;
 
 /// Maximum bytes queued for a disconnected peer. The limit is small because stale messages have little value.
-const MAX_WAITING_UNCONNECTED: usize = 64 << 10;
+const MAX_QUEUED_BYTES_DISCONNECTED: usize = 64 << 10;
 
 /// After this long without an acknowledgement a connection is dead.
-const UNACKNOWLEDGED: Duration = Duration::from_millis(1000);
+const ACK_TIMEOUT: Duration = Duration::from_millis(1000);
 
 /// The initial and maximum reconnect backoff.
 const BACKOFF: (Duration, Duration) = (Duration::from_millis(20), Duration::from_millis(200));
 
 /// The timeout of one connection attempt. Attempts overlap, so that high-latency links can connect and healed links
 /// reconnect quickly.
-const CONNECT: Duration = Duration::from_secs(2);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Maximum number of concurrent connection attempts per peer.
-const ATTEMPTS: usize = 8;
+const MAX_CONNECT_ATTEMPTS: usize = 8;
 
 /// The time limit for receiving the handshake on an incoming connection.
-const INTRODUCTION: Duration = Duration::from_secs(5);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Maximum number of incoming connections per peer, including dead ones.
 const INCOMING_PER_PEER: usize = 16;
 
 /// Maximum number of messages passed to the driver in one batch.
-const BATCH: usize = 256;
+const MAX_BATCH: usize = 256;
 
 /// The first frame of every connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -70,20 +70,20 @@ struct Hello {
 
 /// Messages from one peer, in the order in which they arrived.
 #[derive(Debug)]
-pub(crate) struct Received {
+pub(crate) struct ReceivedBatch {
     pub(crate) from: NodeId,
-    pub(crate) messages: Messages,
+    pub(crate) messages: EncodedMessages,
 }
 
 /// A batch of encoded messages in one buffer.
 #[derive(Debug, Default)]
-pub(crate) struct Messages {
+pub(crate) struct EncodedMessages {
     bytes: Vec<u8>,
     /// The end offset of each message.
     ends: Vec<usize>,
 }
 
-impl Messages {
+impl EncodedMessages {
     fn push(&mut self, message: &[u8]) {
         self.bytes.extend_from_slice(message);
         self.ends.push(self.bytes.len());
@@ -103,83 +103,83 @@ pub(crate) fn cluster_id(name: Option<&str>, peers: &[SocketAddr]) -> u64 {
 
 /// The outgoing message queues, one per peer.
 #[derive(Debug)]
-pub(crate) struct Links {
+pub(crate) struct PeerLinks {
     peers: Vec<Option<Arc<Outbox>>>,
     /// The peers with messages queued since the last flush.
-    touched: Vec<usize>,
+    dirty: Vec<usize>,
     /// The messages and bytes sent in this incarnation.
     pub(crate) sent: (u64, u64),
 }
 
 #[derive(Debug, Default)]
 struct Outbox {
-    waiting: Mutex<Waiting>,
+    queue: Mutex<SendQueue>,
     filled: Notify,
 }
 
 #[derive(Debug, Default)]
-struct Waiting {
+struct SendQueue {
     frames: Vec<u8>,
     connected: bool,
     dropped: u64,
 }
 
 impl Outbox {
-    fn waiting(&self) -> MutexGuard<'_, Waiting> {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+    fn queue(&self) -> MutexGuard<'_, SendQueue> {
+        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Marks the peer connected or not; returns how many messages were dropped before.
     fn connected(&self, connected: bool) -> u64 {
-        let mut waiting = self.waiting();
-        waiting.connected = connected;
-        mem::take(&mut waiting.dropped)
+        let mut queue = self.queue();
+        queue.connected = connected;
+        mem::take(&mut queue.dropped)
     }
 }
 
-impl Links {
+impl PeerLinks {
     /// Starts connecting to all peers. Must be called within a tokio runtime.
-    pub(crate) fn start(me: NodeId, cluster: u64, nodes: usize, peers: &Addresses) -> Links {
+    pub(crate) fn start(me: NodeId, cluster: u64, nodes: usize, peers: &AddressTable) -> PeerLinks {
         let connect = |index: usize| {
             let to = NodeId(index as u16);
-            let address = peers.follow(to).filter(|_| to != me)?;
+            let address = peers.subscribe(to).filter(|_| to != me)?;
             let outbox = Arc::new(Outbox::default());
             let hello = Hello { version: VERSION, cluster, from: me, to };
             tokio::spawn(keep_connected(hello, address, Arc::clone(&outbox)));
             Some(outbox)
         };
-        Links { peers: (0..nodes).map(connect).collect(), touched: Vec::new(), sent: (0, 0) }
+        PeerLinks { peers: (0..nodes).map(connect).collect(), dirty: Vec::new(), sent: (0, 0) }
     }
 
-    /// Queues a message; it leaves with the next [`flush`](Links::flush).
+    /// Queues a message; it leaves with the next [`flush`](PeerLinks::flush).
     pub(crate) fn send(&mut self, to: NodeId, message: &dyn Encode) {
         let index = usize::from(to.0);
         let Some(Some(outbox)) = self.peers.get(index) else {
             debug!("a message to {to}, who is not a peer, was dropped");
             return;
         };
-        let mut waiting = outbox.waiting();
-        if !waiting.connected && waiting.frames.len() > MAX_WAITING_UNCONNECTED {
-            waiting.frames.clear();
+        let mut queue = outbox.queue();
+        if !queue.connected && queue.frames.len() > MAX_QUEUED_BYTES_DISCONNECTED {
+            queue.frames.clear();
         }
-        if waiting.frames.len() > MAX_WAITING {
-            waiting.dropped += 1;
+        if queue.frames.len() > MAX_QUEUED_BYTES {
+            queue.dropped += 1;
             return;
         }
-        let before = waiting.frames.len();
-        if let Err(error) = frame::push_sealed(message, MAX_FRAME, &mut waiting.frames) {
+        let before = queue.frames.len();
+        if let Err(error) = frame::push_checksummed(message, MAX_FRAME, &mut queue.frames) {
             warn!("a message to {to} can't be sent: {error}");
             return;
         }
-        self.sent = (self.sent.0 + 1, self.sent.1 + (waiting.frames.len() - before) as u64);
-        if !self.touched.contains(&index) {
-            self.touched.push(index);
+        self.sent = (self.sent.0 + 1, self.sent.1 + (queue.frames.len() - before) as u64);
+        if !self.dirty.contains(&index) {
+            self.dirty.push(index);
         }
     }
 
     /// Wakes the sender tasks that have queued messages.
     pub(crate) fn flush(&mut self) {
-        for index in self.touched.drain(..) {
+        for index in self.dirty.drain(..) {
             if let Some(Some(outbox)) = self.peers.get(index) {
                 outbox.filled.notify_one();
             }
@@ -195,7 +195,7 @@ async fn keep_connected(hello: Hello, mut address: watch::Receiver<SocketAddr>, 
         outbox.connected(true);
         let end = tokio::select! {
             end = deliver(stream, hello, &outbox) => end,
-            () = moved(&mut address) => FrameError::Cut,
+            () = address_changed(&mut address) => FrameError::Truncated,
         };
         let dropped = outbox.connected(false);
         info!("the connection to {} ended ({}); {dropped} messages were dropped while it was full", hello.to, end);
@@ -204,7 +204,7 @@ async fn keep_connected(hello: Hello, mut address: watch::Receiver<SocketAddr>, 
 }
 
 /// Waits until the peer's address changes.
-async fn moved(address: &mut watch::Receiver<SocketAddr>) {
+async fn address_changed(address: &mut watch::Receiver<SocketAddr>) {
     if address.changed().await.is_err() {
         std::future::pending().await
     }
@@ -212,14 +212,14 @@ async fn moved(address: &mut watch::Receiver<SocketAddr>) {
 
 async fn connect(address: &watch::Receiver<SocketAddr>) -> TcpStream {
     let mut attempts = JoinSet::new();
-    let mut pause = BACKOFF.0;
+    let mut backoff = BACKOFF.0;
     loop {
-        if attempts.len() < ATTEMPTS {
+        if attempts.len() < MAX_CONNECT_ATTEMPTS {
             let address = *address.borrow();
-            attempts.spawn(timeout(CONNECT, TcpStream::connect(address)));
+            attempts.spawn(timeout(CONNECT_TIMEOUT, TcpStream::connect(address)));
         }
-        let again = sleep(pause);
-        tokio::pin!(again);
+        let retry = sleep(backoff);
+        tokio::pin!(retry);
         loop {
             tokio::select! {
                 Some(attempt) = attempts.join_next() => {
@@ -227,10 +227,10 @@ async fn connect(address: &watch::Receiver<SocketAddr>) -> TcpStream {
                         return stream;
                     }
                 }
-                () = &mut again => break,
+                () = &mut retry => break,
             }
         }
-        pause = (pause * 2).min(BACKOFF.1);
+        backoff = (backoff * 2).min(BACKOFF.1);
     }
 }
 
@@ -240,14 +240,14 @@ async fn deliver(mut stream: TcpStream, hello: Hello, outbox: &Outbox) -> FrameE
         return error.into();
     }
     let mut frames = Vec::new();
-    if let Err(error) = frame::push_sealed(&hello, MAX_FRAME, &mut frames) {
+    if let Err(error) = frame::push_checksummed(&hello, MAX_FRAME, &mut frames) {
         return error;
     }
     let (mut reading, mut writing) = stream.split();
     // The peer never writes, so any completed read means that the connection has ended.
     let broken = async {
         match reading.read(&mut [0; 1]).await {
-            Ok(_) => FrameError::Cut,
+            Ok(_) => FrameError::Truncated,
             Err(error) => error.into(),
         }
     };
@@ -257,11 +257,11 @@ async fn deliver(mut stream: TcpStream, hello: Hello, outbox: &Outbox) -> FrameE
                 return error.into();
             }
             frames.clear();
-            if frames.capacity() > MAX_WAITING_UNCONNECTED * 16 {
+            if frames.capacity() > MAX_QUEUED_BYTES_DISCONNECTED * 16 {
                 frames = Vec::new();
             }
             loop {
-                mem::swap(&mut outbox.waiting().frames, &mut frames);
+                mem::swap(&mut outbox.queue().frames, &mut frames);
                 if !frames.is_empty() {
                     break;
                 }
@@ -278,7 +278,7 @@ async fn deliver(mut stream: TcpStream, hello: Hello, outbox: &Outbox) -> FrameE
 /// Disables Nagle's algorithm and sets `TCP_USER_TIMEOUT` to detect dead connections early.
 fn set_options(stream: &TcpStream) -> std::io::Result<()> {
     stream.set_nodelay(true)?;
-    let unacknowledged = u32::try_from(UNACKNOWLEDGED.as_millis()).unwrap_or(u32::MAX);
+    let unacknowledged = u32::try_from(ACK_TIMEOUT.as_millis()).unwrap_or(u32::MAX);
     setsockopt(stream, sockopt::TcpUserTimeout, &unacknowledged)?;
     Ok(())
 }
@@ -289,12 +289,12 @@ pub(crate) async fn accept(
     cluster: u64,
     nodes: usize,
     listener: TcpListener,
-    received: mpsc::Sender<Received>,
+    received: mpsc::Sender<ReceivedBatch>,
 ) {
-    let places = Arc::new(Semaphore::new(INCOMING_PER_PEER * nodes.max(1)));
+    let permits = Arc::new(Semaphore::new(INCOMING_PER_PEER * nodes.max(1)));
     let current: Arc<Mutex<Vec<Option<AbortHandle>>>> = Arc::new(Mutex::new(vec![None; nodes]));
     loop {
-        let Ok(place) = Arc::clone(&places).acquire_owned().await else { return };
+        let Ok(permit) = Arc::clone(&permits).acquire_owned().await else { return };
         let stream = match listener.accept().await {
             Ok((stream, _)) => stream,
             Err(error) => {
@@ -306,11 +306,11 @@ pub(crate) async fn accept(
         let received = received.clone();
         let current = Arc::clone(&current);
         // The task learns its own abort handle only after it was spawned.
-        let (give, take) = tokio::sync::oneshot::channel();
+        let (handle_sender, handle_receiver) = tokio::sync::oneshot::channel();
         let task = tokio::spawn(async move {
-            let _place = place;
-            let mut reader = Reader::sealed(stream, MAX_FRAME);
-            let hello = match timeout(INTRODUCTION, reader.next::<Hello>()).await {
+            let _permit = permit;
+            let mut reader = FrameReader::checksummed(stream, MAX_FRAME);
+            let hello = match timeout(HANDSHAKE_TIMEOUT, reader.next::<Hello>()).await {
                 Ok(Ok(Some(hello))) => hello,
                 // The loser of two concurrent connection attempts closes without a handshake.
                 Ok(Ok(None)) | Err(_) => return,
@@ -320,7 +320,7 @@ pub(crate) async fn accept(
             if hello.version != VERSION || hello.cluster != cluster || hello.to != me || from >= nodes {
                 return warn!("a connection that is not for us was refused: {hello:?}");
             }
-            if let Ok(handle) = take.await {
+            if let Ok(handle) = handle_receiver.await {
                 let mut current = current.lock().unwrap_or_else(PoisonError::into_inner);
                 if let Some(old) = current[from].replace(handle) {
                     // The peer has reconnected, so the old connection is dead.
@@ -333,24 +333,24 @@ pub(crate) async fn accept(
             }
         });
         // The task may have ended already.
-        let _ = give.send(task.abort_handle());
+        let _ = handle_sender.send(task.abort_handle());
     }
 }
 
 async fn read(
     from: NodeId,
-    reader: &mut Reader<TcpStream>,
-    received: &mpsc::Sender<Received>,
+    reader: &mut FrameReader<TcpStream>,
+    received: &mpsc::Sender<ReceivedBatch>,
 ) -> Result<(), FrameError> {
-    while let Some(payload) = reader.arrival().await? {
-        let mut messages = Messages::default();
+    while let Some(payload) = reader.next_payload().await? {
+        let mut messages = EncodedMessages::default();
         messages.push(reader.bytes(payload));
-        while messages.ends.len() < BATCH
-            && let Some(payload) = reader.taken()?
+        while messages.ends.len() < MAX_BATCH
+            && let Some(payload) = reader.next_buffered()?
         {
             messages.push(reader.bytes(payload));
         }
-        if received.send(Received { from, messages }).await.is_err() {
+        if received.send(ReceivedBatch { from, messages }).await.is_err() {
             break;
         }
     }

@@ -2,45 +2,49 @@
 
 use std::fmt;
 
-use duress_core::plugin::{Judge, Opts, Plugs};
+use duress_core::plugin::{CheckerDescriptor, Opts, PluginCatalog};
 
 use crate::document::Value;
 use crate::error::Problem;
 use crate::fields::{Field, Fields};
 use crate::origin::Origin;
-use crate::plugin_options::{self, Reader};
+use crate::plugin_options::{self, OptionReader};
 
 /// A checker selected by a scenario, with its options.
 #[derive(Clone)]
-pub struct Checker {
+pub struct CheckerConfig {
     /// The checker plugin.
-    pub plug: Judge,
+    pub plugin: CheckerDescriptor,
     /// The configured options.
     pub options: Opts,
 }
 
 /// The maximum number of checkers in a scenario.
-const MOST: usize = 32;
+const MAX_CHECKERS: usize = 32;
 
-impl Checker {
+impl CheckerConfig {
     /// The checker's name.
     pub fn name(&self) -> &'static str {
-        self.plug.name
+        self.plugin.name
     }
 
     /// Reads a single checker or a list.
-    pub(crate) fn read_all(field: &Field<'_>, plugs: &Plugs<'_>, origin: Origin) -> Result<Vec<Checker>, Problem> {
+    pub(crate) fn read_all(
+        field: &Field<'_>,
+        plugins: &PluginCatalog<'_>,
+        origin: Origin,
+    ) -> Result<Vec<CheckerConfig>, Problem> {
         let items = match field.node.value {
-            Value::List(_) => field.list("a list of checkers", MOST)?,
+            Value::List(_) => field.list("a list of checkers", MAX_CHECKERS)?,
             _ => vec![field.clone()],
         };
         if items.is_empty() {
             let problem = field.problem("checkers is empty, so nobody would look at the answers");
             return Err(problem.suggest("name one, or leave `checkers` out for those of the workload"));
         }
-        let mut checkers: Vec<Checker> = Vec::new();
+        let mut checkers: Vec<CheckerConfig> = Vec::new();
         for item in &items {
-            let checker = Checker::read(item, plugs, origin)?;
+            let checker = CheckerConfig::read(item, plugins, origin)?;
             if checkers.iter().any(|other| other.name() == checker.name()) {
                 return Err(item.problem(format!("{}: {} is named twice", item.path, checker.name())));
             }
@@ -49,8 +53,8 @@ impl Checker {
         Ok(checkers)
     }
 
-    fn read(field: &Field<'_>, plugs: &Plugs<'_>, origin: Origin) -> Result<Checker, Problem> {
-        let wanted = "the name of a checker or a map with its `kind`";
+    fn read(field: &Field<'_>, plugins: &PluginCatalog<'_>, origin: Origin) -> Result<CheckerConfig, Problem> {
+        let expected = "the name of a checker or a map with its `kind`";
         if let Value::Map(entries) = &field.node.value
             && !entries.iter().any(|entry| entry.key == "kind")
         {
@@ -58,33 +62,48 @@ impl Checker {
                 .problem(format!("{} names no checker", field.path))
                 .suggest("write it like {kind: semaphore, permits: 3}; `duress check --list-models` names all"));
         }
-        let known: Vec<(&str, Judge)> = plugs.judges.iter().map(|judge| (judge.name, *judge)).collect();
-        plugin_options::named(field, &known, wanted, |plug, fields| Checker::of(plug, fields, plugs, origin))
+        let known: Vec<(&str, CheckerDescriptor)> =
+            plugins.judges.iter().map(|checker| (checker.name, *checker)).collect();
+        plugin_options::named(field, &known, expected, |plugin, fields| {
+            CheckerConfig::from_fields(plugin, fields, plugins, origin)
+        })
     }
 
-    fn of(plug: Judge, mut fields: Fields<'_>, plugs: &Plugs<'_>, origin: Origin) -> Result<Checker, Problem> {
-        let reader = Reader { plug: plug.name, options: plug.options, facts: None, bugs: Vec::new(), plugs, origin };
+    fn from_fields(
+        plugin: CheckerDescriptor,
+        mut fields: Fields<'_>,
+        plugins: &PluginCatalog<'_>,
+        origin: Origin,
+    ) -> Result<CheckerConfig, Problem> {
+        let reader = OptionReader {
+            plugin: plugin.name,
+            options: plugin.options,
+            facts: None,
+            bugs: Vec::new(),
+            plugins,
+            origin,
+        };
         let options = reader.read(&mut fields)?;
-        fields.finish(&format!("the checker {}", plug.name))?;
-        Ok(Checker { plug, options })
+        fields.finish(&format!("the checker {}", plugin.name))?;
+        Ok(CheckerConfig { plugin, options })
     }
 
     /// Writes only the name if the checker has no options.
     pub(crate) fn write(&self) -> serde_yaml::Value {
-        match self.plug.options {
+        match self.plugin.options {
             [] => self.name().into(),
             _ => plugin_options::write(self.name(), &self.options),
         }
     }
 }
 
-impl PartialEq for Checker {
-    fn eq(&self, other: &Checker) -> bool {
+impl PartialEq for CheckerConfig {
+    fn eq(&self, other: &CheckerConfig) -> bool {
         self.name() == other.name() && self.options == other.options
     }
 }
 
-impl fmt::Debug for Checker {
+impl fmt::Debug for CheckerConfig {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {:?}", self.name(), self.options)
     }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use duress_yaml::{Event, EventError, Exceeded, Limits, MAX_DEPTH, ScalarStyle, Span};
 
-use crate::error::{Place, Problem, shown};
+use crate::error::{Problem, SourceLocation, excerpt};
 
 /// The maximum size of a scenario file, in bytes.
 pub(crate) const MAX_BYTES: usize = 1 << 20;
@@ -17,7 +17,7 @@ const LIMITS: Limits = Limits { values: 20_000, text_mib: 1 };
 /// A value with its source location.
 #[derive(Clone, Debug)]
 pub(crate) struct Located {
-    pub(crate) place: Place,
+    pub(crate) location: SourceLocation,
     pub(crate) value: Value,
 }
 
@@ -36,7 +36,7 @@ pub(crate) enum Value {
 #[derive(Clone, Debug)]
 pub(crate) struct Entry {
     pub(crate) key: String,
-    pub(crate) place: Place,
+    pub(crate) location: SourceLocation,
     pub(crate) value: Located,
 }
 
@@ -47,64 +47,65 @@ impl Located {
     }
 
     /// Describes the value for error messages.
-    pub(crate) fn words(&self) -> String {
+    pub(crate) fn describe(&self) -> String {
         match &self.value {
             _ if self.is_null() => "nothing".into(),
-            Value::Scalar { text, plain: true } => format!("`{}`", shown(text)),
-            Value::Scalar { text, plain: false } => format!("the text \"{}\"", shown(text)),
+            Value::Scalar { text, plain: true } => format!("`{}`", excerpt(text)),
+            Value::Scalar { text, plain: false } => format!("the text \"{}\"", excerpt(text)),
             Value::List(_) => "a list".into(),
             Value::Map(_) => "a map".into(),
         }
     }
 
     /// An implicit map that holds the override at this location.
-    fn empty_map(place: Place) -> Located {
-        let place = if let Place::Option(option) = place { Place::Made(option) } else { place };
-        Located { place, value: Value::Map(Vec::new()) }
+    fn empty_map(location: SourceLocation) -> Located {
+        let location =
+            if let SourceLocation::Option(option) = location { SourceLocation::Implicit(option) } else { location };
+        Located { location, value: Value::Map(Vec::new()) }
     }
 }
 
 /// A list or map that is being read.
-struct Open {
-    place: Place,
-    kind: Kind,
+struct OpenCollection {
+    location: SourceLocation,
+    kind: CollectionKind,
 }
 
-enum Kind {
+enum CollectionKind {
     List(Vec<Located>),
-    Map { entries: Vec<Entry>, key: Option<(String, Place)> },
+    Map { entries: Vec<Entry>, key: Option<(String, SourceLocation)> },
 }
 
 /// Parses a document. If `option` is given, all values are attributed to that command-line option instead of their
 /// positions in the text.
 pub(crate) fn parse(text: &str, option: Option<&Arc<str>>) -> Result<Located, Problem> {
-    let place_of = |span: Span| match option {
-        Some(option) => Place::Option(option.clone()),
-        None => place(span),
+    let location_of = |span: Span| match option {
+        Some(option) => SourceLocation::Option(option.clone()),
+        None => location(span),
     };
     if text.len() > MAX_BYTES {
         let size = text.len();
-        let whole = option.map_or(Place::Whole, |option| Place::Option(option.clone()));
+        let whole = option.map_or(SourceLocation::Whole, |option| SourceLocation::Option(option.clone()));
         return Err(Problem::new(&whole, format!("the scenario has {size} bytes; at most {MAX_BYTES} are allowed")));
     }
-    let mut open: Vec<Open> = Vec::new();
+    let mut open: Vec<OpenCollection> = Vec::new();
     let mut root: Option<Located> = None;
     for event in duress_yaml::events(text, LIMITS) {
         let (event, span) = event.map_err(|error| match error {
             EventError::Syntax(span, info) => {
                 let (message, suggestion) = explain(&info);
-                Problem::new(&place_of(span), message).suggest(suggestion)
+                Problem::new(&location_of(span), message).suggest(suggestion)
             }
             EventError::Limit(span, Exceeded::Size(_)) => {
-                Problem::new(&place_of(span), format!("the scenario has more than {} values", LIMITS.values))
+                Problem::new(&location_of(span), format!("the scenario has more than {} values", LIMITS.values))
             }
             EventError::Limit(span, _) => {
-                Problem::new(&place_of(span), format!("lists and maps are nested deeper than {MAX_DEPTH}"))
+                Problem::new(&location_of(span), format!("lists and maps are nested deeper than {MAX_DEPTH}"))
                     .suggest("a scenario needs no more than six levels")
             }
         })?;
-        let place = place_of(span);
-        let refuse = |what: &str| Problem::new(&place, format!("{what} can't be used in a scenario"));
+        let location = location_of(span);
+        let refuse = |feature: &str| Problem::new(&location, format!("{feature} can't be used in a scenario"));
         let done = match event {
             Event::DocumentStart(_) if root.is_some() => return Err(refuse("a second document")),
             Event::Alias(_) => return Err(refuse("aliases (`*name`)").suggest("write the value out")),
@@ -118,22 +119,22 @@ pub(crate) fn parse(text: &str, option: Option<&Arc<str>>) -> Result<Located, Pr
             }
             Event::Scalar(text, style, ..) => {
                 let plain = style == ScalarStyle::Plain;
-                Some(Located { place, value: Value::Scalar { text: text.into_owned(), plain } })
+                Some(Located { location, value: Value::Scalar { text: text.into_owned(), plain } })
             }
             Event::SequenceStart(..) | Event::MappingStart(..) => {
                 let kind = match event {
-                    Event::SequenceStart(..) => Kind::List(Vec::new()),
-                    _ => Kind::Map { entries: Vec::new(), key: None },
+                    Event::SequenceStart(..) => CollectionKind::List(Vec::new()),
+                    _ => CollectionKind::Map { entries: Vec::new(), key: None },
                 };
-                open.push(Open { place, kind });
+                open.push(OpenCollection { location, kind });
                 None
             }
-            Event::SequenceEnd | Event::MappingEnd => open.pop().map(|Open { place, kind }| {
+            Event::SequenceEnd | Event::MappingEnd => open.pop().map(|OpenCollection { location, kind }| {
                 let value = match kind {
-                    Kind::List(items) => Value::List(items),
-                    Kind::Map { entries, .. } => Value::Map(entries),
+                    CollectionKind::List(items) => Value::List(items),
+                    CollectionKind::Map { entries, .. } => Value::Map(entries),
                 };
-                Located { place, value }
+                Located { location, value }
             }),
             _ => None,
         };
@@ -144,8 +145,8 @@ pub(crate) fn parse(text: &str, option: Option<&Arc<str>>) -> Result<Located, Pr
             }
         }
     }
-    let whole = option.map_or(Place::Whole, |option| Place::Option(option.clone()));
-    Ok(root.unwrap_or(Located { place: whole, value: Value::Scalar { text: String::new(), plain: true } }))
+    let whole = option.map_or(SourceLocation::Whole, |option| SourceLocation::Option(option.clone()));
+    Ok(root.unwrap_or(Located { location: whole, value: Value::Scalar { text: String::new(), plain: true } }))
 }
 
 /// Turns a YAML parser error into a readable message and a suggestion.
@@ -168,64 +169,64 @@ fn explain(info: &str) -> (String, &'static str) {
 }
 
 /// Puts a value into the list or map that it belongs to.
-fn add(parent: &mut Open, value: Located) -> Result<(), Problem> {
+fn add(parent: &mut OpenCollection, value: Located) -> Result<(), Problem> {
     match &mut parent.kind {
-        Kind::List(items) => items.push(value),
-        Kind::Map { entries, key } => match key.take() {
-            Some((key, place)) => entries.push(Entry { key, place, value }),
+        CollectionKind::List(items) => items.push(value),
+        CollectionKind::Map { entries, key } => match key.take() {
+            Some((key, location)) => entries.push(Entry { key, location, value }),
             None => {
                 let Value::Scalar { text, .. } = value.value else {
-                    return Err(Problem::new(&value.place, "a key must be a name, not a list or a map"));
+                    return Err(Problem::new(&value.location, "a key must be a name, not a list or a map"));
                 };
                 if let Some(earlier) = entries.iter().find(|entry| entry.key == text) {
-                    let line = match earlier.place {
-                        Place::Text { line, .. } => format!(" on line {line}"),
+                    let line = match earlier.location {
+                        SourceLocation::Text { line, .. } => format!(" on line {line}"),
                         _ => String::new(),
                     };
-                    let message = format!("the key `{}` is given twice; it stands{line} already", shown(&text));
-                    return Err(Problem::new(&value.place, message));
+                    let message = format!("the key `{}` is given twice; it stands{line} already", excerpt(&text));
+                    return Err(Problem::new(&value.location, message));
                 }
-                *key = Some((text, value.place));
+                *key = Some((text, value.location));
             }
         },
     }
     Ok(())
 }
 
-fn place(span: Span) -> Place {
+fn location(span: Span) -> SourceLocation {
     let width = if span.start.line() == span.end.line() { span.len() } else { 1 };
-    Place::Text { line: span.start.line(), column: span.start.col() + 1, width }
+    SourceLocation::Text { line: span.start.line(), column: span.start.col() + 1, width }
 }
 
 /// Sets the value at a dotted path, creating missing maps. A name in place of a map (`target: paxos`) becomes that
 /// map's `kind`. Numeric segments index lists.
 pub(crate) fn set(root: &mut Located, path: &str, value: Located) -> Result<(), Problem> {
-    let place = value.place.clone();
-    let bad = |message: String| Problem::new(&place, message);
+    let location = value.location.clone();
+    let bad = |message: String| Problem::new(&location, message);
     if root.is_null() {
-        *root = Located::empty_map(place.clone());
+        *root = Located::empty_map(location.clone());
     }
     let mut at = root;
     let mut walked = String::new();
     let segments: Vec<&str> = path.split('.').collect();
     if segments.len() > MAX_DEPTH || segments.iter().any(|segment| segment.is_empty()) {
-        return Err(bad(format!("`{}` is not a path", shown(path))).suggest("write it like target.nodes"));
+        return Err(bad(format!("`{}` is not a path", excerpt(path))).suggest("write it like target.nodes"));
     }
     for segment in segments {
         if !at.is_null()
             && let Value::Scalar { .. } = at.value
             && matches!(walked.as_str(), "target" | "workload")
         {
-            let kind = Entry { key: "kind".into(), place: at.place.clone(), value: at.clone() };
+            let kind = Entry { key: "kind".into(), location: at.location.clone(), value: at.clone() };
             at.value = Value::Map(vec![kind]);
         } else if at.is_null() {
-            *at = Located::empty_map(place.clone());
+            *at = Located::empty_map(location.clone());
         }
         at = match &mut at.value {
             Value::Map(entries) => {
                 let index = entries.iter().position(|entry| entry.key == segment).unwrap_or_else(|| {
-                    let value = Located::empty_map(place.clone());
-                    entries.push(Entry { key: segment.to_string(), place: place.clone(), value });
+                    let value = Located::empty_map(location.clone());
+                    entries.push(Entry { key: segment.to_string(), location: location.clone(), value });
                     entries.len() - 1
                 });
                 &mut entries[index].value
@@ -234,15 +235,17 @@ pub(crate) fn set(root: &mut Located, path: &str, value: Located) -> Result<(), 
                 let count = items.len();
                 let item = segment.parse().ok().and_then(|index: usize| items.get_mut(index));
                 item.ok_or_else(|| {
-                    bad(format!("`{}` has no item `{}`", walked, shown(segment))).suggest(match count.checked_sub(1) {
-                        None => "it is empty".to_owned(),
-                        Some(0) => "its one item is number 0".to_owned(),
-                        Some(last) => format!("its items are numbered from 0 to {last}"),
-                    })
+                    bad(format!("`{}` has no item `{}`", walked, excerpt(segment))).suggest(
+                        match count.checked_sub(1) {
+                            None => "it is empty".to_owned(),
+                            Some(0) => "its one item is number 0".to_owned(),
+                            Some(last) => format!("its items are numbered from 0 to {last}"),
+                        },
+                    )
                 })?
             }
             Value::Scalar { .. } => {
-                return Err(bad(format!("`{}` is a single value, so `{}` can't be set in it", walked, shown(path))));
+                return Err(bad(format!("`{}` is a single value, so `{}` can't be set in it", walked, excerpt(path))));
             }
         };
         if !walked.is_empty() {

@@ -34,7 +34,7 @@ struct SourceLine {
 }
 
 /// The maximum number of characters shown of a source line.
-const SHOWN: usize = 120;
+const MAX_LINE_WIDTH: usize = 120;
 
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -59,7 +59,7 @@ impl fmt::Display for Error {
 
 /// The source location of a value.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Place {
+pub(crate) enum SourceLocation {
     /// In the file.
     Text {
         /// Starts at 1.
@@ -72,7 +72,7 @@ pub(crate) enum Place {
     /// In an option of the command line, as it was typed.
     Option(Arc<str>),
     /// A map that a command-line option created implicitly. Its missing keys were not omitted on purpose.
-    Made(Arc<str>),
+    Implicit(Arc<str>),
     /// Nowhere in particular: the scenario as a whole.
     Whole,
 }
@@ -80,14 +80,14 @@ pub(crate) enum Place {
 /// An error that is not yet associated with a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Problem {
-    pub(crate) place: Place,
+    pub(crate) location: SourceLocation,
     pub(crate) message: String,
     pub(crate) suggestion: Option<String>,
 }
 
 impl Problem {
-    pub(crate) fn new(place: &Place, message: impl Into<String>) -> Problem {
-        Problem { place: place.clone(), message: message.into(), suggestion: None }
+    pub(crate) fn new(location: &SourceLocation, message: impl Into<String>) -> Problem {
+        Problem { location: location.clone(), message: message.into(), suggestion: None }
     }
 
     pub(crate) fn suggest(mut self, suggestion: impl Into<String>) -> Problem {
@@ -97,21 +97,21 @@ impl Problem {
 
     /// Converts to an error that quotes the offending line of `text`.
     pub(crate) fn locate(self, file: &str, text: &str) -> Error {
-        let Problem { place, message, suggestion } = self;
-        let (file, line, column, source_line) = match place {
-            Place::Text { line, column, width } => {
-                let (line, column) = within(text, line, column);
+        let Problem { location, message, suggestion } = self;
+        let (file, line, column, source_line) = match location {
+            SourceLocation::Text { line, column, width } => {
+                let (line, column) = clamp_position(text, line, column);
                 (file.to_string(), line, column, source_line(text, line, column, width))
             }
-            Place::Option(option) | Place::Made(option) => (option.to_string(), 0, 0, None),
-            Place::Whole => (file.to_string(), 0, 0, None),
+            SourceLocation::Option(option) | SourceLocation::Implicit(option) => (option.to_string(), 0, 0, None),
+            SourceLocation::Whole => (file.to_string(), 0, 0, None),
         };
         Error { file, line, column, message, suggestion, source_line: source_line.map(Box::new) }
     }
 }
 
 /// Moves a position past the end of the text to the end of the last non-empty line.
-fn within(text: &str, line: usize, column: usize) -> (usize, usize) {
+fn clamp_position(text: &str, line: usize, column: usize) -> (usize, usize) {
     match text.lines().enumerate().filter(|(_, text)| !text.trim().is_empty()).last() {
         Some((last, text)) if line > last + 1 => (last + 1, text.trim_end().chars().count() + 1),
         _ => (line, column),
@@ -122,49 +122,49 @@ fn within(text: &str, line: usize, column: usize) -> (usize, usize) {
 fn source_line(text: &str, line: usize, column: usize, width: usize) -> Option<SourceLine> {
     let full = text.lines().nth(line.checked_sub(1)?)?;
     let at = column.saturating_sub(1);
-    let start = if at < SHOWN * 3 / 4 { 0 } else { at - SHOWN / 2 };
-    let plain = |c: char| if c.is_control() { ' ' } else { c };
-    let shown: String = full.chars().skip(start).take(SHOWN).map(plain).collect();
-    let shown = shown.trim_end();
-    let length = shown.chars().count();
+    let start = if at < MAX_LINE_WIDTH * 3 / 4 { 0 } else { at - MAX_LINE_WIDTH / 2 };
+    let normalize = |c: char| if c.is_control() { ' ' } else { c };
+    let excerpt: String = full.chars().skip(start).take(MAX_LINE_WIDTH).map(normalize).collect();
+    let excerpt = excerpt.trim_end();
+    let length = excerpt.chars().count();
     let before = (at - start).min(length);
     let underlined = width.clamp(1, (length - before).max(1));
-    Some(SourceLine { text: shown.to_string(), before, underlined })
+    Some(SourceLine { text: excerpt.to_string(), before, underlined })
 }
 
 /// Truncates user input and replaces control characters, for use in a message.
-pub(crate) fn shown(text: &str) -> String {
-    const LONGEST: usize = 40;
-    let mut shown: String =
-        text.chars().take(LONGEST).map(|c| if c.is_control() || c == '`' { ' ' } else { c }).collect();
-    if text.chars().nth(LONGEST).is_some() {
-        shown.push('…');
+pub(crate) fn excerpt(text: &str) -> String {
+    const MAX_CHARS: usize = 40;
+    let mut excerpt: String =
+        text.chars().take(MAX_CHARS).map(|c| if c.is_control() || c == '`' { ' ' } else { c }).collect();
+    if text.chars().nth(MAX_CHARS).is_some() {
+        excerpt.push('…');
     }
-    shown
+    excerpt
 }
 
 /// The known name most similar to `name`, if any is close enough.
 pub(crate) fn closest<'a>(name: &str, known: &[&'a str]) -> Option<&'a str> {
-    const LONGEST: usize = 64;
-    if name.chars().nth(LONGEST).is_some() {
+    const MAX_CHARS: usize = 64;
+    if name.chars().nth(MAX_CHARS).is_some() {
         return None;
     }
-    let plain = |name: &str| name.to_lowercase().replace(['-', ' '], "_");
-    let name = plain(name);
-    let distance = |other: &str| strsim::damerau_levenshtein(&name, &plain(other));
+    let normalize = |name: &str| name.to_lowercase().replace(['-', ' '], "_");
+    let name = normalize(name);
+    let distance = |other: &str| strsim::damerau_levenshtein(&name, &normalize(other));
     let nearest = known.iter().copied().min_by_key(|other| distance(other))?;
     let allowed = (name.chars().count().max(nearest.chars().count()) / 3).max(1);
-    let starts = name.len() >= 3 && plain(nearest).starts_with(&name);
+    let starts = name.len() >= 3 && normalize(nearest).starts_with(&name);
     (distance(nearest) <= allowed || starts).then_some(nearest)
 }
 
 /// The longest list of names that accompanies a suggestion.
-const AT_A_GLANCE: usize = 16;
+const MAX_LISTED_NAMES: usize = 16;
 
 /// Formats "did you mean `x`? (keys: …)". A long list is omitted if there is a close match.
-pub(crate) fn did_you_mean(name: &str, known: &[&str], what: &str) -> String {
+pub(crate) fn did_you_mean(name: &str, known: &[&str], label: &str) -> String {
     /// Synonyms from other tools and from our own command line.
-    const ALSO: [(&str, &str); 6] = [
+    const SYNONYMS: [(&str, &str); 6] = [
         ("for", "lasts"),
         ("duration", "lasts"),
         ("start", "at"),
@@ -172,10 +172,11 @@ pub(crate) fn did_you_mean(name: &str, known: &[&str], what: &str) -> String {
         ("args", "command"),
         ("env", "environment"),
     ];
-    let list = format!("{what}: {}", known.join(", "));
-    let also = ALSO.into_iter().find(|(other, ours)| *other == name && known.contains(ours)).map(|(_, ours)| ours);
-    match also.or_else(|| closest(name, known)) {
-        Some(nearest) if known.len() > AT_A_GLANCE => format!("did you mean `{nearest}`?"),
+    let list = format!("{label}: {}", known.join(", "));
+    let synonym =
+        SYNONYMS.into_iter().find(|(other, ours)| *other == name && known.contains(ours)).map(|(_, ours)| ours);
+    match synonym.or_else(|| closest(name, known)) {
+        Some(nearest) if known.len() > MAX_LISTED_NAMES => format!("did you mean `{nearest}`?"),
         Some(nearest) => format!("did you mean `{nearest}`? ({list})"),
         None => list,
     }

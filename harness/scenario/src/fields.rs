@@ -6,7 +6,7 @@ use std::time::Duration;
 use duress_core::plugin::duration;
 
 use crate::document::{Entry, Located, Value};
-use crate::error::{Place, Problem, did_you_mean, shown};
+use crate::error::{Problem, SourceLocation, did_you_mean, excerpt};
 
 /// A value and the path that leads to it.
 #[derive(Clone)]
@@ -18,55 +18,55 @@ pub(crate) struct Field<'a> {
 impl<'a> Field<'a> {
     /// A problem with this value.
     pub(crate) fn problem(&self, message: impl Into<String>) -> Problem {
-        Problem::new(&self.node.place, message)
+        Problem::new(&self.node.location, message)
     }
 
     /// An error saying that the value does not match `expected`.
-    pub(crate) fn mismatch(&self, wanted: &str) -> Problem {
-        self.problem(format!("{} must be {wanted}, not {}", self.path, self.node.words()))
+    pub(crate) fn mismatch(&self, expected: &str) -> Problem {
+        self.problem(format!("{} must be {expected}, not {}", self.path, self.node.describe()))
     }
 
-    fn plain(&self, wanted: &str) -> Result<&'a str, Problem> {
+    fn plain(&self, expected: &str) -> Result<&'a str, Problem> {
         match &self.node.value {
-            _ if self.node.is_null() => Err(self.problem(format!("{} has no value; it must be {wanted}", self.path))),
+            _ if self.node.is_null() => Err(self.problem(format!("{} has no value; it must be {expected}", self.path))),
             Value::Scalar { text, plain: true } => Ok(text),
-            Value::Scalar { .. } => Err(self.mismatch(wanted).suggest("remove the quotation marks")),
-            _ => Err(self.mismatch(wanted)),
+            Value::Scalar { .. } => Err(self.mismatch(expected).suggest("remove the quotation marks")),
+            _ => Err(self.mismatch(expected)),
         }
     }
 
     /// Returns `None` if the value is null.
-    pub(crate) fn some(self) -> Option<Field<'a>> {
+    pub(crate) fn non_null(self) -> Option<Field<'a>> {
         if self.node.is_null() { None } else { Some(self) }
     }
 
     /// A whole number within bounds.
     pub(crate) fn integer(&self, bounds: RangeInclusive<u64>) -> Result<u64, Problem> {
-        let wanted = format!("a whole number from {} to {}", bounds.start(), bounds.end());
-        let text = self.plain(&wanted)?;
+        let expected = format!("a whole number from {} to {}", bounds.start(), bounds.end());
+        let text = self.plain(&expected)?;
         match text.parse() {
             Ok(number) if bounds.contains(&number) && !text.starts_with('+') => Ok(number),
-            _ => Err(self.mismatch(&wanted)),
+            _ => Err(self.mismatch(&expected)),
         }
     }
 
     /// A number within bounds.
     pub(crate) fn number(&self, bounds: RangeInclusive<f64>) -> Result<f64, Problem> {
-        let wanted = format!("a number from {} to {}", bounds.start(), bounds.end());
-        let text = self.plain(&wanted)?;
+        let expected = format!("a number from {} to {}", bounds.start(), bounds.end());
+        let text = self.plain(&expected)?;
         let digits = text.starts_with(|c: char| c.is_ascii_digit() || c == '.');
         match text.parse::<f64>() {
             Ok(number) if digits && bounds.contains(&number) => Ok(number),
-            _ => Err(self.mismatch(&wanted)),
+            _ => Err(self.mismatch(&expected)),
         }
     }
 
     /// A number from 0 to 100, with or without `%`.
     pub(crate) fn percent(&self) -> Result<f64, Problem> {
-        let wanted = "a share from 0% to 100%";
-        let text = self.plain(wanted)?;
+        let expected = "a share from 0% to 100%";
+        let text = self.plain(expected)?;
         let number = text.strip_suffix('%').unwrap_or(text).trim_end().parse().ok();
-        number.filter(|number| (0.0..=100.0).contains(number)).ok_or_else(|| self.mismatch(wanted))
+        number.filter(|number| (0.0..=100.0).contains(number)).ok_or_else(|| self.mismatch(expected))
     }
 
     /// `true` or `false`.
@@ -81,66 +81,66 @@ impl<'a> Field<'a> {
     /// A duration within bounds.
     pub(crate) fn duration(&self, bounds: RangeInclusive<Duration>) -> Result<Duration, Problem> {
         let (low, high) = (duration::format(*bounds.start()), duration::format(*bounds.end()));
-        let wanted = format!("a duration from {low} to {high}");
-        let text = self.plain(&wanted)?;
+        let expected = format!("a duration from {low} to {high}");
+        let text = self.plain(&expected)?;
         match duration::parse(text) {
             Some(duration) if bounds.contains(&duration) => Ok(duration),
-            Some(_) => Err(self.mismatch(&wanted)),
+            Some(_) => Err(self.mismatch(&expected)),
             None if text.parse::<u64>().is_ok_and(|n| n < 1_000_000) => {
                 let fits = |whole: &String| duration::parse(whole).is_some_and(|duration| bounds.contains(&duration));
                 let all = ["s", "ms"].map(|unit| format!("{text}{unit}")).into_iter();
                 let fit: Vec<String> = all.filter(fits).map(|whole| format!("`{whole}`")).collect();
                 let fit = if fit.is_empty() { "`30s`".into() } else { fit.join(" or ") };
-                Err(self.mismatch(&wanted).suggest(format!("give it a unit, as in {fit}")))
+                Err(self.mismatch(&expected).suggest(format!("give it a unit, as in {fit}")))
             }
-            None => Err(self.mismatch(&wanted).suggest("write it like 30s, 500ms or 2m")),
+            None => Err(self.mismatch(&expected).suggest("write it like 30s, 500ms or 2m")),
         }
     }
 
     /// One of a few names.
     pub(crate) fn choice<T: Clone>(&self, choices: &[(&str, T)]) -> Result<T, Problem> {
         let names: Vec<&str> = choices.iter().map(|(name, _)| *name).collect();
-        let wanted = format!("one of {}", names.join(", "));
-        let text = self.text(&wanted)?;
+        let expected = format!("one of {}", names.join(", "));
+        let text = self.text(&expected)?;
         match choices.iter().find(|(name, _)| *name == text) {
             Some((_, choice)) => Ok(choice.clone()),
             None => {
-                let problem = self.problem(format!("{} can't be `{}`", self.path, shown(text)));
+                let problem = self.problem(format!("{} can't be `{}`", self.path, excerpt(text)));
                 Err(problem.suggest(did_you_mean(text, &names, "choices")))
             }
         }
     }
 
     /// A string, quoted or not.
-    pub(crate) fn text(&self, wanted: &str) -> Result<&'a str, Problem> {
+    pub(crate) fn text(&self, expected: &str) -> Result<&'a str, Problem> {
         match &self.node.value {
             Value::Scalar { text, .. } if !self.node.is_null() => Ok(text),
-            Value::Scalar { .. } => Err(self.problem(format!("{} has no value; it must be {wanted}", self.path))),
-            _ => Err(self.mismatch(wanted)),
+            Value::Scalar { .. } => Err(self.problem(format!("{} has no value; it must be {expected}", self.path))),
+            _ => Err(self.mismatch(expected)),
         }
     }
 
     /// A list of at most `max` items.
-    pub(crate) fn list(&self, wanted: &str, most: usize) -> Result<Vec<Field<'a>>, Problem> {
+    pub(crate) fn list(&self, expected: &str, max: usize) -> Result<Vec<Field<'a>>, Problem> {
         match &self.node.value {
-            Value::List(items) if items.len() > most => {
-                Err(self.problem(format!("{} has {} items; at most {most} are allowed", self.path, items.len())))
+            Value::List(items) if items.len() > max => {
+                Err(self.problem(format!("{} has {} items; at most {max} are allowed", self.path, items.len())))
             }
             Value::List(items) => {
                 let field = |(i, node)| Field { node, path: format!("{}.{i}", self.path) };
                 Ok(items.iter().enumerate().map(field).collect())
             }
-            _ => Err(self.mismatch(wanted)),
+            _ => Err(self.mismatch(expected)),
         }
     }
 
     /// A map.
-    pub(crate) fn fields(&self, wanted: &str) -> Result<Fields<'a>, Problem> {
+    pub(crate) fn fields(&self, expected: &str) -> Result<Fields<'a>, Problem> {
         match &self.node.value {
             Value::Map(entries) => {
-                Ok(Fields { entries, place: &self.node.place, path: self.path.clone(), known: Vec::new() })
+                Ok(Fields { entries, location: &self.node.location, path: self.path.clone(), known: Vec::new() })
             }
-            _ => Err(self.mismatch(wanted)),
+            _ => Err(self.mismatch(expected)),
         }
     }
 }
@@ -148,7 +148,7 @@ impl<'a> Field<'a> {
 /// The entries of a map, read by key. [`finish`](Fields::finish) rejects keys that were never requested.
 pub(crate) struct Fields<'a> {
     entries: &'a [Entry],
-    place: &'a Place,
+    location: &'a SourceLocation,
     path: String,
     known: Vec<&'static str>,
 }
@@ -156,7 +156,7 @@ pub(crate) struct Fields<'a> {
 impl<'a> Fields<'a> {
     /// An empty map, in place of an absent one.
     pub(crate) fn none(path: &str) -> Fields<'static> {
-        Fields { entries: &[], place: &Place::Whole, path: path.into(), known: Vec::new() }
+        Fields { entries: &[], location: &SourceLocation::Whole, path: path.into(), known: Vec::new() }
     }
 
     /// Every key with its value, whatever the keys are.
@@ -164,7 +164,7 @@ impl<'a> Fields<'a> {
         let path = self.path.clone();
         self.entries
             .iter()
-            .map(move |entry| (entry, Field { node: &entry.value, path: format!("{path}.{}", shown(&entry.key)) }))
+            .map(move |entry| (entry, Field { node: &entry.value, path: format!("{path}.{}", excerpt(&entry.key)) }))
     }
 
     /// The value of a key, if it is there.
@@ -178,8 +178,8 @@ impl<'a> Fields<'a> {
     }
 
     /// The location of a key's value, or of the map if the key is absent.
-    pub(crate) fn place(&self, key: &str) -> &'a Place {
-        self.entries.iter().find(|entry| entry.key == key).map_or(self.place, |entry| &entry.value.place)
+    pub(crate) fn location(&self, key: &str) -> &'a SourceLocation {
+        self.entries.iter().find(|entry| entry.key == key).map_or(self.location, |entry| &entry.value.location)
     }
 
     /// Whether a key is there.
@@ -218,21 +218,21 @@ impl<'a> Fields<'a> {
     }
 
     /// The location of the deepest existing value on a path, or of the map.
-    pub(crate) fn place_of_path(&self, path: &str) -> &'a Place {
-        self.walk(path).0.map_or(self.place, |located| &located.place)
+    pub(crate) fn location_of_path(&self, path: &str) -> &'a SourceLocation {
+        self.walk(path).0.map_or(self.location, |located| &located.location)
     }
 
     /// A problem with a key's value, or with its absence.
     pub(crate) fn problem(&self, key: &str, message: impl Into<String>) -> Problem {
-        Problem::new(self.place(key), message)
+        Problem::new(self.location(key), message)
     }
 
     /// Rejects keys that were never requested. `label` names the map, as in "target (paxos)".
-    pub(crate) fn finish(&self, what: &str) -> Result<(), Problem> {
+    pub(crate) fn finish(&self, label: &str) -> Result<(), Problem> {
         match self.entries.iter().find(|entry| !self.known.contains(&entry.key.as_str())) {
             None => Ok(()),
-            Some(Entry { key, place, .. }) => {
-                let problem = Problem::new(place, format!("unknown key `{}` in {what}", shown(key)));
+            Some(Entry { key, location, .. }) => {
+                let problem = Problem::new(location, format!("unknown key `{}` in {label}", excerpt(key)));
                 Err(problem.suggest(did_you_mean(key, &self.known, "keys")))
             }
         }

@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use duress_deploy_api::clocks::Whose;
-use duress_deploy_api::{Network, Places, Size};
+use duress_deploy_api::clocks::ClockScope;
+use duress_deploy_api::{HostSize, Network, Placement};
 use serde_yaml::Value;
 
 use crate::error::Problem;
@@ -11,61 +11,62 @@ use crate::fields::Field;
 use crate::yaml::{map, optional};
 
 /// The maximum number of SSH destinations. No target has more nodes.
-const MOST_PLACES: usize = 1_000;
+const MAX_DESTINATIONS: usize = 1_000;
 
 /// The values of `hosts.network`.
 const NETWORKS: &[(&str, Network)] = &[("overlay", Network::Overlay), ("host", Network::Host)];
 
 /// The values of `hosts.clocks`.
-const CLOCKS: &[(&str, Whose)] = &[("process", Whose::Process), ("machine", Whose::Machine)];
+const CLOCKS: &[(&str, ClockScope)] = &[("process", ClockScope::Process), ("machine", ClockScope::Machine)];
 
 /// Reads the `hosts` key. Images and destinations are passed to external programs, so they must not look like options.
-pub(crate) fn read_places(field: &Field<'_>, base: &Path) -> Result<Places, Problem> {
-    let place = |field: &Field<'_>, what: &str| {
-        let text = field.text(what)?;
-        let odd = text.starts_with('-') || text.is_empty() || text.chars().any(|c| c.is_whitespace() || c.is_control());
-        if odd { Err(field.mismatch(what)) } else { Ok(text.to_owned()) }
+pub(crate) fn read_placement(field: &Field<'_>, base: &Path) -> Result<Placement, Problem> {
+    let argument = |field: &Field<'_>, expected: &str| {
+        let text = field.text(expected)?;
+        let invalid =
+            text.starts_with('-') || text.is_empty() || text.chars().any(|c| c.is_whitespace() || c.is_control());
+        if invalid { Err(field.mismatch(expected)) } else { Ok(text.to_owned()) }
     };
     let mut fields =
         field.fields("a map with `image`, `disk`, `ssh`, `network`, `keep_agent`, `clocks`, `memory_mb` or `cpus`")?;
-    let image = fields.get("image").and_then(Field::some);
-    let disk = fields.get("disk").and_then(Field::some);
-    let ssh = fields.get("ssh").and_then(Field::some);
-    let network = fields.get("network").and_then(Field::some);
-    let keep_agent = fields.get("keep_agent").and_then(Field::some);
-    let clocks = fields.get("clocks").and_then(Field::some);
-    let memory = fields.get("memory_mb").and_then(Field::some);
-    let cpus = fields.get("cpus").and_then(Field::some);
+    let image = fields.get("image").and_then(Field::non_null);
+    let disk = fields.get("disk").and_then(Field::non_null);
+    let ssh = fields.get("ssh").and_then(Field::non_null);
+    let network = fields.get("network").and_then(Field::non_null);
+    let keep_agent = fields.get("keep_agent").and_then(Field::non_null);
+    let clocks = fields.get("clocks").and_then(Field::non_null);
+    let memory = fields.get("memory_mb").and_then(Field::non_null);
+    let cpus = fields.get("cpus").and_then(Field::non_null);
     fields.finish("hosts")?;
     let memory_mb = memory.map(|field| field.integer(64..=1 << 20)).transpose()?;
     let cpu_millis = cpus.map(|field| field.number(0.05..=512.0)).transpose()?.map(|cpus| (cpus * 1e3).round() as u64);
-    let image = image.map(|field| place(&field, "an image's name")).transpose()?;
+    let image = image.map(|field| argument(&field, "an image's name")).transpose()?;
     let disk = disk.map(|field| Ok::<_, Problem>(base.join(field.text("a disk's file")?))).transpose()?;
     let disk = disk.map(|path| std::path::absolute(&path).unwrap_or(path));
     let ssh = ssh.map_or(Ok(Vec::new()), |field| {
-        let each = field.list("a list of destinations such as user@host", MOST_PLACES)?;
-        each.iter().map(|field| place(field, "a destination such as user@host")).collect()
+        let each = field.list("a list of destinations such as user@host", MAX_DESTINATIONS)?;
+        each.iter().map(|field| argument(field, "a destination such as user@host")).collect()
     })?;
     let network = network.map(|field| field.choice(NETWORKS)).transpose()?.unwrap_or_default();
     let keep_agent = keep_agent.map(|field| field.flag()).transpose()?.unwrap_or_default();
     let clocks = clocks.map(|field| field.choice(CLOCKS)).transpose()?.unwrap_or_default();
-    Ok(Places {
+    Ok(Placement {
         image,
         disk,
         ssh,
         network,
         keep_agent,
         clocks,
-        size: Size { memory_mb, cpu_millis },
+        size: HostSize { memory_mb, cpu_millis },
         images: Vec::new(),
     })
 }
 
-pub(crate) fn write_places(hosts: &Places) -> Value {
+pub(crate) fn write_placement(hosts: &Placement) -> Value {
     let ssh = Some(&hosts.ssh).filter(|all| !all.is_empty()).cloned();
     let disk = hosts.disk.as_ref().map(|path| path.to_string_lossy().into_owned());
     let network = NETWORKS.iter().find(|(_, network)| *network == hosts.network).map(|(name, _)| *name);
-    let clocks = CLOCKS.iter().find(|(_, whose)| *whose == hosts.clocks).map(|(name, _)| *name);
+    let clocks = CLOCKS.iter().find(|(_, scope)| *scope == hosts.clocks).map(|(name, _)| *name);
     map([
         ("image", optional(hosts.image.clone())),
         ("disk", optional(disk)),

@@ -4,19 +4,23 @@
 //! [`Error`] that gives the location and a fix. Command-line options are [`Override`]s on a file or on an empty
 //! scenario. [`Scenario::to_yaml`] writes a scenario with all defaults explicit.
 //!
-//! The available targets, workloads and their options come from [`Plugs`](duress_core::plugin::Plugs). This crate
+//! The available targets, workloads and their options come from [`PluginCatalog`](duress_core::plugin::PluginCatalog). This crate
 //! depends on no particular plugin and does not run scenarios. See `examples/` for commented scenarios.
 //!
 //! ```
-//! use duress_core::plugin::Plugs;
+//! use duress_core::plugin::PluginCatalog;
 //! use duress_scenario::Scenario;
 //!
-//! let plugs = Plugs { targets: duress_kv::target::TARGETS, workloads: duress_standard_workloads::plugs(), judges: duress_catalog::plugs() };
+//! let plugins = PluginCatalog {
+//!     targets: duress_kv::target::TARGETS,
+//!     workloads: duress_standard_workloads::definitions(),
+//!     judges: duress_catalog::definitions(),
+//! };
 //! let text = "target: {kind: quorum, nodes: 3}\nfaults: [partition]\n";
-//! let scenario = Scenario::parse(text, "stale.yaml", &[], &plugs)?;
+//! let scenario = Scenario::parse(text, "stale.yaml", &[], &plugins)?;
 //! assert_eq!((scenario.name.as_str(), scenario.target.nodes()), ("stale", 3));
 //!
-//! let error = Scenario::parse("target: {kind: paxos, nodez: 3}", "typo.yaml", &[], &plugs).unwrap_err();
+//! let error = Scenario::parse("target: {kind: paxos, nodez: 3}", "typo.yaml", &[], &plugins).unwrap_err();
 //! assert!(error.to_string().starts_with("typo.yaml:1:23: unknown key `nodez` in target (paxos); did you mean `nodes`?"));
 //! # Ok::<(), duress_scenario::Error>(())
 //! ```
@@ -39,7 +43,7 @@ mod target;
 mod workload;
 mod yaml;
 
-pub use checker::Checker;
+pub use checker::CheckerConfig;
 pub use duress_core::plugin::duration::format as format_duration;
 pub use duress_yaml::nested_too_deep;
 pub use error::Error;

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use duress_core::plugin::{Opt, Opts, Plugs};
+use duress_core::plugin::{Opt, Opts, PluginCatalog};
 use serde_yaml::Value;
 
 use crate::error::Problem;
 use crate::fields::{Field, Fields};
 use crate::origin::Origin;
-use crate::plugin_options::Reader;
+use crate::plugin_options::OptionReader;
 use crate::yaml::{map, optional, time};
 use crate::{Heal, Target};
 
@@ -80,13 +80,13 @@ pub(crate) static LIMITS: &[Opt] = &[
 
 impl Default for Limits {
     fn default() -> Limits {
-        Limits::of(&Opts::usual(LIMITS))
+        Limits::from_options(&Opts::defaults(LIMITS))
     }
 }
 
 impl Limits {
     /// Builds limits from validated options.
-    fn of(options: &Opts) -> Limits {
+    fn from_options(options: &Opts) -> Limits {
         Limits {
             min_ok: options.integer("min_ok"),
             min_available: options.maybe_number("min_available"),
@@ -108,16 +108,16 @@ impl Limits {
     pub(crate) fn read(
         mut fields: Fields<'_>,
         target: &Target,
-        plugs: &Plugs<'_>,
+        plugins: &PluginCatalog<'_>,
         origin: Origin,
     ) -> Result<Limits, Problem> {
-        let reader = Reader { plug: "limits", options: LIMITS, facts: None, bugs: Vec::new(), plugs, origin };
+        let reader = OptionReader { plugin: "limits", options: LIMITS, facts: None, bugs: Vec::new(), plugins, origin };
         let options = reader.read(&mut fields)?;
         fields.finish("limits")?;
-        if let Some(field) = fields.get("heal").and_then(Field::some).filter(|_| origin == Origin::User) {
-            read_heal(&field, target, plugs)?;
+        if let Some(field) = fields.get("heal").and_then(Field::non_null).filter(|_| origin == Origin::User) {
+            read_heal(&field, target, plugins)?;
         }
-        Ok(Limits::of(&options))
+        Ok(Limits::from_options(&options))
     }
 
     pub(crate) fn write(&self) -> Value {
@@ -135,18 +135,20 @@ impl Limits {
     }
 }
 
-fn read_heal(field: &Field<'_>, target: &Target, plugs: &Plugs<'_>) -> Result<Heal, Problem> {
+fn read_heal(field: &Field<'_>, target: &Target, plugins: &PluginCatalog<'_>) -> Result<Heal, Problem> {
     let heal = field.choice(Heal::ALL)?;
     if heal == Heal::Quorum && target.quorum().is_none() {
         let (kind, nodes) = (target.kind(), target.nodes());
         let message =
             format!("{}: this {kind} target of {nodes} nodes promises nothing while some are away", field.path);
-        let usual = |plug: &&&'static dyn duress_core::plugin::Target| plug.facts(&Opts::usual(plug.options()));
-        let with = plugs.targets.iter().find(|plug| usual(plug).is_ok_and(|facts| facts.quorum.is_some()));
-        let such = with.map_or_else(String::new, |plug| format!(", such as {}", plug.name()));
+        let default_facts =
+            |plugin: &&&'static dyn duress_core::plugin::Target| plugin.facts(&Opts::defaults(plugin.options()));
+        let with_quorum =
+            plugins.targets.iter().find(|plugin| default_facts(plugin).is_ok_and(|facts| facts.quorum.is_some()));
+        let example = with_quorum.map_or_else(String::new, |plugin| format!(", such as {}", plugin.name()));
         return Err(field
             .problem(message)
-            .suggest(format!("leave `heal` out, or choose a target with a quorum{such}")));
+            .suggest(format!("leave `heal` out, or choose a target with a quorum{example}")));
     }
     Ok(heal)
 }

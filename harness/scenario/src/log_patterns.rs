@@ -22,7 +22,7 @@ pub struct LogPatterns {
 impl LogPatterns {
     pub(crate) fn read(field: &Field<'_>) -> Result<LogPatterns, Problem> {
         let mut fields = field.fields("a map with `add` or `ignore`")?;
-        let [add, ignore] = ["add", "ignore"].map(|key| fields.get(key).and_then(Field::some));
+        let [add, ignore] = ["add", "ignore"].map(|key| fields.get(key).and_then(Field::non_null));
         fields.finish("log_patterns")?;
         let read = |field: Option<Field<'_>>| match field {
             None => Ok(Vec::new()),

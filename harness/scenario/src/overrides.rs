@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::Error;
 use crate::document::{self, Located};
-use crate::error::{Place, Problem, shown};
+use crate::error::{Problem, SourceLocation, excerpt};
 
 /// A value for a dotted path of the scenario, from the command line.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,12 +23,12 @@ impl Override {
     /// # Errors
     /// If there is no `=` or no key.
     pub fn set(assignment: &str) -> Result<Override, Error> {
-        let typed: Arc<str> = format!("--set {}", shown(assignment)).into();
+        let typed: Arc<str> = format!("--set {}", excerpt(assignment)).into();
         match assignment.split_once('=') {
             Some((path, value)) if !path.trim().is_empty() => {
                 Ok(Override { path: path.trim().into(), value: value.trim().into(), typed })
             }
-            _ => Err(Problem::new(&Place::Option(typed), "this sets nothing")
+            _ => Err(Problem::new(&SourceLocation::Option(typed), "this sets nothing")
                 .suggest("write --set key=value, as in --set target.nodes=3")
                 .locate("", "")),
         }
@@ -36,7 +36,7 @@ impl Override {
 
     /// An override of `path` that comes from an option `flag` such as `--nodes`.
     pub fn option(flag: &str, path: &str, value: &str) -> Override {
-        Override { path: path.into(), value: value.into(), typed: format!("{flag} {}", shown(value)).into() }
+        Override { path: path.into(), value: value.into(), typed: format!("{flag} {}", excerpt(value)).into() }
     }
 
     /// Sets the value in a document.

@@ -105,18 +105,18 @@ pub fn reference() -> String {
     text += "\nA kind's own name is a key, too, for what its faults do, as in the last table: `delay: {by: 30ms}`.\n";
     let _ = write!(text, "\n### faults, timed\n\n{}\n", table(TIMED));
     text += "And one of these kinds, with whom it hits and what it does:\n\n| kind | for example | |\n|---|---|---|\n";
-    for (kind, about) in Kind::ALL {
-        let whom = if kind.on() == On::Links { "grudge: halves" } else { "who: one" };
+    for (kind, description) in Kind::ALL {
+        let targets = if kind.on() == On::Links { "grudge: halves" } else { "who: one" };
         let example = effects::example(*kind).map_or_else(String::new, |example| format!(", {example}"));
-        let _ = writeln!(text, "| `{kind}` | `{kind}: {{{whom}{example}}}` | {about} |");
+        let _ = writeln!(text, "| `{kind}` | `{kind}: {{{targets}{example}}}` | {description} |");
     }
     text
 }
 
 fn table(keys: &[Key]) -> String {
     let mut text = String::from("| key | is | default | |\n|---|---|---|---|\n");
-    for (name, is, usual, about) in keys {
-        let _ = writeln!(text, "| `{name}` | {is} | {usual} | {about} |");
+    for (name, values, default, description) in keys {
+        let _ = writeln!(text, "| `{name}` | {values} | {default} | {description} |");
     }
     text
 }

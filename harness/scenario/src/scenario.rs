@@ -3,20 +3,20 @@
 use std::path::Path;
 use std::time::Duration;
 
-use duress_core::plugin::Plugs;
+use duress_core::plugin::PluginCatalog;
 use duress_core::seed::Seed;
-use duress_deploy_api::{Network, Places};
+use duress_deploy_api::{Network, Placement};
 use duress_fault::{Fault, Schedule};
 use serde_yaml::Value;
 
 use crate::document::{self, Located};
-use crate::error::{Error, Place, Problem};
-use crate::faults::Surroundings;
+use crate::error::{Error, Problem, SourceLocation};
+use crate::faults::FaultContext;
 use crate::fields::Field;
-use crate::hosts::{read_places, write_places};
+use crate::hosts::{read_placement, write_placement};
 use crate::origin::Origin;
 use crate::yaml::{map_of, optional, time};
-use crate::{Checker, Faults, Heal, Limits, LogPatterns, Options, Override, Target, Workload};
+use crate::{CheckerConfig, Faults, Heal, Limits, LogPatterns, Options, Override, Target, Workload};
 
 /// A complete description of a test.
 #[derive(Clone, Debug, PartialEq)]
@@ -32,17 +32,17 @@ pub struct Scenario {
     /// How long operations are invoked and faults injected.
     pub time: Duration,
     /// The placement of nodes, for backends that offer a choice.
-    pub hosts: Places,
+    pub hosts: Placement,
     /// The faults to inject.
     pub faults: Faults,
     /// The checkers; `None` selects the workload's own. Fault verification, the minimum of successful operations and
     /// single leadership are always checked as well.
-    pub checkers: Option<Vec<Checker>>,
+    pub checkers: Option<Vec<CheckerConfig>>,
     /// Changes to the patterns that the logs of nodes are searched for.
     pub log_patterns: LogPatterns,
     /// The resource limits and service requirements.
     pub limits: Limits,
-    /// Fixes every choice; drawn anew for each run if absent.
+    /// Determines every random decision. If absent, each run draws a new seed.
     pub seed: Option<u64>,
 }
 
@@ -51,15 +51,20 @@ const DAY: Duration = Duration::from_secs(24 * 3600);
 const SECOND: Duration = Duration::from_secs(1);
 
 /// The name of a scenario that has no file.
-const NAMELESS: &str = "command-line";
+const COMMAND_LINE_NAME: &str = "command-line";
 
 impl Scenario {
     /// Parses a scenario and applies command-line overrides. `file` is used for messages and the default name.
     ///
     /// # Errors
     /// If the text is not a valid scenario.
-    pub fn parse(text: &str, file: &str, overrides: &[Override], plugs: &Plugs<'_>) -> Result<Scenario, Error> {
-        Scenario::parse_from(Origin::User, text, file, overrides, plugs)
+    pub fn parse(
+        text: &str,
+        file: &str,
+        overrides: &[Override],
+        plugins: &PluginCatalog<'_>,
+    ) -> Result<Scenario, Error> {
+        Scenario::parse_from(Origin::User, text, file, overrides, plugins)
     }
 
     /// Reads the scenario that a run has stored. The run has already happened, so the rules about what may run are not
@@ -69,8 +74,8 @@ impl Scenario {
     ///
     /// # Errors
     /// If the text is not a scenario, or names a plugin that this program lacks.
-    pub fn parse_stored(text: &str, file: &str, plugs: &Plugs<'_>) -> Result<Scenario, Error> {
-        Scenario::parse_from(Origin::Stored, text, file, &[], plugs)
+    pub fn parse_stored(text: &str, file: &str, plugins: &PluginCatalog<'_>) -> Result<Scenario, Error> {
+        Scenario::parse_from(Origin::Stored, text, file, &[], plugins)
     }
 
     fn parse_from(
@@ -78,27 +83,27 @@ impl Scenario {
         text: &str,
         file: &str,
         overrides: &[Override],
-        plugs: &Plugs<'_>,
+        plugins: &PluginCatalog<'_>,
     ) -> Result<Scenario, Error> {
         let stem = Path::new(file).file_stem().map(|stem| stem.to_string_lossy()).unwrap_or_default();
         let read = || {
             let mut root = document::parse(text, None)?;
             if root.is_null() {
-                let start = Place::Text { line: 1, column: 1, width: 1 };
+                let start = SourceLocation::Text { line: 1, column: 1, width: 1 };
                 let problem = Problem::new(&start, "the scenario is empty");
-                return Err(problem.suggest(least(plugs)));
+                return Err(problem.suggest(minimal_example(plugins)));
             }
             // A root that is not a map gets its own error below.
             if let document::Value::Map(_) = root.value {
                 overrides.iter().try_for_each(|one| one.apply(&mut root))?;
             }
             let base = Path::new(file).parent().unwrap_or(Path::new(""));
-            let scenario = Scenario::read(&root, &name_from(&stem), plugs, base, origin)?;
+            let scenario = Scenario::read(&root, &name_from(&stem), plugins, base, origin)?;
             match &root.value {
                 document::Value::Map(entries) if entries.iter().any(|entry| entry.key == "target") => Ok(scenario),
                 _ => {
-                    let problem = Problem::new(&root.place, "the scenario has no `target`");
-                    Err(problem.suggest(least(plugs)))
+                    let problem = Problem::new(&root.location, "the scenario has no `target`");
+                    Err(problem.suggest(minimal_example(plugins)))
                 }
             }
         };
@@ -109,14 +114,19 @@ impl Scenario {
     ///
     /// # Errors
     /// If the bytes are not UTF-8 or not a valid scenario.
-    pub fn parse_bytes(bytes: &[u8], file: &str, overrides: &[Override], plugs: &Plugs<'_>) -> Result<Scenario, Error> {
+    pub fn parse_bytes(
+        bytes: &[u8],
+        file: &str,
+        overrides: &[Override],
+        plugins: &PluginCatalog<'_>,
+    ) -> Result<Scenario, Error> {
         match std::str::from_utf8(bytes) {
-            Ok(text) => Scenario::parse(text, file, overrides, plugs),
+            Ok(text) => Scenario::parse(text, file, overrides, plugins),
             Err(error) => {
                 let good = String::from_utf8_lossy(&bytes[..error.valid_up_to()]).into_owned();
                 let line = good.matches('\n').count() + 1;
                 let column = good.rsplit('\n').next().unwrap_or_default().chars().count() + 1;
-                let problem = Problem::new(&Place::Text { line, column, width: 1 }, "this is not UTF-8 text");
+                let problem = Problem::new(&SourceLocation::Text { line, column, width: 1 }, "this is not UTF-8 text");
                 Err(problem.suggest("is it a scenario file?").locate(file, &good))
             }
         }
@@ -141,15 +151,15 @@ impl Scenario {
     fn fault_from(&self, origin: Origin, text: &str, file: &str) -> Result<Fault, Error> {
         let read = || {
             let root = document::parse(text, None)?;
-            let around = Surroundings {
+            let context = FaultContext {
                 target: &self.target,
                 workload: &self.workload,
-                holding: None,
+                lock_workload: None,
                 clients: self.clients,
                 time: self.time,
                 origin,
             };
-            around.lone_fault(&Field { node: &root, path: "fault".into() })
+            context.single_fault(&Field { node: &root, path: "fault".into() })
         };
         read().map_err(|problem: Problem| problem.locate(file, text))
     }
@@ -159,23 +169,23 @@ impl Scenario {
     ///
     /// # Errors
     /// If the options are invalid.
-    pub fn from_options(options: &Options, plugs: &Plugs<'_>) -> Result<Scenario, Error> {
-        Scenario::from_overrides(&options.overrides()?, plugs)
+    pub fn from_options(options: &Options, plugins: &PluginCatalog<'_>) -> Result<Scenario, Error> {
+        Scenario::from_overrides(&options.overrides()?, plugins)
     }
 
     /// Like [`from_options`](Scenario::from_options), for options already converted to overrides.
     ///
     /// # Errors
     /// If the overrides are invalid.
-    pub fn from_overrides(overrides: &[Override], plugs: &Plugs<'_>) -> Result<Scenario, Error> {
+    pub fn from_overrides(overrides: &[Override], plugins: &PluginCatalog<'_>) -> Result<Scenario, Error> {
         let read = || {
-            let mut root = Located { place: Place::Whole, value: document::Value::Map(Vec::new()) };
+            let mut root = Located { location: SourceLocation::Whole, value: document::Value::Map(Vec::new()) };
             for one in overrides {
                 one.apply(&mut root)?;
             }
-            Scenario::read(&root, "", plugs, Path::new(""), Origin::User)
+            Scenario::read(&root, "", plugins, Path::new(""), Origin::User)
         };
-        let mut scenario = read().map_err(|problem: Problem| problem.locate(NAMELESS, ""))?;
+        let mut scenario = read().map_err(|problem: Problem| problem.locate(COMMAND_LINE_NAME, ""))?;
         if scenario.name.is_empty() {
             scenario.name = format!("{}-{}", scenario.target.kind(), scenario.workload.kind());
         }
@@ -186,8 +196,8 @@ impl Scenario {
     ///
     /// # Errors
     /// If there is no such target.
-    pub fn default_for(target: &str, plugs: &Plugs<'_>) -> Result<Scenario, Error> {
-        Scenario::from_options(&Options { target: Some(target.into()), ..Options::default() }, plugs)
+    pub fn default_for(target: &str, plugins: &PluginCatalog<'_>) -> Result<Scenario, Error> {
+        Scenario::from_options(&Options { target: Some(target.into()), ..Options::default() }, plugins)
     }
 
     /// The schedule of this scenario's faults, every choice drawn from `seed`.
@@ -220,18 +230,26 @@ impl Scenario {
 
     /// Whether the scenario survives a round trip through YAML. Values changed in memory may be out of bounds.
     pub fn can_be_written(&self) -> bool {
-        let judges: Vec<_> = self.checkers.iter().flatten().map(|checker| checker.plug).collect();
-        let plugs = Plugs { targets: &[self.target.plug], workloads: &[self.workload.plug], judges: &judges };
-        Scenario::parse(&self.to_yaml(), "candidate", &[], &plugs).as_ref() == Ok(self)
+        let checkers: Vec<_> = self.checkers.iter().flatten().map(|checker| checker.plugin).collect();
+        let plugins =
+            PluginCatalog { targets: &[self.target.plugin], workloads: &[self.workload.plugin], judges: &checkers };
+        Scenario::parse(&self.to_yaml(), "candidate", &[], &plugins).as_ref() == Ok(self)
     }
 
     /// Relative paths are resolved against `base`.
-    fn read(root: &Located, name: &str, plugs: &Plugs<'_>, base: &Path, origin: Origin) -> Result<Scenario, Problem> {
+    fn read(
+        root: &Located,
+        name: &str,
+        plugins: &PluginCatalog<'_>,
+        base: &Path,
+        origin: Origin,
+    ) -> Result<Scenario, Problem> {
         let mut fields = match &root.value {
             document::Value::Map(_) => Field { node: root, path: String::new() }.fields("a map")?,
             _ => {
-                let problem = Problem::new(&root.place, format!("a scenario must be a map, not {}", root.words()));
-                return Err(problem.suggest(least(plugs).replace("write at least", "write it like")));
+                let problem =
+                    Problem::new(&root.location, format!("a scenario must be a map, not {}", root.describe()));
+                return Err(problem.suggest(minimal_example(plugins).replace("write at least", "write it like")));
             }
         };
         let given_name = fields.get("name");
@@ -239,42 +257,43 @@ impl Scenario {
         let workload = fields.get("workload");
         let clients = fields.get("clients");
         let time = fields.get("time");
-        let hosts = fields.get("hosts").and_then(Field::some);
+        let hosts = fields.get("hosts").and_then(Field::non_null);
         let faults = fields.get("faults");
-        let checkers = fields.get("checkers").and_then(Field::some);
-        let log_patterns = fields.get("log_patterns").and_then(Field::some);
+        let checkers = fields.get("checkers").and_then(Field::non_null);
+        let log_patterns = fields.get("log_patterns").and_then(Field::non_null);
         let limits = fields.get("limits");
         let seed = fields.get("seed");
         // Check this first, so that a misspelt key is not reported as missing.
         fields.finish("the scenario")?;
         let name = given_name.map_or(Ok(name.to_string()), |field| read_name(&field))?;
         let target = match target {
-            Some(target) => Target::read(&target, plugs, base, origin)?,
-            None => Target::usual(plugs, base)?,
+            Some(target) => Target::read(&target, plugins, base, origin)?,
+            None => Target::default_for(plugins, base)?,
         };
-        let workload = Workload::read(workload.as_ref(), &target, plugs, origin)?;
+        let workload = Workload::read(workload.as_ref(), &target, plugins, origin)?;
         let time = time.map_or(Ok(Duration::from_secs(30)), |field| field.duration(SECOND..=DAY))?;
-        let hosts = hosts.map_or(Ok(Places::default()), |field| read_places(&field, base))?;
+        let hosts = hosts.map_or(Ok(Placement::default()), |field| read_placement(&field, base))?;
         // On the hosts' own network, all clients run on the controller's host.
-        let usual = if hosts.network == Network::Host { 1 } else { 2 };
-        let clients = clients.map_or(Ok(usual), |field| field.integer(1..=MAX_CLIENTS.into()).map(|n| n as u16))?;
-        let holding = plugs.workloads.iter().find(|workload| workload.holds()).map(|workload| workload.name());
-        let around = Surroundings { target: &target, workload: &workload, holding, clients, time, origin };
-        let faults = Faults::read(faults.as_ref(), &around)?;
-        let checkers = checkers.map(|field| Checker::read_all(&field, plugs, origin)).transpose()?;
+        let default_clients = if hosts.network == Network::Host { 1 } else { 2 };
+        let clients =
+            clients.map_or(Ok(default_clients), |field| field.integer(1..=MAX_CLIENTS.into()).map(|n| n as u16))?;
+        let lock_workload = plugins.workloads.iter().find(|workload| workload.holds()).map(|workload| workload.name());
+        let context = FaultContext { target: &target, workload: &workload, lock_workload, clients, time, origin };
+        let faults = Faults::read(faults.as_ref(), &context)?;
+        let checkers = checkers.map(|field| CheckerConfig::read_all(&field, plugins, origin)).transpose()?;
         let log_patterns = log_patterns.map(|field| LogPatterns::read(&field)).transpose()?.unwrap_or_default();
         let limits = match limits {
-            Some(field) => Limits::read(field.fields("a map")?, &target, plugs, origin)?,
+            Some(field) => Limits::read(field.fields("a map")?, &target, plugins, origin)?,
             None => Limits::default(),
         };
-        let seed = seed.and_then(Field::some).map(|field| field.integer(0..=u64::MAX)).transpose()?;
+        let seed = seed.and_then(Field::non_null).map(|field| field.integer(0..=u64::MAX)).transpose()?;
         Ok(Scenario { name, target, workload, clients, time, hosts, faults, checkers, log_patterns, limits, seed })
     }
 
     /// The scenario as a file, with every default spelled out. Reading it gives this scenario.
     pub fn to_yaml(&self) -> String {
-        let checkers = self.checkers.as_ref().map(|all| all.iter().map(Checker::write).collect::<Vec<_>>());
-        let hosts = (self.hosts != Places::default()).then(|| write_places(&self.hosts));
+        let checkers = self.checkers.as_ref().map(|all| all.iter().map(CheckerConfig::write).collect::<Vec<_>>());
+        let hosts = (self.hosts != Placement::default()).then(|| write_placement(&self.hosts));
         let entries = [
             ("name", self.name.as_str().into()),
             ("target", self.target.write()),
@@ -297,30 +316,30 @@ impl Scenario {
 }
 
 /// A suggestion that shows the minimal scenario.
-fn least(plugs: &Plugs<'_>) -> String {
-    format!("write at least `target: {}`", plugs.targets.first().map_or("NAME", |plug| plug.name()))
+fn minimal_example(plugins: &PluginCatalog<'_>) -> String {
+    format!("write at least `target: {}`", plugins.targets.first().map_or("NAME", |plugin| plugin.name()))
 }
 
-const LONGEST_NAME: usize = 64;
+const MAX_NAME_LEN: usize = 64;
 
-fn fits_a_name(c: char) -> bool {
+fn is_name_char(c: char) -> bool {
     c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.')
 }
 
 /// Turns a file stem into a valid directory name.
 fn name_from(stem: &str) -> String {
-    let name: String = stem.chars().take(LONGEST_NAME).map(|c| if fits_a_name(c) { c } else { '-' }).collect();
+    let name: String = stem.chars().take(MAX_NAME_LEN).map(|c| if is_name_char(c) { c } else { '-' }).collect();
     let name = name.trim_start_matches('.');
     if name.is_empty() { "scenario".into() } else { name.into() }
 }
 
 fn read_name(field: &Field<'_>) -> Result<String, Problem> {
-    let wanted = "letters, digits, `-`, `_` and `.`";
-    let text = field.text(wanted)?;
-    if text.is_empty() || text.len() > LONGEST_NAME || text.starts_with('.') || !text.chars().all(fits_a_name) {
-        let problem = field.problem(format!("name must be {wanted}, not {}", field.node.words()));
+    let expected = "letters, digits, `-`, `_` and `.`";
+    let text = field.text(expected)?;
+    if text.is_empty() || text.len() > MAX_NAME_LEN || text.starts_with('.') || !text.chars().all(is_name_char) {
+        let problem = field.problem(format!("name must be {expected}, not {}", field.node.describe()));
         return Err(
-            problem.suggest(format!("it names a directory: at most {LONGEST_NAME} characters, no `.` in front"))
+            problem.suggest(format!("it names a directory: at most {MAX_NAME_LEN} characters, no `.` in front"))
         );
     }
     Ok(text.to_string())

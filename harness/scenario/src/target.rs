@@ -4,22 +4,22 @@ use std::fmt;
 use std::path::Path;
 use std::time::Duration;
 
-use duress_core::plugin::{Bug, Facts, Opts, Plugs, Shrink, Value};
+use duress_core::plugin::{Bug, Opts, PluginCatalog, Shrink, TargetFacts, Value};
 
 use crate::error::Problem;
 use crate::fields::{Field, Fields};
 use crate::origin::Origin;
-use crate::plugin_options::{self, Reader};
+use crate::plugin_options::{self, OptionReader};
 
 /// The system under test.
 #[derive(Clone)]
 pub struct Target {
     /// The target plugin.
-    pub plug: &'static dyn duress_core::plugin::Target,
+    pub plugin: &'static dyn duress_core::plugin::Target,
     /// The configured options.
     options: Opts,
     /// The properties derived from the options.
-    facts: Facts,
+    facts: TargetFacts,
 }
 
 impl Target {
@@ -28,11 +28,11 @@ impl Target {
     /// # Errors
     /// If the options are inconsistent.
     pub fn new(
-        plug: &'static dyn duress_core::plugin::Target,
+        plugin: &'static dyn duress_core::plugin::Target,
         options: Opts,
-    ) -> Result<Target, duress_core::plugin::Problem> {
-        let facts = plug.facts(&options)?;
-        Ok(Target { plug, options, facts })
+    ) -> Result<Target, duress_core::plugin::OptionError> {
+        let facts = plugin.facts(&options)?;
+        Ok(Target { plugin, options, facts })
     }
 
     /// The configured options.
@@ -41,13 +41,13 @@ impl Target {
     }
 
     /// The target's node groups, guarantees and assumptions.
-    pub fn facts(&self) -> &Facts {
+    pub fn facts(&self) -> &TargetFacts {
         &self.facts
     }
 
     /// The target's name.
     pub fn kind(&self) -> &'static str {
-        self.plug.name()
+        self.plugin.name()
     }
 
     /// The number of nodes.
@@ -56,11 +56,11 @@ impl Target {
     }
 
     /// Whether the target has a leader.
-    pub fn leads(&self) -> bool {
+    pub fn has_leader(&self) -> bool {
         self.facts.leads
     }
 
-    /// The smallest number such that any set of that many nodes is guaranteed to serve; see [`Facts::quorum`].
+    /// The smallest number such that any set of that many nodes is guaranteed to serve; see [`TargetFacts::quorum`].
     pub fn quorum(&self) -> Option<u16> {
         self.facts.quorum
     }
@@ -72,7 +72,7 @@ impl Target {
 
     /// The planted bug, if any.
     pub fn bug(&self) -> Option<Bug> {
-        self.plug.bug(&self.options)
+        self.plugin.bug(&self.options)
     }
 
     /// A copy with `nodes` servers, lowering the options that are bounded by that number. `None` if the result is
@@ -81,14 +81,14 @@ impl Target {
         let option = self.facts.groups.iter().find(|group| group.serves)?.option?;
         let mut options = self.options.clone();
         options.set(option, Value::Integer(nodes.into())).ok()?;
-        for (follows, value) in self.options.iter() {
-            if let (Shrink::AtMost(other), Value::Integer(number)) = (follows.shrink, value)
+        for (dependent, value) in self.options.iter() {
+            if let (Shrink::AtMost(other), Value::Integer(number)) = (dependent.shrink, value)
                 && other == option
             {
-                options.set(follows.name, Value::Integer((*number).min(nodes.into()))).ok()?;
+                options.set(dependent.name, Value::Integer((*number).min(nodes.into()))).ok()?;
             }
         }
-        Target::new(self.plug, options).ok()
+        Target::new(self.plugin, options).ok()
     }
 
     /// A copy with some options changed. `None` if the result is invalid.
@@ -97,7 +97,7 @@ impl Target {
         for (name, value) in changes {
             options.set(name, value.clone()).ok()?;
         }
-        Target::new(self.plug, options).ok()
+        Target::new(self.plugin, options).ok()
     }
 
     /// A copy with new values for the [randomizable](duress_core::plugin::Opt::hunted) options that are at their
@@ -107,7 +107,7 @@ impl Target {
         let mut changes = Vec::new();
         for (option, value) in self.options.iter() {
             if let Some(bounds) = option.hunted
-                && option.fixed().as_ref() == Some(value)
+                && option.fixed_default().as_ref() == Some(value)
                 && let Some(drawn) = draw(option.name, bounds)
             {
                 let drawn = match value {
@@ -121,7 +121,7 @@ impl Target {
     }
 
     /// The options that hunts vary and that differ from `other`, a target of the same kind.
-    pub fn unlike(&self, other: &Target) -> Vec<&'static str> {
+    pub fn differing_options(&self, other: &Target) -> Vec<&'static str> {
         let changed = |option: &duress_core::plugin::Opt| option.hunted.is_some() || option.shrink == Shrink::Less;
         let both = self.options.iter().zip(other.options.iter());
         both.filter(|((option, mine), (_, theirs))| changed(option) && mine != theirs)
@@ -130,17 +130,15 @@ impl Target {
     }
 
     /// A copy with one option taken from `other`. `None` if the result is invalid.
-    pub fn like(&self, other: &Target, name: &'static str) -> Option<Target> {
+    pub fn with_option_from(&self, other: &Target, name: &'static str) -> Option<Target> {
         self.with(&[(name, other.options.get(name).clone())])
     }
 
     /// A copy with every period option ([`Shrink::Less`]) capped at `max`. `None` if nothing changes or the result is
     /// invalid.
-    pub fn with_less(&self, most: u64) -> Option<Target> {
+    pub fn with_max_period(&self, max: u64) -> Option<Target> {
         let less = self.options.iter().filter_map(|(option, value)| match (option.shrink, value) {
-            (Shrink::Less, Value::Integer(number)) if *number > most => {
-                Some((option.name, Value::Integer(most.max(1))))
-            }
+            (Shrink::Less, Value::Integer(number)) if *number > max => Some((option.name, Value::Integer(max.max(1)))),
             _ => None,
         });
         let less: Vec<_> = less.collect();
@@ -148,41 +146,47 @@ impl Target {
     }
 
     /// Reads the `target` key. Relative paths are resolved against `base`.
-    pub(crate) fn read(field: &Field<'_>, plugs: &Plugs<'_>, base: &Path, origin: Origin) -> Result<Target, Problem> {
-        let known: Vec<_> = plugs.targets.iter().map(|plug| (plug.name(), *plug)).collect();
-        plugin_options::named(field, &known, "the name of a target or a map", |plug, fields| {
-            Target::of(plug, fields, plugs, base, origin)
+    pub(crate) fn read(
+        field: &Field<'_>,
+        plugins: &PluginCatalog<'_>,
+        base: &Path,
+        origin: Origin,
+    ) -> Result<Target, Problem> {
+        let known: Vec<_> = plugins.targets.iter().map(|plugin| (plugin.name(), *plugin)).collect();
+        plugin_options::named(field, &known, "the name of a target or a map", |plugin, fields| {
+            Target::from_fields(plugin, fields, plugins, base, origin)
         })
     }
 
     /// The target used when none is given.
-    pub(crate) fn usual(plugs: &Plugs<'_>, base: &Path) -> Result<Target, Problem> {
-        match plugs.targets.first() {
-            Some(plug) => Target::of(*plug, Fields::none("target"), plugs, base, Origin::User),
+    pub(crate) fn default_for(plugins: &PluginCatalog<'_>, base: &Path) -> Result<Target, Problem> {
+        match plugins.targets.first() {
+            Some(plugin) => Target::from_fields(*plugin, Fields::none("target"), plugins, base, Origin::User),
             None => Err(Fields::none("target").problem("", "there is no target at all")),
         }
     }
 
-    fn of(
-        plug: &'static dyn duress_core::plugin::Target,
+    fn from_fields(
+        plugin: &'static dyn duress_core::plugin::Target,
         mut fields: Fields<'_>,
-        plugs: &Plugs<'_>,
+        plugins: &PluginCatalog<'_>,
         base: &Path,
         origin: Origin,
     ) -> Result<Target, Problem> {
-        let bugs = plug.bugs().iter().map(|bug| bug.name).collect();
-        let reader = Reader { plug: plug.name(), options: plug.options(), facts: None, bugs, plugs, origin };
+        let bugs = plugin.bugs().iter().map(|bug| bug.name).collect();
+        let reader =
+            OptionReader { plugin: plugin.name(), options: plugin.options(), facts: None, bugs, plugins, origin };
         let mut options = reader.read(&mut fields)?;
-        fields.finish(&format!("target ({})", plug.name()))?;
-        let settled = match origin {
-            Origin::User => plug.resolve(&mut options, base).and_then(|()| Target::new(plug, options)),
+        fields.finish(&format!("target ({})", plugin.name()))?;
+        let resolved = match origin {
+            Origin::User => plugin.resolve(&mut options, base).and_then(|()| Target::new(plugin, options)),
             // The options were resolved before they were stored.
             Origin::Stored => {
-                let facts = plug.facts(&options).or_else(|problem| plug.stored_facts(&options).ok_or(problem));
-                facts.map(|facts| Target { plug, options, facts })
+                let facts = plugin.facts(&options).or_else(|problem| plugin.stored_facts(&options).ok_or(problem));
+                facts.map(|facts| Target { plugin, options, facts })
             }
         };
-        settled.map_err(|problem| plugin_options::located(problem, &fields))
+        resolved.map_err(|problem| plugin_options::located(problem, &fields))
     }
 
     pub(crate) fn write(&self) -> serde_yaml::Value {

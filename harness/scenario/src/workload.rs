@@ -2,19 +2,19 @@
 
 use std::fmt;
 
-use duress_core::plugin::{CONCURRENCY, Kind, OPS, Opts, Plugs, RATE, Shrink, Value};
+use duress_core::plugin::{CONCURRENCY, OPS, OptionKind, Opts, PluginCatalog, RATE, Shrink, Value};
 
 use crate::Target;
 use crate::error::Problem;
 use crate::fields::{Field, Fields};
 use crate::origin::Origin;
-use crate::plugin_options::{self, Reader};
+use crate::plugin_options::{self, OptionReader};
 
 /// A workload selected by a scenario, with its options.
 #[derive(Clone)]
 pub struct Workload {
     /// The workload plugin.
-    pub plug: &'static dyn duress_core::plugin::Workload,
+    pub plugin: &'static dyn duress_core::plugin::Workload,
     /// The configured options.
     pub options: Opts,
 }
@@ -22,7 +22,7 @@ pub struct Workload {
 impl Workload {
     /// The workload's name.
     pub fn kind(&self) -> &'static str {
-        self.plug.name()
+        self.plugin.name()
     }
 
     /// The number of concurrent clients.
@@ -32,7 +32,7 @@ impl Workload {
 
     /// Sets the concurrency, clamped to its bounds. Rates are unchanged.
     pub fn set_concurrency(&mut self, count: u16) {
-        self.set_within(CONCURRENCY, count.into());
+        self.set_clamped(CONCURRENCY, count.into());
     }
 
     /// Whether the workload paces itself and so has no rate option.
@@ -59,93 +59,95 @@ impl Workload {
     }
 
     /// Caps the total number of operations.
-    pub fn limit_ops(&mut self, most: u64) {
+    pub fn limit_ops(&mut self, max: u64) {
         if self.options.has(OPS) {
-            self.set_within(OPS, self.ops().map_or(most, |ops| ops.min(most)));
+            self.set_clamped(OPS, self.ops().map_or(max, |ops| ops.min(max)));
         }
     }
 
     /// Removes the operation limit or, if the workload requires one, raises it to at least `min`.
-    pub fn free_ops(&mut self, least: u64) {
+    pub fn unlimit_ops(&mut self, min: u64) {
         if self.options.has(OPS) && self.options.set(OPS, Value::Nothing).is_err() {
-            self.set_within(OPS, self.ops().unwrap_or_default().max(least));
+            self.set_clamped(OPS, self.ops().unwrap_or_default().max(min));
         }
     }
 
     /// The total number of registers, locks or similar objects; 1 if that is not configurable.
     pub fn keys(&self) -> u64 {
-        let few: Vec<u64> = self.few().into_iter().map(|(_, count)| count).collect();
-        if few.is_empty() { 1 } else { few.iter().sum() }
+        let object_counts: Vec<u64> = self.object_counts().into_iter().map(|(_, count)| count).collect();
+        if object_counts.is_empty() { 1 } else { object_counts.iter().sum() }
     }
 
     /// The object-count options ([`Shrink::Few`]) and their values.
-    pub fn few(&self) -> Vec<(&'static str, u64)> {
-        let few = self.options.iter().filter_map(|(option, value)| match (option.shrink, value) {
+    pub fn object_counts(&self) -> Vec<(&'static str, u64)> {
+        let object_counts = self.options.iter().filter_map(|(option, value)| match (option.shrink, value) {
             (Shrink::Few, Value::Integer(count)) => Some((option.name, *count)),
             _ => None,
         });
-        few.collect()
+        object_counts.collect()
     }
 
     /// Whether locks are protected by fencing tokens.
     pub fn fencing(&self) -> bool {
-        self.plug.fences(&self.options)
+        self.plugin.fences(&self.options)
     }
 
     /// Sets an integer option, clamped to its bounds.
-    pub fn set_within(&mut self, name: &'static str, number: u64) {
+    pub fn set_clamped(&mut self, name: &'static str, number: u64) {
         let kind = self.options.iter().find(|(option, _)| option.name == name).map(|(option, _)| option.kind);
-        if let Some(Kind::Integer { least, most }) = kind {
+        if let Some(OptionKind::Integer { least: min, most: max }) = kind {
             // The clamped value is always valid.
-            let _ = self.options.set(name, Value::Integer(number.clamp(least, most)));
+            let _ = self.options.set(name, Value::Integer(number.clamp(min, max)));
         }
     }
 
     pub(crate) fn read(
         field: Option<&Field<'_>>,
         target: &Target,
-        plugs: &Plugs<'_>,
+        plugins: &PluginCatalog<'_>,
         origin: Origin,
     ) -> Result<Workload, Problem> {
-        let of = |plug, fields: Fields<'_>| Workload::of(plug, fields, target, plugs, origin);
-        match (field, plugs.workloads.first()) {
+        let from_fields = |plugin, fields: Fields<'_>| Workload::from_fields(plugin, fields, target, plugins, origin);
+        match (field, plugins.workloads.first()) {
             (Some(field), _) => {
-                let known: Vec<_> = plugs.workloads.iter().map(|plug| (plug.name(), *plug)).collect();
-                plugin_options::named(field, &known, "the name of a workload or a map", of)
+                let known: Vec<_> = plugins.workloads.iter().map(|plugin| (plugin.name(), *plugin)).collect();
+                plugin_options::named(field, &known, "the name of a workload or a map", from_fields)
             }
-            (None, Some(usual)) => {
+            (None, Some(first)) => {
                 // Default to the first workload that the target supports.
-                let served = plugs.workloads.iter().find_map(|plug| of(*plug, Fields::none("workload")).ok());
-                served.map_or_else(|| of(*usual, Fields::none("workload")), Ok)
+                let served =
+                    plugins.workloads.iter().find_map(|plugin| from_fields(*plugin, Fields::none("workload")).ok());
+                served.map_or_else(|| from_fields(*first, Fields::none("workload")), Ok)
             }
             (None, None) => Err(Fields::none("workload").problem("", "there is no workload at all")),
         }
     }
 
-    fn of(
-        plug: &'static dyn duress_core::plugin::Workload,
+    fn from_fields(
+        plugin: &'static dyn duress_core::plugin::Workload,
         mut fields: Fields<'_>,
         target: &Target,
-        plugs: &Plugs<'_>,
+        plugins: &PluginCatalog<'_>,
         origin: Origin,
     ) -> Result<Workload, Problem> {
-        let name = plug.name();
+        let name = plugin.name();
         let facts = Some(target.facts());
-        let reader = Reader { plug: name, options: plug.options(), facts, bugs: Vec::new(), plugs, origin };
+        let reader = OptionReader { plugin: name, options: plugin.options(), facts, bugs: Vec::new(), plugins, origin };
         let options = reader.read(&mut fields)?;
-        for (absent, instead) in plug.lacks() {
+        for (absent, instead) in plugin.lacks() {
             if fields.has(absent) {
                 return Err(fields.problem(absent, format!("the {name} workload has no {absent}")).suggest(*instead));
             }
         }
         fields.finish(&format!("workload ({name})"))?;
         if origin == Origin::Stored {
-            return Ok(Workload { plug, options });
+            return Ok(Workload { plugin, options });
         }
-        plug.check(&options, target.kind(), target.facts())
+        plugin
+            .check(&options, target.kind(), target.facts())
             .map_err(|problem| plugin_options::located(problem, &fields))?;
-        let lacks = |function: &&str| !target.facts().open && !target.facts().serves(function);
-        if let Some(function) = plug.functions(&options).into_iter().find(lacks) {
+        let is_unsupported = |function: &&str| !target.facts().open && !target.facts().serves(function);
+        if let Some(function) = plugin.functions(&options).into_iter().find(is_unsupported) {
             let kind = target.kind();
             let problem = fields.problem(
                 "kind",
@@ -153,7 +155,7 @@ impl Workload {
             );
             return Err(problem.suggest(format!("it serves {}", target.facts().functions.join(", "))));
         }
-        Ok(Workload { plug, options })
+        Ok(Workload { plugin, options })
     }
 
     pub(crate) fn write(&self) -> serde_yaml::Value {

@@ -17,9 +17,9 @@ use duress_sim::{Latency, SimPlan, Stats};
 use support::*;
 
 /// How long each measurement lasts.
-const FOR: Duration = Duration::from_secs(3);
+const MEASUREMENT_TIME: Duration = Duration::from_secs(3);
 
-struct Measured {
+struct BenchTotals {
     runs: u64,
     events: u64,
     steps: u64,
@@ -30,11 +30,11 @@ struct Measured {
     hash: u64,
 }
 
-impl Measured {
-    fn print(&self, what: &str) {
+impl BenchTotals {
+    fn print(&self, label: &str) {
         let seconds = self.took.as_secs_f64();
         println!(
-            "{what}: {:.0} runs/s, {:.2} M events/s, {:.2} M steps/s, {:.0} x real time; \
+            "{label}: {:.0} runs/s, {:.2} M events/s, {:.2} M steps/s, {:.0} x real time; \
              per run {:.0} events, {:.0} steps, {:.1} operations, {:.2} s simulated; hash {:016x}",
             self.runs as f64 / seconds,
             self.events as f64 / seconds / 1e6,
@@ -49,8 +49,8 @@ impl Measured {
     }
 }
 
-fn measure(runs: Option<u64>, mut run: impl FnMut(u64) -> (Stats, u64)) -> Measured {
-    let mut measured = Measured {
+fn measure(runs: Option<u64>, mut run: impl FnMut(u64) -> (Stats, u64)) -> BenchTotals {
+    let mut measured = BenchTotals {
         runs: 0,
         events: 0,
         steps: 0,
@@ -69,7 +69,7 @@ fn measure(runs: Option<u64>, mut run: impl FnMut(u64) -> (Stats, u64)) -> Measu
         measured.steps += stats.steps;
         measured.operations += stats.operations;
         measured.simulated += stats.simulated;
-        if runs.map_or(began.elapsed() > FOR, |runs| measured.runs >= runs) {
+        if runs.map_or(began.elapsed() > MEASUREMENT_TIME, |runs| measured.runs >= runs) {
             break;
         }
     }
@@ -80,24 +80,24 @@ fn measure(runs: Option<u64>, mut run: impl FnMut(u64) -> (Stats, u64)) -> Measu
 
 /// The CPU time of this process (Linux only).
 fn cpu_time() -> Option<Duration> {
-    let told = std::fs::read_to_string("/proc/self/schedstat").ok()?;
-    Some(Duration::from_nanos(told.split_whitespace().next()?.parse().ok()?))
+    let text = std::fs::read_to_string("/proc/self/schedstat").ok()?;
+    Some(Duration::from_nanos(text.split_whitespace().next()?.parse().ok()?))
 }
 
 /// The resident memory of this process, in KiB (Linux only).
 fn resident() -> Option<u64> {
-    let told = std::fs::read_to_string("/proc/self/status").ok()?;
-    told.lines().find_map(|line| line.strip_prefix("VmRSS:"))?.trim().strip_suffix("kB")?.trim().parse().ok()
+    let text = std::fs::read_to_string("/proc/self/status").ok()?;
+    text.lines().find_map(|line| line.strip_prefix("VmRSS:"))?.trim().strip_suffix("kB")?.trim().parse().ok()
 }
 
 fn memory(runs: u64) {
-    let mut world = paxos_world();
+    let mut simulator = paxos_cluster();
     let mut next = 1000;
     for seed in 1..=runs {
         let plan = short(seed);
-        let run = world.run(&plan, &paxos_config(seed, 5), &mut *registers(&plan, 55));
-        std::hint::black_box(judge(&run, &register_options(), true));
-        world.recycle(run);
+        let run = simulator.run(&plan, &paxos_config(seed, 5), &mut *registers(&plan, 55));
+        std::hint::black_box(check_run(&run, &register_options(), true));
+        simulator.recycle(run);
         if seed == next || seed == runs {
             println!("after {seed} runs: {} KiB", resident().map_or("?".into(), |kib| kib.to_string()));
             next = if seed < 100_000 { seed * 10 } else { seed + 100_000 };
@@ -108,7 +108,7 @@ fn memory(runs: u64) {
 fn short(seed: u64) -> SimPlan {
     let mut plan = SimPlan::new(5, 5, Duration::from_millis(1500), Seed(seed));
     plan.network.latency = Latency::between(Duration::from_millis(1), Duration::from_millis(10));
-    plan.course.schedule = common_faults(&plan, Duration::from_millis(500), true);
+    plan.config.schedule = common_faults(&plan, Duration::from_millis(500), true);
     plan
 }
 
@@ -120,13 +120,13 @@ fn main() {
     if only.iter().any(|only| only == "memory") {
         return memory(runs.unwrap_or(1_000_000));
     }
-    let mut world = paxos_world();
+    let mut simulator = paxos_cluster();
     if wanted("short") {
         measure(runs, |seed| {
             let plan = short(seed);
-            let run = world.run(&plan, &paxos_config(seed, 5), &mut *registers(&plan, 55));
+            let run = simulator.run(&plan, &paxos_config(seed, 5), &mut *registers(&plan, 55));
             let done = (run.stats, run.trace_hash);
-            world.recycle(run);
+            simulator.recycle(run);
             done
         })
         .print("short runs, Paxos 5 nodes 5 clients, 3 faults");
@@ -134,10 +134,10 @@ fn main() {
     if wanted("checked") {
         measure(runs, |seed| {
             let plan = short(seed);
-            let run = world.run(&plan, &paxos_config(seed, 5), &mut *registers(&plan, 55));
-            std::hint::black_box(judge(&run, &register_options(), true));
+            let run = simulator.run(&plan, &paxos_config(seed, 5), &mut *registers(&plan, 55));
+            std::hint::black_box(check_run(&run, &register_options(), true));
             let done = (run.stats, run.trace_hash);
-            world.recycle(run);
+            simulator.recycle(run);
             done
         })
         .print("the same, with every checker");
@@ -146,10 +146,10 @@ fn main() {
         measure(runs, |seed| {
             let mut plan = SimPlan::new(5, 5, Duration::from_secs(100), Seed(seed));
             plan.network.latency = Latency::between(Duration::from_millis(1), Duration::from_millis(10));
-            plan.course.schedule = common_faults(&plan, Duration::from_secs(5), true);
-            let run = world.run(&plan, &paxos_config(seed, 5), &mut *registers(&plan, 10_000));
+            plan.config.schedule = common_faults(&plan, Duration::from_secs(5), true);
+            let run = simulator.run(&plan, &paxos_config(seed, 5), &mut *registers(&plan, 10_000));
             let done = (run.stats, run.trace_hash);
-            world.recycle(run);
+            simulator.recycle(run);
             done
         })
         .print("long runs, 100 operations/s");

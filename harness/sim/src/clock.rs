@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use duress_fault::{ClockChange, Clocks};
-use duress_target_api::Reading;
+use duress_target_api::ClockReading;
 
 /// The approximate wall time at the start of a run, in seconds since the Unix epoch.
 pub(crate) const EPOCH: u64 = 1_700_000_000;
@@ -17,7 +17,7 @@ const NEVER: u64 = 3_600 * SECOND;
 
 /// A clock that advances at a constant rate. Times are in nanoseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Hand {
+struct LinearClock {
     /// The reading at true time `since`.
     value: u64,
     since: u64,
@@ -25,20 +25,20 @@ struct Hand {
     ppm: i32,
 }
 
-impl Hand {
-    fn shows(&self, now: u64) -> u64 {
-        self.value + passes(now - self.since, self.ppm)
+impl LinearClock {
+    fn value_at(&self, now: u64) -> u64 {
+        self.value + scaled(now - self.since, self.ppm)
     }
 
     /// Runs at another rate from now on.
     fn set_rate(&mut self, ppm: i32, now: u64) {
-        *self = Hand { value: self.shows(now), since: now, ppm };
+        *self = LinearClock { value: self.value_at(now), since: now, ppm };
     }
 }
 
 /// How far a clock with drift `ppm` advances in `true_time`.
 #[inline]
-fn passes(true_time: u64, ppm: i32) -> u64 {
+fn scaled(true_time: u64, ppm: i32) -> u64 {
     if ppm == 0 {
         return true_time;
     }
@@ -77,11 +77,11 @@ pub(crate) struct Clock {
     /// The wall clock's offset without faults; `ppm` is the drift without faults.
     ahead: i64,
     ppm: i32,
-    wall: Hand,
-    monotonic: Hand,
+    wall: LinearClock,
+    monotonic: LinearClock,
     skews: Vec<Skew>,
     /// While the host is suspended: both readings at the suspension, and the number of suspending faults.
-    stands: Option<(u64, u64, u32)>,
+    suspended: Option<(u64, u64, u32)>,
     /// The time that both clocks lost to suspensions in this incarnation.
     missed: (u64, u64),
 }
@@ -94,7 +94,7 @@ impl Default for Clock {
 
 /// The offsets of both clocks from their fault-free values.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Ahead {
+pub(crate) struct ClockOffsets {
     pub(crate) wall: i64,
     pub(crate) monotonic: i64,
 }
@@ -102,29 +102,29 @@ pub(crate) struct Ahead {
 impl Clock {
     /// Creates clocks with a natural wall-clock offset and drift.
     pub(crate) fn new(ahead: i64, ppm: i32) -> Clock {
-        let hand = |value| Hand { value, since: 0, ppm };
-        let wall = hand((EPOCH * SECOND).saturating_add_signed(ahead));
-        Clock { ahead, ppm, wall, monotonic: hand(BOOTED), skews: Vec::new(), stands: None, missed: (0, 0) }
+        let linear = |value| LinearClock { value, since: 0, ppm };
+        let wall = linear((EPOCH * SECOND).saturating_add_signed(ahead));
+        Clock { ahead, ppm, wall, monotonic: linear(BOOTED), skews: Vec::new(), suspended: None, missed: (0, 0) }
     }
 
-    fn own_wall(&self) -> Hand {
+    fn natural_wall(&self) -> LinearClock {
         let value = (EPOCH * SECOND).saturating_add_signed(self.ahead) - self.missed.0;
-        Hand { value, since: 0, ppm: self.ppm }
+        LinearClock { value, since: 0, ppm: self.ppm }
     }
 
-    fn own_monotonic(&self) -> Hand {
-        Hand { value: BOOTED.saturating_sub(self.missed.1), since: 0, ppm: self.ppm }
+    fn natural_monotonic(&self) -> LinearClock {
+        LinearClock { value: BOOTED.saturating_sub(self.missed.1), since: 0, ppm: self.ppm }
     }
 
     pub(crate) fn monotonic(&self, now: u64) -> u64 {
-        self.monotonic.shows(now)
+        self.monotonic.value_at(now)
     }
 
     fn wall(&self, now: u64) -> u64 {
-        let shows = self.wall.shows(now);
+        let value = self.wall.value_at(now);
         match self.strobe() {
-            Some((by, every, since)) if (now - since) / every % 2 == 1 => shows.saturating_add_signed(by),
-            _ => shows,
+            Some((by, every, since)) if (now - since) / every % 2 == 1 => value.saturating_add_signed(by),
+            _ => value,
         }
     }
 
@@ -137,19 +137,19 @@ impl Clock {
     }
 
     #[inline]
-    pub(crate) fn read(&self, now: u64) -> Reading {
+    pub(crate) fn read(&self, now: u64) -> ClockReading {
         // Without faults, both clocks have advanced equally.
         let (wall, monotonic) = if self.skews.is_empty() && self.wall.since == self.monotonic.since {
-            let passed = passes(now - self.wall.since, self.ppm);
+            let passed = scaled(now - self.wall.since, self.ppm);
             (self.wall.value + passed, self.monotonic.value + passed)
         } else {
             (self.wall(now), self.monotonic(now))
         };
-        Reading { wall: Duration::from_nanos(wall), monotonic: Duration::from_nanos(monotonic) }
+        ClockReading { wall: Duration::from_nanos(wall), monotonic: Duration::from_nanos(monotonic) }
     }
 
     /// The true time, not before `now`, at which the monotonic clock reaches `reading`, assuming no further faults.
-    pub(crate) fn when(&self, reading: u64, now: u64) -> u64 {
+    pub(crate) fn true_time_of(&self, reading: u64, now: u64) -> u64 {
         let left = reading.saturating_sub(self.monotonic(now));
         if self.monotonic.ppm == 0 || left == 0 {
             return now.saturating_add(left);
@@ -168,7 +168,7 @@ impl Clock {
         let skew = Skew { clocks, change, since: now };
         self.skews.push(skew);
         self.jump(&skew, false);
-        self.settle(now);
+        self.update_rates(now);
     }
 
     /// Heals the matching clock fault.
@@ -178,36 +178,36 @@ impl Clock {
         };
         let skew = self.skews.remove(at);
         self.jump(&skew, true);
-        self.settle(now);
+        self.update_rates(now);
     }
 
     /// Suspends the host. The clocks are not read until it [resumes](Self::resume).
-    pub(crate) fn stand(&mut self, now: u64) {
-        let stands = self.stands.get_or_insert((self.wall.shows(now), self.monotonic.shows(now), 0));
-        stands.2 += 1;
+    pub(crate) fn suspend(&mut self, now: u64) {
+        let suspended = self.suspended.get_or_insert((self.wall.value_at(now), self.monotonic.value_at(now), 0));
+        suspended.2 += 1;
     }
 
     /// Ends one suspension. After the last one, the clocks continue from where they stopped.
-    pub(crate) fn go_on(&mut self, now: u64) {
-        let Some((wall, monotonic, faults)) = &mut self.stands else { return };
+    pub(crate) fn resume(&mut self, now: u64) {
+        let Some((wall, monotonic, faults)) = &mut self.suspended else { return };
         *faults -= 1;
         if *faults > 0 {
             return;
         }
-        let missed = |hand: &mut Hand, stood: u64| {
+        let missed = |linear: &mut LinearClock, suspended_at: u64| {
             // The clock may have been set back meanwhile.
-            let missed = hand.shows(now).saturating_sub(stood);
-            hand.value = hand.value.saturating_sub(missed);
+            let missed = linear.value_at(now).saturating_sub(suspended_at);
+            linear.value = linear.value.saturating_sub(missed);
             missed
         };
         let missed = (missed(&mut self.wall, *wall), missed(&mut self.monotonic, *monotonic));
         self.missed = (self.missed.0 + missed.0, self.missed.1 + missed.1);
-        self.stands = None;
+        self.suspended = None;
     }
 
     /// Whether the host is suspended.
-    pub(crate) fn stands(&self) -> bool {
-        self.stands.is_some()
+    pub(crate) fn suspended(&self) -> bool {
+        self.suspended.is_some()
     }
 
     /// By how many nanoseconds the monotonic clock is behind because the host was suspended.
@@ -218,8 +218,8 @@ impl Clock {
     /// Resets the clocks for a restarted process, dropping any monotonic lead, and reapplies the active faults.
     pub(crate) fn restart(&mut self, now: u64) {
         let skews = std::mem::take(&mut self.skews);
-        (self.stands, self.missed) = (None, (0, 0));
-        (self.wall, self.monotonic) = (self.own_wall(), self.own_monotonic());
+        (self.suspended, self.missed) = (None, (0, 0));
+        (self.wall, self.monotonic) = (self.natural_wall(), self.natural_monotonic());
         for skew in skews {
             self.skew(skew.clocks, skew.change, now);
         }
@@ -236,16 +236,16 @@ impl Clock {
     }
 
     /// Sets each clock to the rate of its active faults, or to its natural rate if there are none.
-    fn settle(&mut self, now: u64) {
-        let own = self.own_wall();
+    fn update_rates(&mut self, now: u64) {
+        let own = self.natural_wall();
         match self.rate(Skew::wall) {
             Some(ppm) => self.wall.set_rate(ppm, now),
             None => self.wall = own,
         }
-        let own = self.own_monotonic();
+        let own = self.natural_monotonic();
         match self.rate(Skew::monotonic) {
             Some(ppm) => self.monotonic.set_rate(ppm, now),
-            None if self.monotonic.shows(now) <= own.shows(now) => self.monotonic = own,
+            None if self.monotonic.value_at(now) <= own.value_at(now) => self.monotonic = own,
             None => self.monotonic.set_rate(own.ppm, now),
         }
     }
@@ -268,11 +268,11 @@ impl Clock {
     }
 
     /// The offsets from the fault-free readings.
-    pub(crate) fn ahead(&self, now: u64) -> Ahead {
-        let ahead = |shows: u64, own: Hand| shows as i64 - own.shows(now) as i64;
-        Ahead {
-            wall: ahead(self.wall(now), self.own_wall()),
-            monotonic: ahead(self.monotonic(now), self.own_monotonic()),
+    pub(crate) fn ahead(&self, now: u64) -> ClockOffsets {
+        let ahead = |value: u64, own: LinearClock| value as i64 - own.value_at(now) as i64;
+        ClockOffsets {
+            wall: ahead(self.wall(now), self.natural_wall()),
+            monotonic: ahead(self.monotonic(now), self.natural_monotonic()),
         }
     }
 }
@@ -303,7 +303,7 @@ mod tests {
             let clock = skewed(ppm);
             for left in [0, 1, 2, 999, 1_000_000_007] {
                 let reading = clock.monotonic(777_777) + left;
-                let at = clock.when(reading, 777_777);
+                let at = clock.true_time_of(reading, 777_777);
                 assert!(clock.monotonic(at) >= reading, "{ppm} ppm, {left} ns");
                 assert!(clock.monotonic(at) <= reading + 50, "{ppm} ppm, {left} ns");
             }
@@ -311,14 +311,14 @@ mod tests {
     }
 
     #[test]
-    fn nobody_waits_for_a_clock_that_stands_still() {
+    fn timers_do_not_fire_on_frozen_clock() {
         let mut clock = Clock::default();
         clock.skew(Clocks::Monotonic, ClockChange::Freeze, 5);
         assert_eq!(clock.monotonic(5), clock.monotonic(SECOND));
-        assert!(clock.when(clock.monotonic(5) + 1, SECOND) >= NEVER);
+        assert!(clock.true_time_of(clock.monotonic(5) + 1, SECOND) >= NEVER);
         assert_eq!(clock.ahead(SECOND).wall, 0);
         clock.heal(Clocks::Monotonic, ClockChange::Freeze, SECOND);
-        assert_eq!(clock.ahead(SECOND), Ahead::default());
+        assert_eq!(clock.ahead(SECOND), ClockOffsets::default());
     }
 
     #[test]
@@ -342,19 +342,19 @@ mod tests {
     }
 
     #[test]
-    fn a_program_that_starts_anew_is_skewed_anew() {
+    fn restart_reapplies_active_skews() {
         let mut clock = Clock::default();
         let jump = ClockChange::Jump(300);
         clock.skew(Clocks::All, jump, 0);
         clock.skew(Clocks::Monotonic, ClockChange::Rate(1_000_000), 0);
-        assert_eq!(clock.ahead(1_000), Ahead { wall: 300, monotonic: 1_300 });
+        assert_eq!(clock.ahead(1_000), ClockOffsets { wall: 300, monotonic: 1_300 });
         clock.restart(1_000);
-        assert_eq!(clock.ahead(1_000), Ahead { wall: 300, monotonic: 300 });
+        assert_eq!(clock.ahead(1_000), ClockOffsets { wall: 300, monotonic: 300 });
         clock.heal(Clocks::All, jump, 1_000);
         clock.heal(Clocks::Monotonic, ClockChange::Rate(1_000_000), 1_000);
-        assert_eq!(clock.ahead(1_000), Ahead { wall: 0, monotonic: 300 }, "a monotonic clock can't go back");
+        assert_eq!(clock.ahead(1_000), ClockOffsets { wall: 0, monotonic: 300 }, "a monotonic clock can't go back");
         clock.restart(2_000);
-        assert_eq!(clock.ahead(2_000), Ahead::default());
+        assert_eq!(clock.ahead(2_000), ClockOffsets::default());
     }
 
     fn any_change() -> impl Strategy<Value = (Clocks, ClockChange)> {
@@ -375,26 +375,26 @@ mod tests {
         #[test]
         fn clocks_recover_from_anything(
             own in -200_000i32..200_000,
-            deeds in proptest::collection::vec((any_change(), 0u64..3_000_000_000, any::<bool>()), 1..12),
+            steps in proptest::collection::vec((any_change(), 0u64..3_000_000_000, any::<bool>()), 1..12),
         ) {
             let mut clock = Clock::new(-77, own);
             let (mut now, mut last) = (0, 0);
-            let mut in_force = Vec::new();
-            for ((clocks, change), pause, heal) in deeds {
+            let mut active = Vec::new();
+            for ((clocks, change), pause, heal) in steps {
                 now += pause;
                 prop_assert!(clock.monotonic(now) >= last);
                 last = clock.monotonic(now);
-                if heal && !in_force.is_empty() {
-                    let (clocks, change) = in_force.remove(pause as usize % in_force.len());
+                if heal && !active.is_empty() {
+                    let (clocks, change) = active.remove(pause as usize % active.len());
                     clock.heal(clocks, change, now);
                 } else {
-                    in_force.push((clocks, change));
+                    active.push((clocks, change));
                     clock.skew(clocks, change, now);
                 }
                 prop_assert!(clock.monotonic(now) >= last);
                 last = clock.monotonic(now);
             }
-            for (clocks, change) in in_force {
+            for (clocks, change) in active {
                 clock.heal(clocks, change, now);
                 prop_assert!(clock.monotonic(now) >= last);
                 last = clock.monotonic(now);

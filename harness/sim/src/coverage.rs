@@ -7,16 +7,16 @@ use std::fmt;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Situation {
     /// The event: `crash`, `partition`, `restart`, ….
-    pub what: &'static str,
+    pub event: &'static str,
     /// The role of the affected node, such as `leader`, or `client` for a client host.
-    pub whom: &'static str,
+    pub role: &'static str,
     /// The cluster's state, such as `during an election`; for a restart, the state of the log.
-    pub when: &'static str,
+    pub context: &'static str,
 }
 
 impl fmt::Display for Situation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {} {}", self.what, self.whom, self.when)
+        write!(f, "{}: {} {}", self.event, self.role, self.context)
     }
 }
 
@@ -27,8 +27,8 @@ pub struct Coverage {
 }
 
 impl Coverage {
-    pub(crate) fn count(&mut self, what: &'static str, whom: &'static str, when: &'static str) {
-        *self.counts.entry(Situation { what, whom, when }).or_default() += 1;
+    pub(crate) fn count(&mut self, event: &'static str, role: &'static str, context: &'static str) {
+        *self.counts.entry(Situation { event, role, context }).or_default() += 1;
     }
 
     /// Adds another run's counts.

@@ -2,25 +2,25 @@
 //!
 //! The simulator is compiled once for all targets. An [`ErasedNodes`] owns all values of target-specific types
 //! (machines, messages, records, requests and responses), and the simulator passes [`ValueHandle`]s around instead.
-//! [`Typed`] implements the trait for any machine and is the only code here that is monomorphized.
+//! [`TypedNodes`] implements the trait for any machine and is the only code here that is monomorphized.
 //!
-//! [`Typed`]: crate::Typed
+//! [`TypedNodes`]: crate::TypedNodes
 
 use std::fmt::Debug;
 use std::time::Duration;
 
 use duress_core::history::{Op, Process};
 use duress_core::seed::Seed;
-use duress_target_api::client::{Disposition, Outcome, Policy};
-use duress_target_api::wal::{Damage, Recovered};
-use duress_target_api::{NodeId, Observation, Reading, RequestId, Status, Tamper};
+use duress_target_api::client::{Disposition, Outcome, RetryPolicy};
+use duress_target_api::wal::{LogCorruption, Recovered};
+use duress_target_api::{ClockReading, NodeId, Observation, RequestId, Status, Tamper};
 
 use crate::{Digest, Done};
 
 /// An owning handle to a stored message, request, response or log record. The owner must pass it on or
 /// [free](Store::free) it. The value of a dropped handle stays allocated until the run ends.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Held(pub(crate) u32);
+pub struct ValueHandle(pub(crate) u32);
 
 /// The type-erased form of [`duress_target_api::Input`]. Startup goes through [`ErasedNodes::start`].
 #[derive(Debug)]
@@ -30,7 +30,7 @@ pub enum Input {
         /// The sender.
         from: NodeId,
         /// The message.
-        message: Held,
+        message: ValueHandle,
     },
     /// The timer with this number from [`Effect::SetTimer`] has expired and is no longer set.
     Timer(u32),
@@ -39,7 +39,7 @@ pub enum Input {
         /// Identifies the waiting client.
         id: RequestId,
         /// The request.
-        request: Held,
+        request: ValueHandle,
     },
     /// Writes have become durable.
     Durable {
@@ -61,7 +61,7 @@ pub enum Effect {
         /// The recipient.
         to: NodeId,
         /// The message.
-        message: Held,
+        message: ValueHandle,
     },
     /// Set or reset a timer.
     SetTimer {
@@ -78,12 +78,12 @@ pub enum Effect {
     /// Append to the log.
     Append {
         /// The record.
-        record: Held,
+        record: ValueHandle,
     },
     /// Replace the log.
     Rewrite {
         /// The new contents.
-        records: Vec<Held>,
+        records: Vec<ValueHandle>,
     },
     /// Make all writes durable.
     Sync,
@@ -92,7 +92,7 @@ pub enum Effect {
         /// The request's ID.
         id: RequestId,
         /// The response.
-        response: Held,
+        response: ValueHandle,
     },
     /// Report an observation.
     Observe(Observation),
@@ -106,35 +106,35 @@ pub enum Effect {
 /// Stores the values behind the simulator's handles.
 pub trait Store {
     /// Clones a value.
-    fn copy(&mut self, what: &Held) -> Held;
+    fn copy(&mut self, handle: &ValueHandle) -> ValueHandle;
 
     /// Frees a value.
-    fn free(&mut self, what: Held);
+    fn free(&mut self, handle: ValueHandle);
 
     /// The encoded size of a value, in bytes. Encodes the value to measure it.
-    fn size(&self, what: &Held) -> usize;
+    fn size(&self, handle: &ValueHandle) -> usize;
 
     /// A value for display.
-    fn show(&self, what: &Held) -> &dyn Debug;
+    fn show(&self, handle: &ValueHandle) -> &dyn Debug;
 }
 
 /// Turns log records into bytes and back.
 pub trait Logs: Store {
     /// Appends a record's frame to `bytes`, as [`wal::encode`](duress_target_api::wal::encode).
-    fn encode(&self, record: &Held, synced: u64, bytes: &mut Vec<u8>);
+    fn encode(&self, record: &ValueHandle, synced: u64, bytes: &mut Vec<u8>);
 
     /// Reads a log's bytes, as [`Machine::read_log`](duress_target_api::Machine::read_log).
     ///
     /// # Errors
     /// If the log is damaged in a way that no crash explains.
-    fn read_log(&mut self, bytes: &[u8]) -> Result<Recovered<Held>, Damage>;
+    fn read_log(&mut self, bytes: &[u8]) -> Result<Recovered<ValueHandle>, LogCorruption>;
 }
 
 /// The machines of a cluster and the client side of their service.
 ///
 /// Every [`ValueHandle`] passed in must come from the same instance. [`reset`](ErasedNodes::reset) clears all state. A
 /// panic is attributed to the node being stepped.
-pub trait Fleet: Logs {
+pub trait ErasedNodes: Logs {
     /// Starts a run with `nodes` nodes, none of which has a machine yet.
     fn reset(&mut self, nodes: usize);
 
@@ -145,14 +145,14 @@ pub trait Fleet: Logs {
     fn start(
         &mut self,
         node: NodeId,
-        log: &mut dyn ExactSizeIterator<Item = &Held>,
-        now: Reading,
+        log: &mut dyn ExactSizeIterator<Item = &ValueHandle>,
+        now: ClockReading,
         effects: &mut Vec<Effect>,
     );
 
     /// Folds an input into `digest`, passes it to the node and appends the effects in order. Does nothing if the node
     /// is down.
-    fn step(&mut self, node: NodeId, input: Input, now: Reading, digest: &mut Digest, effects: &mut Vec<Effect>);
+    fn step(&mut self, node: NodeId, input: Input, now: ClockReading, digest: &mut Digest, effects: &mut Vec<Effect>);
 
     /// Drops a node's machine and timers.
     fn end(&mut self, node: NodeId);
@@ -164,26 +164,33 @@ pub trait Fleet: Logs {
     /// The numbers of a node's forged outgoing messages and stalled incoming messages.
     fn tampered(&self, node: NodeId) -> (u64, u64);
 
-    /// Whether to deliver a message now; see [`Tampering::shows`](duress_target_api::Tampering::shows).
-    fn shows(&mut self, node: NodeId, from: NodeId, message: &Held, now: Reading, waited: bool) -> bool;
+    /// Whether to deliver a message now; see [`Tampering::should_deliver`](duress_target_api::Tampering::should_deliver).
+    fn should_deliver(
+        &mut self,
+        node: NodeId,
+        from: NodeId,
+        message: &ValueHandle,
+        now: ClockReading,
+        waited: bool,
+    ) -> bool;
 
     /// The node's status, if it is up.
-    fn status(&self, node: NodeId, now: Reading) -> Option<Status>;
+    fn status(&self, node: NodeId, now: ClockReading) -> Option<Status>;
 
     /// An active timer, for display.
     fn show_timer(&self, node: NodeId, timer: u32) -> &dyn Debug;
 
     /// Builds a client's request; see [`Service::request`](crate::Service::request).
-    fn request(&mut self, process: Process, sequence: u64, op: &Op) -> Option<Held>;
+    fn request(&mut self, process: Process, sequence: u64, op: &Op) -> Option<ValueHandle>;
 
     /// Classifies a response and folds it into `digest`.
-    fn answered(&self, response: &Held, digest: &mut Digest) -> Disposition;
+    fn disposition(&self, response: &ValueHandle, digest: &mut Digest) -> Disposition;
 
     /// Converts a call's outcome to a completion; see [`Service::completion`](crate::Service::completion).
-    fn completion(&mut self, op: &Op, outcome: Outcome<Held>) -> Done;
+    fn completion(&mut self, op: &Op, outcome: Outcome<ValueHandle>) -> Done;
 
     /// The clients' retry policy.
-    fn policy(&self) -> Policy;
+    fn policy(&self) -> RetryPolicy;
 
     /// Whether a client should keep contacting the node that last replied.
     fn sticky(&self) -> bool;

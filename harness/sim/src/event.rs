@@ -1,9 +1,9 @@
 //! The events of the simulation.
 
 use duress_lifecycle::Stage;
-use duress_scheduler::Wake;
+use duress_scheduler::FaultTimer;
 
-use crate::erased::Held;
+use crate::erased::ValueHandle;
 
 /// A scheduled event. Nodes, client hosts and slots are identified by index. Events for an earlier incarnation of a
 /// node are ignored.
@@ -12,29 +12,29 @@ pub(crate) enum Event {
     /// An input reaches a node.
     Node { node: u16, input: NodeInput },
     /// A throttled node gets CPU time to process its inbox.
-    Wake { node: u16, life: u32 },
+    Wake { node: u16, incarnation: u32 },
     /// An input reaches a slot's client host.
-    Client { seat: u32, attempt: u32, input: ClientInput },
+    Client { slot: u32, attempt: u32, input: ClientInput },
     /// A request is retransmitted.
-    Resend { to: u16, seat: u32, attempt: u32, life: u32, tries: u8, request: Held },
+    Resend { to: u16, slot: u32, attempt: u32, incarnation: u32, tries: u8, request: ValueHandle },
     /// A response is retransmitted.
-    ResendAnswer { from: u16, seat: u32, attempt: u32, tries: u8, response: Held },
+    ResendResponse { from: u16, slot: u32, attempt: u32, tries: u8, response: ValueHandle },
     /// A slot polls the generator.
-    Slot { seat: u32 },
+    Slot { slot: u32 },
     /// A slot's operation has exceeded the harness timeout.
-    Patience { seat: u32, operation: u64 },
+    OperationTimeout { slot: u32, operation: u64 },
     /// A probe retries.
-    Probe { seat: u32 },
+    Probe { slot: u32 },
     /// The timer of a stalled or broken connection expires.
     Link { link: u32, epoch: u32 },
     /// A timer of the fault scheduler expires.
-    Conduct(Wake),
+    SchedulerTimer(FaultTimer),
     /// An active fault acts on a host again.
-    Again { fault: u64, host: u16 },
+    FaultTick { fault: u64, host: u16 },
     /// A node's process has started.
     Started { node: u16, start: u32 },
     /// The controller fences `victim` on behalf of `requester`.
-    Fence { asker: u16, life: u32, victim: u16 },
+    Fence { requester: u16, incarnation: u32, victim: u16 },
     /// The main phase's time is up.
     MainOver,
     /// A phase's time is up.
@@ -49,28 +49,28 @@ pub(crate) enum NodeInput {
     /// `incarnation` is the receiver's when the connection was made; 0 matches any.
     Message {
         from: u16,
-        life: u32,
-        message: Held,
+        incarnation: u32,
+        message: ValueHandle,
         /// The message arrived earlier and was stalled.
         waited: bool,
     },
     /// `generation` identifies the call that set the timer.
     Timer {
-        life: u32,
-        setting: u32,
+        incarnation: u32,
+        generation: u32,
     },
     Synced {
-        life: u32,
+        incarnation: u32,
         through: u64,
     },
     Request {
-        life: u32,
-        seat: u32,
+        incarnation: u32,
+        slot: u32,
         attempt: u32,
-        request: Held,
+        request: ValueHandle,
     },
     Fenced {
-        life: u32,
+        incarnation: u32,
         victim: u16,
     },
 }
@@ -80,7 +80,7 @@ pub(crate) enum NodeInput {
 pub(crate) enum ClientInput {
     /// The harness invokes an operation.
     Begin,
-    Answer(Held),
+    Answer(ValueHandle),
     NotSent,
     Lost,
     /// The attempt's time may be up.
@@ -88,5 +88,5 @@ pub(crate) enum ClientInput {
     /// The pause before a retry is over.
     Paused,
     /// The work on a locked resource is done.
-    Worked,
+    WorkDone,
 }

@@ -9,14 +9,14 @@
 /// lower wheels. An event moves once or twice in practice, and at most once per digit. Events with equal times always
 /// share a slot, which preserves their order.
 #[derive(Debug)]
-pub(crate) struct Calendar<T> {
+pub(crate) struct EventQueue<T> {
     /// The time of the last popped event.
     now: u64,
     wheels: [Wheel; WHEELS],
     /// A bitmap of the occupied wheels.
     used: u32,
     /// The entries, linked into one list per slot and a free list.
-    places: Vec<Place<T>>,
+    entries: Vec<QueueEntry<T>>,
     free: u32,
 }
 
@@ -26,10 +26,10 @@ const WHEELS: usize = u64::BITS.div_ceil(DIGIT) as usize;
 const NONE: u32 = u32::MAX;
 
 #[derive(Debug)]
-struct Place<T> {
+struct QueueEntry<T> {
     at: u64,
     next: u32,
-    thing: Option<T>,
+    event: Option<T>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -46,54 +46,54 @@ struct Slot {
     last: u32,
 }
 
-impl<T> Default for Calendar<T> {
+impl<T> Default for EventQueue<T> {
     fn default() -> Self {
         let wheel = Wheel { used: 0, slots: [Slot { first: NONE, last: NONE }; 1 << DIGIT] };
-        Calendar { now: 0, wheels: [wheel; WHEELS], used: 0, places: Vec::new(), free: NONE }
+        EventQueue { now: 0, wheels: [wheel; WHEELS], used: 0, entries: Vec::new(), free: NONE }
     }
 }
 
-impl<T> Calendar<T> {
+impl<T> EventQueue<T> {
     /// Empties the queue, keeping its allocations.
     pub(crate) fn clear(&mut self) {
         self.now = 0;
         self.wheels.iter_mut().for_each(|wheel| wheel.used = 0);
         self.used = 0;
-        self.places.clear();
+        self.entries.clear();
         self.free = NONE;
     }
 
     /// Schedules an event. A time in the past is treated as the current time.
-    pub(crate) fn push(&mut self, at: u64, thing: T) {
+    pub(crate) fn push(&mut self, at: u64, event: T) {
         let at = at.max(self.now);
-        let place = self.free;
-        match self.places.get_mut(place as usize) {
+        let entry = self.free;
+        match self.entries.get_mut(entry as usize) {
             Some(free) => {
                 self.free = free.next;
-                *free = Place { at, next: NONE, thing: Some(thing) };
-                self.sort_in(at, place);
+                *free = QueueEntry { at, next: NONE, event: Some(event) };
+                self.insert(at, entry);
             }
             None => {
-                assert!(self.places.len() < NONE as usize, "too many pending events");
-                self.places.push(Place { at, next: NONE, thing: Some(thing) });
-                self.sort_in(at, self.places.len() as u32 - 1);
+                assert!(self.entries.len() < NONE as usize, "too many pending events");
+                self.entries.push(QueueEntry { at, next: NONE, event: Some(event) });
+                self.insert(at, self.entries.len() as u32 - 1);
             }
         }
     }
 
     /// Appends an entry to the slot for its time.
-    fn sort_in(&mut self, at: u64, place: u32) {
+    fn insert(&mut self, at: u64, entry: u32) {
         let level = ((at ^ self.now) | 1).ilog2() / DIGIT;
         let digit = (at >> (level * DIGIT)) as usize % (1 << DIGIT);
         let wheel = &mut self.wheels[level as usize];
         let slot = &mut wheel.slots[digit];
         if wheel.used >> digit & 1 == 0 {
-            *slot = Slot { first: place, last: place };
+            *slot = Slot { first: entry, last: entry };
             wheel.used |= 1 << digit;
             self.used |= 1 << level;
         } else {
-            self.places[slot.last as usize].next = place;
-            slot.last = place;
+            self.entries[slot.last as usize].next = entry;
+            slot.last = entry;
         }
     }
 
@@ -105,36 +105,36 @@ impl<T> Calendar<T> {
             let digit = wheel.used.trailing_zeros();
             let slot = &mut wheel.slots[digit as usize];
             let Slot { first, last } = *slot;
-            let place = &mut self.places[first as usize];
+            let entry = &mut self.entries[first as usize];
             if first != last && level > 0 {
-                self.spread(level, digit);
+                self.cascade(level, digit);
                 continue;
             }
-            slot.first = place.next;
+            slot.first = entry.next;
             if first == last {
                 wheel.used &= wheel.used - 1;
                 self.used ^= u32::from(wheel.used == 0) << level;
             }
-            self.now = place.at;
-            place.next = self.free;
+            self.now = entry.at;
+            entry.next = self.free;
             self.free = first;
-            return place.thing.take().map(|thing| (self.now, thing));
+            return entry.event.take().map(|event| (self.now, event));
         }
     }
 
     /// Advances to the start of a slot's time range and moves its events to the lower wheels.
-    fn spread(&mut self, level: u32, digit: u32) {
+    fn cascade(&mut self, level: u32, digit: u32) {
         let wheel = &mut self.wheels[level as usize];
         let mut next = wheel.slots[digit as usize].first;
         wheel.used &= !(1 << digit);
         self.used ^= u32::from(wheel.used == 0) << level;
-        if let Some(place) = self.places.get(next as usize) {
-            self.now = place.at >> (level * DIGIT) << (level * DIGIT);
+        if let Some(entry) = self.entries.get(next as usize) {
+            self.now = entry.at >> (level * DIGIT) << (level * DIGIT);
         }
-        while let Some(place) = self.places.get_mut(next as usize) {
-            let (at, this) = (place.at, next);
-            next = std::mem::replace(&mut place.next, NONE);
-            self.sort_in(at, this);
+        while let Some(entry) = self.entries.get_mut(next as usize) {
+            let (at, this) = (entry.at, next);
+            next = std::mem::replace(&mut entry.next, NONE);
+            self.insert(at, this);
         }
     }
 }
@@ -147,35 +147,35 @@ mod tests {
     use duress_core::seed::Seed;
 
     #[test]
-    fn things_come_in_the_order_of_time_and_then_of_putting_down() {
-        let mut calendar = Calendar::default();
+    fn orders_by_time_then_insertion() {
+        let mut queue = EventQueue::default();
         for (at, name) in [(5, 'd'), (1, 'a'), (5, 'e'), (1, 'b'), (3, 'c')] {
-            calendar.push(at, name);
+            queue.push(at, name);
         }
-        assert_eq!(calendar.pop(), Some((1, 'a')));
-        calendar.push(5, 'f');
-        calendar.push(1, 'A');
-        let rest: String = std::iter::from_fn(|| calendar.pop()).map(|(_, name)| name).collect();
+        assert_eq!(queue.pop(), Some((1, 'a')));
+        queue.push(5, 'f');
+        queue.push(1, 'A');
+        let rest: String = std::iter::from_fn(|| queue.pop()).map(|(_, name)| name).collect();
         assert_eq!(rest, "bAcdef");
     }
 
     #[test]
-    fn as_an_ordered_map_has_it() {
-        let mut calendar = Calendar::default();
+    fn matches_ordered_map() {
+        let mut queue = EventQueue::default();
         for seed in 0..200 {
-            let decide = |what: u64, number: u64| Seed(seed).decide(&[what, number]);
-            calendar.clear();
+            let decide = |topic: u64, number: u64| Seed(seed).decide(&[topic, number]);
+            queue.clear();
             let mut oracle = BTreeMap::new();
             let mut now = 0;
             for number in 0..300 {
                 if decide(0, number).chance(0.55) {
                     // Mix near, far and equal times.
                     let ahead = decide(1, number).bits() >> decide(2, number).below(64).max(2);
-                    calendar.push(now + ahead, number);
+                    queue.push(now + ahead, number);
                     oracle.insert((now + ahead, number), ());
                 } else {
                     let expected = oracle.pop_first().map(|((at, number), ())| (at, number));
-                    assert_eq!(calendar.pop(), expected, "seed {seed}");
+                    assert_eq!(queue.pop(), expected, "seed {seed}");
                     now = expected.map_or(now, |(at, _)| at);
                 }
                 if now > u64::MAX / 2 {
@@ -183,20 +183,20 @@ mod tests {
                 }
             }
             while let Some(((at, number), ())) = oracle.pop_first() {
-                assert_eq!(calendar.pop(), Some((at, number)), "seed {seed}");
+                assert_eq!(queue.pop(), Some((at, number)), "seed {seed}");
             }
-            assert_eq!(calendar.pop(), None);
+            assert_eq!(queue.pop(), None);
         }
     }
 
     #[test]
-    fn what_is_late_comes_next() {
-        let mut calendar = Calendar::default();
-        calendar.push(10, 'a');
-        calendar.push(20, 'c');
-        assert_eq!(calendar.pop(), Some((10, 'a')));
-        calendar.push(3, 'b');
-        assert_eq!(calendar.pop(), Some((10, 'b')));
-        assert_eq!(calendar.pop(), Some((20, 'c')));
+    fn overdue_event_pops_next() {
+        let mut queue = EventQueue::default();
+        queue.push(10, 'a');
+        queue.push(20, 'c');
+        assert_eq!(queue.pop(), Some((10, 'a')));
+        queue.push(3, 'b');
+        assert_eq!(queue.pop(), Some((10, 'b')));
+        assert_eq!(queue.pop(), Some((20, 'c')));
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use duress_fault::{HostHarm, SLICE, Share, tampered};
+use duress_fault::{HostFault, SLICE, Share, tampered};
 use duress_target_api::{Role, Status};
 use duress_workload_api::client::{ClientMachine, Leases};
 
@@ -17,7 +17,7 @@ pub(crate) struct Node {
     /// Whether the node has a process.
     pub(crate) up: bool,
     /// The number of the current process, starting at 1.
-    pub(crate) life: u32,
+    pub(crate) incarnation: u32,
     /// The number of requested starts. Only the latest takes effect.
     pub(crate) starts: u32,
     /// Whether the process is starting.
@@ -33,11 +33,11 @@ pub(crate) struct Node {
     /// The number of address changes.
     pub(crate) moves: u32,
     /// The other active process faults.
-    pub(crate) wants: Wants,
+    pub(crate) process_faults: ProcessFaults,
     /// Timers that are set.
     pub(crate) timers: Vec<Timer>,
     /// The number of times that any timer was set.
-    pub(crate) settings: u32,
+    pub(crate) timer_generation: u32,
     pub(crate) disk: Disk,
     pub(crate) clock: Clock,
     /// The latest status reported by this incarnation.
@@ -56,7 +56,7 @@ pub(crate) struct Timer {
     /// The number that the type-erased node assigned.
     pub(crate) number: u32,
     /// Identifies the call that set this timer.
-    pub(crate) setting: u32,
+    pub(crate) generation: u32,
     /// The expiry time on the node's own clock.
     pub(crate) deadline: u64,
 }
@@ -84,29 +84,29 @@ pub(crate) fn role_name(role: Role) -> &'static str {
 
 /// The active faults on a node's process, other than crashes and pauses.
 #[derive(Debug, Default)]
-pub(crate) struct Wants {
+pub(crate) struct ProcessFaults {
     /// Crash loops, by the numbers of their faults.
-    pub(crate) loops: Vec<u64>,
+    pub(crate) crash_loops: Vec<u64>,
     /// The number of kills by crash loops.
-    pub(crate) looped: u64,
+    pub(crate) crash_loop_kills: u64,
     /// The active memory faults.
-    pub(crate) starving: Vec<u64>,
+    pub(crate) memory_faults: Vec<u64>,
     /// The number of out-of-memory deaths.
-    pub(crate) starved: u64,
+    pub(crate) oom_deaths: u64,
     /// The active descriptor faults, each with its remaining descriptors.
     pub(crate) spare: Vec<(u64, u32)>,
     /// The active message faults.
-    pub(crate) tampered: Vec<HostHarm>,
+    pub(crate) tampered: Vec<HostFault>,
 }
 
-impl Wants {
+impl ProcessFaults {
     /// The delay for a message that would bring the node closer to a decision.
-    pub(crate) fn stalls(&self) -> Duration {
+    pub(crate) fn stall_time(&self) -> Duration {
         if self.tampered.is_empty() { Duration::ZERO } else { tampered(&self.tampered).1 }
     }
 
     /// Reserves a descriptor for a new connection. Returns false if none is left.
-    pub(crate) fn connects(&mut self) -> bool {
+    pub(crate) fn reserve_descriptor(&mut self) -> bool {
         if self.spare.iter().any(|(_, spare)| *spare == 0) {
             return false;
         }
@@ -130,7 +130,7 @@ pub(crate) struct ClientHost {
 impl ClientHost {
     /// The host's effective CPU share.
     pub(crate) fn share(&self) -> Share {
-        least(&self.slow)
+        min_share(&self.slow)
     }
 
     pub(crate) fn reset(&mut self) {
@@ -144,24 +144,24 @@ impl ClientHost {
 
 /// The idle keep-alive connections from a client host to a node.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Idle {
+pub(crate) struct IdleConnections {
     pub(crate) count: u32,
     /// The incarnation of the node that accepted them.
-    pub(crate) life: u32,
+    pub(crate) incarnation: u32,
 }
 
 /// The effective CPU share: the lowest that any fault allows.
-pub(crate) fn least(shares: &[Share]) -> Share {
+pub(crate) fn min_share(shares: &[Share]) -> Share {
     shares.iter().min().copied().unwrap_or(Share::ALL)
 }
 
 /// The nanoseconds until a throttled node next runs. A node runs for its lowest share of each time slice, and the
 /// slices of different nodes are staggered.
-pub(crate) fn stands_still(shares: &[Share], node: u16, now: u64) -> u64 {
+pub(crate) fn time_until_scheduled(shares: &[Share], node: u16, now: u64) -> u64 {
     if shares.is_empty() {
         return 0;
     }
-    let share = least(shares);
+    let share = min_share(shares);
     let slice = SLICE.as_nanos() as u64;
     let since = (now + u64::from(node) * slice / 7) % slice;
     if since < slice / 1_000_000 * u64::from(share.parts()) { 0 } else { slice - since }

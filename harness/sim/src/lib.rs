@@ -1,6 +1,6 @@
 //! A deterministic simulator of a cluster, its network, disks, clocks and clients, on one thread in virtual time.
 //!
-//! [`Simulator::run`] executes a [`SimPlan`] with the same machines, generators, schedules and history format as a real
+//! [`CaseRunner::run`] executes a [`SimPlan`] with the same machines, generators, schedules and history format as a real
 //! run, so the same checkers apply. Time jumps from event to event, so idle time is free. A run is determined by its
 //! plan and seed and can be replayed exactly: this crate uses no files, sockets, threads, wall clocks, random streams
 //! or hash-map order.
@@ -10,11 +10,11 @@
 //! stays the same.
 //!
 //! - [`SimPlan`] configures the run, its faults, and the behaviour of the network, disks and clocks.
-//! - [`ErasedNodes`] hides the machines behind a trait, so that the simulator is compiled only once. [`Typed`]
+//! - [`ErasedNodes`] hides the machines behind a trait, so that the simulator is compiled only once. [`TypedNodes`]
 //!   implements it for any machine and a [`Service`], which translates between history operations and the machine's
 //!   requests.
 //! - [`SimRun`] is the result: the history, a trace hash, statistics and fault [`Coverage`].
-//! - [`Watch`] observes every event, for readable traces.
+//! - [`SimObserver`] observes every event, for readable traces.
 //!
 //! Internally, `state` holds all mutable state. `phases`, `clients`, `calls`, `connections`, `node`, `step` and
 //! `nemesis` act on it without using each other's types, and `simulator` dispatches events to them.
@@ -48,14 +48,14 @@ mod typed;
 
 pub use coverage::{Coverage, Situation};
 pub use digest::Digest;
-pub use duress_fault::Timed;
+pub use duress_fault::TimedFault;
 pub use duress_lifecycle::Done;
-pub use duress_scheduler::Course;
-pub use erased::{Effect, Fleet, Held, Input, Logs, Store};
+pub use duress_scheduler::RunConfig;
+pub use erased::{Effect, ErasedNodes, Input, Logs, Store, ValueHandle};
 pub use numbering::{Numbered, Numbering, Numbers};
-pub use observer::{Happening, Watch};
-pub use plan::{Chance, Clocks, Crash, Disk, Latency, Network, SimPlan, Transport};
-pub use result::{Ended, SimRun, Stats};
+pub use observer::{SimEvent, SimObserver};
+pub use plan::{Clocks, Crash, Disk, Latency, Network, RandomizedMessages, SimPlan, Transport};
+pub use result::{SimOutcome, SimRun, Stats};
 pub use service::{Clients, Service};
-pub use simulator::World;
-pub use typed::Typed;
+pub use simulator::Simulator;
+pub use typed::TypedNodes;

@@ -8,10 +8,10 @@
 use std::collections::VecDeque;
 use std::ops::RangeInclusive;
 
-use crate::erased::Held;
-use crate::link_faults::Harms;
+use crate::erased::ValueHandle;
+use crate::link_faults::LinkFaults;
 use crate::numbering::Numberer;
-use crate::plan::{Compiled, Network, Transport};
+use crate::plan::{LatencyNanos, Network, Transport};
 
 const MILLISECOND: u64 = 1_000_000;
 
@@ -32,18 +32,18 @@ pub(crate) const RESEND_CLIENT: [u64; 8] = [
     51_000 * MILLISECOND,
 ];
 /// A connection between nodes breaks after this long without an acknowledgement.
-pub(crate) const UNACKNOWLEDGED: u64 = 1000 * MILLISECOND;
+pub(crate) const ACK_TIMEOUT: u64 = 1000 * MILLISECOND;
 /// The initial and maximum reconnection backoff.
 pub(crate) const BACKOFF: (u64, u64) = (20 * MILLISECOND, 200 * MILLISECOND);
 /// A client's connect timeout.
-pub(crate) const CONNECT: u64 = 500 * MILLISECOND;
+pub(crate) const CONNECT_TIMEOUT: u64 = 500 * MILLISECOND;
 /// The maximum number of messages queued for an unreachable node. On overflow, all are dropped. The real node has a
 /// roughly equivalent limit in bytes.
 pub(crate) const MAX_WAITING: usize = 512;
 
 /// The state of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum State {
+pub(crate) enum ConnectionState {
     /// Established and working.
     Up,
     /// Sent data has not been acknowledged.
@@ -55,17 +55,17 @@ pub(crate) enum State {
 /// The connection of one node to another, which carries messages one way.
 #[derive(Debug)]
 pub(crate) struct Connection {
-    pub(crate) state: State,
+    pub(crate) state: ConnectionState,
     /// Incremented to invalidate the connection's pending timers.
     pub(crate) epoch: u32,
     /// The receiver's incarnation when the connection was made.
-    pub(crate) life: u32,
+    pub(crate) incarnation: u32,
     /// The arrival time of the last message, used to preserve order.
     pub(crate) last_arrival: u64,
     /// Messages awaiting transmission or retransmission.
-    pub(crate) waiting: VecDeque<Held>,
+    pub(crate) waiting: VecDeque<ValueHandle>,
     /// Whether messages arrive but their acknowledgements don't, because the reverse link is cut.
-    pub(crate) deaf: bool,
+    pub(crate) acks_lost: bool,
     /// The start of the current series of consecutive losses.
     pub(crate) losing_since: Option<u64>,
 }
@@ -73,12 +73,12 @@ pub(crate) struct Connection {
 impl Default for Connection {
     fn default() -> Self {
         Connection {
-            state: State::Down { backoff: BACKOFF.0 },
+            state: ConnectionState::Down { backoff: BACKOFF.0 },
             epoch: 0,
-            life: 0,
+            incarnation: 0,
             last_arrival: 0,
             waiting: VecDeque::new(),
-            deaf: false,
+            acks_lost: false,
             losing_since: None,
         }
     }
@@ -90,7 +90,7 @@ pub(crate) struct Links {
     hosts: usize,
     nodes: usize,
     pub(crate) transport: Transport,
-    pub(crate) latency: Compiled,
+    pub(crate) latency: LatencyNanos,
     /// Per link: the latency multiplier, in units of 1/256.
     factors: Vec<u32>,
     /// Per link: how many faults cut it.
@@ -104,11 +104,11 @@ pub(crate) struct Links {
     /// Per link: its key in decisions, independent of the number of hosts.
     keys: Vec<u64>,
     /// Per link: the messages whose delivery is randomized. Empty if all are.
-    chance: Vec<Vec<RangeInclusive<u64>>>,
+    randomized: Vec<Vec<RangeInclusive<u64>>>,
     /// Per link: packets dropped by cuts.
     pub(crate) dropped: Vec<u64>,
     /// The other active link faults.
-    pub(crate) harms: Harms,
+    pub(crate) faults: LinkFaults,
     /// The current time.
     pub(crate) now: u64,
     /// Per directed pair of nodes.
@@ -121,16 +121,16 @@ impl Default for Links {
             hosts: 0,
             nodes: 0,
             transport: Transport::Stream,
-            latency: Compiled::default(),
+            latency: LatencyNanos::default(),
             factors: Vec::new(),
             cuts: Vec::new(),
             delays: Vec::new(),
             delayed: Vec::new(),
             numbers: Numberer::default(),
             keys: Vec::new(),
-            chance: Vec::new(),
+            randomized: Vec::new(),
             dropped: Vec::new(),
-            harms: Harms::default(),
+            faults: LinkFaults::default(),
             now: 0,
             connections: Vec::new(),
         }
@@ -167,7 +167,7 @@ impl Links {
         self.keys.clear();
         let name = |host: usize| host_key(host, nodes);
         self.keys.extend((0..hosts * hosts).map(|link| name(link / hosts) << 16 | name(link % hosts)));
-        self.chance.clear();
+        self.randomized.clear();
         refill(&mut self.factors, hosts * hosts, 256);
         if network.spread > 1.0 {
             for (key, factor) in self.keys.iter().zip(&mut self.factors) {
@@ -178,7 +178,7 @@ impl Links {
         refill(&mut self.delays, hosts * hosts, 0);
         refill(&mut self.dropped, hosts * hosts, 0);
         self.delayed.clear();
-        self.harms.reset(hosts * hosts);
+        self.faults.reset(hosts * hosts);
         self.now = 0;
         self.connections.truncate(nodes * nodes);
         for connection in &mut self.connections {
@@ -205,7 +205,7 @@ impl Links {
     #[inline]
     pub(crate) fn open(&self, from: usize, to: usize) -> bool {
         let link = self.link(from, to);
-        self.cuts[link] == 0 && (self.harms.none() || !self.harms.flapped(link, self.now))
+        self.cuts[link] == 0 && (self.faults.is_empty() || !self.faults.is_flapped_down(link, self.now))
     }
 
     /// Whether a packet passes a link. Counts the packet if it is dropped.
@@ -218,17 +218,17 @@ impl Links {
     }
 
     /// Restricts randomization to these messages of a link, and to those given for other links in further calls.
-    pub(crate) fn leave_to_chance(&mut self, link: Option<usize>, messages: &[RangeInclusive<u64>]) {
-        self.chance.resize_with(self.hosts * self.hosts, Vec::new);
+    pub(crate) fn randomize_only(&mut self, link: Option<usize>, messages: &[RangeInclusive<u64>]) {
+        self.randomized.resize_with(self.hosts * self.hosts, Vec::new);
         if let Some(link) = link {
-            self.chance[link] = messages.to_vec();
+            self.randomized[link] = messages.to_vec();
         }
     }
 
     /// Whether a message is exempt from random latency, loss, duplication and reordering.
     #[inline]
-    pub(crate) fn ordinary(&self, link: usize, number: u64) -> bool {
-        !self.chance.is_empty() && !self.chance[link].iter().any(|range| range.contains(&number))
+    pub(crate) fn is_derandomized(&self, link: usize, number: u64) -> bool {
+        !self.randomized.is_empty() && !self.randomized[link].iter().any(|range| range.contains(&number))
     }
 
     /// A link's key in decisions.
@@ -243,7 +243,7 @@ impl Links {
     }
 
     /// Applies a link's multiplier and active delay to the base latency `drawn`.
-    pub(crate) fn takes(&self, link: usize, drawn: u64) -> u64 {
+    pub(crate) fn transit_time(&self, link: usize, drawn: u64) -> u64 {
         let factor = self.factors[link];
         let own = if factor == 256 { drawn } else { drawn / 256 * u64::from(factor) };
         own + self.delays[link]
@@ -253,7 +253,7 @@ impl Links {
         self.cuts[link] += 1;
     }
 
-    pub(crate) fn mend(&mut self, link: usize) {
+    pub(crate) fn heal_cut(&mut self, link: usize) {
         self.cuts[link] -= 1;
     }
 
@@ -266,7 +266,7 @@ impl Links {
         if let Some(at) = self.delayed.iter().position(|delay| *delay == (link as u32, by)) {
             self.delayed.swap_remove(at);
         }
-        let left = self.delayed.iter().filter(|(of, _)| *of as usize == link);
+        let left = self.delayed.iter().filter(|(other, _)| *other as usize == link);
         self.delays[link] = left.map(|(_, by)| *by).max().unwrap_or_default();
     }
 

@@ -1,14 +1,14 @@
 //! Starts and stops simulated node processes.
 
-use duress_scheduler::{Departure, Fencing};
+use duress_scheduler::{FenceDecision, OutageCause};
 use duress_target_api::NodeId;
 
-use crate::disk::Left;
+use crate::disk::LogRecovery;
 use crate::event::{Event, NodeInput};
 use crate::host::role_name;
-use crate::observer::Happening;
+use crate::observer::SimEvent;
 use crate::plan::Crash;
-use crate::state::{Running, about, kind};
+use crate::state::{ActiveRun, about, kind};
 
 /// How a process ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,11 +25,11 @@ pub(crate) enum Death {
 }
 
 /// The controller's latency for fencing a node or confirming it, in nanoseconds.
-pub(crate) const CONTROL: u64 = 1_000_000;
+pub(crate) const CONTROL_LATENCY: u64 = 1_000_000;
 /// The controller's occasional worst-case latency.
-pub(crate) const SLOW_CONTROL: u64 = 400 * CONTROL;
+pub(crate) const MAX_CONTROL_LATENCY: u64 = 400 * CONTROL_LATENCY;
 
-impl Running<'_> {
+impl ActiveRun<'_> {
     /// Begins to start a node's process, unless there is one.
     pub(crate) fn start_node(&mut self, node: u16) {
         let state = &mut self.s.nodes[usize::from(node)];
@@ -39,47 +39,47 @@ impl Running<'_> {
         state.starting = true;
         state.starts += 1;
         let start = state.starts;
-        let takes = self.s.startup.draw(self.decide(about::STARTUP, u64::from(node), u64::from(start)));
-        self.after(takes, Event::Started { node, start });
+        let delay = self.s.startup.draw(self.decide(about::STARTUP, u64::from(node), u64::from(start)));
+        self.after(delay, Event::Started { node, start });
     }
 
     /// A node's process has started.
     pub(crate) fn started(&mut self, node: u16, start: u32) {
-        let (id, place) = (NodeId(node), usize::from(node));
+        let (id, index) = (NodeId(node), usize::from(node));
         let corrupted = self.decide(about::CORRUPT, u64::from(node), u64::from(start));
-        let state = &mut self.s.nodes[place];
+        let state = &mut self.s.nodes[index];
         if !state.starting || state.starts != start {
             return;
         }
         state.starting = false;
-        if state.disk.is_closed() {
+        if state.disk.fails_to_open() {
             state.halted = true;
-            return self.node_is_back(node, false);
+            return self.node_settled(node, false);
         }
         if self.plan.disk.corruption > 0.0 && corrupted.chance(self.plan.disk.corruption) {
             let which = self.s.seed.decide(&[about::CORRUPT, u64::from(node), u64::from(start), 1]);
-            state.disk.corrupt(which, self.fleet);
+            state.disk.corrupt(which, self.machines);
         }
-        state.life += 1;
+        state.incarnation += 1;
         state.clock.restart(self.s.now);
-        let left = state.disk.start(self.fleet);
-        if state.life > 1 {
-            self.s.coverage.count("restart", "node", left.words());
+        let recovery = state.disk.start(self.machines);
+        if state.incarnation > 1 {
+            self.s.coverage.count("restart", "node", recovery.description());
         }
         self.trace(kind::STARTED, u64::from(node));
-        if left == Left::Damaged {
-            match self.s.nodes[place].disk.is_flipped() {
+        if recovery == LogRecovery::Damaged {
+            match self.s.nodes[index].disk.is_flipped() {
                 // The node can start once the bit flip is healed.
-                true => self.s.nodes[place].halted = true,
-                false => self.exits(node, "can't start: its log is damaged"),
+                true => self.s.nodes[index].halted = true,
+                false => self.exit_unexpectedly(node, "can't start: its log is damaged"),
             }
-            self.node_is_back(node, false);
+            self.node_settled(node, false);
             return;
         }
         self.s.stepping = Some(node);
-        self.fleet.create(id);
+        self.machines.create(id);
         self.s.stepping = None;
-        let state = &mut self.s.nodes[place];
+        let state = &mut self.s.nodes[index];
         state.up = true;
         state.halted = false;
         state.stopped = false;
@@ -87,30 +87,30 @@ impl Running<'_> {
         state.timers.clear();
         state.report = None;
         let records = state.disk.records().len();
-        self.empty_inbox(place);
-        self.show(|_| Happening::Started { node: id, records });
+        self.empty_inbox(index);
+        self.observe(|_| SimEvent::Started { node: id, records });
         self.s.digest.word(records as u64);
-        self.connect_node(place);
-        self.starts(node);
-        if let (None, Some(status)) = (&self.s.nodes[place].report, self.status(place)) {
-            self.heard(node, status);
+        self.connect_node(index);
+        self.first_step(node);
+        if let (None, Some(status)) = (&self.s.nodes[index].report, self.status(index)) {
+            self.handle_status(node, status);
         }
-        self.node_is_back(node, true);
+        self.node_settled(node, true);
     }
 
     /// Discards the inputs queued for an exited process.
     fn empty_inbox(&mut self, node: usize) {
         for input in self.s.nodes[node].inbox.drain(..) {
             if let NodeInput::Message { message: held, .. } | NodeInput::Request { request: held, .. } = input {
-                self.fleet.free(held);
+                self.machines.free(held);
             }
         }
     }
 
     /// Ends a node's process with its timers and connections. Returns whether it was running or starting.
     fn end_process(&mut self, node: u16) -> bool {
-        let place = usize::from(node);
-        let state = &mut self.s.nodes[place];
+        let index = usize::from(node);
+        let state = &mut self.s.nodes[index];
         let was_starting = std::mem::take(&mut state.starting);
         state.starts += 1;
         if !std::mem::take(&mut state.up) {
@@ -119,13 +119,13 @@ impl Running<'_> {
         state.stopped = false;
         state.timers.clear();
         state.report = None;
-        self.fleet.end(NodeId(node));
-        self.empty_inbox(place);
+        self.machines.end(NodeId(node));
+        self.empty_inbox(index);
         self.trace(kind::DOWN, u64::from(node));
-        let orders = self.s.conductor.down(place, self.s.now);
-        self.follow(orders);
-        self.show(|_| Happening::Down { node: NodeId(node) });
-        self.disconnect_node(place);
+        let commands = self.s.scheduler.down(index, self.s.now);
+        self.execute_commands(commands);
+        self.observe(|_| SimEvent::Down { node: NodeId(node) });
+        self.disconnect_node(index);
         self.reset_attempts(node);
         true
     }
@@ -135,14 +135,14 @@ impl Running<'_> {
         if !self.end_process(node) {
             if let Death::PowerLoss { .. } = death {
                 // Unsynced data from an earlier killed process is lost too.
-                self.s.nodes[usize::from(node)].disk.power_loss(self.fleet);
+                self.s.nodes[usize::from(node)].disk.power_loss(self.machines);
             }
             return;
         }
         let state = &mut self.s.nodes[usize::from(node)];
         state.crashes += 1;
         let crashes = state.crashes;
-        let [how, place] = [0, 1].map(|what| self.decide(about::CRASH, u64::from(node) << 1 | what, crashes));
+        let [mode, position] = [0, 1].map(|topic| self.decide(about::CRASH, u64::from(node) << 1 | topic, crashes));
         let power = match self.plan.disk.crash {
             Crash::Kill => false,
             Crash::Power => true,
@@ -150,19 +150,21 @@ impl Running<'_> {
         };
         let disk = &mut self.s.nodes[usize::from(node)].disk;
         match death {
-            Death::PowerLoss { torn, reorder: true } if disk.can_reorder() => disk.reorder(torn, place, self.fleet),
-            Death::PowerLoss { torn: false, .. } => disk.power_loss(self.fleet),
-            Death::Killed if !power => disk.kill(how, self.fleet),
-            _ => disk.tear(how, place, self.fleet),
+            Death::PowerLoss { torn, reorder: true } if disk.can_reorder() => {
+                disk.reorder(torn, position, self.machines)
+            }
+            Death::PowerLoss { torn: false, .. } => disk.power_loss(self.machines),
+            Death::Killed if !power => disk.kill(mode, self.machines),
+            _ => disk.tear(mode, position, self.machines),
         }
     }
 
     /// Handles an unexpected exit of a node.
-    pub(crate) fn exits(&mut self, node: u16, why: &str) {
+    pub(crate) fn exit_unexpectedly(&mut self, node: u16, why: &str) {
         self.kill(node, Death::Killed);
-        let what = format!("{} {why}", self.plan.course.nodes[usize::from(node)]);
-        let orders = self.s.conductor.left(node.into(), Departure::Exit(what), self.s.now);
-        self.follow(orders);
+        let description = format!("{} {why}", self.plan.config.nodes[usize::from(node)]);
+        let commands = self.s.scheduler.outage_started(node.into(), OutageCause::Exit(description), self.s.now);
+        self.execute_commands(commands);
     }
 
     /// A node stops because its disk is broken.
@@ -174,25 +176,34 @@ impl Running<'_> {
     }
 
     /// Handles a fencing request: kills the victim and notifies the requester.
-    pub(crate) fn fence(&mut self, asker: u16, life: u32, victim: u16) {
-        let (wisher, state) = (&self.s.nodes[usize::from(asker)], self.s.nodes.get(usize::from(victim)));
-        let (lives, runs) = (wisher.up() && wisher.life == life, state.is_some_and(|node| node.up() || node.starting));
-        match Fencing::of(self.s.nodes.len(), asker.into(), lives, victim.into(), runs) {
-            Fencing::Void | Fencing::Nonsense => return,
-            Fencing::ShutOff => self.shut_off(victim, asker),
-            Fencing::Told => {}
+    pub(crate) fn fence(&mut self, requester: u16, incarnation: u32, victim: u16) {
+        let (requester_state, state) = (&self.s.nodes[usize::from(requester)], self.s.nodes.get(usize::from(victim)));
+        let (requester_alive, victim_running) = (
+            requester_state.up() && requester_state.incarnation == incarnation,
+            state.is_some_and(|node| node.up() || node.starting),
+        );
+        match FenceDecision::decide(
+            self.s.nodes.len(),
+            requester.into(),
+            requester_alive,
+            victim.into(),
+            victim_running,
+        ) {
+            FenceDecision::Stale | FenceDecision::Invalid => return,
+            FenceDecision::Kill => self.shut_off(victim, requester),
+            FenceDecision::AlreadyDown => {}
         }
-        self.after(CONTROL, Event::Node { node: asker, input: NodeInput::Fenced { life, victim } });
+        self.after(CONTROL_LATENCY, Event::Node { node: requester, input: NodeInput::Fenced { incarnation, victim } });
     }
 
     fn shut_off(&mut self, victim: u16, by: u16) {
-        let place = usize::from(victim);
-        let role = self.status(place).map_or("node", |status| role_name(status.role));
+        let index = usize::from(victim);
+        let role = self.status(index).map_or("node", |status| role_name(status.role));
         self.s.coverage.count("fence", role, "");
         self.kill(victim, Death::Killed);
-        let left = Departure::Fenced { by: by.into(), gone: !self.s.nodes[place].up() };
-        let orders = self.s.conductor.left(place, left, self.s.now);
-        self.follow(orders);
-        self.node_is_back(victim, true);
+        let departure = OutageCause::Fenced { by: by.into(), gone: !self.s.nodes[index].up() };
+        let commands = self.s.scheduler.outage_started(index, departure, self.s.now);
+        self.execute_commands(commands);
+        self.node_settled(victim, true);
     }
 }

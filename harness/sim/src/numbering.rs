@@ -16,10 +16,10 @@ pub enum Numbering {
     #[default]
     Counted,
     /// Count, and [return](crate::SimRun::numbers) the numbers in the result. Replayed numbers are returned too.
-    Told,
+    Recorded,
     /// Reuse another run's numbers. A message takes the number of the latest message sent on the same link at or before
     /// that time. If there is none, or that number has been reused too often, it gets a fresh one.
-    Kept(Numbers),
+    Replayed(Numbers),
 }
 
 /// A link with the send time (nanoseconds since the start) and number of each message, in time order. A disk is
@@ -71,34 +71,34 @@ impl fmt::Debug for Numbers {
 
 /// The maximum number of additional messages that may reuse one number. Without a limit, one lost message would cut its
 /// link permanently, and a correct cluster would appear not to recover.
-const LENT: u32 = 8;
+const MAX_REUSES: u32 = 8;
 /// The base of fresh numbers, beyond any that a run reaches by counting.
-const NEW: u64 = 1_000_000_000;
+const FRESH_BASE: u64 = 1_000_000_000;
 
 /// A link's position in the replayed numbers.
 #[derive(Clone, Copy, Debug)]
-struct Place {
+struct ReplayCursor {
     /// The index of the link in the replayed numbers.
     link: u32,
     /// The number of recorded messages already passed.
     past: u32,
     /// How many additional messages have reused the last number.
-    lent: u32,
+    reuses: u32,
 }
 
-impl Place {
+impl ReplayCursor {
     /// The replayed number for a message sent now, if any.
-    fn number(&mut self, kept: &Numbers, now: u64) -> Option<u64> {
-        let numbers = &kept.links()[self.link as usize].1;
+    fn number(&mut self, replayed: &Numbers, now: u64) -> Option<u64> {
+        let numbers = &replayed.links()[self.link as usize].1;
         let sent = |past: u32| numbers.get(past as usize).map(|(sent, _)| *sent);
         while sent(self.past).is_some_and(|sent| sent < now) {
-            (self.past, self.lent) = (self.past + 1, 0);
+            (self.past, self.reuses) = (self.past + 1, 0);
         }
         // Messages sent at the same time each take their own number.
         if sent(self.past) == Some(now) {
-            (self.past, self.lent) = (self.past + 1, 0);
-        } else if self.lent < LENT {
-            self.lent += 1;
+            (self.past, self.reuses) = (self.past + 1, 0);
+        } else if self.reuses < MAX_REUSES {
+            self.reuses += 1;
         } else {
             return None;
         }
@@ -112,29 +112,29 @@ pub(crate) struct Numberer {
     /// The counter of each link.
     counts: Vec<u64>,
     /// Whether numbers are recorded or replayed.
-    more: bool,
+    recording: bool,
     /// The recorded link, time and number of each message.
-    told: Vec<(u32, u64, u64)>,
-    kept: Numbers,
+    recorded: Vec<(u32, u64, u64)>,
+    replayed: Numbers,
     /// The cursor of each link, when replaying.
-    places: Vec<Option<Place>>,
+    cursors: Vec<Option<ReplayCursor>>,
 }
 
 impl Numberer {
     /// Resets for a new run. `host_index` looks up a host's index.
-    pub(crate) fn reset(&mut self, hosts: usize, numbering: &Numbering, place: impl Fn(&Host) -> Option<usize>) {
+    pub(crate) fn reset(&mut self, hosts: usize, numbering: &Numbering, host_index: impl Fn(&Host) -> Option<usize>) {
         self.counts.clear();
         self.counts.resize(hosts * hosts, 0);
-        self.told.clear();
-        self.places.clear();
-        self.kept = Numbers::default();
-        self.more = *numbering != Numbering::Counted;
-        if let Numbering::Kept(numbers) = numbering {
-            self.kept = numbers.clone();
-            self.places.resize(hosts * hosts, None);
+        self.recorded.clear();
+        self.cursors.clear();
+        self.replayed = Numbers::default();
+        self.recording = *numbering != Numbering::Counted;
+        if let Numbering::Replayed(numbers) = numbering {
+            self.replayed = numbers.clone();
+            self.cursors.resize(hosts * hosts, None);
             for (at, ((from, to), _)) in (0..).zip(numbers.links()) {
-                if let (Some(from), Some(to)) = (place(from), place(to)) {
-                    self.places[from * hosts + to] = Some(Place { link: at, past: 0, lent: 0 });
+                if let (Some(from), Some(to)) = (host_index(from), host_index(to)) {
+                    self.cursors[from * hosts + to] = Some(ReplayCursor { link: at, past: 0, reuses: 0 });
                 }
             }
         }
@@ -143,7 +143,7 @@ impl Numberer {
     /// The number of the next message of a link, sent now.
     #[inline]
     pub(crate) fn next(&mut self, link: usize, now: u64) -> u64 {
-        if self.more { self.other(link, now) } else { self.count(link) }
+        if self.recording { self.next_recorded(link, now) } else { self.count(link) }
     }
 
     #[inline]
@@ -152,22 +152,22 @@ impl Numberer {
         self.counts[link]
     }
 
-    fn other(&mut self, link: usize, now: u64) -> u64 {
-        let number = match self.places.get_mut(link) {
+    fn next_recorded(&mut self, link: usize, now: u64) -> u64 {
+        let number = match self.cursors.get_mut(link) {
             None => self.count(link),
-            Some(place) => {
-                let kept = place.as_mut().and_then(|place| place.number(&self.kept, now));
-                kept.unwrap_or_else(|| NEW + self.count(link))
+            Some(cursor) => {
+                let replayed = cursor.as_mut().and_then(|cursor| cursor.number(&self.replayed, now));
+                replayed.unwrap_or_else(|| FRESH_BASE + self.count(link))
             }
         };
-        self.told.push((link as u32, now, number));
+        self.recorded.push((link as u32, now, number));
         number
     }
 
     /// Returns the recorded numbers. `name` maps an index to its host's name.
-    pub(crate) fn tell(&mut self, name: impl Fn(usize) -> Host, hosts: usize) -> Numbers {
-        self.told.sort_by_key(|(link, ..)| *link);
-        let links = self.told.chunk_by(|a, b| a.0 == b.0).map(|chunk| {
+    pub(crate) fn recorded_numbers(&mut self, name: impl Fn(usize) -> Host, hosts: usize) -> Numbers {
+        self.recorded.sort_by_key(|(link, ..)| *link);
+        let links = self.recorded.chunk_by(|a, b| a.0 == b.0).map(|chunk| {
             let link = chunk[0].0 as usize;
             ((name(link / hosts), name(link % hosts)), chunk.iter().map(|(_, at, number)| (*at, *number)).collect())
         });
@@ -190,29 +190,30 @@ mod tests {
     }
 
     #[test]
-    fn numbers_that_are_kept_are_the_same_and_stay_so_when_something_is_left_out() {
+    fn replayed_numbers_survive_removed_messages() {
         let sent = [(1, 5), (1, 5), (1, 7), (0, 7), (1, 9)];
-        let mut told = numberer(&Numbering::Told);
-        let numbers: Vec<u64> = sent.iter().map(|(link, now)| told.next(*link, *now)).collect();
+        let mut recorded = numberer(&Numbering::Recorded);
+        let numbers: Vec<u64> = sent.iter().map(|(link, now)| recorded.next(*link, *now)).collect();
         assert_eq!(numbers, [1, 2, 3, 1, 4]);
-        let kept = Numbering::Kept(told.tell(name, 2));
+        let replayed = Numbering::Replayed(recorded.recorded_numbers(name, 2));
         let again = |sent: &[(usize, u64)]| -> Vec<u64> {
-            let mut kept = numberer(&kept);
-            sent.iter().map(|(link, now)| kept.next(*link, *now)).collect()
+            let mut replayed = numberer(&replayed);
+            sent.iter().map(|(link, now)| replayed.next(*link, *now)).collect()
         };
         assert_eq!(again(&sent), numbers);
         assert_eq!(again(&[(1, 5), (1, 9)]), [1, 4], "by the time, whatever was sent between");
         assert_eq!(
             again(&[(1, 4), (1, 6), (1, 8), (1, 8), (3, 8)]),
-            [NEW + 1, 2, 3, 3, NEW + 1],
+            [FRESH_BASE + 1, 2, 3, 3, FRESH_BASE + 1],
             "the last before, if any"
         );
     }
 
     #[test]
-    fn no_fate_is_met_for_ever() {
-        let mut kept = numberer(&Numbering::Kept(Numbers::new(vec![((name(0), name(1)), vec![(100, 7), (200, 9)])])));
-        let numbers: Vec<u64> = (100..112).chain([201]).map(|now| kept.next(1, now)).collect();
-        assert_eq!(numbers, [7, 7, 7, 7, 7, 7, 7, 7, 7, NEW + 1, NEW + 2, NEW + 3, 9]);
+    fn number_reuse_is_bounded() {
+        let mut replayed =
+            numberer(&Numbering::Replayed(Numbers::new(vec![((name(0), name(1)), vec![(100, 7), (200, 9)])])));
+        let numbers: Vec<u64> = (100..112).chain([201]).map(|now| replayed.next(1, now)).collect();
+        assert_eq!(numbers, [7, 7, 7, 7, 7, 7, 7, 7, 7, FRESH_BASE + 1, FRESH_BASE + 2, FRESH_BASE + 3, 9]);
     }
 }

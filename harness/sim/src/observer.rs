@@ -7,7 +7,7 @@ use duress_target_api::NodeId;
 
 /// An event inside the cluster. Client operations and faults are in the history instead.
 #[derive(Debug)]
-pub enum Happening<'a> {
+pub enum SimEvent<'a> {
     /// A node has started.
     Started {
         /// The node.
@@ -78,13 +78,13 @@ pub enum Happening<'a> {
 }
 
 /// Receives every event in order. An observer can't affect the run.
-pub trait Watch {
+pub trait SimObserver {
     /// Handles one event.
-    fn on(&mut self, at: Time, what: Happening<'_>);
+    fn on(&mut self, at: Time, event: SimEvent<'_>);
 }
 
-impl<F: FnMut(Time, Happening<'_>)> Watch for F {
-    fn on(&mut self, at: Time, what: Happening<'_>) {
-        self(at, what);
+impl<F: FnMut(Time, SimEvent<'_>)> SimObserver for F {
+    fn on(&mut self, at: Time, event: SimEvent<'_>) {
+        self(at, event);
     }
 }

@@ -4,16 +4,16 @@ use std::time::Duration;
 
 use duress_core::history::{EventKind, Outcome, Sample};
 use duress_lifecycle::{CONVERGENCE_POLL_INTERVAL, Ending, Milestone, Profile, Stage, Task, Transition, logs_agree};
-use duress_scheduler::Standing;
+use duress_scheduler::FaultActivity;
 use duress_target_api::Status;
 use duress_workload_api::FinalOp;
 
-use crate::Ended;
+use crate::SimOutcome;
 use crate::event::Event;
 use crate::host::role_name;
 use crate::plan::nanos;
-use crate::slot::Purpose;
-use crate::state::Running;
+use crate::slot::SlotPurpose;
+use crate::state::ActiveRun;
 
 /// The time within which a simulated cluster must begin to serve.
 const BOOT_TIMEOUT: Duration = Duration::from_secs(20);
@@ -22,7 +22,7 @@ const FIRST_PROBE_DELAY: Duration = Duration::from_millis(1);
 /// The time of the first probe if no node reports that it can serve.
 const FALLBACK_PROBE_DELAY: Duration = Duration::from_secs(2);
 
-impl Running<'_> {
+impl ActiveRun<'_> {
     /// Reports a milestone to the lifecycle and starts the next task, if there is one.
     pub(crate) fn advance(&mut self, milestone: Milestone) {
         let Some(Transition { phase, task }) = self.lifecycle.advance(milestone, self.now()) else { return };
@@ -37,24 +37,24 @@ impl Running<'_> {
             Task::Heal { quorum_first } => {
                 self.count_messages();
                 // This precedes all heals, so that the nodes outside the quorum are never reachable in between.
-                let orders = self.s.conductor.main_over(quorum_first, self.s.now);
-                self.follow(orders);
-                let orders = self.s.conductor.heal_all();
-                self.follow(orders);
+                let commands = self.s.scheduler.end_main_phase(quorum_first, self.s.now);
+                self.execute_commands(commands);
+                let commands = self.s.scheduler.heal_all();
+                self.execute_commands(commands);
                 self.check_healed();
             }
             Task::HealRemaining => {
-                let orders = self.s.conductor.end_hold();
-                self.follow(orders);
+                let commands = self.s.scheduler.end_hold();
+                self.execute_commands(commands);
                 self.check_healed();
             }
             Task::Drain => {
-                let orders = self.s.conductor.operator();
-                self.follow(orders);
+                let commands = self.s.scheduler.repair();
+                self.execute_commands(commands);
                 self.check_drained();
             }
             Task::Probe { nodes, timeout } => self.start_probes(nodes, timeout),
-            Task::Converge { timeout } if self.fleet.has_log() => {
+            Task::Converge { timeout } if self.machines.has_log() => {
                 self.s.fences_healed = self.s.fences;
                 self.set_timeout(timeout);
                 self.check_converged();
@@ -92,56 +92,56 @@ impl Running<'_> {
 
     /// Creates the slots and starts the nodes.
     pub(crate) fn boot(&mut self) {
-        for slot in 0..self.plan.course.concurrency {
-            self.new_seat(Purpose::Slot, self.sessions.slot(slot));
+        for slot in 0..self.plan.config.concurrency {
+            self.new_slot(SlotPurpose::Workload, self.sessions.slot(slot));
         }
-        for node in 0..self.plan.course.nodes.len() {
+        for node in 0..self.plan.config.nodes.len() {
             self.start_node(node as u16);
         }
         self.set_timeout(BOOT_TIMEOUT);
-        let seat = self.extra_seat(Purpose::Probe { answered: false }, 0, 0);
-        self.after(nanos(FALLBACK_PROBE_DELAY), Event::Probe { seat });
+        let probe_slot = self.extra_slot(SlotPurpose::Probe { answered: false }, 0, 0);
+        self.after(nanos(FALLBACK_PROBE_DELAY), Event::Probe { slot: probe_slot });
     }
 
     /// During boot, sends the probe as soon as a node reports that it can serve.
     pub(crate) fn status_changed(&mut self, node: u16, status: &Status) {
         let node = usize::from(node);
-        if self.lifecycle.stage() == Stage::Boot && status.role.may_serve() && node < self.plan.course.asked {
-            let seat = self.plan.course.concurrency;
-            if self.s.seats[seat].doing.is_none() {
-                self.s.seats[seat].session.node = node;
-                self.after(nanos(FIRST_PROBE_DELAY), Event::Probe { seat: seat as u32 });
+        if self.lifecycle.stage() == Stage::Boot && status.role.may_serve() && node < self.plan.config.serving_nodes {
+            let slot = self.plan.config.concurrency;
+            if self.s.slots[slot].pending.is_none() {
+                self.s.slots[slot].session.node = node;
+                self.after(nanos(FIRST_PROBE_DELAY), Event::Probe { slot: slot as u32 });
             }
         }
     }
 
     fn start_probes(&mut self, nodes: Vec<usize>, timeout: Duration) {
         if self.lifecycle.stage() == Stage::Quorum {
-            let restarts = self.s.conductor.quorum();
-            self.follow(restarts);
+            let restarts = self.s.scheduler.repair_quorum();
+            self.execute_commands(restarts);
         }
         for node in nodes {
-            let seat = self.extra_seat(Purpose::Probe { answered: false }, node, node);
-            self.after(0, Event::Probe { seat });
+            let slot = self.extra_slot(SlotPurpose::Probe { answered: false }, node, node);
+            self.after(0, Event::Probe { slot });
         }
         self.set_timeout(timeout);
     }
 
-    pub(crate) fn probe(&mut self, seat: u32) {
+    pub(crate) fn probe(&mut self, slot: u32) {
         let probing = matches!(self.lifecycle.stage(), Stage::Boot | Stage::Quorum | Stage::Recovery);
-        if probing && self.s.seats[seat as usize].doing.is_none() {
+        if probing && self.s.slots[slot as usize].pending.is_none() {
             let op = self.sessions.next_probe();
-            self.perform_op(seat, op);
+            self.perform_op(slot, op);
         }
     }
 
-    pub(crate) fn probe_ended(&mut self, seat: u32, outcome: Outcome) {
+    pub(crate) fn probe_ended(&mut self, slot: u32, outcome: Outcome) {
         if outcome != Outcome::Ok {
             let backoff = Profile::SIMULATED.probe_backoff(self.lifecycle.elapsed(self.now()));
-            return self.after(nanos(backoff), Event::Probe { seat });
+            return self.after(nanos(backoff), Event::Probe { slot });
         }
-        self.s.seats[seat as usize].purpose = Purpose::Probe { answered: true };
-        if self.s.seats.iter().all(|seat| seat.purpose != Purpose::Probe { answered: false }) {
+        self.s.slots[slot as usize].purpose = SlotPurpose::Probe { answered: true };
+        if self.s.slots.iter().all(|slot| slot.purpose != SlotPurpose::Probe { answered: false }) {
             self.advance(Milestone::Serving);
         }
     }
@@ -149,25 +149,25 @@ impl Running<'_> {
     fn start_workload(&mut self) {
         self.count_messages();
         self.s.main_began = self.s.now;
-        self.s.slots_left = self.plan.course.concurrency;
-        for slot in 0..self.plan.course.concurrency {
-            self.after(0, Event::Slot { seat: slot as u32 });
+        self.s.slots_left = self.plan.config.concurrency;
+        for slot in 0..self.plan.config.concurrency {
+            self.after(0, Event::Slot { slot: slot as u32 });
         }
-        let orders = self.s.conductor.begin(self.s.now);
-        self.follow(orders);
-        self.after(nanos(self.plan.course.time), Event::MainOver);
-        if self.plan.course.concurrency == 0 {
+        let commands = self.s.scheduler.begin(self.s.now);
+        self.execute_commands(commands);
+        self.after(nanos(self.plan.config.time), Event::MainOver);
+        if self.plan.config.concurrency == 0 {
             self.advance(Milestone::MainOver);
         }
     }
 
     /// Handles the completion of a slot's operation.
-    pub(crate) fn slot_free(&mut self, seat: u32) {
+    pub(crate) fn slot_free(&mut self, slot: u32) {
         if self.lifecycle.is_history_full(self.s.stats.operations) {
             self.advance(Milestone::MainOver);
         }
         // A separate event, so that a generator whose operations take no time cannot recurse.
-        self.after(0, Event::Slot { seat });
+        self.after(0, Event::Slot { slot });
     }
 
     /// Handles a slot that has no more operations.
@@ -185,9 +185,9 @@ impl Running<'_> {
         if self.lifecycle.stage() != Stage::Healing {
             return;
         }
-        match (self.s.conductor.standing(), self.s.conductor.held()) {
-            (Standing::Nothing, _) => self.advance(Milestone::Healed),
-            (Standing::Rest, Some(held)) => self.advance(Milestone::QuorumHealed(Box::new(held.clone()))),
+        match (self.s.scheduler.activity(), self.s.scheduler.held()) {
+            (FaultActivity::Idle, _) => self.advance(Milestone::Healed),
+            (FaultActivity::HoldOnly, Some(held)) => self.advance(Milestone::QuorumHealed(Box::new(held.clone()))),
             _ => {}
         }
     }
@@ -205,7 +205,7 @@ impl Running<'_> {
             return;
         }
         let position = |node| self.status(node).map(|status| (status.commit_index, status.digest));
-        if logs_agree((0..self.plan.course.asked).map(position)) {
+        if logs_agree((0..self.plan.config.serving_nodes).map(position)) {
             self.advance(Milestone::Converged);
         } else {
             self.after(nanos(CONVERGENCE_POLL_INTERVAL), Event::Converge);
@@ -214,8 +214,8 @@ impl Running<'_> {
 
     fn start_final_reads(&mut self) {
         while let Some((index, FinalOp { node, op })) = self.read_back.start_next(self.now()) {
-            let seat = self.extra_seat(Purpose::Final, index, node);
-            self.perform_op(seat, op);
+            let slot = self.extra_slot(SlotPurpose::Final, index, node);
+            self.perform_op(slot, op);
         }
         if self.read_back.is_over() {
             self.advance(Milestone::ReadBackOver);
@@ -227,12 +227,12 @@ impl Running<'_> {
         self.start_final_reads();
     }
 
-    fn describe(&self, ending: Ending) -> Ended {
+    fn describe(&self, ending: Ending) -> SimOutcome {
         match ending {
-            Ending::Complete { recovery } => Ended::Complete { recovery, converged: self.s.converged },
-            Ending::NeverServed => Ended::NeverServed,
+            Ending::Complete { recovery } => SimOutcome::Complete { recovery, converged: self.s.converged },
+            Ending::NeverServed => SimOutcome::NeverServed,
             Ending::Unavailable => {
-                Ended::Unavailable { away: self.lifecycle.outside_failed_quorum().to_vec(), stuck: self.stuck() }
+                SimOutcome::Unavailable { away: self.lifecycle.outside_failed_quorum().to_vec(), stuck: self.stuck() }
             }
             Ending::Interrupted => unreachable!("the simulator reports no interruptions"),
         }
@@ -240,10 +240,10 @@ impl Running<'_> {
 
     /// Records the number and total size of the messages sent between nodes so far.
     fn count_messages(&mut self) {
-        let (messages, bytes) = (self.s.stats.messages, self.plan.weighs.then_some(self.s.stats.bytes));
-        for (what, count) in [("messages", Some(messages)), ("bytes", bytes)] {
+        let (messages, bytes) = (self.s.stats.messages, self.plan.count_bytes.then_some(self.s.stats.bytes));
+        for (metric, count) in [("messages", Some(messages)), ("bytes", bytes)] {
             if let Some(count) = count {
-                let sample = Sample { host: "nodes".into(), what: what.into(), value: count as f64 };
+                let sample = Sample { host: "nodes".into(), what: metric.into(), value: count as f64 };
                 self.record(EventKind::Sample(sample));
             }
         }
@@ -252,24 +252,24 @@ impl Running<'_> {
     /// The nodes that have not answered a probe, each with a diagnosis.
     fn stuck(&self) -> Vec<(duress_core::history::Host, String)> {
         let mut stuck = Vec::new();
-        for seat in &self.s.seats {
-            if seat.purpose != (Purpose::Probe { answered: false }) {
+        for slot in &self.s.slots {
+            if slot.purpose != (SlotPurpose::Probe { answered: false }) {
                 continue;
             }
-            let state = match self.status(seat.session.node) {
+            let state = match self.status(slot.session.node) {
                 None => "it is down".to_owned(),
                 Some(status) => {
-                    let leader = status.leader.and_then(|leader| self.plan.course.nodes.get(usize::from(leader.0)));
+                    let leader = status.leader.and_then(|leader| self.plan.config.nodes.get(usize::from(leader.0)));
                     let leader = leader.map_or_else(|| "nobody".to_owned(), ToString::to_string);
                     format!("{} in term {}, follows {leader}", role_name(status.role), status.term)
                 }
             };
-            let asked = match (&seat.doing, seat.last_error.as_str()) {
+            let last_probe = match (&slot.pending, slot.last_error.as_str()) {
                 (Some(_), "") => "asked, no answer".to_owned(),
                 (_, "") => "not asked".to_owned(),
                 (_, error) => format!("last asked: {error}"),
             };
-            stuck.push((self.plan.course.nodes[seat.session.node].clone(), format!("{state}; {asked}")));
+            stuck.push((self.plan.config.nodes[slot.session.node].clone(), format!("{state}; {last_probe}")));
         }
         stuck
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use duress_core::history::Host;
 use duress_core::seed::{Decision, Seed};
-use duress_scheduler::Course;
+use duress_scheduler::RunConfig;
 use smol_str::SmolStr;
 
 use crate::Numbering;
@@ -15,13 +15,13 @@ use crate::Numbering;
 #[derive(Clone, Debug)]
 pub struct SimPlan {
     /// The configuration shared with real runs.
-    pub course: Course,
+    pub config: RunConfig,
     /// The run is cut short after this many events: the bound on time and memory.
     pub max_events: u64,
     /// The network model.
     pub network: Network,
     /// The messages whose delivery is randomized.
-    pub chance: Chance,
+    pub randomized: RandomizedMessages,
     /// The numbering of messages and syncs, which keys their random decisions.
     pub numbering: Numbering,
     /// The disk model.
@@ -31,7 +31,7 @@ pub struct SimPlan {
     /// How long a node's process takes to start.
     pub startup: Latency,
     /// Whether to count the bytes sent between nodes, which requires encoding every message.
-    pub weighs: bool,
+    pub count_bytes: bool,
 }
 
 impl SimPlan {
@@ -40,24 +40,24 @@ impl SimPlan {
     pub fn new(nodes: usize, clients: usize, time: Duration, seed: Seed) -> SimPlan {
         let names = |letter: &str, count| (1..=count).map(|n| smol_str::format_smolstr!("{letter}{n}")).collect();
         SimPlan {
-            course: Course {
+            config: RunConfig {
                 scenario: SmolStr::new_static("simulation"),
                 nodes: names("n", nodes),
-                asked: nodes,
+                serving_nodes: nodes,
                 clients: names("c", clients),
                 concurrency: clients,
                 time,
                 seed,
-                ..Course::default()
+                ..RunConfig::default()
             },
             max_events: 100_000_000,
             network: Network::default(),
-            chance: Chance::All,
+            randomized: RandomizedMessages::All,
             numbering: Numbering::Counted,
             disk: Disk::default(),
             clocks: Clocks::default(),
             startup: Latency::between(Duration::from_millis(5), Duration::from_millis(30)),
-            weighs: false,
+            count_bytes: false,
         }
     }
 }
@@ -82,9 +82,9 @@ impl Latency {
     }
 
     /// Converts to nanoseconds for the hot path.
-    pub(crate) fn compile(self) -> Compiled {
+    pub(crate) fn compile(self) -> LatencyNanos {
         let nanos = |duration: Duration| u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX >> 8);
-        Compiled {
+        LatencyNanos {
             low: nanos(self.low),
             span: nanos(self.high).saturating_sub(nanos(self.low)) + 1,
             spikes: (self.spikes.clamp(0.0, 1.0) * f64::from(u32::MAX)) as u32,
@@ -95,14 +95,14 @@ impl Latency {
 
 /// A [`Latency`] in nanoseconds.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Compiled {
+pub(crate) struct LatencyNanos {
     low: u64,
     span: u64,
     spikes: u32,
     spike: u64,
 }
 
-impl Compiled {
+impl LatencyNanos {
     /// The midpoint, excluding outliers.
     pub(crate) fn middle(&self) -> u64 {
         self.low + self.span / 2
@@ -163,7 +163,7 @@ impl Default for Network {
 /// The messages whose delivery is randomized. Every other message has the midpoint latency and is not lost, duplicated
 /// or reordered.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub enum Chance {
+pub enum RandomizedMessages {
     /// All messages.
     #[default]
     All,

@@ -14,7 +14,7 @@ pub struct SimRun {
     /// A hash of everything that happened, in order. Equal plans give equal hashes.
     pub trace_hash: u64,
     /// How the run ended.
-    pub ended: Ended,
+    pub ended: SimOutcome,
     /// Execution statistics.
     pub stats: Stats,
     /// The fault coverage.
@@ -25,7 +25,7 @@ pub struct SimRun {
 
 /// How a run ended, apart from its history.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Ended {
+pub enum SimOutcome {
     /// Every node responded after all faults were healed.
     Complete {
         /// From the healing of all faults until every node had answered.
@@ -49,7 +49,7 @@ pub enum Ended {
         /// The node that panicked; `None` if the simulator itself did.
         node: Option<Host>,
         /// The panic message.
-        said: String,
+        message: String,
     },
 }
 

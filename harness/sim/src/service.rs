@@ -2,8 +2,8 @@
 
 use duress_core::history::{Op, Process};
 use duress_lifecycle::Done;
-use duress_target_api::client::{self, Disposition, Policy};
-use duress_target_api::{Asker, Ended, Machine, Protocol};
+use duress_target_api::client::{self, Disposition, RetryPolicy};
+use duress_target_api::{CallCompletion, Machine, Protocol, RequestOrigin};
 
 /// The client side of a target that runs the machine `M`. It mirrors the target's real client host.
 pub trait Service<M: Machine> {
@@ -15,7 +15,7 @@ pub trait Service<M: Machine> {
     fn completion(&self, op: &Op, outcome: client::Outcome<M::Response>) -> Done;
 
     /// The clients' retry policy.
-    fn policy(&self) -> Policy;
+    fn policy(&self) -> RetryPolicy;
 
     /// Whether a client should keep contacting the node that last replied.
     fn sticky(&self) -> bool;
@@ -28,7 +28,7 @@ pub trait Service<M: Machine> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Clients {
     /// The retry policy.
-    pub policy: Policy,
+    pub policy: RetryPolicy,
     /// Whether a client should keep contacting the node that last replied.
     pub sticky: bool,
     /// Whether all nodes end up with the same log.
@@ -37,7 +37,7 @@ pub struct Clients {
 
 impl<P: Protocol> Service<P> for Clients {
     fn request(&self, process: Process, sequence: u64, op: &Op) -> Option<P::Request> {
-        P::request(Asker { client: process.0, sequence }, op)
+        P::request(RequestOrigin { client: process.0, sequence }, op)
     }
 
     fn completion(&self, op: &Op, outcome: client::Outcome<P::Response>) -> Done {
@@ -51,11 +51,11 @@ impl<P: Protocol> Service<P> for Clients {
             client::Outcome::Failed { answer } => client::Outcome::Failed { answer: answer.map(reply) },
             client::Outcome::Unknown { answer } => client::Outcome::Unknown { answer: answer.map(reply) },
         };
-        let Ended { outcome, result, error, node, term } = outcome.into();
+        let CallCompletion { outcome, result, error, node, term } = outcome.into();
         Done { outcome, result, error, node: node.map(|node| usize::from(node.0)), term }
     }
 
-    fn policy(&self) -> Policy {
+    fn policy(&self) -> RetryPolicy {
         self.policy
     }
 

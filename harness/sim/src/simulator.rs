@@ -5,29 +5,29 @@ use std::time::Duration;
 
 use duress_core::history::EventKind;
 use duress_lifecycle::{Lifecycle, Milestone, Profile, ReadBack, Sessions, header};
-use duress_scheduler::Departure;
+use duress_scheduler::OutageCause;
 use duress_workload_api::Generator;
 
 use crate::clock::EPOCH;
-use crate::erased::Fleet;
+use crate::erased::ErasedNodes;
 use crate::event::Event;
-use crate::observer::Watch;
-use crate::state::{Running, State};
-use crate::{Ended, Numbering, Numbers, SimPlan, SimRun};
+use crate::observer::SimObserver;
+use crate::state::{ActiveRun, State};
+use crate::{Numbering, Numbers, SimOutcome, SimPlan, SimRun};
 
 /// The maximum number of simulated nodes.
-const MOST_NODES: usize = 1024;
+const MAX_NODES: usize = 1024;
 
 /// Executes simulated runs one after another, reusing its allocations.
 #[derive(Debug, Default)]
-pub struct World {
+pub struct Simulator {
     state: State,
 }
 
-impl World {
+impl Simulator {
     /// Creates a simulator, which can run any target.
-    pub fn new() -> World {
-        World::default()
+    pub fn new() -> Simulator {
+        Simulator::default()
     }
 
     /// Simulates one run. `generator` provides the operations of the main phase and the final reads.
@@ -35,8 +35,8 @@ impl World {
     /// # Panics
     /// If the plan has no nodes or client hosts, or more than [`SimPlan`] allows. A panic in a machine is caught and
     /// ends the run.
-    pub fn run(&mut self, fleet: &mut dyn Fleet, plan: &SimPlan, generator: &mut dyn Generator) -> SimRun {
-        self.carry_out(fleet, plan, generator, None)
+    pub fn run(&mut self, machines: &mut dyn ErasedNodes, plan: &SimPlan, generator: &mut dyn Generator) -> SimRun {
+        self.simulate(machines, plan, generator, None)
     }
 
     /// Like [`run`](Self::run), and reports every event to `watch`.
@@ -45,12 +45,12 @@ impl World {
     /// Like [`run`](Self::run).
     pub fn run_watched(
         &mut self,
-        fleet: &mut dyn Fleet,
+        machines: &mut dyn ErasedNodes,
         plan: &SimPlan,
         generator: &mut dyn Generator,
-        watch: &mut dyn Watch,
+        watch: &mut dyn SimObserver,
     ) -> SimRun {
-        self.carry_out(fleet, plan, generator, Some(watch))
+        self.simulate(machines, plan, generator, Some(watch))
     }
 
     /// Reuses a finished run's history buffer for later runs.
@@ -61,47 +61,47 @@ impl World {
         }
     }
 
-    fn carry_out(
+    fn simulate(
         &mut self,
-        fleet: &mut dyn Fleet,
+        machines: &mut dyn ErasedNodes,
         plan: &SimPlan,
         generator: &mut dyn Generator,
-        watch: Option<&mut dyn Watch>,
+        watch: Option<&mut dyn SimObserver>,
     ) -> SimRun {
-        assert!((1..=MOST_NODES).contains(&plan.course.nodes.len()), "a simulated cluster has 1 to {MOST_NODES} nodes");
+        assert!((1..=MAX_NODES).contains(&plan.config.nodes.len()), "a simulated cluster has 1 to {MAX_NODES} nodes");
         assert!(
-            (1..=plan.course.nodes.len()).contains(&plan.course.asked),
+            (1..=plan.config.nodes.len()).contains(&plan.config.serving_nodes),
             "at least one node, and at most all, must serve clients"
         );
-        assert!((1..=256).contains(&plan.course.clients.len()), "a simulated cluster has 1 to 256 client hosts");
-        assert!(plan.course.concurrency <= 4096, "at most 4096 simulated processes work at a time");
+        assert!((1..=256).contains(&plan.config.clients.len()), "a simulated cluster has 1 to 256 client hosts");
+        assert!(plan.config.concurrency <= 4096, "at most 4096 simulated processes work at a time");
         self.state.reset(plan);
-        fleet.reset(plan.course.nodes.len());
+        machines.reset(plan.config.nodes.len());
         // Shorten the trait object's lifetime to match the other borrows.
-        let watch = watch.map(|watch| watch as &mut dyn Watch);
-        let mut running = Running {
+        let watch = watch.map(|watch| watch as &mut dyn SimObserver);
+        let mut running = ActiveRun {
             s: &mut self.state,
-            fleet,
+            machines,
             plan,
             generator,
-            lifecycle: Lifecycle::new(&plan.course, Profile::SIMULATED),
-            sessions: Sessions::new(&plan.course),
+            lifecycle: Lifecycle::new(&plan.config, Profile::SIMULATED),
+            sessions: Sessions::new(&plan.config),
             read_back: ReadBack::default(),
             watch,
         };
         // A machine that panics is a finding, not the end of a hunt. The state that it leaves
         // behind is reset before it is used again.
         let ended = catch_unwind(AssertUnwindSafe(|| running.run())).unwrap_or_else(|panic| {
-            let said = panic.downcast_ref::<String>().map(String::as_str);
-            let said = said.or_else(|| panic.downcast_ref::<&'static str>().copied());
-            running.panicked(said.unwrap_or("no message"))
+            let message = panic.downcast_ref::<String>().map(String::as_str);
+            let message = message.or_else(|| panic.downcast_ref::<&'static str>().copied());
+            running.panicked(message.unwrap_or("no message"))
         });
         let state = &mut self.state;
         state.stats.simulated = Duration::from_nanos(state.now);
         let numbers = match plan.numbering {
-            Numbering::Told | Numbering::Kept(_) => {
-                let hosts: Vec<_> = plan.course.nodes.iter().chain(&plan.course.clients).collect();
-                state.links.numbers.tell(|host| hosts[host].clone(), hosts.len())
+            Numbering::Recorded | Numbering::Replayed(_) => {
+                let hosts: Vec<_> = plan.config.nodes.iter().chain(&plan.config.clients).collect();
+                state.links.numbers.recorded_numbers(|host| hosts[host].clone(), hosts.len())
             }
             Numbering::Counted => Numbers::default(),
         };
@@ -116,17 +116,17 @@ impl World {
     }
 }
 
-impl Running<'_> {
-    fn run(&mut self) -> Ended {
-        self.record(EventKind::Header(header(&self.plan.course, EPOCH * 1000)));
+impl ActiveRun<'_> {
+    fn run(&mut self) -> SimOutcome {
+        self.record(EventKind::Header(header(&self.plan.config, EPOCH * 1000)));
         self.boot();
         loop {
             if let Some(ended) = self.s.ended.take() {
                 return ended;
             }
-            let Some((at, event)) = self.s.calendar.pop() else { return Ended::OutOfEvents };
+            let Some((at, event)) = self.s.queue.pop() else { return SimOutcome::OutOfEvents };
             if self.s.stats.events >= self.plan.max_events {
-                return Ended::OutOfEvents;
+                return SimOutcome::OutOfEvents;
             }
             self.s.stats.events += 1;
             self.s.now = at;
@@ -136,41 +136,41 @@ impl Running<'_> {
     }
 
     /// Ends the run after a panic. A machine's panic is recorded as an unexpected exit of its node.
-    fn panicked(&mut self, said: &str) -> Ended {
+    fn panicked(&mut self, message: &str) -> SimOutcome {
         let node = self.s.stepping.take();
         if let Some(node) = node {
-            let what = format!("{} panicked: {said}", self.plan.course.nodes[usize::from(node)]);
-            let orders = self.s.conductor.left(node.into(), Departure::Exit(what), self.s.now);
-            self.follow(orders);
+            let description = format!("{} panicked: {message}", self.plan.config.nodes[usize::from(node)]);
+            let commands = self.s.scheduler.outage_started(node.into(), OutageCause::Exit(description), self.s.now);
+            self.execute_commands(commands);
         }
-        Ended::Panicked {
-            node: node.map(|node| self.plan.course.nodes[usize::from(node)].clone()),
-            said: said.to_owned(),
+        SimOutcome::Panicked {
+            node: node.map(|node| self.plan.config.nodes[usize::from(node)].clone()),
+            message: message.to_owned(),
         }
     }
 
     fn handle(&mut self, event: Event) {
         match event {
-            Event::Node { node, input } => self.node_arrives(node, input),
-            Event::Wake { node, life } => self.node_wakes(node, life),
-            Event::Client { seat, attempt, input } => self.client_arrives(seat, attempt, input),
-            Event::Resend { to, seat, attempt, life, tries, request } => {
-                self.send_request_again(to, seat, attempt, life, tries, request);
+            Event::Node { node, input } => self.deliver_to_node(node, input),
+            Event::Wake { node, incarnation } => self.drain_inbox(node, incarnation),
+            Event::Client { slot, attempt, input } => self.deliver_to_client(slot, attempt, input),
+            Event::Resend { to, slot, attempt, incarnation, tries, request } => {
+                self.transmit_request(to, slot, attempt, incarnation, tries, request);
             }
-            Event::ResendAnswer { from, seat, attempt, tries, response } => {
-                self.send_answer(from, seat, attempt, tries, response);
+            Event::ResendResponse { from, slot, attempt, tries, response } => {
+                self.transmit_response(from, slot, attempt, tries, response);
             }
-            Event::Slot { seat } => self.ask_slot(seat),
-            Event::Patience { seat, operation } => self.patience_over(seat, operation),
-            Event::Probe { seat } => self.probe(seat),
-            Event::Link { link, epoch } => self.look_at_connection(link as usize, epoch),
-            Event::Conduct(wake) => {
-                let orders = self.s.conductor.wake(wake);
-                self.follow(orders);
+            Event::Slot { slot } => self.poll_generator(slot),
+            Event::OperationTimeout { slot, operation } => self.operation_timed_out(slot, operation),
+            Event::Probe { slot } => self.probe(slot),
+            Event::Link { link, epoch } => self.on_connection_timer(link as usize, epoch),
+            Event::SchedulerTimer(wake) => {
+                let commands = self.s.scheduler.wake(wake);
+                self.execute_commands(commands);
             }
-            Event::Again { fault, host } => self.strikes_again(fault, host),
+            Event::FaultTick { fault, host } => self.on_fault_tick(fault, host),
             Event::Started { node, start } => self.started(node, start),
-            Event::Fence { asker, life, victim } => self.fence(asker, life, victim),
+            Event::Fence { requester, incarnation, victim } => self.fence(requester, incarnation, victim),
             Event::MainOver => self.advance(Milestone::MainOver),
             Event::Deadline { stage } => self.timed_out(stage),
             Event::Converge => self.check_converged(),

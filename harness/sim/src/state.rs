@@ -6,22 +6,22 @@ use std::collections::BTreeMap;
 use duress_core::history::{Event as HistoryEvent, EventKind, Host, Time};
 use duress_core::seed::{Decision, Seed};
 use duress_lifecycle::{Lifecycle, ReadBack, Sessions};
-use duress_scheduler::Conductor;
+use duress_scheduler::FaultScheduler;
 use duress_target_api::{NodeId, Status};
 use duress_workload_api::Generator;
 use duress_workload_api::client::Resource;
 
 use crate::clock::Clock;
 use crate::digest::Digest;
-use crate::erased::{Effect, Fleet};
+use crate::erased::{Effect, ErasedNodes};
 use crate::event::Event;
-use crate::event_queue::Calendar;
-use crate::host::{ClientHost, Idle, Node};
+use crate::event_queue::EventQueue;
+use crate::host::{ClientHost, IdleConnections, Node};
 use crate::network::{Links, host_key};
-use crate::observer::{Happening, Watch};
-use crate::plan::{Chance, Compiled};
-use crate::slot::Seat;
-use crate::{Coverage, Ended, SimPlan, Stats};
+use crate::observer::{SimEvent, SimObserver};
+use crate::plan::{LatencyNanos, RandomizedMessages};
+use crate::slot::ClientSlot;
+use crate::{Coverage, SimOutcome, SimPlan, Stats};
 
 /// Decision topics, used as the first word of a decision's key.
 pub(crate) mod about {
@@ -58,20 +58,20 @@ pub(crate) mod kind {
 pub(crate) struct State {
     pub(crate) now: u64,
     pub(crate) seed: Seed,
-    pub(crate) calendar: Calendar<Event>,
+    pub(crate) queue: EventQueue<Event>,
     pub(crate) nodes: Vec<Node>,
     pub(crate) hosts: Vec<ClientHost>,
-    pub(crate) seats: Vec<Seat>,
+    pub(crate) slots: Vec<ClientSlot>,
     pub(crate) links: Links,
     /// The idle connections for each pair of client host and node.
-    pub(crate) idle: Vec<Idle>,
+    pub(crate) idle: Vec<IdleConnections>,
     /// The resource that locks protect.
     pub(crate) resource: Resource,
     pub(crate) effects: Vec<Effect>,
     /// The fault scheduler.
-    pub(crate) conductor: Conductor,
+    pub(crate) scheduler: FaultScheduler,
     /// By fault number: the count of affected packets on its links before injection.
-    pub(crate) harmed_before: BTreeMap<u64, u64>,
+    pub(crate) affected_before: BTreeMap<u64, u64>,
     pub(crate) history: Vec<HistoryEvent>,
     pub(crate) digest: Digest,
     pub(crate) stats: Stats,
@@ -85,11 +85,11 @@ pub(crate) struct State {
     pub(crate) fences: u64,
     /// The value of `fences` when all nodes served again.
     pub(crate) fences_healed: u64,
-    pub(crate) ended: Option<Ended>,
+    pub(crate) ended: Option<SimOutcome>,
     /// The node whose machine is being stepped.
     pub(crate) stepping: Option<u16>,
-    pub(crate) sync: Compiled,
-    pub(crate) startup: Compiled,
+    pub(crate) sync: LatencyNanos,
+    pub(crate) startup: LatencyNanos,
 }
 
 impl Default for State {
@@ -97,16 +97,16 @@ impl Default for State {
         State {
             now: 0,
             seed: Seed(0),
-            calendar: Calendar::default(),
+            queue: EventQueue::default(),
             nodes: Vec::new(),
             hosts: Vec::new(),
-            seats: Vec::new(),
+            slots: Vec::new(),
             links: Links::default(),
             idle: Vec::new(),
             resource: Resource::default(),
             effects: Vec::new(),
-            conductor: Conductor::default(),
-            harmed_before: BTreeMap::new(),
+            scheduler: FaultScheduler::default(),
+            affected_before: BTreeMap::new(),
             history: Vec::new(),
             digest: Digest::default(),
             stats: Stats::default(),
@@ -120,8 +120,8 @@ impl Default for State {
             fences_healed: 0,
             ended: None,
             stepping: None,
-            sync: Compiled::default(),
-            startup: Compiled::default(),
+            sync: LatencyNanos::default(),
+            startup: LatencyNanos::default(),
         }
     }
 }
@@ -129,35 +129,36 @@ impl Default for State {
 impl State {
     /// Resets for a new run, keeping allocations.
     pub(crate) fn reset(&mut self, plan: &SimPlan) {
-        let seed = plan.course.seed.derive("sim");
+        let seed = plan.config.seed.derive("sim");
         self.now = 0;
         self.seed = seed;
-        self.calendar.clear();
-        self.nodes.truncate(plan.course.nodes.len());
+        self.queue.clear();
+        self.nodes.truncate(plan.config.nodes.len());
         self.nodes.iter_mut().for_each(Node::reset);
-        self.nodes.resize_with(plan.course.nodes.len(), Node::default);
-        self.hosts.truncate(plan.course.clients.len());
+        self.nodes.resize_with(plan.config.nodes.len(), Node::default);
+        self.hosts.truncate(plan.config.clients.len());
         self.hosts.iter_mut().for_each(ClientHost::reset);
-        self.hosts.resize_with(plan.course.clients.len(), ClientHost::default);
-        self.seats.clear();
+        self.hosts.resize_with(plan.config.clients.len(), ClientHost::default);
+        self.slots.clear();
         let slower = |link: u64| seed.decide(&[about::SPREAD, link]).unit();
-        self.links.reset(plan.course.nodes.len(), plan.course.clients.len(), &plan.network, slower);
-        let place = |name: &Host| plan.course.nodes.iter().chain(&plan.course.clients).position(|host| host == name);
-        self.links.numbers.reset(plan.course.nodes.len() + plan.course.clients.len(), &plan.numbering, place);
-        if let Chance::Only(messages) = &plan.chance {
-            self.links.leave_to_chance(None, &[]);
+        self.links.reset(plan.config.nodes.len(), plan.config.clients.len(), &plan.network, slower);
+        let host_index =
+            |name: &Host| plan.config.nodes.iter().chain(&plan.config.clients).position(|host| host == name);
+        self.links.numbers.reset(plan.config.nodes.len() + plan.config.clients.len(), &plan.numbering, host_index);
+        if let RandomizedMessages::Only(messages) = &plan.randomized {
+            self.links.randomize_only(None, &[]);
             for ((from, to), numbers) in messages {
-                if let (Some(from), Some(to)) = (place(from), place(to)) {
-                    self.links.leave_to_chance(Some(self.links.link(from, to)), numbers);
+                if let (Some(from), Some(to)) = (host_index(from), host_index(to)) {
+                    self.links.randomize_only(Some(self.links.link(from, to)), numbers);
                 }
             }
         }
         self.idle.clear();
-        self.idle.resize(plan.course.nodes.len() * plan.course.clients.len(), Idle::default());
-        self.resource = Resource::new(plan.course.fencing);
+        self.idle.resize(plan.config.nodes.len() * plan.config.clients.len(), IdleConnections::default());
+        self.resource = Resource::new(plan.config.fencing);
         self.effects.clear();
-        self.conductor = Conductor::new(&plan.course);
-        self.harmed_before.clear();
+        self.scheduler = FaultScheduler::new(&plan.config);
+        self.affected_before.clear();
         self.history.clear();
         self.digest = Digest::default();
         self.stats = Stats::default();
@@ -172,14 +173,14 @@ impl State {
         self.stepping = None;
         self.sync = plan.disk.sync.compile();
         self.startup = plan.startup.compile();
-        for host in 0..plan.course.nodes.len() + plan.course.clients.len() {
+        for host in 0..plan.config.nodes.len() + plan.config.clients.len() {
             let drift = i64::from(plan.clocks.drift_ppm.min(500_000));
             let offset = i64::try_from(plan.clocks.offset.as_nanos()).unwrap_or(i64::MAX / 2);
             let [rate, ahead] =
-                [0, 1].map(|what| seed.decide(&[about::CLOCK, host_key(host, plan.course.nodes.len()), what]));
+                [0, 1].map(|key| seed.decide(&[about::CLOCK, host_key(host, plan.config.nodes.len()), key]));
             let rate = rate.below(2 * drift as u64 + 1) as i64 - drift;
             let ahead = ahead.below(2 * offset as u64 + 1) as i64 - offset;
-            let clock = match host.checked_sub(plan.course.nodes.len()) {
+            let clock = match host.checked_sub(plan.config.nodes.len()) {
                 None => &mut self.nodes[host].clock,
                 Some(client) => &mut self.hosts[client].clock,
             };
@@ -189,45 +190,45 @@ impl State {
 }
 
 /// A run in progress.
-pub(crate) struct Running<'a> {
+pub(crate) struct ActiveRun<'a> {
     pub(crate) s: &'a mut State,
-    pub(crate) fleet: &'a mut dyn Fleet,
+    pub(crate) machines: &'a mut dyn ErasedNodes,
     pub(crate) plan: &'a SimPlan,
     pub(crate) generator: &'a mut dyn Generator,
     pub(crate) lifecycle: Lifecycle<'a>,
     pub(crate) sessions: Sessions,
     pub(crate) read_back: ReadBack,
-    pub(crate) watch: Option<&'a mut dyn Watch>,
+    pub(crate) watch: Option<&'a mut dyn SimObserver>,
 }
 
 /// Helpers shared by all parts of the simulator.
-impl Running<'_> {
+impl ActiveRun<'_> {
     pub(crate) fn at(&mut self, time: u64, event: Event) {
-        self.s.calendar.push(time, event);
+        self.s.queue.push(time, event);
     }
 
     pub(crate) fn after(&mut self, nanoseconds: u64, event: Event) {
-        self.s.calendar.push(self.s.now + nanoseconds, event);
+        self.s.queue.push(self.s.now + nanoseconds, event);
     }
 
     pub(crate) fn record(&mut self, kind: EventKind) {
         self.s.history.push(HistoryEvent { time: Time(self.s.now), kind });
     }
 
-    pub(crate) fn decide(&self, about: u64, what: u64, number: u64) -> Decision {
-        self.s.seed.decide(&[about, what, number])
+    pub(crate) fn decide(&self, topic: u64, key: u64, number: u64) -> Decision {
+        self.s.seed.decide(&[topic, key, number])
     }
 
     /// Folds an event's time, kind and subject into the trace hash.
-    pub(crate) fn trace(&mut self, kind: u64, whom: u64) {
+    pub(crate) fn trace(&mut self, kind: u64, subject: u64) {
         self.s.digest.word(self.s.now);
-        self.s.digest.word(kind << 32 | whom);
+        self.s.digest.word(kind << 32 | subject);
     }
 
     /// Reports an event to the observer, if there is one.
-    pub(crate) fn show(&mut self, what: impl for<'f> FnOnce(&'f dyn Fleet) -> Happening<'f>) {
+    pub(crate) fn observe(&mut self, event: impl for<'f> FnOnce(&'f dyn ErasedNodes) -> SimEvent<'f>) {
         if let Some(watch) = &mut self.watch {
-            watch.on(Time(self.s.now), what(self.fleet));
+            watch.on(Time(self.s.now), event(self.machines));
         }
     }
 
@@ -237,6 +238,6 @@ impl Running<'_> {
         if !state.up() {
             return None;
         }
-        self.fleet.status(NodeId(node as u16), state.clock.read(self.s.now))
+        self.machines.status(NodeId(node as u16), state.clock.read(self.s.now))
     }
 }

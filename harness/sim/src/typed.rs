@@ -6,17 +6,17 @@ use std::hash::Hash;
 
 use duress_core::history::{Op, Process};
 use duress_core::seed::Seed;
-use duress_target_api::client::{Answer, Disposition, Outcome, Policy};
-use duress_target_api::wal::{self, Damage, Recovered};
-use duress_target_api::{self as machine, CloneFn, Effects, Machine, NodeId, Reading, Status, Tamper, Tampering};
+use duress_target_api::client::{Answer, Disposition, Outcome, RetryPolicy};
+use duress_target_api::wal::{self, LogCorruption, Recovered};
+use duress_target_api::{self as machine, ClockReading, CloneFn, Effects, Machine, NodeId, Status, Tamper, Tampering};
 use serde::Serialize;
 
-use crate::erased::{Effect, Fleet, Held, Input, Logs, Store};
+use crate::erased::{Effect, ErasedNodes, Input, Logs, Store, ValueHandle};
 use crate::{Digest, Done, Service};
 
 /// The machines of one type and configuration, with their client service. Allocations are reused between runs.
 #[derive(Debug)]
-pub struct Typed<M: Machine, S> {
+pub struct TypedNodes<M: Machine, S> {
     config: M::Config,
     service: S,
     clone: CloneFn<M>,
@@ -36,21 +36,21 @@ struct Node<M: Machine> {
     tampering: Tampering,
 }
 
-impl<M: Machine, S: Service<M>> Typed<M, S>
+impl<M: Machine, S: Service<M>> TypedNodes<M, S>
 where
     M::Response: Answer,
 {
     /// Creates a cluster whose nodes all have this configuration.
-    pub fn new(config: M::Config, service: S) -> Typed<M, S>
+    pub fn new(config: M::Config, service: S) -> TypedNodes<M, S>
     where
         M: Clone,
     {
-        Typed::with_clone_fn(config, service, Some(M::clone))
+        TypedNodes::with_clone_fn(config, service, Some(M::clone))
     }
 
     /// Like [`new`](Self::new), for a machine that may not be `Clone`.
-    pub fn with_clone_fn(config: M::Config, service: S, clone: CloneFn<M>) -> Typed<M, S> {
-        Typed {
+    pub fn with_clone_fn(config: M::Config, service: S, clone: CloneFn<M>) -> TypedNodes<M, S> {
+        TypedNodes {
             config,
             service,
             clone,
@@ -71,25 +71,25 @@ where
 
     /// The number of messages, requests and responses in flight now, or when the last run ended. Log records are not
     /// counted.
-    pub fn under_way(&self) -> usize {
+    pub fn in_flight(&self) -> usize {
         self.messages.len() + self.requests.len() + self.responses.len()
     }
 
     /// Converts the effects of a step to their type-erased form.
-    fn hand_on(&mut self, node: NodeId, into: &mut Vec<Effect>) {
+    fn erase_effects(&mut self, node: NodeId, into: &mut Vec<Effect>) {
         let Node { machine, timers, tampering } = &mut self.nodes[usize::from(node.0)];
         let records = &mut self.records;
         for effect in self.effects.drain() {
             into.push(match effect {
                 machine::Effect::Send { to, message } => {
-                    let message = match machine.as_ref().filter(|_| tampering.is_on()) {
+                    let message = match machine.as_ref().filter(|_| tampering.is_active()) {
                         None => message,
-                        Some(machine) => match tampering.say(machine, to, message) {
+                        Some(machine) => match tampering.filter_outgoing(machine, to, message) {
                             Some(message) => message,
                             None => continue,
                         },
                     };
-                    Effect::Send { to, message: self.messages.hold(Kind::Message, message) }
+                    Effect::Send { to, message: self.messages.insert(Kind::Message, message) }
                 }
                 machine::Effect::SetTimer { timer, after } => Effect::SetTimer { timer: number(timers, timer), after },
                 machine::Effect::CancelTimer { timer } => {
@@ -97,14 +97,14 @@ where
                     timers[at] = None;
                     Effect::CancelTimer { timer: at as u32 }
                 }
-                machine::Effect::Append { record } => Effect::Append { record: records.hold(Kind::Record, record) },
+                machine::Effect::Append { record } => Effect::Append { record: records.insert(Kind::Record, record) },
                 machine::Effect::Rewrite { records: new } => {
-                    let new = new.into_iter().map(|record| records.hold(Kind::Record, record));
+                    let new = new.into_iter().map(|record| records.insert(Kind::Record, record));
                     Effect::Rewrite { records: new.collect() }
                 }
                 machine::Effect::Sync => Effect::Sync,
                 machine::Effect::Respond { id, response } => {
-                    Effect::Respond { id, response: self.responses.hold(Kind::Response, response) }
+                    Effect::Respond { id, response: self.responses.insert(Kind::Response, response) }
                 }
                 machine::Effect::Observe(observation) => Effect::Observe(observation),
                 machine::Effect::Fence { node } => Effect::Fence { node },
@@ -119,68 +119,68 @@ fn number<T: PartialEq>(timers: &mut Vec<Option<T>>, timer: T) -> u32 {
     let at = timers.iter().position(|set| *set == timer).or_else(|| timers.iter().position(Option::is_none));
     let at = at.unwrap_or(timers.len());
     match timers.get_mut(at) {
-        Some(place) => *place = timer,
+        Some(entry) => *entry = timer,
         None => timers.push(timer),
     }
     at as u32
 }
 
-impl<M: Machine, S> Store for Typed<M, S> {
-    fn copy(&mut self, what: &Held) -> Held {
-        match what.kind() {
-            Kind::Message => self.messages.copy(what),
-            Kind::Request => self.requests.copy(what),
-            Kind::Response => self.responses.copy(what),
-            Kind::Record => self.records.copy(what),
+impl<M: Machine, S> Store for TypedNodes<M, S> {
+    fn copy(&mut self, handle: &ValueHandle) -> ValueHandle {
+        match handle.kind() {
+            Kind::Message => self.messages.copy(handle),
+            Kind::Request => self.requests.copy(handle),
+            Kind::Response => self.responses.copy(handle),
+            Kind::Record => self.records.copy(handle),
         }
     }
 
-    fn free(&mut self, what: Held) {
-        match what.kind() {
-            Kind::Message => drop(self.messages.take(what)),
-            Kind::Request => drop(self.requests.take(what)),
-            Kind::Response => drop(self.responses.take(what)),
-            Kind::Record => drop(self.records.take(what)),
+    fn free(&mut self, handle: ValueHandle) {
+        match handle.kind() {
+            Kind::Message => drop(self.messages.take(handle)),
+            Kind::Request => drop(self.requests.take(handle)),
+            Kind::Response => drop(self.responses.take(handle)),
+            Kind::Record => drop(self.records.take(handle)),
         }
     }
 
-    fn size(&self, what: &Held) -> usize {
-        match what.kind() {
-            Kind::Message => encoded_size(self.messages.get(what)),
-            Kind::Request => encoded_size(self.requests.get(what)),
-            Kind::Response => encoded_size(self.responses.get(what)),
-            Kind::Record => encoded_size(self.records.get(what)),
+    fn size(&self, handle: &ValueHandle) -> usize {
+        match handle.kind() {
+            Kind::Message => encoded_size(self.messages.get(handle)),
+            Kind::Request => encoded_size(self.requests.get(handle)),
+            Kind::Response => encoded_size(self.responses.get(handle)),
+            Kind::Record => encoded_size(self.records.get(handle)),
         }
     }
 
-    fn show(&self, what: &Held) -> &dyn Debug {
-        match what.kind() {
-            Kind::Message => self.messages.get(what),
-            Kind::Request => self.requests.get(what),
-            Kind::Response => self.responses.get(what),
-            Kind::Record => self.records.get(what),
+    fn show(&self, handle: &ValueHandle) -> &dyn Debug {
+        match handle.kind() {
+            Kind::Message => self.messages.get(handle),
+            Kind::Request => self.requests.get(handle),
+            Kind::Response => self.responses.get(handle),
+            Kind::Record => self.records.get(handle),
         }
     }
 }
 
 /// The size in postcard, the wire format of real nodes.
-fn encoded_size(what: &impl Serialize) -> usize {
-    postcard::experimental::serialized_size(what).expect("messages are serializable")
+fn encoded_size(value: &impl Serialize) -> usize {
+    postcard::experimental::serialized_size(value).expect("messages are serializable")
 }
 
-impl<M: Machine, S> Logs for Typed<M, S> {
-    fn encode(&self, record: &Held, synced: u64, bytes: &mut Vec<u8>) {
+impl<M: Machine, S> Logs for TypedNodes<M, S> {
+    fn encode(&self, record: &ValueHandle, synced: u64, bytes: &mut Vec<u8>) {
         wal::encode(self.records.get(record), synced, bytes).expect("records are plain data of bounded size");
     }
 
-    fn read_log(&mut self, bytes: &[u8]) -> Result<Recovered<Held>, Damage> {
+    fn read_log(&mut self, bytes: &[u8]) -> Result<Recovered<ValueHandle>, LogCorruption> {
         let Recovered { records, length, tail } = M::read_log(&self.config, bytes)?;
-        let records = records.into_iter().map(|record| self.records.hold(Kind::Record, record)).collect();
+        let records = records.into_iter().map(|record| self.records.insert(Kind::Record, record)).collect();
         Ok(Recovered { records, length, tail })
     }
 }
 
-impl<M: Machine, S: Service<M>> Fleet for Typed<M, S>
+impl<M: Machine, S: Service<M>> ErasedNodes for TypedNodes<M, S>
 where
     M::Response: Answer,
 {
@@ -208,18 +208,18 @@ where
     fn start(
         &mut self,
         node: NodeId,
-        log: &mut dyn ExactSizeIterator<Item = &Held>,
-        now: Reading,
+        log: &mut dyn ExactSizeIterator<Item = &ValueHandle>,
+        now: ClockReading,
         effects: &mut Vec<Effect>,
     ) {
         let recovered = log.map(|record| self.records.get(record).clone()).collect();
         if let Some(machine) = &mut self.nodes[usize::from(node.0)].machine {
             machine.step(machine::Input::Started { recovered }, now, &mut self.effects);
-            self.hand_on(node, effects);
+            self.erase_effects(node, effects);
         }
     }
 
-    fn step(&mut self, node: NodeId, input: Input, now: Reading, digest: &mut Digest, effects: &mut Vec<Effect>) {
+    fn step(&mut self, node: NodeId, input: Input, now: ClockReading, digest: &mut Digest, effects: &mut Vec<Effect>) {
         let Node { machine, timers, .. } = &mut self.nodes[usize::from(node.0)];
         let input = match input {
             Input::Message { from, message } => {
@@ -240,7 +240,7 @@ where
         };
         let Some(machine) = machine else { return };
         machine.step(input, now, &mut self.effects);
-        self.hand_on(node, effects);
+        self.erase_effects(node, effects);
     }
 
     fn end(&mut self, node: NodeId) {
@@ -258,13 +258,20 @@ where
         (tampering.forged, tampering.stalled)
     }
 
-    fn shows(&mut self, node: NodeId, from: NodeId, message: &Held, now: Reading, waited: bool) -> bool {
+    fn should_deliver(
+        &mut self,
+        node: NodeId,
+        from: NodeId,
+        message: &ValueHandle,
+        now: ClockReading,
+        waited: bool,
+    ) -> bool {
         let Node { machine, tampering, .. } = &mut self.nodes[usize::from(node.0)];
         let Some(machine) = machine else { return true };
-        tampering.shows_with(self.clone, machine, (from, self.messages.get(message)), now, waited)
+        tampering.should_deliver_with(self.clone, machine, (from, self.messages.get(message)), now, waited)
     }
 
-    fn status(&self, node: NodeId, now: Reading) -> Option<Status> {
+    fn status(&self, node: NodeId, now: ClockReading) -> Option<Status> {
         Some(self.nodes[usize::from(node.0)].machine.as_ref()?.status(now))
     }
 
@@ -275,28 +282,28 @@ where
         }
     }
 
-    fn request(&mut self, process: Process, sequence: u64, op: &Op) -> Option<Held> {
+    fn request(&mut self, process: Process, sequence: u64, op: &Op) -> Option<ValueHandle> {
         let request = self.service.request(process, sequence, op)?;
-        Some(self.requests.hold(Kind::Request, request))
+        Some(self.requests.insert(Kind::Request, request))
     }
 
-    fn answered(&self, response: &Held, digest: &mut Digest) -> Disposition {
+    fn disposition(&self, response: &ValueHandle, digest: &mut Digest) -> Disposition {
         let response = self.responses.get(response);
         response.hash(digest);
         response.disposition()
     }
 
-    fn completion(&mut self, op: &Op, outcome: Outcome<Held>) -> Done {
-        let mut answer = |held| self.responses.take(held);
+    fn completion(&mut self, op: &Op, outcome: Outcome<ValueHandle>) -> Done {
+        let mut answer = |handle| self.responses.take(handle);
         let outcome = match outcome {
-            Outcome::Ok { answer: held, node } => Outcome::Ok { answer: answer(held), node },
-            Outcome::Failed { answer: held } => Outcome::Failed { answer: held.map(answer) },
-            Outcome::Unknown { answer: held } => Outcome::Unknown { answer: held.map(answer) },
+            Outcome::Ok { answer: handle, node } => Outcome::Ok { answer: answer(handle), node },
+            Outcome::Failed { answer: handle } => Outcome::Failed { answer: handle.map(answer) },
+            Outcome::Unknown { answer: handle } => Outcome::Unknown { answer: handle.map(answer) },
         };
         self.service.completion(op, outcome)
     }
 
-    fn policy(&self) -> Policy {
+    fn policy(&self) -> RetryPolicy {
         self.service.policy()
     }
 
@@ -318,7 +325,7 @@ enum Kind {
     Record,
 }
 
-impl Held {
+impl ValueHandle {
     fn kind(&self) -> Kind {
         match self.0 & 3 {
             0 => Kind::Message,
@@ -328,7 +335,7 @@ impl Held {
         }
     }
 
-    fn place(&self) -> usize {
+    fn index(&self) -> usize {
         (self.0 >> 2) as usize
     }
 }
@@ -336,85 +343,85 @@ impl Held {
 /// A slab allocator that reuses the most recently freed index first.
 #[derive(Debug)]
 struct Slab<T> {
-    places: Vec<Option<T>>,
+    entries: Vec<Option<T>>,
     free: Vec<u32>,
 }
 
 impl<T> Default for Slab<T> {
     fn default() -> Self {
-        Slab { places: Vec::new(), free: Vec::new() }
+        Slab { entries: Vec::new(), free: Vec::new() }
     }
 }
 
 impl<T> Slab<T> {
     fn len(&self) -> usize {
-        self.places.len() - self.free.len()
+        self.entries.len() - self.free.len()
     }
 
     fn clear(&mut self) {
-        self.places.clear();
+        self.entries.clear();
         self.free.clear();
     }
 
     #[inline]
-    fn put(&mut self, thing: T) -> u32 {
-        let Some(place) = self.free.pop() else {
-            assert!(self.places.len() < 1 << 30, "too many stored values");
-            self.places.push(Some(thing));
-            return self.places.len() as u32 - 1;
+    fn put(&mut self, value: T) -> u32 {
+        let Some(index) = self.free.pop() else {
+            assert!(self.entries.len() < 1 << 30, "too many stored values");
+            self.entries.push(Some(value));
+            return self.entries.len() as u32 - 1;
         };
         // The entry was empty. Forgetting it avoids a drop check for every message.
-        std::mem::forget(self.places[place as usize].replace(thing));
-        place
+        std::mem::forget(self.entries[index as usize].replace(value));
+        index
     }
 
     #[inline]
-    fn hold(&mut self, kind: Kind, thing: T) -> Held {
-        Held(self.put(thing) << 2 | kind as u32)
+    fn insert(&mut self, kind: Kind, value: T) -> ValueHandle {
+        ValueHandle(self.put(value) << 2 | kind as u32)
     }
 
     #[inline]
-    fn get(&self, held: &Held) -> &T {
-        self.places[held.place()].as_ref().expect(HELD)
+    fn get(&self, handle: &ValueHandle) -> &T {
+        self.entries[handle.index()].as_ref().expect(DANGLING_HANDLE)
     }
 
     #[inline]
-    fn take(&mut self, held: Held) -> T {
-        let place = held.place();
-        self.free.push(place as u32);
-        self.places[place].take().expect(HELD)
+    fn take(&mut self, handle: ValueHandle) -> T {
+        let index = handle.index();
+        self.free.push(index as u32);
+        self.entries[index].take().expect(DANGLING_HANDLE)
     }
 }
 
 impl<T: Clone> Slab<T> {
-    fn copy(&mut self, held: &Held) -> Held {
-        let thing = self.get(held).clone();
-        self.hold(held.kind(), thing)
+    fn copy(&mut self, handle: &ValueHandle) -> ValueHandle {
+        let value = self.get(handle).clone();
+        self.insert(handle.kind(), value)
     }
 }
 
 /// The panic message for a dangling handle.
-const HELD: &str = "a handle is valid until it is freed";
+const DANGLING_HANDLE: &str = "a handle is valid until it is freed";
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn places_are_used_again() {
+    fn reuses_freed_indices() {
         let mut slab = Slab::default();
-        let [a, b] = ["a", "b"].map(|thing| slab.hold(Kind::Response, thing));
+        let [a, b] = ["a", "b"].map(|value| slab.insert(Kind::Response, value));
         assert!(matches!(a.kind(), Kind::Response) && a != b);
-        let place = a.place();
+        let index = a.index();
         assert_eq!((slab.take(a), slab.len()), ("a", 1));
         let c = slab.copy(&b);
-        assert_eq!((c.place(), *slab.get(&c), slab.len()), (place, "b", 2));
+        assert_eq!((c.index(), *slab.get(&c), slab.len()), (index, "b", 2));
         slab.clear();
         assert_eq!(slab.len(), 0);
     }
 
     #[test]
-    fn a_timer_that_is_set_anew_keeps_its_number() {
+    fn reset_timer_keeps_its_number() {
         let mut timers = Vec::new();
         assert_eq!(["x", "y", "x"].map(|timer| number(&mut timers, timer)), [0, 1, 0]);
         timers[0] = None;

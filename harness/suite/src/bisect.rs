@@ -14,7 +14,7 @@ use duress_engine::{Engine, Failure, RunDir, files};
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::children::{Running, output, stop_on_signal};
+use crate::children::{RunningChildren, output, stop_on_signal};
 use crate::file::Suite;
 
 /// The settings of a bisection.
@@ -44,14 +44,14 @@ pub struct Bisection {
     /// The number of skipped commits before `bad` that could also be the first bad one.
     pub unsure: usize,
     /// The commits that were tested, in order.
-    pub tried: Vec<Tried>,
+    pub tested: Vec<TestedCommit>,
 }
 
 /// The suite's result at one commit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
-pub enum Came {
+pub enum CommitResult {
     /// Every entry had the expected result.
     Good,
     /// An entry had an unexpected result.
@@ -63,13 +63,13 @@ pub enum Came {
 /// A tested commit.
 #[derive(Clone, Debug, Serialize)]
 #[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
-pub struct Tried {
+pub struct TestedCommit {
     /// The commit's hash.
     pub commit: String,
     /// The commit's subject line.
     pub subject: String,
     /// The suite's result at this commit.
-    pub came: Came,
+    pub came: CommitResult,
     /// The reason for that result.
     pub words: String,
 }
@@ -81,7 +81,7 @@ pub fn bisect(
     good: &str,
     bad: &str,
     options: &Options<'_>,
-    on_commit: &dyn Fn(&Tried),
+    on_commit: &dyn Fn(&TestedCommit),
 ) -> Result<Bisection, Failure> {
     let file = options.file.canonicalize().map_err(|e| Failure::Usage(format!("{}: {e}", options.file.display())))?;
     let folder = file.parent().unwrap_or(Path::new("/"));
@@ -89,18 +89,18 @@ pub fn bisect(
     let commit = |name: &str| git(&root, &["rev-parse", "--verify", "--end-of-options", &format!("{name}^{{commit}}")]);
     let (good, mut bad) = (commit(good)?, commit(bad)?);
     let directory = RunDir::create(engine, options.out, &format!("{}-bisect", suite.name))?;
-    let bench = Bench::new(engine, options, suite, &root, &file, &directory)?;
-    let mut tried = Vec::new();
-    let mut come = |commit: &str| -> Result<Came, Failure> {
-        let one = bench.try_out(commit)?;
-        on_commit(&one);
-        let came = one.came;
-        tried.push(one);
-        Ok(came)
+    let worktree = Worktree::new(engine, options, suite, &root, &file, &directory)?;
+    let mut tested = Vec::new();
+    let mut test = |commit: &str| -> Result<CommitResult, Failure> {
+        let entry = worktree.test_commit(commit)?;
+        on_commit(&entry);
+        let result = entry.came;
+        tested.push(entry);
+        Ok(result)
     };
-    for (commit, claim, came) in [(&good, "GOOD", Came::Good), (&bad, "BAD", Came::Bad)] {
-        let found = come(commit)?;
-        if found != came {
+    for (commit, claim, result) in [(&good, "GOOD", CommitResult::Good), (&bad, "BAD", CommitResult::Bad)] {
+        let found = test(commit)?;
+        if found != result {
             let found = format!("{found:?}").to_lowercase();
             return Err(Failure::Usage(format!(
                 "{claim} ({commit:.10}) came out {found}: there is nothing to look for"
@@ -117,43 +117,43 @@ pub fn bisect(
         let left = between.lines().filter_map(|line| line.split(' ').next()).filter(|commit| *commit != bad);
         let left: Vec<String> = left.map(str::to_owned).collect();
         let Some(next) = left.iter().find(|commit| !skipped.contains(*commit)) else { break left.len() };
-        match come(next)? {
-            Came::Good => goods.push(next.clone()),
-            Came::Bad => bad = next.clone(),
-            Came::Skipped => drop(skipped.insert(next.clone())),
+        match test(next)? {
+            CommitResult::Good => goods.push(next.clone()),
+            CommitResult::Bad => bad = next.clone(),
+            CommitResult::Skipped => drop(skipped.insert(next.clone())),
         }
     };
-    let [subject, date] = ["%s", "%cs"].map(|what| git(&root, &["show", "-s", &format!("--format={what}"), &bad]));
-    Ok(Bisection { good, bad, subject: subject?, date: date?, unsure, tried })
+    let [subject, date] = ["%s", "%cs"].map(|field| git(&root, &["show", "-s", &format!("--format={field}"), &bad]));
+    Ok(Bisection { good, bad, subject: subject?, date: date?, unsure, tested })
 }
 
 /// Runs git in `folder` and returns its output.
-fn git(folder: &Path, words: &[&str]) -> Result<String, Failure> {
-    let asked = Command::new("git").arg("-C").arg(folder).args(words).stdin(Stdio::null()).output();
-    let answer = asked.map_err(|e| Failure::infrastructure("can't ask git", e))?;
-    if !answer.status.success() {
-        let said = String::from_utf8_lossy(&answer.stderr);
-        return Err(Failure::Usage(format!("git {}: {}", words.join(" "), said.trim())));
+fn git(folder: &Path, args: &[&str]) -> Result<String, Failure> {
+    let spawned = Command::new("git").arg("-C").arg(folder).args(args).stdin(Stdio::null()).output();
+    let finished = spawned.map_err(|e| Failure::infrastructure("can't ask git", e))?;
+    if !finished.status.success() {
+        let stderr = String::from_utf8_lossy(&finished.stderr);
+        return Err(Failure::Usage(format!("git {}: {}", args.join(" "), stderr.trim())));
     }
-    Ok(String::from_utf8_lossy(&answer.stdout).trim().to_owned())
+    Ok(String::from_utf8_lossy(&finished.stdout).trim().to_owned())
 }
 
 /// The worktree in which commits are tested. Removed on drop.
-struct Bench<'a> {
+struct Worktree<'a> {
     engine: &'a Engine,
     options: &'a Options<'a>,
     root: &'a Path,
     tree: PathBuf,
     /// The source and destination of each file that is copied over every checkout.
-    kept: Vec<(PathBuf, PathBuf)>,
+    overlay: Vec<(PathBuf, PathBuf)>,
     log: PathBuf,
     /// The directory for stored runs.
     out: PathBuf,
     stop: Arc<AtomicBool>,
-    running: Arc<Running>,
+    running: Arc<RunningChildren>,
 }
 
-impl<'a> Bench<'a> {
+impl<'a> Worktree<'a> {
     fn new(
         engine: &'a Engine,
         options: &'a Options<'a>,
@@ -161,75 +161,85 @@ impl<'a> Bench<'a> {
         root: &'a Path,
         file: &Path,
         directory: &RunDir,
-    ) -> Result<Bench<'a>, Failure> {
+    ) -> Result<Worktree<'a>, Failure> {
         let tree = directory.path().join("tree");
-        let mut kept = Vec::new();
+        let mut overlay = Vec::new();
         for file in std::iter::once(file).chain(suite.entries.iter().map(|entry| entry.scenario.as_path())) {
             let file = file.canonicalize().map_err(|e| Failure::Usage(format!("{}: {e}", file.display())))?;
             let Ok(inside) = file.strip_prefix(root) else {
                 return Err(Failure::Usage(format!("{} is not in the repository {}", file.display(), root.display())));
             };
-            kept.push((file.clone(), tree.join(inside)));
+            overlay.push((file.clone(), tree.join(inside)));
         }
-        let (stop, running) = (Arc::new(AtomicBool::new(false)), Arc::<Running>::default());
+        let (stop, running) = (Arc::new(AtomicBool::new(false)), Arc::<RunningChildren>::default());
         stop_on_signal(&stop, &running)?;
         git(root, &["worktree", "add", "--quiet", "--detach", &tree.to_string_lossy()])?;
         let out = directory.path().join("runs");
-        Ok(Bench { engine, options, root, tree, kept, log: directory.path().join("build.log"), out, stop, running })
+        Ok(Worktree {
+            engine,
+            options,
+            root,
+            tree,
+            overlay,
+            log: directory.path().join("build.log"),
+            out,
+            stop,
+            running,
+        })
     }
 
-    fn try_out(&self, commit: &str) -> Result<Tried, Failure> {
+    fn test_commit(&self, commit: &str) -> Result<TestedCommit, Failure> {
         git(&self.tree, &["checkout", "--quiet", "--force", "--detach", commit])?;
         let failed = |e| Failure::infrastructure("can't prepare the work tree", e);
-        for (from, to) in &self.kept {
+        for (from, to) in &self.overlay {
             to.parent().map_or(Ok(()), std::fs::create_dir_all).map_err(failed)?;
             // The commit may have a symbolic link here.
             std::fs::read(from).and_then(|bytes| files::replace(to, &bytes)).map_err(failed)?;
         }
-        let (came, words) = match self.is_built().map_err(failed)? {
-            true => self.judge().map_err(failed)?,
-            false => (Came::Skipped, format!("it can't be built: {}", self.log.display())),
+        let (result, reason) = match self.build_commit().map_err(failed)? {
+            true => self.run_suite().map_err(failed)?,
+            false => (CommitResult::Skipped, format!("it can't be built: {}", self.log.display())),
         };
         if self.stop.load(Ordering::SeqCst) {
             return Err(Failure::Interrupted("before the commit was found".into()));
         }
         let subject = git(self.root, &["show", "-s", "--format=%s", commit])?;
-        Ok(Tried { commit: commit.into(), subject, came, words })
+        Ok(TestedCommit { commit: commit.into(), subject, came: result, words: reason })
     }
 
-    fn is_built(&self) -> std::io::Result<bool> {
-        let [program, words @ ..] = self.options.build else { return Ok(true) };
+    fn build_commit(&self) -> std::io::Result<bool> {
+        let [program, args @ ..] = self.options.build else { return Ok(true) };
         let log = File::options().create(true).append(true).open(&self.log)?;
         let mut command = Command::new(program);
-        command.args(words).stdout(log.try_clone()?).stderr(log);
+        command.args(args).stdout(log.try_clone()?).stderr(log);
         Ok(output(command.current_dir(&self.tree).stdin(Stdio::null()), &self.running)?.status.success())
     }
 
     /// Runs the suite in the worktree, and returns the result with its reason.
-    fn judge(&self) -> std::io::Result<(Came, String)> {
+    fn run_suite(&self) -> std::io::Result<(CommitResult, String)> {
         let mut command = Command::new(std::env::current_exe()?);
-        command.arg("suite").arg(&self.kept[0].1).arg("--json").arg("--out").arg(&self.out);
+        command.arg("suite").arg(&self.overlay[0].1).arg("--json").arg("--out").arg(&self.out);
         let jobs = self.options.jobs.map(|jobs| jobs.to_string());
         for (flag, value) in [("--time", &self.options.time), ("--jobs", &jobs)] {
             command.args(value.iter().flat_map(|value| [flag, value]));
         }
         command.env_remove("GITHUB_ACTIONS").stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        let told = output(command.current_dir(&self.tree), &self.running)?;
-        let said: Value = serde_json::from_slice(&told.stdout).unwrap_or_default();
-        let (came, verdict) = match said["verdict"].as_str() {
-            Some("valid") => (Came::Good, "valid"),
-            Some("invalid") => (Came::Bad, "invalid"),
-            _ => (Came::Skipped, "unknown"),
+        let finished = output(command.current_dir(&self.tree), &self.running)?;
+        let report: Value = serde_json::from_slice(&finished.stdout).unwrap_or_default();
+        let (result, verdict) = match report["verdict"].as_str() {
+            Some("valid") => (CommitResult::Good, "valid"),
+            Some("invalid") => (CommitResult::Bad, "invalid"),
+            _ => (CommitResult::Skipped, "unknown"),
         };
-        let entries = said["entries"].as_array().into_iter().flatten();
+        let entries = report["entries"].as_array().into_iter().flatten();
         let worst = entries
             .filter(|entry| entry["verdict"] == verdict)
             .find_map(|entry| Some(format!("{}: {}", entry["name"].as_str()?, entry["words"].as_str()?)));
-        Ok((came, worst.unwrap_or_else(|| String::from_utf8_lossy(&told.stderr).trim().to_owned())))
+        Ok((result, worst.unwrap_or_else(|| String::from_utf8_lossy(&finished.stderr).trim().to_owned())))
     }
 }
 
-impl Drop for Bench<'_> {
+impl Drop for Worktree<'_> {
     fn drop(&mut self) {
         if let Err(error) = git(self.root, &["worktree", "remove", "--force", &self.tree.to_string_lossy()]) {
             self.engine.warn(&format!("the work tree stays: {error}"));

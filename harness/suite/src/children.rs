@@ -12,10 +12,10 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::{getpid, getppid};
 
 /// The running children, tracked so that they can be interrupted.
-pub(crate) type Running = Mutex<Vec<nix::unistd::Pid>>;
+pub(crate) type RunningChildren = Mutex<Vec<nix::unistd::Pid>>;
 
 /// Runs a command to completion, tracking it in `running`.
-pub(crate) fn output(command: &mut Command, running: &Running) -> std::io::Result<Output> {
+pub(crate) fn output(command: &mut Command, running: &RunningChildren) -> std::io::Result<Output> {
     die_with_this_thread(command);
     let child = command.spawn()?;
     let pid = nix::unistd::Pid::from_raw(child.id() as i32);
@@ -43,15 +43,15 @@ fn die_with_this_thread(command: &mut Command) {
 }
 
 /// On Ctrl-C, stops the active runs gracefully and prevents new ones from starting.
-pub(crate) fn stop_on_signal(stop: &Arc<AtomicBool>, running: &Arc<Running>) -> Result<(), Failure> {
+pub(crate) fn stop_on_signal(stop: &Arc<AtomicBool>, running: &Arc<RunningChildren>) -> Result<(), Failure> {
     let (stop, running) = (stop.clone(), running.clone());
     signals::watch(move |_| {
         stop.store(true, Ordering::SeqCst);
-        end(&running);
+        interrupt_all(&running);
     })
 }
 
-pub(crate) fn end(running: &Running) {
+pub(crate) fn interrupt_all(running: &RunningChildren) {
     for pid in running.lock().unwrap_or_else(PoisonError::into_inner).iter() {
         let _ = kill(*pid, Signal::SIGINT);
     }

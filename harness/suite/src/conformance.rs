@@ -7,22 +7,22 @@ use std::path::{Path, PathBuf};
 use duress_checker_api::Verdict;
 use duress_core::history::{Completion, Event, EventKind, Function, Phase, Process, Stage, Value, jsonl};
 use duress_deploy_api::Backend;
-use duress_engine::script::{Line, Script, ending};
-use duress_engine::{Engine, Failure, Judged, RunDir, SIM, assemble, check, files, real, simulation};
+use duress_engine::script::{Script, ScriptLine, describe_completion};
+use duress_engine::{Engine, Failure, RunDir, RunResults, SIM, assemble, check, files, real, simulation};
 use duress_hunt::Case;
 
 /// The result of a script on one backend or in the simulator.
-pub struct Played {
+pub struct ScriptRun {
     /// The name of the backend or the simulator.
     pub world: &'static str,
     /// The run directory.
     pub directory: PathBuf,
     /// The last completion of each script line. `None` if its operation was never invoked or never completed.
-    endings: Vec<Option<Completion>>,
+    completions: Vec<Option<Completion>>,
     /// The checkers that found the run invalid.
-    broken: Vec<String>,
+    failed_checkers: Vec<String>,
     /// Descriptions of the faults that could not be verified.
-    unproven: Vec<String>,
+    unverified: Vec<String>,
 }
 
 fn directory(engine: &Engine, file: &Path, script: &Script, out: &Path, world: &str) -> Result<RunDir, Failure> {
@@ -33,79 +33,86 @@ fn directory(engine: &Engine, file: &Path, script: &Script, out: &Path, world: &
 }
 
 /// Plays the script of `file` in the simulator, and stores the run under `out`.
-pub fn in_sim(engine: &Engine, file: &Path, script: &Script, out: &Path) -> Result<Played, Failure> {
-    assemble::can_be_simulated(engine, &script.scenario)?;
+pub fn run_simulated(engine: &Engine, file: &Path, script: &Script, out: &Path) -> Result<ScriptRun, Failure> {
+    assemble::require_simulatable(engine, &script.scenario)?;
     let directory = directory(engine, file, script, out, SIM)?;
     let mut generator = script.generator();
-    let run = simulation::scripted(engine, &Case::of(&script.scenario), generator.as_mut());
-    simulation::keep(&run, &directory)?;
-    let judged = check::judge(engine, &directory, &script.scenario)?;
-    Ok(played(SIM, script, &directory, &run.events, &judged))
+    let run = simulation::scripted(engine, &Case::from_scenario(&script.scenario), generator.as_mut());
+    simulation::store(&run, &directory)?;
+    let checked = check::check_and_store(engine, &directory, &script.scenario)?;
+    Ok(script_run(SIM, script, &directory, &run.events, &checked))
 }
 
 /// Plays the script of `file` on a backend, and stores the run under `out`.
-pub fn in_reality(
+pub fn run_on_backend(
     engine: &Engine,
     backend: &dyn Backend,
     file: &Path,
     script: &Script,
     out: &Path,
-) -> Result<Played, Failure> {
+) -> Result<ScriptRun, Failure> {
     let directory = directory(engine, file, script, out, backend.name())?;
     // The controller inside the sandbox reads the script from this copy.
     files::write(&directory.script(), &files::read(file)?)?;
-    let judged = real::carry_out(engine, backend, &directory, &script.scenario, real::How::QUIET, |_| {})?;
-    if judged.interrupted {
+    let checked = real::execute(engine, backend, &directory, &script.scenario, real::LaunchOptions::QUIET, |_| {})?;
+    if checked.interrupted {
         return Err(Failure::Interrupted(format!("interrupted while {} was played: nothing follows", file.display())));
     }
     let failed = |e: &dyn std::fmt::Display| Failure::infrastructure("can't read the history back", e);
     let history = std::fs::File::open(directory.history()).map_err(|e| failed(&e))?;
     let stored = jsonl::read(std::io::BufReader::new(history)).map_err(|e| failed(&e))?;
-    Ok(played(backend.name(), script, &directory, &stored.events, &judged))
+    Ok(script_run(backend.name(), script, &directory, &stored.events, &checked))
 }
 
-fn played(world: &'static str, script: &Script, directory: &RunDir, events: &[Event], judged: &Judged) -> Played {
-    let invalid = judged.results.reports.iter().filter(|report| report.verdict == Verdict::Invalid);
-    Played {
+fn script_run(
+    world: &'static str,
+    script: &Script,
+    directory: &RunDir,
+    events: &[Event],
+    checked: &RunResults,
+) -> ScriptRun {
+    let invalid = checked.results.reports.iter().filter(|report| report.verdict == Verdict::Invalid);
+    ScriptRun {
         world,
         directory: directory.path().to_path_buf(),
-        endings: endings(script, events),
-        broken: invalid.map(|report| report.checker.to_string()).collect(),
-        unproven: unproven(events),
+        completions: completions(script, events),
+        failed_checkers: invalid.map(|report| report.checker.to_string()).collect(),
+        unverified: unverified(events),
     }
 }
 
 /// The last completion of each script line. Operations are matched to lines by client host, node and order.
-fn endings(script: &Script, events: &[Event]) -> Vec<Option<Completion>> {
-    let mut endings = vec![None; script.lines.len()];
+fn completions(script: &Script, events: &[Event]) -> Vec<Option<Completion>> {
+    let mut completions = vec![None; script.lines.len()];
     let hosts = (script.scenario.client_names(), script.scenario.node_names());
-    let mut asked: BTreeMap<Process, usize> = BTreeMap::new();
-    let mut over = vec![false; script.lines.len()];
+    let mut in_flight: BTreeMap<Process, usize> = BTreeMap::new();
+    let mut finished = vec![false; script.lines.len()];
     let mut main = false;
     for event in events {
         match &event.kind {
             EventKind::Phase { phase } => main = *phase == Phase::Main,
             EventKind::Invoke(invocation) if main => {
                 let Some(client) = &invocation.client else { continue };
-                let by = |line: &Line| hosts.0[line.client] == client.host && hosts.1[line.node] == client.node;
-                let present = (0..endings.len()).find(|at| !over[*at] && by(&script.lines[*at]));
-                if let Some(present) = present.filter(|_| !invocation.op.is_probe()) {
-                    asked.insert(invocation.process, present);
+                let matches_client =
+                    |line: &ScriptLine| hosts.0[line.client] == client.host && hosts.1[line.node] == client.node;
+                let current = (0..completions.len()).find(|at| !finished[*at] && matches_client(&script.lines[*at]));
+                if let Some(current) = current.filter(|_| !invocation.op.is_probe()) {
+                    in_flight.insert(invocation.process, current);
                 }
             }
             EventKind::Complete(completion) => {
-                if let Some(at) = asked.remove(&completion.process) {
-                    over[at] = script.lines[at].is_over(completion);
-                    endings[at] = Some(completion.clone());
+                if let Some(at) = in_flight.remove(&completion.process) {
+                    finished[at] = script.lines[at].is_finished(completion);
+                    completions[at] = Some(completion.clone());
                 }
             }
             _ => {}
         }
     }
-    endings
+    completions
 }
 
-fn unproven(events: &[Event]) -> Vec<String> {
+fn unverified(events: &[Event]) -> Vec<String> {
     let evidence = events.iter().filter_map(|event| match &event.kind {
         EventKind::Evidence(evidence) if !evidence.proven => Some(evidence),
         _ => None,
@@ -119,47 +126,56 @@ fn unproven(events: &[Event]) -> Vec<String> {
 }
 
 /// Describes each unmet expectation, and each line with a single expected result on which the two runs differ.
-pub fn wrong(script: &Script, played: &[Played]) -> Vec<String> {
-    let mut wrong = Vec::new();
-    let ended = |completion: &Option<Completion>| completion.as_ref().map_or_else(|| "never ended".into(), ending);
+pub fn mismatches(script: &Script, runs: &[ScriptRun]) -> Vec<String> {
+    let mut mismatches = Vec::new();
+    let ended =
+        |completion: &Option<Completion>| completion.as_ref().map_or_else(|| "never ended".into(), describe_completion);
     for (at, line) in script.lines.iter().enumerate() {
-        for world in played {
-            let ending = &world.endings[at];
+        for run in runs {
+            let ending = &run.completions[at];
             if !ending.as_ref().is_some_and(|ending| line.expects(ending)) {
-                wrong.push(format!("{}   but in {}: {}", line.text, world.world, ended(ending)));
+                mismatches.push(format!("{}   but in {}: {}", line.text, run.world, ended(ending)));
             }
         }
-        if let [one, other] = played
-            && let (Some(one), Some(other)) = (&one.endings[at], &other.endings[at])
+        if let [one, other] = runs
+            && let (Some(one), Some(other)) = (&one.completions[at], &other.completions[at])
             && line.is_certain()
-            && !alike(one, other)
+            && !is_equivalent(one, other)
         {
-            wrong.push(format!("{}   differs: {} or {}", line.text, ending(one), ending(other)));
+            mismatches.push(format!(
+                "{}   differs: {} or {}",
+                line.text,
+                describe_completion(one),
+                describe_completion(other)
+            ));
         }
     }
-    for world in played {
+    for run in runs {
         // A trailing `?`, as in `split-brain?`, marks a violation as optional.
-        let may = |name: &String| script.broken.iter().any(|one| one.strip_suffix('?') == Some(name));
-        let mut expected: Vec<String> = script.broken.iter().filter(|name| !name.ends_with('?')).cloned().collect();
-        let mut broken: Vec<String> = world.broken.iter().filter(|name| !may(name)).cloned().collect();
+        let is_optional =
+            |name: &String| script.expected_violations.iter().any(|one| one.strip_suffix('?') == Some(name));
+        let mut expected: Vec<String> =
+            script.expected_violations.iter().filter(|name| !name.ends_with('?')).cloned().collect();
+        let mut failed_checkers: Vec<String> =
+            run.failed_checkers.iter().filter(|name| !is_optional(name)).cloned().collect();
         expected.sort();
-        broken.sort();
-        if expected != broken {
+        failed_checkers.sort();
+        if expected != failed_checkers {
             let named = |names: &[String]| if names.is_empty() { "nothing".to_owned() } else { names.join(", ") };
-            wrong.push(format!("{}: invalid is {}, not {}", world.world, named(&broken), named(&expected)));
+            mismatches.push(format!("{}: invalid is {}, not {}", run.world, named(&failed_checkers), named(&expected)));
         }
-        wrong.extend(world.unproven.iter().map(|what| format!("{}: {what}", world.world)));
+        mismatches.extend(run.unverified.iter().map(|description| format!("{}: {description}", run.world)));
     }
-    wrong
+    mismatches
 }
 
 /// Whether two completions have the same outcome and result. The replying node and the error are ignored: they come
 /// from the last attempt, which can depend on microseconds of timing. Fencing tokens are ignored too, since they only
 /// need to increase.
-fn alike(one: &Completion, other: &Completion) -> bool {
-    let given = |completion: &Completion| match &completion.op.f {
+fn is_equivalent(one: &Completion, other: &Completion) -> bool {
+    let comparable_result = |completion: &Completion| match &completion.op.f {
         Function::Acquire => Value::Nil,
         _ => completion.result.clone(),
     };
-    (one.outcome, given(one)) == (other.outcome, given(other))
+    (one.outcome, comparable_result(one)) == (other.outcome, comparable_result(other))
 }

@@ -9,7 +9,7 @@ use serde::Deserialize;
 use serde_yaml::Value;
 
 /// Maximum number of entries in a suite.
-const MOST: usize = 10_000;
+const MAX_ENTRIES: usize = 10_000;
 
 /// A parsed suite.
 #[derive(Debug)]
@@ -42,28 +42,30 @@ impl Entry {
     /// The entry's scenario with its overrides. Fails if the entry cannot run or expects an impossible result, so that
     /// a suite reports that before it starts.
     pub(crate) fn resolve(&self, engine: &Engine) -> Result<Scenario, Failure> {
-        let wrong = |what: String| Failure::Usage(format!("{}: {what}", self.name));
+        let invalid = |message: String| Failure::Usage(format!("{}: {message}", self.name));
         if let (Some(_), Some(world)) = (&self.hunt, self.world.as_deref().filter(|world| *world != SIM)) {
-            return Err(wrong(format!("a hunt runs in the simulator, not in `world: {world}`; remove one of the two")));
+            return Err(invalid(format!(
+                "a hunt runs in the simulator, not in `world: {world}`; remove one of the two"
+            )));
         }
         let time = self.time.iter().map(|time| format!("time={time}"));
         let changes = self.set.iter().cloned().chain(time).map(|change| Override::set(&change));
-        let changes: Vec<_> = changes.collect::<Result<_, _>>().map_err(|e| wrong(e.to_string()))?;
+        let changes: Vec<_> = changes.collect::<Result<_, _>>().map_err(|e| invalid(e.to_string()))?;
         let (bytes, name) = (files::read(&self.scenario)?, self.scenario.display().to_string());
-        let scenario =
-            Scenario::parse_bytes(&bytes, &name, &changes, &engine.definitions()).map_err(|e| wrong(e.to_string()))?;
-        let Expect::Invalid(Some(judge)) = &self.expect else { return Ok(scenario) };
-        let judges = assemble::checkers(engine, &scenario, None);
-        let judges: Vec<&str> = judges.iter().map(|judge| judge.name()).chain(OTHERS).collect();
-        match judges.contains(&&**judge) {
+        let scenario = Scenario::parse_bytes(&bytes, &name, &changes, &engine.definitions())
+            .map_err(|e| invalid(e.to_string()))?;
+        let Expect::Invalid(Some(checker)) = &self.expect else { return Ok(scenario) };
+        let checkers = assemble::checkers(engine, &scenario, None);
+        let checkers: Vec<&str> = checkers.iter().map(|checker| checker.name()).chain(EXTRA_PROPERTIES).collect();
+        match checkers.contains(&&**checker) {
             true => Ok(scenario),
-            false => Err(wrong(format!("no judge of it is called {judge}; there are {}", judges.join(", ")))),
+            false => Err(invalid(format!("no judge of it is called {checker}; there are {}", checkers.join(", ")))),
         }
     }
 }
 
 /// Properties that can be violated in addition to those of the scenario's checkers.
-const OTHERS: [&str; 5] = ["log-patterns", "unavailable", "convergence", "panic", "limit"];
+const EXTRA_PROPERTIES: [&str; 5] = ["log-patterns", "unavailable", "convergence", "panic", "limit"];
 
 /// The expected result of an entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -102,10 +104,10 @@ struct RawEntry {
 /// Reads a suite. Scenario paths are relative to the suite's folder.
 pub fn read(file: &Path) -> Result<Suite, Failure> {
     let bytes = files::read(file)?;
-    let wrong = |what: String| Failure::Usage(format!("{}: {what}", file.display()));
-    let raw: RawSuite = duress_yaml::from_slice(&bytes).map_err(|e| wrong(e.to_string()))?;
-    if raw.runs.is_empty() || raw.runs.len() > MOST {
-        return Err(wrong(format!("`runs` must have from 1 to {MOST} entries")));
+    let invalid = |message: String| Failure::Usage(format!("{}: {message}", file.display()));
+    let raw: RawSuite = duress_yaml::from_slice(&bytes).map_err(|e| invalid(e.to_string()))?;
+    if raw.runs.is_empty() || raw.runs.len() > MAX_ENTRIES {
+        return Err(invalid(format!("`runs` must have from 1 to {MAX_ENTRIES} entries")));
     }
     let folder = file.parent().unwrap_or(Path::new(""));
     let stem = |path: &Path| path.file_stem().map_or_else(String::new, |stem| stem.to_string_lossy().into_owned());
@@ -113,18 +115,18 @@ pub fn read(file: &Path) -> Result<Suite, Failure> {
     let mut entries = Vec::new();
     for (at, raw) in raw.runs.into_iter().enumerate() {
         let name = raw.name.unwrap_or_else(|| stem(&raw.scenario));
-        let wrong = |what: String| wrong(format!("runs[{at}] ({name}): {what}"));
+        let invalid = |message: String| invalid(format!("runs[{at}] ({name}): {message}"));
         if !names.insert(name.clone()) {
-            return Err(wrong("another entry has this name, too; give it a `name` of its own".into()));
+            return Err(invalid("another entry has this name, too; give it a `name` of its own".into()));
         }
         let scenario = folder.join(&raw.scenario);
         if !scenario.is_file() {
-            return Err(wrong(format!("there is no file {}", scenario.display())));
+            return Err(invalid(format!("there is no file {}", scenario.display())));
         }
-        let set = raw.set.iter().map(|(key, value)| Ok(format!("{key}={}", plain(value)?)));
+        let set = raw.set.iter().map(|(key, value)| Ok(format!("{key}={}", scalar_text(value)?)));
         entries.push(Entry {
-            expect: expect(&raw.expect).map_err(wrong)?,
-            set: set.collect::<Result<_, String>>().map_err(wrong)?,
+            expect: expect(&raw.expect).map_err(invalid)?,
+            set: set.collect::<Result<_, String>>().map_err(invalid)?,
             scenario,
             name,
             world: raw.world,
@@ -136,7 +138,7 @@ pub fn read(file: &Path) -> Result<Suite, Failure> {
     Ok(Suite { name: raw.name.unwrap_or_else(|| stem(file)), retries: raw.retries.unwrap_or(2), entries })
 }
 
-fn plain(value: &Value) -> Result<String, String> {
+fn scalar_text(value: &Value) -> Result<String, String> {
     match value {
         Value::String(text) => Ok(text.clone()),
         Value::Bool(flag) => Ok(flag.to_string()),
@@ -148,23 +150,23 @@ fn plain(value: &Value) -> Result<String, String> {
 /// Parses `valid`, `invalid`, `invalid: CHECKER`, or `known: ISSUE until YYYY-MM-DD`.
 fn expect(value: &Value) -> Result<Expect, String> {
     const FORMS: &str = "`expect` is valid, invalid, {invalid: JUDGE} or {known: ISSUE until YYYY-MM-DD}";
-    let (word, more) = match value {
+    let (word, argument) = match value {
         Value::Null => return Ok(Expect::Valid),
         Value::String(text) => match text.split_once(':') {
-            Some((word, more)) => (word.trim(), Some(more.trim())),
+            Some((word, argument)) => (word.trim(), Some(argument.trim())),
             None => (text.trim(), None),
         },
         Value::Mapping(map) if map.len() == 1 => {
-            let (word, more) = map.iter().next().ok_or(FORMS)?;
-            (word.as_str().ok_or(FORMS)?, Some(more.as_str().ok_or(FORMS)?))
+            let (word, argument) = map.iter().next().ok_or(FORMS)?;
+            (word.as_str().ok_or(FORMS)?, Some(argument.as_str().ok_or(FORMS)?))
         }
         _ => return Err(FORMS.into()),
     };
-    match (word, more) {
+    match (word, argument) {
         ("valid", None) => Ok(Expect::Valid),
-        ("invalid", judge) => Ok(Expect::Invalid(judge.map(str::to_owned))),
-        ("known", Some(more)) => {
-            let (issue, until) = more.rsplit_once(" until ").ok_or(FORMS)?;
+        ("invalid", checker) => Ok(Expect::Invalid(checker.map(str::to_owned))),
+        ("known", Some(argument)) => {
+            let (issue, until) = argument.rsplit_once(" until ").ok_or(FORMS)?;
             let day = humantime::parse_rfc3339_weak(&format!("{} 00:00:00", until.trim()));
             day.map_err(|_| format!("{until} is no day such as 2027-01-31"))?;
             Ok(Expect::Known { issue: issue.trim().into(), until: until.trim().into() })
@@ -177,7 +179,7 @@ fn expect(value: &Value) -> Result<Expect, String> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Partition {
     part: u64,
-    of: u64,
+    total: u64,
 }
 
 impl std::str::FromStr for Partition {
@@ -185,9 +187,9 @@ impl std::str::FromStr for Partition {
 
     fn from_str(text: &str) -> Result<Partition, String> {
         let parts = text.strip_prefix("hash:").and_then(|parts| parts.split_once('/'));
-        let numbers = parts.and_then(|(part, of)| Some((part.parse().ok()?, of.parse().ok()?)));
+        let numbers = parts.and_then(|(part, total)| Some((part.parse().ok()?, total.parse().ok()?)));
         match numbers {
-            Some((part, of)) if part >= 1 && part <= of => Ok(Partition { part, of }),
+            Some((part, total)) if part >= 1 && part <= total => Ok(Partition { part, total }),
             _ => Err("it is hash:PART/PARTS, such as hash:2/5".into()),
         }
     }
@@ -195,8 +197,8 @@ impl std::str::FromStr for Partition {
 
 impl Partition {
     /// Whether an entry is in this shard. Every entry is in exactly one.
-    pub(crate) fn has(self, name: &str) -> bool {
-        duress_core::seed::Seed(0).derive(name).0 % self.of == self.part - 1
+    pub(crate) fn contains(self, name: &str) -> bool {
+        duress_core::seed::Seed(0).derive(name).0 % self.total == self.part - 1
     }
 }
 
@@ -204,19 +206,19 @@ impl Partition {
 mod tests {
     use super::*;
 
-    fn said(yaml: &str) -> Result<Expect, String> {
+    fn parse_expectation(yaml: &str) -> Result<Expect, String> {
         expect(&serde_yaml::from_str(yaml).unwrap())
     }
 
     #[test]
     fn expectations_have_four_forms() {
-        assert_eq!(said("valid"), Ok(Expect::Valid));
-        assert_eq!(said("invalid"), Ok(Expect::Invalid(None)));
-        assert_eq!(said("{invalid: linearizable}"), Ok(Expect::Invalid(Some("linearizable".into()))));
+        assert_eq!(parse_expectation("valid"), Ok(Expect::Valid));
+        assert_eq!(parse_expectation("invalid"), Ok(Expect::Invalid(None)));
+        assert_eq!(parse_expectation("{invalid: linearizable}"), Ok(Expect::Invalid(Some("linearizable".into()))));
         let known = Expect::Known { issue: "https://x.example/7".into(), until: "2027-01-31".into() };
-        assert_eq!(said("{known: https://x.example/7 until 2027-01-31}"), Ok(known));
-        for wrong in ["maybe", "[1]", "{known: x}", "{known: x until tomorrow}", "{valid: x}"] {
-            assert!(said(wrong).is_err(), "{wrong}");
+        assert_eq!(parse_expectation("{known: https://x.example/7 until 2027-01-31}"), Ok(known));
+        for invalid in ["maybe", "[1]", "{known: x}", "{known: x until tomorrow}", "{valid: x}"] {
+            assert!(parse_expectation(invalid).is_err(), "{invalid}");
         }
     }
 
@@ -224,10 +226,10 @@ mod tests {
     fn every_entry_is_in_one_part() {
         let parts: Vec<Partition> = (1..=3).map(|part| format!("hash:{part}/3").parse().unwrap()).collect();
         for name in ["atc", "ring", "bank", "x1", "x2", "x3"] {
-            assert_eq!(parts.iter().filter(|part| part.has(name)).count(), 1, "{name}");
+            assert_eq!(parts.iter().filter(|part| part.contains(name)).count(), 1, "{name}");
         }
-        for wrong in ["2/5", "hash:0/5", "hash:6/5", "hash:1", "hash:a/b"] {
-            assert!(wrong.parse::<Partition>().is_err(), "{wrong}");
+        for invalid in ["2/5", "hash:0/5", "hash:6/5", "hash:1", "hash:a/b"] {
+            assert!(invalid.parse::<Partition>().is_err(), "{invalid}");
         }
     }
 }

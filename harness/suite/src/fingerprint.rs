@@ -35,7 +35,7 @@ impl Fingerprinter {
     }
 
     /// The fingerprint of an entry with its resolved scenario. `None` if the inputs cannot be determined.
-    pub(crate) fn of(&mut self, engine: &Engine, entry: &Entry, scenario: &Scenario) -> Option<String> {
+    pub(crate) fn fingerprint(&mut self, engine: &Engine, entry: &Entry, scenario: &Scenario) -> Option<String> {
         let Entry { name: _, scenario: file, expect, world, hunt, seed, time, set } = entry;
         let is_expired = matches!(expect, Expect::Known { until, .. } if today() > *until);
         // The binary itself, because its version does not change when a user edits a target that is built into it.
@@ -43,7 +43,7 @@ impl Fingerprinter {
         let resolved = scenario.to_yaml();
         let mut inputs = format!("{binary} {:?} {resolved}", (expect, is_expired, world, hunt, seed, time, set));
         // Built-in targets read no files.
-        if assemble::can_be_simulated(engine, scenario).is_err() {
+        if assemble::require_simulatable(engine, scenario).is_err() {
             let original = String::from_utf8(files::read(file).ok()?).ok()?;
             let texts = [&resolved, &original].into_iter().filter_map(|yaml| duress_yaml::from_str(yaml).ok());
             let text = texts.map(|yaml| strings(&yaml)).chain(set.iter().cloned()).collect::<Vec<_>>().join("\n");

@@ -14,7 +14,7 @@ mod report;
 mod resume;
 mod runner;
 
-pub use entry::Done;
+pub use entry::EntryResult;
 pub use file::{Partition, Suite, read};
-pub use report::Outcome;
+pub use report::SuiteResult;
 pub use runner::{Options, Progress, run};

@@ -5,18 +5,18 @@ use std::path::Path;
 use duress_artifacts::html;
 use duress_checker_api::{Class, Verdict};
 use duress_engine::{Engine, RunDir};
-use duress_report::ci::Told;
-use duress_report::html::{Listed, Page};
+use duress_report::ci::CiRun;
+use duress_report::html::{HtmlReport, ListedRun};
 
-use crate::entry::Done;
+use crate::entry::EntryResult;
 use crate::file::Suite;
 
 /// The result of a suite.
-pub struct Outcome {
+pub struct SuiteResult {
     /// The suite, reduced to the selected entries.
     pub suite: Suite,
     /// The result of each selected entry, in the suite's order.
-    pub entries: Vec<Done>,
+    pub entries: Vec<EntryResult>,
     /// The worst verdict of any entry.
     pub verdict: Verdict,
     /// The most severe class among the entries with that verdict.
@@ -25,46 +25,52 @@ pub struct Outcome {
     pub directory: RunDir,
 }
 
-impl Outcome {
+impl SuiteResult {
     /// One line that counts the entries by verdict.
     pub fn summary(&self) -> String {
-        words(&self.entries)
+        summarize(&self.entries)
     }
 
     /// A CI report for each entry.
-    pub fn ci_reports(&self) -> Vec<Told> {
-        self.suite.entries.iter().zip(&self.entries).map(|(entry, done)| done.told(entry)).collect()
+    pub fn ci_reports(&self) -> Vec<CiRun> {
+        self.suite.entries.iter().zip(&self.entries).map(|(entry, done)| done.ci_report(entry)).collect()
     }
 }
 
-fn words(all: &[Done]) -> String {
+fn summarize(all: &[EntryResult]) -> String {
     let count = |verdict| all.iter().filter(|done| done.verdict == verdict).count();
     let [ok, bad, unknown] = [Verdict::Valid, Verdict::Invalid, Verdict::Unknown].map(count);
     let tries: u32 = all.iter().map(|done| done.tries.saturating_sub(1)).sum();
-    let again = if tries > 0 { format!("; {tries} were tried again") } else { String::new() };
-    format!("{ok} of {} as expected, {bad} not, {unknown} unknown{again}", all.len())
+    let retried = if tries > 0 { format!("; {tries} were tried again") } else { String::new() };
+    format!("{ok} of {} as expected, {bad} not, {unknown} unknown{retried}", all.len())
 }
 
-pub(crate) fn page(engine: &Engine, suite: &Suite, done: &[Done], directory: &RunDir, out: &Path) {
+pub(crate) fn write_html(engine: &Engine, suite: &Suite, done: &[EntryResult], directory: &RunDir, out: &Path) {
     let out = out.canonicalize().unwrap_or_default();
-    let link = |done: &Done| {
+    let link = |done: &EntryResult| {
         let inside = done.report.as_ref()?.strip_prefix(&out).ok()?.to_str()?;
         Some(format!("../../{inside}"))
     };
-    let listed = |done: &Done| Listed {
+    let listed = |done: &EntryResult| ListedRun {
         name: done.name.clone(),
         verdict: done.verdict,
         outcome: done.outcome.clone(),
-        words: done.words.clone(),
+        summary: done.words.clone(),
         seconds: done.seconds,
         page: link(done).unwrap_or_default(),
     };
-    let mut listed: Vec<Listed> = done.iter().map(listed).collect();
+    let mut listed: Vec<ListedRun> = done.iter().map(listed).collect();
     listed.sort_by_key(|one| std::cmp::Reverse(one.verdict));
     let all = done.iter().map(|done| done.verdict).max().unwrap_or(Verdict::Valid);
-    html::keep(
+    html::store(
         engine,
-        &Page { name: &suite.name, verdict: words(done), outcome: Some(all), listed, ..Page::default() },
+        &HtmlReport {
+            name: &suite.name,
+            verdict: summarize(done),
+            outcome: Some(all),
+            listed,
+            ..HtmlReport::default()
+        },
         directory,
     );
 }

@@ -10,7 +10,7 @@ use std::sync::{Mutex, PoisonError};
 use duress_checker_api::Verdict;
 use serde::{Deserialize, Serialize};
 
-use crate::entry::Done;
+use crate::entry::EntryResult;
 use crate::file::Entry;
 
 const FILE: &str = "suite.jsonl";
@@ -19,7 +19,7 @@ const FILE: &str = "suite.jsonl";
 #[derive(Deserialize, Serialize)]
 struct Record {
     #[serde(flatten)]
-    done: Done,
+    done: EntryResult,
     /// The hash of the entry's inputs when the suite started. A result without one is never reused.
     #[serde(default)]
     fingerprint: Option<String>,
@@ -33,7 +33,7 @@ impl Journal {
         Ok(Journal(Mutex::new(File::options().create(true).append(true).open(directory.join(FILE))?)))
     }
 
-    pub(crate) fn append(&self, done: &Done, fingerprint: Option<&str>) -> io::Result<()> {
+    pub(crate) fn append(&self, done: &EntryResult, fingerprint: Option<&str>) -> io::Result<()> {
         let line = serde_json::to_string(&Record { done: done.clone(), fingerprint: fingerprint.map(String::from) })?;
         self.0.lock().unwrap_or_else(PoisonError::into_inner).write_all((line + "\n").as_bytes())
     }
@@ -41,15 +41,15 @@ impl Journal {
 
 /// The definite results of an earlier suite, by entry name.
 #[derive(Default)]
-pub(crate) struct Previous(BTreeMap<String, Record>);
+pub(crate) struct PreviousResults(BTreeMap<String, Record>);
 
-impl Previous {
+impl PreviousResults {
     /// Reads the journal in `directory`. A missing file or a line that a crash has cut off only means more to run.
-    pub(crate) fn read(directory: &Path) -> Previous {
+    pub(crate) fn read(directory: &Path) -> PreviousResults {
         let bytes = std::fs::read(directory.join(FILE)).unwrap_or_default();
         let records = bytes.split(|byte| *byte == b'\n').filter_map(|line| serde_json::from_slice::<Record>(line).ok());
         let definite = records.filter(|record| record.done.verdict != Verdict::Unknown);
-        Previous(definite.map(|record| (record.done.name.clone(), record)).collect())
+        PreviousResults(definite.map(|record| (record.done.name.clone(), record)).collect())
     }
 
     /// For each entry the result that can be reused, and the names of the entries whose results are out of date.
@@ -57,7 +57,7 @@ impl Previous {
         mut self,
         entries: &[Entry],
         fingerprints: &[Option<String>],
-    ) -> (Vec<Option<Done>>, Vec<String>) {
+    ) -> (Vec<Option<EntryResult>>, Vec<String>) {
         let mut outdated = Vec::new();
         let reuse = |(entry, fingerprint): (&Entry, &Option<String>)| {
             let record = self.0.remove(&entry.name)?;

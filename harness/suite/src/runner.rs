@@ -7,15 +7,15 @@ use std::time::{Duration, Instant};
 
 use duress_checker_api::Verdict;
 use duress_engine::{Engine, Failure, RunDir};
-use duress_report::ci::Told;
+use duress_report::ci::CiRun;
 use serde_json::json;
 
-use crate::children::{Running, end, stop_on_signal};
-use crate::entry::{Done, carry_out, not_done};
+use crate::children::{RunningChildren, interrupt_all, stop_on_signal};
+use crate::entry::{EntryResult, run_with_retries, skipped};
 use crate::file::{Entry, Partition, Suite};
 use crate::fingerprint::Fingerprinter;
-use crate::report::{Outcome, page};
-use crate::resume::{Journal, Previous};
+use crate::report::{SuiteResult, write_html};
+use crate::resume::{Journal, PreviousResults};
 
 /// The settings of a suite run.
 #[derive(Debug)]
@@ -54,9 +54,9 @@ pub enum Progress<'a> {
         directory: &'a Path,
     },
     /// An entry has a result, new or reused.
-    Finished(&'a Done),
+    Finished(&'a EntryResult),
     /// The CI reports of all entries that have finished so far.
-    CiReports(Vec<Told>),
+    CiReports(Vec<CiRun>),
 }
 
 /// Runs a suite. A termination signal stops the running entries and skips the rest.
@@ -65,21 +65,21 @@ pub fn run(
     mut suite: Suite,
     options: &Options,
     progress: &(dyn Fn(Progress<'_>) + Sync),
-) -> Result<Outcome, Failure> {
-    let is_selected = |entry: &Entry| options.partition.is_none_or(|part| part.has(&entry.name));
+) -> Result<SuiteResult, Failure> {
+    let is_selected = |entry: &Entry| options.partition.is_none_or(|part| part.contains(&entry.name));
     let mut fingerprinter = Fingerprinter::new(&options.out);
     let mut fingerprints = Vec::new();
     for entry in &suite.entries {
         let scenario = entry.resolve(engine)?;
         if is_selected(entry) {
-            fingerprints.push(fingerprinter.of(engine, entry, &scenario));
+            fingerprints.push(fingerprinter.fingerprint(engine, entry, &scenario));
         }
     }
     suite.entries.retain(is_selected);
     let folder = format!("{}-suite", suite.name);
     let failed = |e| Failure::infrastructure(&format!("can't make a directory in {}", options.out.display()), e);
     let previous = RunDir::latest(&options.out.join(&folder)).filter(|_| options.resume);
-    let previous = previous.map(|previous| Previous::read(previous.path())).unwrap_or_default();
+    let previous = previous.map(|previous| PreviousResults::read(previous.path())).unwrap_or_default();
     let (reused, outdated) = previous.reusable(&suite.entries, &fingerprints);
     let directory = RunDir::create_unlinked(engine, &options.out, &folder)?;
     let journal = Journal::create(directory.path()).map_err(failed)?;
@@ -89,9 +89,9 @@ pub fn run(
     }
     directory.make_latest(engine);
     let stop = Arc::new(AtomicBool::new(false));
-    let running: Arc<Running> = Arc::default();
+    let running: Arc<RunningChildren> = Arc::default();
     stop_on_signal(&stop, &running)?;
-    let work = Work {
+    let runner = SuiteRunner {
         engine,
         options,
         progress,
@@ -109,34 +109,34 @@ pub fn run(
         outdated: &outdated,
         directory: directory.path(),
     });
-    let done = work.all(reused);
+    let done = runner.run_all(reused);
     let verdict = done.iter().map(|done| done.verdict).max().unwrap_or(Verdict::Valid);
     let class = done.iter().filter(|done| done.verdict == verdict).filter_map(|done| done.class).max();
     if options.html_report {
-        page(engine, &suite, &done, &directory, &options.out);
+        write_html(engine, &suite, &done, &directory, &options.out);
     }
-    let brief = json!({ "verdict": verdict, "class": class });
-    std::fs::write(directory.path().join("suite.json"), format!("{brief}\n")).map_err(failed)?;
-    Ok(Outcome { suite, entries: done, verdict, class, directory })
+    let summary = json!({ "verdict": verdict, "class": class });
+    std::fs::write(directory.path().join("suite.json"), format!("{summary}\n")).map_err(failed)?;
+    Ok(SuiteResult { suite, entries: done, verdict, class, directory })
 }
 
 /// The state shared by a suite's worker threads.
-struct Work<'a> {
+struct SuiteRunner<'a> {
     engine: &'a Engine,
     options: &'a Options,
     progress: &'a (dyn Fn(Progress<'_>) + Sync),
     suite: &'a Suite,
     stop: &'a AtomicBool,
-    running: &'a Running,
+    running: &'a RunningChildren,
     began: Instant,
     journal: Journal,
     /// The fingerprint of each entry, in the suite's order.
     fingerprints: &'a [Option<String>],
 }
 
-impl Work<'_> {
+impl SuiteRunner<'_> {
     /// Runs, in the suite's order, every entry that has no result in `reused`.
-    fn all(&self, reused: Vec<Option<Done>>) -> Vec<Done> {
+    fn run_all(&self, reused: Vec<Option<EntryResult>>) -> Vec<EntryResult> {
         reused.iter().flatten().for_each(|done| (self.progress)(Progress::Finished(done)));
         let entries = &self.suite.entries;
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
@@ -144,7 +144,7 @@ impl Work<'_> {
         let next = AtomicUsize::new(0);
         self.report_progress(&reused);
         let done = Mutex::new(reused.clone());
-        let over = AtomicBool::new(false);
+        let finished = AtomicBool::new(false);
         std::thread::scope(|scope| {
             let workers: Vec<_> = (0..jobs)
                 .map(|_| {
@@ -155,8 +155,8 @@ impl Work<'_> {
                             if reused[at].is_some() {
                                 continue;
                             }
-                            let result = self.one(entry);
-                            self.note(at, &result);
+                            let result = self.run_entry(entry);
+                            self.record(at, &result);
                             let mut done = done.lock().unwrap_or_else(PoisonError::into_inner);
                             done[at] = Some(result);
                             self.report_progress(&done);
@@ -164,62 +164,67 @@ impl Work<'_> {
                     })
                 })
                 .collect();
-            scope.spawn(|| self.watch(&over));
+            scope.spawn(|| self.enforce_time_limit(&finished));
             workers.into_iter().for_each(|worker| drop(worker.join()));
-            over.store(true, Ordering::SeqCst);
+            finished.store(true, Ordering::SeqCst);
         });
         let done = done.into_inner().unwrap_or_else(PoisonError::into_inner);
         entries
             .iter()
             .zip(done)
-            .map(|(entry, done)| done.unwrap_or_else(|| not_done(entry, "It was not begun.")))
+            .map(|(entry, done)| done.unwrap_or_else(|| skipped(entry, "It was not begun.")))
             .collect()
     }
 
     /// Emits the CI reports of the finished entries.
-    fn report_progress(&self, done: &[Option<Done>]) {
+    fn report_progress(&self, done: &[Option<EntryResult>]) {
         if self.options.ci_reports {
             let finished =
-                self.suite.entries.iter().zip(done).filter_map(|(entry, done)| Some(done.as_ref()?.told(entry)));
+                self.suite.entries.iter().zip(done).filter_map(|(entry, done)| Some(done.as_ref()?.ci_report(entry)));
             (self.progress)(Progress::CiReports(finished.collect()));
         }
     }
 
     /// Interrupts the running entries when the time limit is reached.
-    fn watch(&self, over: &AtomicBool) {
-        while !over.load(Ordering::SeqCst) {
-            if self.is_late() && !self.stop.swap(true, Ordering::SeqCst) {
-                end(self.running);
+    fn enforce_time_limit(&self, finished: &AtomicBool) {
+        while !finished.load(Ordering::SeqCst) {
+            if self.is_past_deadline() && !self.stop.swap(true, Ordering::SeqCst) {
+                interrupt_all(self.running);
             }
             std::thread::sleep(Duration::from_millis(50));
         }
     }
 
-    fn is_late(&self) -> bool {
+    fn is_past_deadline(&self) -> bool {
         self.options.time.is_some_and(|time| self.began.elapsed() >= time)
     }
 
     /// Waits for enough free memory, as long as other entries are running that could release some.
     fn wait_for_memory(&self) {
         let others = || !self.running.lock().unwrap_or_else(PoisonError::into_inner).is_empty();
-        while self.options.memory.is_some_and(|asked| available().is_some_and(|free| free < asked)) && others() {
+        while self.options.memory.is_some_and(|required| available_memory().is_some_and(|free| free < required))
+            && others()
+        {
             std::thread::sleep(Duration::from_millis(200));
         }
     }
 
-    fn one(&self, entry: &Entry) -> Done {
+    fn run_entry(&self, entry: &Entry) -> EntryResult {
         self.wait_for_memory();
         let stop = || self.stop.load(Ordering::SeqCst);
         if stop() {
-            let why =
-                if self.is_late() { "Time was over before it began." } else { "The suite was ended before it began." };
-            return not_done(entry, why);
+            let reason = if self.is_past_deadline() {
+                "Time was over before it began."
+            } else {
+                "The suite was ended before it began."
+            };
+            return skipped(entry, reason);
         }
-        carry_out(entry, &self.options.out, self.suite.retries, self.running, &stop)
+        run_with_retries(entry, &self.options.out, self.suite.retries, self.running, &stop)
     }
 
     /// Records and reports the result of the entry at index `at`.
-    fn note(&self, at: usize, done: &Done) {
+    fn record(&self, at: usize, done: &EntryResult) {
         if let Err(error) = self.journal.append(done, self.fingerprints[at].as_deref()) {
             self.engine.warn(&format!("what came of {} is not kept: {error}", done.name));
         }
@@ -228,7 +233,7 @@ impl Work<'_> {
 }
 
 /// The memory available without swapping, in bytes. See proc(5).
-fn available() -> Option<u64> {
+fn available_memory() -> Option<u64> {
     // procfs-core's parser fails if any of many unrelated fields is missing, as in some sandboxes.
     let text = std::fs::read_to_string("/proc/meminfo").ok()?;
     let line = text.lines().find_map(|line| line.strip_prefix("MemAvailable:"))?;

@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_machine_lacks_is_ignored_and_fails_where_nothing_may_be_skipped() {
+    fn missing_requirements_fail_only_in_ci() {
         assert_eq!(counts(false, &[]), [1, 2, 1, 0]);
         assert_eq!(counts(true, &[]), [1, 3, 0, 0]);
     }

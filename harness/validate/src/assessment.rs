@@ -7,17 +7,17 @@ use duress_engine::{Failure, model_check};
 use duress_hunt::statistics;
 use duress_scenario::Scenario;
 
-use crate::service_levels::{Level, Measured};
-use crate::trial::{Came, Trial, Trials};
+use crate::service_levels::{LevelMeasurement, ServiceLevelObjective};
+use crate::trial::{SafetyVerdict, Trial, TrialRunner};
 use crate::{environment, service_levels};
 
 /// The time budget for model checking a small cluster.
-const PROOF: Duration = Duration::from_secs(4);
+const MODEL_CHECK_BUDGET: Duration = Duration::from_secs(4);
 
 /// The verdict on a configuration, with its evidence.
 pub struct Assessment {
     /// The verdict.
-    pub came: Came,
+    pub safety: SafetyVerdict,
     /// The verdict and its main reason, in one sentence.
     pub summary: String,
     /// The static rules that apply to the configuration.
@@ -27,7 +27,7 @@ pub struct Assessment {
     /// The summary of model checking a small cluster, if the target supports that.
     pub model_check: Option<String>,
     /// The measured service levels.
-    pub levels: Vec<Measured>,
+    pub levels: Vec<LevelMeasurement>,
 }
 
 /// A progress event of [`assess`].
@@ -45,53 +45,67 @@ pub enum Progress<'a> {
 pub fn assess(
     scenario: &Scenario,
     workloads: &[Scenario],
-    levels: &[Level],
+    levels: &[ServiceLevelObjective],
     needs: &[f64],
-    trials: &Trials,
+    trials: &TrialRunner,
     progress: &dyn Fn(Progress<'_>),
 ) -> Result<Assessment, Failure> {
     let mut rules = scenario.target.facts().rules.clone();
     rules.extend(environment::rules(scenario));
     progress(Progress::Rules(&rules));
-    let mut tried = Vec::new();
+    let mut completed = Vec::new();
     for scenario in workloads {
         progress(Progress::TrialStarted(scenario));
-        let trial = trials.try_out(scenario, scenario.workload.kind(), true)?;
+        let trial = trials.run(scenario, scenario.workload.kind(), true)?;
         progress(Progress::TrialFinished(&trial));
-        tried.push(trial);
+        completed.push(trial);
     }
-    let proof = model_check::tiny(&trials.engine, scenario, PROOF);
+    let model_result = model_check::check_small_cluster(&trials.engine, scenario, MODEL_CHECK_BUDGET);
     let levels = service_levels::measure(&trials.engine, scenario, levels, needs);
-    let came = tried.iter().map(Trial::came).max().unwrap_or(Came::Unknown);
+    let safety = completed.iter().map(Trial::safety).max().unwrap_or(SafetyVerdict::Unknown);
     // A missed service level takes precedence over an unmeasured one.
-    let came = match levels.iter().map(|level| level.kept).min_by_key(|kept| (*kept != Some(false), kept.is_some())) {
-        Some(Some(false)) => Came::Unsafe,
-        Some(None) => came.max(Came::Unknown),
-        _ => came,
+    let safety = match levels.iter().map(|level| level.met).min_by_key(|met| (*met != Some(false), met.is_some())) {
+        Some(Some(false)) => SafetyVerdict::Unsafe,
+        Some(None) => safety.max(SafetyVerdict::Unknown),
+        _ => safety,
     };
-    let came = if proof.as_ref().is_some_and(|proof| proof.broken) { Came::Unsafe } else { came };
+    let safety = if model_result.as_ref().is_some_and(|model_result| model_result.violated) {
+        SafetyVerdict::Unsafe
+    } else {
+        safety
+    };
     // A static rule makes a configuration unsafe even if no run showed a violation.
     let by_rule = rules.iter().find(|rule| rule.breaks).map(|rule| rule.what);
-    let came = if by_rule.is_some() { Came::Unsafe } else { came };
-    let runs: u64 = tried.iter().map(|trial| trial.hunted.runs).sum();
-    let words = match (came, tried.iter().flat_map(|trial| &trial.kept).next(), by_rule) {
-        (Came::Safe, ..) => format!("SAFE, as far as {} runs can tell.", statistics::grouped(runs)),
-        (Came::Unknown, ..) if tried.iter().any(|trial| trial.hunted.interrupted) => {
+    let safety = if by_rule.is_some() { SafetyVerdict::Unsafe } else { safety };
+    let runs: u64 = completed.iter().map(|trial| trial.hunt_result.runs).sum();
+    let summary = match (safety, completed.iter().flat_map(|trial| &trial.findings).next(), by_rule) {
+        (SafetyVerdict::Safe, ..) => format!("SAFE, as far as {} runs can tell.", statistics::grouped(runs)),
+        (SafetyVerdict::Unknown, ..) if completed.iter().any(|trial| trial.hunt_result.interrupted) => {
             format!("UNKNOWN: it was interrupted after {} runs.", statistics::grouped(runs))
         }
-        (Came::Unknown, ..) => "UNKNOWN: no run says anything.".into(),
-        (_, Some(found), _) => format!("{}: {}", came.word().to_uppercase(), found.summary()),
-        (.., None) if proof.as_ref().is_some_and(|proof| proof.broken) => {
-            format!("UNSAFE: {}", proof.as_ref().map(|proof| proof.words.as_str()).unwrap_or_default())
-        }
-        (.., None) => {
-            let level = levels.iter().find(|level| level.kept == Some(false));
+        (SafetyVerdict::Unknown, ..) => "UNKNOWN: no run says anything.".into(),
+        (_, Some(found), _) => format!("{}: {}", safety.label().to_uppercase(), found.summary()),
+        (.., None) if model_result.as_ref().is_some_and(|model_result| model_result.violated) => {
             format!(
                 "UNSAFE: {}",
-                level.map_or_else(String::new, |level| format!("{} is not kept: {}.", level.level, level.words))
+                model_result.as_ref().map(|model_result| model_result.description.as_str()).unwrap_or_default()
+            )
+        }
+        (.., None) => {
+            let level = levels.iter().find(|level| level.met == Some(false));
+            format!(
+                "UNSAFE: {}",
+                level.map_or_else(String::new, |level| format!("{} is not kept: {}.", level.level, level.summary))
             )
         }
         (.., rule) => format!("UNSAFE: {}.", rule.unwrap_or_default()),
     };
-    Ok(Assessment { came, summary: words, rules, trials: tried, model_check: proof.map(|proof| proof.words), levels })
+    Ok(Assessment {
+        safety,
+        summary,
+        rules,
+        trials: completed,
+        model_check: model_result.map(|model_result| model_result.description),
+        levels,
+    })
 }

@@ -3,31 +3,31 @@
 use duress_engine::Failure;
 use duress_scenario::{Scenario, format_duration};
 
-use crate::trial::{Came, LoadVariant, Trial, Trials};
+use crate::trial::{LoadVariant, SafetyVerdict, Trial, TrialRunner};
 
 /// The search stops once the range has shrunk by this factor.
-const NARROW: i128 = 64;
+const RESOLUTION: i128 = 64;
 
 /// A range of whole numbers, or of durations in nanoseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Range {
     from: i128,
     to: i128,
-    timed: bool,
+    is_duration: bool,
 }
 
 impl Range {
     fn parse(text: &str) -> Option<Range> {
         let (from, to) = text.split_once("..")?;
         if let (Ok(from), Ok(to)) = (from.parse(), to.parse()) {
-            return Some(Range { from, to, timed: false });
+            return Some(Range { from, to, is_duration: false });
         }
         let nanos = |text: &str| duress_core::plugin::duration::read(text).ok().map(|value| value.as_nanos() as i128);
-        Some(Range { from: nanos(from)?, to: nanos(to)?, timed: true })
+        Some(Range { from: nanos(from)?, to: nanos(to)?, is_duration: true })
     }
 
-    fn words(self, value: i128) -> String {
-        match self.timed {
+    fn format_value(self, value: i128) -> String {
+        match self.is_duration {
             true => format_duration(std::time::Duration::from_nanos(u64::try_from(value).unwrap_or(u64::MAX))),
             false => value.to_string(),
         }
@@ -35,9 +35,9 @@ impl Range {
 
     /// The resolution of the search.
     fn step(self) -> i128 {
-        let step = ((self.to - self.from).abs() / NARROW).max(1);
+        let step = ((self.to - self.from).abs() / RESOLUTION).max(1);
         // Whole milliseconds read well, and nothing here depends on less.
-        if self.timed { (step + 999_999) / 1_000_000 * 1_000_000 } else { step }
+        if self.is_duration { (step + 999_999) / 1_000_000 * 1_000_000 } else { step }
     }
 }
 
@@ -46,13 +46,13 @@ pub struct Boundary {
     /// The scenario key that was varied.
     pub key: String,
     /// Unsafe if both ends of the range are unsafe, and otherwise safe.
-    pub came: Came,
+    pub safety: SafetyVerdict,
     /// The result in one sentence.
     pub summary: String,
     /// The safe value closest to the boundary. `None` if both ends of the range have the same verdict.
     pub safe: Option<String>,
     /// The unsafe value closest to the boundary. `None` if both ends of the range have the same verdict.
-    pub broken: Option<String>,
+    pub unsafe_value: Option<String>,
     /// Each tested value with its hunt, in ascending order.
     pub tried: Vec<(String, Trial)>,
     /// The index in `tried` of the violation to show.
@@ -63,25 +63,27 @@ pub struct Boundary {
 
 /// Bisects the range `KEY=FROM..TO`. `on_trial` receives the key, the value and the verdict of each step.
 pub fn search(
-    asked: &str,
+    spec: &str,
     load: &LoadVariant<'_>,
-    trials: &Trials,
-    on_trial: &dyn Fn(&str, &str, Came),
+    trials: &TrialRunner,
+    on_trial: &dyn Fn(&str, &str, SafetyVerdict),
 ) -> Result<Boundary, Failure> {
-    let parts = asked.split_once('=').and_then(|(key, range)| Some((key, Range::parse(range)?)));
+    let parts = spec.split_once('=').and_then(|(key, range)| Some((key, Range::parse(range)?)));
     let Some((key, range)) = parts.filter(|(_, range)| range.from < range.to) else {
-        return Err(Failure::Usage(format!("--minimize {asked}: say KEY=FROM..TO, such as target.lease=50ms..2s")));
+        return Err(Failure::Usage(format!("--minimize {spec}: say KEY=FROM..TO, such as target.lease=50ms..2s")));
     };
-    let with = |value: i128| load(vec![format!("{key}={}", range.words(value))]);
+    let load_with = |value: i128| load(vec![format!("{key}={}", range.format_value(value))]);
     let mut tried: Vec<(i128, Trial)> = Vec::new();
     let mut is_safe = |value: i128| -> Result<bool, Failure> {
-        let trial = trials.try_out(&with(value)?, &range.words(value), false)?;
-        let came = trial.came();
-        on_trial(key, &range.words(value), came);
+        let trial = trials.run(&load_with(value)?, &range.format_value(value), false)?;
+        let safety = trial.safety();
+        on_trial(key, &range.format_value(value), safety);
         tried.push((value, trial));
-        match came {
-            Came::Unknown => Err(Failure::Interrupted(format!("{key}={} can't be told", range.words(value)))),
-            came => Ok(came == Came::Safe),
+        match safety {
+            SafetyVerdict::Unknown => {
+                Err(Failure::Interrupted(format!("{key}={} can't be told", range.format_value(value))))
+            }
+            safety => Ok(safety == SafetyVerdict::Safe),
         }
     };
     let ends = (is_safe(range.from)?, is_safe(range.to)?);
@@ -90,27 +92,32 @@ pub fn search(
         let middle = low + ((high - low) / 2 / range.step()).max(1) * range.step();
         if is_safe(middle)? == ends.0 { low = middle } else { high = middle }
     }
-    let (safe, broken) = if ends.0 { (low, high) } else { (high, low) };
-    let (came, words) = match ends {
-        (true, true) => (Came::Safe, format!("SAFE from {} to {}.", range.words(low), range.words(high))),
-        (false, false) => (Came::Unsafe, format!("UNSAFE at {} and at {}.", range.words(low), range.words(high))),
+    let (safe, unsafe_value) = if ends.0 { (low, high) } else { (high, low) };
+    let (safety, summary) = match ends {
+        (true, true) => {
+            (SafetyVerdict::Safe, format!("SAFE from {} to {}.", range.format_value(low), range.format_value(high)))
+        }
+        (false, false) => (
+            SafetyVerdict::Unsafe,
+            format!("UNSAFE at {} and at {}.", range.format_value(low), range.format_value(high)),
+        ),
         _ => {
             let side = if ends.0 { "largest" } else { "smallest" };
-            let found = format!("The {side} safe {key} is {}", range.words(safe));
-            (Came::Safe, format!("{found}; at {} it breaks.", range.words(broken)))
+            let found = format!("The {side} safe {key} is {}", range.format_value(safe));
+            (SafetyVerdict::Safe, format!("{found}; at {} it breaks.", range.format_value(unsafe_value)))
         }
     };
-    let scenario = with(broken)?;
+    let scenario = load_with(unsafe_value)?;
     tried.sort_by_key(|(value, _)| *value);
     let known = ends.0 != ends.1;
     Ok(Boundary {
         key: key.to_owned(),
-        came,
-        summary: words,
-        safe: known.then(|| range.words(safe)),
-        broken: known.then(|| range.words(broken)),
-        counterexample: tried.iter().position(|(value, _)| *value == broken && !(ends.0 && ends.1)),
-        tried: tried.into_iter().map(|(value, trial)| (range.words(value), trial)).collect(),
+        safety,
+        summary,
+        safe: known.then(|| range.format_value(safe)),
+        unsafe_value: known.then(|| range.format_value(unsafe_value)),
+        counterexample: tried.iter().position(|(value, _)| *value == unsafe_value && !(ends.0 && ends.1)),
+        tried: tried.into_iter().map(|(value, trial)| (range.format_value(value), trial)).collect(),
         scenario,
     })
 }
@@ -122,9 +129,9 @@ mod tests {
     #[test]
     fn ranges_have_units() {
         let range = Range::parse("50ms..2s").unwrap();
-        assert_eq!((range.from, range.to, range.timed), (50_000_000, 2_000_000_000, true));
-        assert_eq!((range.words(range.from), range.step()), ("50ms".into(), 31_000_000));
-        assert_eq!(Range::parse("1..9"), Some(Range { from: 1, to: 9, timed: false }));
+        assert_eq!((range.from, range.to, range.is_duration), (50_000_000, 2_000_000_000, true));
+        assert_eq!((range.format_value(range.from), range.step()), ("50ms".into(), 31_000_000));
+        assert_eq!(Range::parse("1..9"), Some(Range { from: 1, to: 9, is_duration: false }));
         assert_eq!((Range::parse("1..2s"), Range::parse("1")), (None, None));
     }
 }

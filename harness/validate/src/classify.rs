@@ -11,16 +11,16 @@ use std::time::Duration;
 use duress_core::history::Time;
 use duress_engine::simulation::simulator;
 use duress_engine::{Engine, Failure, assemble, scenario};
-use duress_hunt::{BUDGET, Case, Judgement, judge};
+use duress_hunt::{BUDGET, Case, RunCheck, check_run};
 use duress_scenario::{Options, Scenario};
 use duress_sim::{Latency, SimRun};
 
-use crate::metrics::{Figures, answered, mean};
+use crate::metrics::{RunMetrics, mean, served_by_host};
 
 /// The start and end of the partition, long enough for every node to detect it.
-const CUT: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(14));
+const PARTITION_SPAN: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(14));
 /// The mean one-way latency of slow links.
-const SLOW: Duration = Duration::from_millis(20);
+const SLOW_LINK_LATENCY: Duration = Duration::from_millis(20);
 /// The number of runs in each experiment.
 pub const RUNS: u64 = 12;
 
@@ -57,69 +57,76 @@ pub fn classify(engine: &Engine, file: Option<&Path>, options: &Options) -> Resu
         let (concurrency, rate) = (Some("12".into()), Some("400".into()));
         scenario::load(engine, file, &Options { seed: Some(seed.clone()), set, concurrency, rate, ..options.clone() })
     };
-    let (from, to) = (CUT.0.as_secs(), CUT.1.as_secs());
+    let (from, to) = (PARTITION_SPAN.0.as_secs(), PARTITION_SPAN.1.as_secs());
     let cut = format!("faults=[{{at: {from}s, lasts: {}s, partition: {{grudge: halves, clients: split}}}}]", to - from);
     let split = with(&["clients=4", &format!("time={}s", to + 1), &cut])?;
-    assemble::can_be_simulated(engine, &split)?;
-    let whole = with(&["clients=4", "time=6s", "faults=none"])?;
+    assemble::require_simulatable(engine, &split)?;
+    let healthy = with(&["clients=4", "time=6s", "faults=none"])?;
 
     // Measure availability after every node has had time to detect the partition.
-    let notice = split.target.facts().notice;
-    let noticed = Time::from(CUT.0 + (notice * 6).max(Duration::from_secs(4)));
-    let share = |[served, not]: [u64; 2]| served as f64 / (served + not).max(1) as f64;
+    let detection_time = split.target.facts().notice;
+    let detected_at = Time::from(PARTITION_SPAN.0 + (detection_time * 6).max(Duration::from_secs(4)));
+    let share = |[served, unserved]: [u64; 2]| served as f64 / (served + unserved).max(1) as f64;
     let names = split.client_names();
-    let (mut torn, mut worst) = (0, Vec::new());
-    each(
+    let (mut partition_violations, mut worst) = (0, Vec::new());
+    for_each_run(
         engine,
         &split,
         |_| {},
-        |run, judged| {
-            torn += u64::from(!judged.violations.is_empty());
-            let hosts = answered(run, noticed, Time::from(CUT.1 - Duration::from_secs(1)));
+        |run, checked| {
+            partition_violations += u64::from(!checked.violations.is_empty());
+            let hosts = served_by_host(run, detected_at, Time::from(PARTITION_SPAN.1 - Duration::from_secs(1)));
             // A host that is still blocked on earlier requests invokes nothing, and counts as not served.
-            let of = |name: &str| {
+            let measure = |name: &str| {
                 hosts.iter().find(|(host, ..)| host == name).map_or((0.0, 0.0), |one| (share(one.1), share(one.2)))
             };
-            let served = names.iter().map(|name| of(name)).min_by(|a, b| (a.0 + a.1).total_cmp(&(b.0 + b.1)));
+            let served = names.iter().map(|name| measure(name)).min_by(|a, b| (a.0 + a.1).total_cmp(&(b.0 + b.1)));
             worst.push(served.unwrap_or_default());
         },
     );
-    let available = worst.iter().all(|(reads, changes)| reads.min(*changes) > 0.5);
-    let (reads, changes): (Vec<f64>, Vec<f64>) = worst.into_iter().unzip();
-    let (reads, changes) = (mean(&reads).0, mean(&changes).0);
+    let available = worst.iter().all(|(reads, writes)| reads.min(*writes) > 0.5);
+    let (reads, writes): (Vec<f64>, Vec<f64>) = worst.into_iter().unzip();
+    let (reads, writes) = (mean(&reads).0, mean(&writes).0);
 
     // Measure the cost of slow links without a partition.
-    let (mut stale, mut figures) = (0, Vec::new());
-    let slow = |case: &mut Case| case.network.latency = Latency::between(SLOW / 2, SLOW * 3 / 2);
-    each(engine, &whole, slow, |run, judged| {
-        stale += u64::from(!judged.violations.is_empty());
-        figures.push(Figures::of(run));
+    let (mut stale, mut metrics) = (0, Vec::new());
+    let slow =
+        |case: &mut Case| case.network.latency = Latency::between(SLOW_LINK_LATENCY / 2, SLOW_LINK_LATENCY * 3 / 2);
+    for_each_run(engine, &healthy, slow, |run, checked| {
+        stale += u64::from(!checked.violations.is_empty());
+        metrics.push(RunMetrics::from_run(run));
     });
-    let trips =
-        |of: fn(&Figures) -> f64| mean(&figures.iter().map(of).collect::<Vec<f64>>()).0 / (SLOW.as_secs_f64() * 2e3);
-    let (read, change) = (trips(|one| one.read_ms), trips(|one| one.change_ms));
+    let trips = |measure: fn(&RunMetrics) -> f64| {
+        mean(&metrics.iter().map(measure).collect::<Vec<f64>>()).0 / (SLOW_LINK_LATENCY.as_secs_f64() * 2e3)
+    };
+    let (read, change) = (trips(|one| one.read_ms), trips(|one| one.write_ms));
 
     let class = format!("P{}/E{}", if available { "A" } else { "C" }, if stale > 0 { "L" } else { "C" });
     Ok(Classification {
         class,
         available,
-        served: (reads, changes),
-        partition_violations: torn,
+        served: (reads, writes),
+        partition_violations,
         round_trips: (read, change),
         slow_link_violations: stale,
-        scenario: whole,
+        scenario: healthy,
     })
 }
 
-fn each(engine: &Engine, scenario: &Scenario, change: impl Fn(&mut Case), mut see: impl FnMut(&SimRun, &Judgement)) {
+fn for_each_run(
+    engine: &Engine,
+    scenario: &Scenario,
+    change: impl Fn(&mut Case),
+    mut observe: impl FnMut(&SimRun, &RunCheck),
+) {
     let mut simulator = simulator(engine);
     let checkers = simulator.checkers(scenario);
     for number in 0..RUNS {
         let seed = Some(scenario.seed.unwrap_or_default().wrapping_add(number));
-        let mut case = Case::of(&Scenario { seed, ..scenario.clone() });
+        let mut case = Case::from_scenario(&Scenario { seed, ..scenario.clone() });
         change(&mut case);
         let run = simulator.simulate(&case);
-        see(&run, &judge(&run, &checkers, &BUDGET));
+        observe(&run, &check_run(&run, &checkers, &BUDGET));
         simulator.recycle(run);
     }
 }

@@ -2,11 +2,11 @@
 
 use duress_engine::Engine;
 use duress_engine::simulation::simulator;
-use duress_hunt::{BUDGET, Case, judge};
+use duress_hunt::{BUDGET, Case, check_run};
 use duress_scenario::Scenario;
 use rayon::prelude::*;
 
-use crate::metrics::{Figures, mean};
+use crate::metrics::{RunMetrics, mean};
 
 /// The result of comparing configuration A with configuration B.
 #[derive(Debug)]
@@ -35,42 +35,43 @@ pub struct Difference {
 }
 
 /// A metric's name, unit and accessor.
-type Row = (&'static str, &'static str, fn(&Figures) -> f64);
+type MetricRow = (&'static str, &'static str, fn(&RunMetrics) -> f64);
 
 /// A run's metrics, and whether it had a violation.
-type Seen = (Figures, bool);
+type RunSample = (RunMetrics, bool);
 
 /// Simulates each scenario `runs` times. Both must support simulation and have the same seed.
 pub fn compare(engine: &Engine, a: &Scenario, b: &Scenario, runs: u16) -> Comparison {
-    let (a, b) = (see(engine, a, runs), see(engine, b, runs));
-    let rows: [Row; 4] = [
-        ("read, median", "ms", |figures| figures.read_ms),
-        ("write, median", "ms", |figures| figures.change_ms),
-        ("longest outage", "ms", |figures| figures.outage_ms),
-        ("messages per operation", "", |figures| figures.messages),
+    let (a, b) = (sample_runs(engine, a, runs), sample_runs(engine, b, runs));
+    let rows: [MetricRow; 4] = [
+        ("read, median", "ms", |run_metrics| run_metrics.read_ms),
+        ("write, median", "ms", |run_metrics| run_metrics.write_ms),
+        ("longest outage", "ms", |run_metrics| run_metrics.outage_ms),
+        ("messages per operation", "", |run_metrics| run_metrics.messages),
     ];
-    let broke = |seen: &[Seen]| seen.iter().filter(|(_, broken)| *broken).count() as u64;
-    let metrics = rows.map(|(name, unit, of)| {
-        let values = |seen: &[Seen]| seen.iter().map(|(figures, _)| of(figures)).collect::<Vec<f64>>();
+    let count_violations = |samples: &[RunSample]| samples.iter().filter(|(_, violated)| *violated).count() as u64;
+    let metrics = rows.map(|(name, unit, metric)| {
+        let values =
+            |samples: &[RunSample]| samples.iter().map(|(run_metrics, _)| metric(run_metrics)).collect::<Vec<f64>>();
         let (a, b) = (values(&a), values(&b));
         // Pair runs by seed, so that randomness common to both cancels out.
-        let apart: Vec<f64> = a.iter().zip(&b).map(|(a, b)| b - a).collect();
-        let ((a, _), (b, _), (apart, bound)) = (mean(&a), mean(&b), mean(&apart));
-        Difference { name, unit, a, b, difference: apart, bound }
+        let delta: Vec<f64> = a.iter().zip(&b).map(|(a, b)| b - a).collect();
+        let ((a, _), (b, _), (delta, bound)) = (mean(&a), mean(&b), mean(&delta));
+        Difference { name, unit, a, b, difference: delta, bound }
     });
-    Comparison { metrics, violations: [broke(&a), broke(&b)] }
+    Comparison { metrics, violations: [count_violations(&a), count_violations(&b)] }
 }
 
 /// Simulates a scenario once for each seed.
-fn see(engine: &Engine, scenario: &Scenario, runs: u16) -> Vec<Seen> {
+fn sample_runs(engine: &Engine, scenario: &Scenario, runs: u16) -> Vec<RunSample> {
     let base = scenario.seed.unwrap_or_default();
-    let one = |simulator: &mut Box<dyn duress_hunt::Simulator>, number: u16| {
+    let simulate_one = |simulator: &mut Box<dyn duress_hunt::CaseRunner>, number: u16| {
         let scenario = Scenario { seed: Some(base.wrapping_add(number.into())), ..scenario.clone() };
-        let run = simulator.simulate(&Case::of(&scenario));
-        let judged = judge(&run, &simulator.checkers(&scenario), &BUDGET);
-        let seen = (Figures::of(&run), !judged.violations.is_empty());
+        let run = simulator.simulate(&Case::from_scenario(&scenario));
+        let checked = check_run(&run, &simulator.checkers(&scenario), &BUDGET);
+        let sample = (RunMetrics::from_run(&run), !checked.violations.is_empty());
         simulator.recycle(run);
-        seen
+        sample
     };
-    (0..runs).into_par_iter().map_init(|| simulator(engine), one).collect()
+    (0..runs).into_par_iter().map_init(|| simulator(engine), simulate_one).collect()
 }

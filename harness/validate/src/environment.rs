@@ -14,7 +14,7 @@ const RETRANSMISSION: Duration = Duration::from_millis(200);
 pub(crate) fn rules(scenario: &Scenario) -> Vec<Rule> {
     let facts = scenario.target.facts();
     let unfenced = scenario.workload.kind() == "lock" && !scenario.workload.options.flag("fencing");
-    let hasty = !facts.notice.is_zero() && facts.notice < RETRANSMISSION;
+    let short_timeout = !facts.notice.is_zero() && facts.notice < RETRANSMISSION;
     let drifts = facts.clock_drift_ppm.is_some_and(|bound| drift() > f64::from(bound));
     let rule = |holds: bool, rule| holds.then_some(rule);
     [
@@ -26,7 +26,7 @@ pub(crate) fn rules(scenario: &Scenario) -> Vec<Rule> {
             ),
         ),
         rule(
-            hasty,
+            short_timeout,
             Rule::costs(
                 "a node is taken for dead after less than 200 ms of silence, so one lost packet can be enough",
                 "TCP repeats what was lost after 200 ms at the soonest",
@@ -48,16 +48,16 @@ pub(crate) fn rules(scenario: &Scenario) -> Vec<Rule> {
 /// This machine's oscillator error in parts per million, estimated from the kernel's rate correction of the monotonic
 /// clock. Takes the minimum of a few short samples, because each may be noisy.
 fn drift() -> f64 {
-    const LOOK: Duration = Duration::from_millis(20);
+    const SAMPLE_TIME: Duration = Duration::from_millis(20);
     let read = |clock| clock_gettime(clock).map(Duration::from).unwrap_or_default().as_secs_f64();
     let both = || (read(ClockId::CLOCK_MONOTONIC), read(ClockId::CLOCK_MONOTONIC_RAW));
-    let look = |_| {
+    let sample = |_| {
         let first = both();
-        thread::sleep(LOOK);
+        thread::sleep(SAMPLE_TIME);
         let last = both();
         ((last.0 - first.0) / (last.1 - first.1) - 1.0).abs() * 1e6
     };
-    (0..3).map(look).fold(f64::INFINITY, f64::min)
+    (0..3).map(sample).fold(f64::INFINITY, f64::min)
 }
 
 #[cfg(test)]
@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_surrounds_a_target_has_rules_too() {
+    fn flags_unfenced_locks_and_short_timeouts() {
         let breaks = |text: &str| -> Vec<bool> {
             let scenario =
                 Scenario::parse(text, "test", &[], &duress_engine::Engine::from(duress_bundled::TARGETS).definitions())

@@ -14,5 +14,5 @@ mod metrics;
 pub mod service_levels;
 mod trial;
 
-pub use metrics::Figures;
-pub use trial::{Came, LoadVariant, Said, Trial, Trials};
+pub use metrics::RunMetrics;
+pub use trial::{LoadVariant, PropertyResult, SafetyVerdict, Trial, TrialRunner};

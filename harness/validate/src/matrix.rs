@@ -4,11 +4,11 @@ use duress_engine::Failure;
 use duress_engine::simulation::simulator;
 use duress_hunt::Case;
 
-use crate::metrics::Figures;
-use crate::trial::{LoadVariant, Trial, Trials};
+use crate::metrics::RunMetrics;
+use crate::trial::{LoadVariant, Trial, TrialRunner};
 
 /// Maximum number of combinations.
-const MOST: usize = 400;
+const MAX_CELLS: usize = 400;
 
 /// An option and its values, in order.
 pub struct Axis {
@@ -24,7 +24,7 @@ impl Axis {
         let (name, values) = text.split_once('=')?;
         let range = values.split_once("..").map(|(from, to)| (from.parse::<i64>(), to.parse::<i64>()));
         let values = match range {
-            Some((Ok(from), Ok(to))) if from <= to && to - from < MOST as i64 => {
+            Some((Ok(from), Ok(to))) if from <= to && to - from < MAX_CELLS as i64 => {
                 (from..=to).map(|n| n.to_string()).collect()
             }
             Some(_) => return None,
@@ -39,22 +39,22 @@ pub struct Cell {
     /// The value on each axis.
     pub settings: Vec<String>,
     /// The trial and its metrics, or the reason that the configuration is invalid.
-    pub came: Result<(Trial, Figures), String>,
+    pub result: Result<(Trial, RunMetrics), String>,
 }
 
 impl Cell {
     /// The verdict's label, or `-` for an impossible configuration.
-    pub fn word(&self) -> &'static str {
-        self.came.as_ref().map_or("-", |(trial, _)| trial.came().word())
+    pub fn label(&self) -> &'static str {
+        self.result.as_ref().map_or("-", |(trial, _)| trial.safety().label())
     }
 
     /// The reason for the verdict.
-    pub fn words(&self) -> String {
-        match &self.came {
-            Err(why) => why.clone(),
-            Ok((trial, _)) => match trial.kept.first() {
+    pub fn summary(&self) -> String {
+        match &self.result {
+            Err(reason) => reason.clone(),
+            Ok((trial, _)) => match trial.findings.first() {
                 Some(found) => found.summary(),
-                None => duress_hunt::statistics::in_words(0, trial.hunted.clean()),
+                None => duress_hunt::statistics::describe(0, trial.hunt_result.clean()),
             },
         }
     }
@@ -62,13 +62,13 @@ impl Cell {
 
 /// Parses the axes of a matrix, and refuses one with too many cells.
 pub fn parse(axes: &[String]) -> Result<Vec<Axis>, Failure> {
-    let wrong = |text: &String| {
+    let invalid = |text: &String| {
         Failure::Usage(format!("--matrix {text}: say OPTION=FROM..TO or OPTION=ONE|OTHER, such as read_quorum=1..3"))
     };
-    let axes = axes.iter().map(|text| Axis::parse(text).ok_or_else(|| wrong(text))).collect::<Result<Vec<_>, _>>()?;
+    let axes = axes.iter().map(|text| Axis::parse(text).ok_or_else(|| invalid(text))).collect::<Result<Vec<_>, _>>()?;
     let count = cell_count(&axes);
-    if count > MOST {
-        return Err(Failure::Usage(format!("--matrix has {count} settings; at most {MOST} are tried")));
+    if count > MAX_CELLS {
+        return Err(Failure::Usage(format!("--matrix has {count} settings; at most {MAX_CELLS} are tried")));
     }
     Ok(axes)
 }
@@ -79,7 +79,7 @@ pub fn cell_count(axes: &[Axis]) -> usize {
 }
 
 /// Hunts every combination. The last axis varies fastest.
-pub fn explore(axes: &[Axis], load: &LoadVariant<'_>, trials: &Trials) -> Result<Vec<Cell>, Failure> {
+pub fn explore(axes: &[Axis], load: &LoadVariant<'_>, trials: &TrialRunner) -> Result<Vec<Cell>, Failure> {
     let mut cells = Vec::new();
     for number in 0..cell_count(axes) {
         let mut rest = number;
@@ -89,16 +89,16 @@ pub fn explore(axes: &[Axis], load: &LoadVariant<'_>, trials: &Trials) -> Result
             rest /= axis.values.len();
         }
         let chosen = axes.iter().zip(&settings).map(|(axis, value)| format!("target.{}={value}", axis.name));
-        let came = match load(chosen.collect()) {
-            Err(Failure::Usage(why)) => Err(why.lines().next().unwrap_or_default().to_owned()),
+        let result = match load(chosen.collect()) {
+            Err(Failure::Usage(reason)) => Err(reason.lines().next().unwrap_or_default().to_owned()),
             Err(other) => return Err(other),
             Ok(scenario) => {
                 // One run with all of the scenario's faults measures the cost.
-                let costs = Figures::of(&simulator(&trials.engine).simulate(&Case::of(&scenario)));
-                Ok((trials.try_out(&scenario, &settings.join("-"), false)?, costs))
+                let costs = RunMetrics::from_run(&simulator(&trials.engine).simulate(&Case::from_scenario(&scenario)));
+                Ok((trials.run(&scenario, &settings.join("-"), false)?, costs))
             }
         };
-        cells.push(Cell { settings, came });
+        cells.push(Cell { settings, result });
     }
     Ok(cells)
 }

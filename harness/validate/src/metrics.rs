@@ -1,36 +1,36 @@
 //! Client-side metrics of a run, and their aggregation over runs.
 
-use duress_checker_api::{Judge, Run, Settings};
+use duress_checker_api::{Checker, Run, Settings};
 use duress_core::history::{Outcome, Time};
 use duress_health::stats::Stats;
 use duress_sim::SimRun;
 
 /// The metrics of one run. Latencies cover successful operations only.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Figures {
+pub struct RunMetrics {
     /// The median read latency.
     pub read_ms: f64,
     /// The median write latency.
-    pub change_ms: f64,
+    pub write_ms: f64,
     /// The longest time without a success.
     pub outage_ms: f64,
     /// Messages between nodes for each operation.
     pub messages: f64,
 }
 
-impl Figures {
-    pub(crate) fn of(simulated: &SimRun) -> Figures {
-        let Ok(run) = Run::new(&simulated.events, false) else { return Figures::default() };
+impl RunMetrics {
+    pub(crate) fn from_run(simulated: &SimRun) -> RunMetrics {
+        let Ok(run) = Run::new(&simulated.events, false) else { return RunMetrics::default() };
         let median = |reads: bool| {
-            let chosen = run.operations.iter().filter(|o| o.outcome == Outcome::Ok && o.op.f.reads() == reads);
-            let mut took: Vec<u64> = chosen.filter_map(|o| Some(o.ended()?.0 - o.began().0)).collect();
-            took.sort_unstable();
-            took.get(took.len() / 2).map_or(0.0, |ns| *ns as f64 / 1e6)
+            let chosen = run.operations.iter().filter(|o| o.outcome == Outcome::Ok && o.op.f.is_read() == reads);
+            let mut latencies: Vec<u64> = chosen.filter_map(|o| Some(o.completed_at()?.0 - o.invoked_at().0)).collect();
+            latencies.sort_unstable();
+            latencies.get(latencies.len() / 2).map_or(0.0, |ns| *ns as f64 / 1e6)
         };
         let stats = Stats { min_ok: 0 }.judge(&run, &Settings::default());
-        Figures {
+        RunMetrics {
             read_ms: median(true),
-            change_ms: median(false),
+            write_ms: median(false),
             outage_ms: stats.figures.get("longest_outage_ms").copied().unwrap_or_default(),
             messages: simulated.stats.messages as f64 / simulated.stats.operations.max(1) as f64,
         }
@@ -38,18 +38,19 @@ impl Figures {
 }
 
 /// For each client host, the `[served, unserved]` counts of the reads and of the writes invoked in the interval.
-pub(crate) fn answered(simulated: &SimRun, from: Time, to: Time) -> Vec<(String, [u64; 2], [u64; 2])> {
+pub(crate) fn served_by_host(simulated: &SimRun, from: Time, to: Time) -> Vec<(String, [u64; 2], [u64; 2])> {
     let Ok(run) = Run::new(&simulated.events, false) else { return Vec::new() };
     let mut hosts: std::collections::BTreeMap<String, ([u64; 2], [u64; 2])> = std::collections::BTreeMap::new();
-    for operation in run.operations.iter().filter(|o| o.began() >= from && o.began() < to && !o.op.is_probe()) {
+    for operation in run.operations.iter().filter(|o| o.invoked_at() >= from && o.invoked_at() < to && !o.op.is_probe())
+    {
         let Some(client) = &operation.client else { continue };
-        let (reads, changes) = hosts.entry(client.host.to_string()).or_default();
+        let (reads, writes) = hosts.entry(client.host.to_string()).or_default();
         // An error reply does not count as served, except for a failed comparison.
         let served = operation.outcome == Outcome::Ok || operation.error_name() == Some("cas-mismatch");
-        let counts = if operation.op.f.reads() { reads } else { changes };
+        let counts = if operation.op.f.is_read() { reads } else { writes };
         counts[usize::from(!served)] += 1;
     }
-    hosts.into_iter().map(|(host, (reads, changes))| (host, reads, changes)).collect()
+    hosts.into_iter().map(|(host, (reads, writes))| (host, reads, writes)).collect()
 }
 
 /// The mean and the half-width of its 95 % confidence interval (1.96 standard errors).

@@ -3,28 +3,28 @@
 
 use std::time::Duration;
 
-use duress_checker_api::{Judge, Run, Settings};
+use duress_checker_api::{Checker, Run, Settings};
 use duress_core::history::Outcome;
 use duress_engine::Engine;
 use duress_engine::simulation::simulator;
 use duress_health::stats::Stats;
-use duress_hunt::{Case, Simulator};
+use duress_hunt::{Case, CaseRunner};
 use duress_scenario::Scenario;
 use rayon::prelude::*;
 
 /// A service-level objective.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Level {
+pub struct ServiceLevelObjective {
     text: String,
-    what: What,
+    objective: Objective,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
-enum What {
+enum Objective {
     /// The minimum fraction of time in which the service responds.
     Availability(f64),
     /// An upper bound on a latency percentile.
-    Latency { percent: f64, most: Duration },
+    Latency { percent: f64, max: Duration },
     /// An upper bound on the time from a heal to the next successful operation.
     Recovery(Duration),
 }
@@ -34,35 +34,35 @@ const RUNS: u16 = 60;
 
 /// The measurement of one service level.
 #[derive(Clone, Debug)]
-pub struct Measured {
+pub struct LevelMeasurement {
     /// The service level as the user wrote it.
     pub level: String,
     /// Whether the level was met. `None` if there is too little data.
-    pub kept: Option<bool>,
+    pub met: Option<bool>,
     /// A description of the measurement.
-    pub words: String,
+    pub summary: String,
 }
 
 /// Parses a service level from the command line.
-pub fn level(text: &str) -> Result<Level, String> {
-    let wrong = || "say availability >= 99.9%, p99 < 300ms or recovery < 5s".to_owned();
-    let at = text.find(['<', '>', '≥', '≤']).ok_or_else(wrong)?;
+pub fn level(text: &str) -> Result<ServiceLevelObjective, String> {
+    let invalid = || "say availability >= 99.9%, p99 < 300ms or recovery < 5s".to_owned();
+    let at = text.find(['<', '>', '≥', '≤']).ok_or_else(invalid)?;
     let (name, bound) = (text[..at].trim(), text[at..].trim_start_matches(['<', '>', '=', '≥', '≤']).trim());
-    let most = || duress_core::plugin::duration::read(bound).map_err(|e| format!("{bound}: {e}"));
+    let max = || duress_core::plugin::duration::read(bound).map_err(|e| format!("{bound}: {e}"));
     let below = text[at..].starts_with(['<', '≤']);
-    let what = match name {
-        "availability" if !below => What::Availability(share(bound)?),
-        "recovery" if below => What::Recovery(most()?),
+    let objective = match name {
+        "availability" if !below => Objective::Availability(share(bound)?),
+        "recovery" if below => Objective::Recovery(max()?),
         _ if below => {
-            let percent: f64 = name.strip_prefix('p').and_then(|rest| rest.parse().ok()).ok_or_else(wrong)?;
+            let percent: f64 = name.strip_prefix('p').and_then(|rest| rest.parse().ok()).ok_or_else(invalid)?;
             if !(percent > 0.0 && percent < 100.0) {
-                return Err(wrong());
+                return Err(invalid());
             }
-            What::Latency { percent, most: most()? }
+            Objective::Latency { percent, max: max()? }
         }
-        _ => return Err(wrong()),
+        _ => return Err(invalid()),
     };
-    Ok(Level { text: text.to_owned(), what })
+    Ok(ServiceLevelObjective { text: text.to_owned(), objective })
 }
 
 /// Parses a percentage such as `99.95%` into a fraction.
@@ -74,7 +74,7 @@ pub fn share(text: &str) -> Result<f64, String> {
 
 /// The measurements from one run.
 #[derive(Clone, Debug, Default)]
-struct Seen {
+struct LevelSample {
     availability: Option<f64>,
     /// The latencies of successful operations, in nanoseconds.
     latencies: Vec<u64>,
@@ -84,74 +84,90 @@ struct Seen {
 
 /// Measures service levels. `needs` are the availabilities of the target's dependencies; the target is available only
 /// while all of them are.
-pub(crate) fn measure(engine: &Engine, scenario: &Scenario, levels: &[Level], needs: &[f64]) -> Vec<Measured> {
+pub(crate) fn measure(
+    engine: &Engine,
+    scenario: &Scenario,
+    levels: &[ServiceLevelObjective],
+    needs: &[f64],
+) -> Vec<LevelMeasurement> {
     if levels.is_empty() {
         return Vec::new();
     }
     let base = scenario.seed.unwrap_or_default();
-    let one = |simulator: &mut Box<dyn Simulator>, number: u16| {
+    let simulate_one = |simulator: &mut Box<dyn CaseRunner>, number: u16| {
         let scenario = Scenario { seed: Some(base.wrapping_add(number.into())), ..scenario.clone() };
-        let run = simulator.simulate(&Case::of(&scenario));
-        let seen = Run::new(&run.events, false).map(|run| see(&run)).unwrap_or_default();
+        let run = simulator.simulate(&Case::from_scenario(&scenario));
+        let samples = Run::new(&run.events, false).map(|run| sample_run(&run)).unwrap_or_default();
         simulator.recycle(run);
-        seen
+        samples
     };
-    let seen: Vec<Seen> = (0..RUNS).into_par_iter().map_init(|| simulator(engine), one).collect();
-    levels.iter().map(|level| level.of(&seen, needs)).collect()
+    let samples: Vec<LevelSample> = (0..RUNS).into_par_iter().map_init(|| simulator(engine), simulate_one).collect();
+    levels.iter().map(|level| level.evaluate(&samples, needs)).collect()
 }
 
-fn see(run: &Run<'_>) -> Seen {
+fn sample_run(run: &Run<'_>) -> LevelSample {
     let stats = Stats { min_ok: 0 }.judge(run, &Settings::default());
     let succeeded = || run.operations.iter().filter(|o| o.outcome == Outcome::Ok && !o.op.is_probe());
-    let mut ends: Vec<u64> =
-        run.operations.iter().filter(|o| o.outcome == Outcome::Ok).filter_map(|o| o.ended()).map(|t| t.0).collect();
+    let mut ends: Vec<u64> = run
+        .operations
+        .iter()
+        .filter(|o| o.outcome == Outcome::Ok)
+        .filter_map(|o| o.completed_at())
+        .map(|t| t.0)
+        .collect();
     ends.sort_unstable();
     let next = |heal: u64| ends.get(ends.partition_point(|end| *end < heal)).map(|end| end - heal);
-    Seen {
+    LevelSample {
         availability: stats.figures.get("availability").copied(),
-        latencies: succeeded().filter_map(|o| Some(o.ended()?.0 - o.began().0)).collect(),
+        latencies: succeeded().filter_map(|o| Some(o.completed_at()?.0 - o.invoked_at().0)).collect(),
         recoveries: run.faults.iter().filter_map(|fault| fault.end).map(|heal| next(heal.0)).collect(),
     }
 }
 
-impl Level {
-    fn of(&self, seen: &[Seen], needs: &[f64]) -> Measured {
-        let told = |kept, words| Measured { level: self.text.clone(), kept, words };
+impl ServiceLevelObjective {
+    fn evaluate(&self, samples: &[LevelSample], needs: &[f64]) -> LevelMeasurement {
+        let measurement = |met, summary| LevelMeasurement { level: self.text.clone(), met, summary };
         let ms = |ns: u64| format!("{:.1} ms", ns as f64 / 1e6);
-        match self.what {
-            What::Availability(least) => {
-                let known: Vec<f64> = seen.iter().filter_map(|run| run.availability).collect();
+        match self.objective {
+            Objective::Availability(min) => {
+                let known: Vec<f64> = samples.iter().filter_map(|run| run.availability).collect();
                 if known.is_empty() {
-                    return told(None, "no run tells how long it was available".into());
+                    return measurement(None, "no run tells how long it was available".into());
                 }
                 let own = known.iter().sum::<f64>() / known.len() as f64;
-                let whole = needs.iter().fold(own, |share, other| share * other);
+                let combined = needs.iter().fold(own, |share, other| share * other);
                 let with = match needs.len() {
                     0 => String::new(),
-                    n => format!(", and with the {n} that it needs {:.3} %", whole * 100.0),
+                    n => format!(", and with the {n} that it needs {:.3} %", combined * 100.0),
                 };
-                told(Some(whole + 1e-9 >= least), format!("{:.3} % of the time under these faults{with}", own * 100.0))
+                measurement(
+                    Some(combined + 1e-9 >= min),
+                    format!("{:.3} % of the time under these faults{with}", own * 100.0),
+                )
             }
-            What::Latency { percent, most } => {
-                let mut all: Vec<u64> = seen.iter().flat_map(|run| run.latencies.iter().copied()).collect();
+            Objective::Latency { percent, max } => {
+                let mut all: Vec<u64> = samples.iter().flat_map(|run| run.latencies.iter().copied()).collect();
                 all.sort_unstable();
                 // The percentile is meaningful only if at least one sample lies above it.
                 let beyond = (all.len() as f64 * (100.0 - percent) / 100.0 + 1e-6) as usize;
                 if beyond == 0 {
-                    return told(None, format!("{} operations are too few to tell", all.len()));
+                    return measurement(None, format!("{} operations are too few to tell", all.len()));
                 }
-                let took = all[all.len() - 1 - beyond.min(all.len() - 1)];
-                told(Some(u128::from(took) < most.as_nanos()), format!("{} over {} operations", ms(took), all.len()))
+                let latency = all[all.len() - 1 - beyond.min(all.len() - 1)];
+                measurement(
+                    Some(u128::from(latency) < max.as_nanos()),
+                    format!("{} over {} operations", ms(latency), all.len()),
+                )
             }
-            What::Recovery(most) => {
-                let all: Vec<Option<u64>> = seen.iter().flat_map(|run| run.recoveries.iter().copied()).collect();
+            Objective::Recovery(max) => {
+                let all: Vec<Option<u64>> = samples.iter().flat_map(|run| run.recoveries.iter().copied()).collect();
                 match all.iter().copied().collect::<Option<Vec<u64>>>().map(|all| all.into_iter().max()) {
-                    Some(None) => told(None, "nothing was healed".into()),
-                    Some(Some(worst)) => told(
-                        Some(u128::from(worst) < most.as_nanos()),
+                    Some(None) => measurement(None, "nothing was healed".into()),
+                    Some(Some(worst)) => measurement(
+                        Some(u128::from(worst) < max.as_nanos()),
                         format!("{} at most, of {} heals", ms(worst), all.len()),
                     ),
-                    None => told(Some(false), "after some heal nothing succeeded any more".into()),
+                    None => measurement(Some(false), "after some heal nothing succeeded any more".into()),
                 }
             }
         }
@@ -163,35 +179,37 @@ mod tests {
     use super::*;
 
     #[test]
-    fn levels_are_read_as_people_write_them() {
-        let what = |text| level(text).map(|level| level.what);
+    fn parses_service_levels() {
+        let objective = |text| level(text).map(|level| level.objective);
         let ms = Duration::from_millis;
-        assert_eq!(what("p99.9 < 300ms"), Ok(What::Latency { percent: 99.9, most: ms(300) }));
+        assert_eq!(objective("p99.9 < 300ms"), Ok(Objective::Latency { percent: 99.9, max: ms(300) }));
         assert_eq!(
-            what("availability >= 99.9%").map(|what| matches!(what, What::Availability(share) if share > 0.99)),
+            objective("availability >= 99.9%")
+                .map(|objective| matches!(objective, Objective::Availability(share) if share > 0.99)),
             Ok(true)
         );
-        assert_eq!(what("recovery<5s"), Ok(What::Recovery(ms(5_000))));
-        for wrong in ["p99", "p100 < 1ms", "availability < 99%", "recovery > 1s", "p99 < fast", "availability >= 120%"]
+        assert_eq!(objective("recovery<5s"), Ok(Objective::Recovery(ms(5_000))));
+        for invalid in
+            ["p99", "p100 < 1ms", "availability < 99%", "recovery > 1s", "p99 < fast", "availability >= 120%"]
         {
-            assert!(level(wrong).is_err(), "{wrong}");
+            assert!(level(invalid).is_err(), "{invalid}");
         }
     }
 
     #[test]
-    fn what_is_measured_decides() {
-        let run = |recovery| Seen {
+    fn compares_measurements_with_objectives() {
+        let run = |recovery| LevelSample {
             availability: Some(0.999),
             latencies: (1..=1000).map(|n| n * 1_000_000).collect(),
             recoveries: vec![recovery],
         };
-        let kept = |text, needs: &[f64], recovery| level(text).unwrap().of(&[run(recovery)], needs).kept;
-        assert_eq!((kept("p99 < 991ms", &[], None), kept("p99 < 990ms", &[], None)), (Some(true), Some(false)));
-        assert_eq!(kept("p99.99 < 1s", &[], None), None, "too few operations");
+        let met = |text, needs: &[f64], recovery| level(text).unwrap().evaluate(&[run(recovery)], needs).met;
+        assert_eq!((met("p99 < 991ms", &[], None), met("p99 < 990ms", &[], None)), (Some(true), Some(false)));
+        assert_eq!(met("p99.99 < 1s", &[], None), None, "too few operations");
         assert_eq!(
-            (kept("availability >= 99.9%", &[], None), kept("availability >= 99.9%", &[0.999], None)),
+            (met("availability >= 99.9%", &[], None), met("availability >= 99.9%", &[0.999], None)),
             (Some(true), Some(false))
         );
-        assert_eq!((kept("recovery < 5s", &[], Some(1)), kept("recovery < 5s", &[], None)), (Some(true), Some(false)));
+        assert_eq!((met("recovery < 5s", &[], Some(1)), met("recovery < 5s", &[], None)), (Some(true), Some(false)));
     }
 }

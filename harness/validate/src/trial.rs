@@ -8,7 +8,7 @@ use duress_checker_api::Verdict;
 use duress_engine::hunt::Finding;
 use duress_engine::simulation::simulator;
 use duress_engine::{Engine, Failure, RunDir, hunt};
-use duress_hunt::{Hunted, Options, Progress, Property, statistics};
+use duress_hunt::{HuntProgress, HuntSummary, Property, SearchOptions, statistics};
 use duress_scenario::Scenario;
 
 /// Loads the scenario under test with extra `KEY=VALUE` overrides. Every call must use the same seed.
@@ -16,7 +16,7 @@ pub type LoadVariant<'a> = dyn Fn(Vec<String>) -> Result<Scenario, Failure> + 'a
 
 /// The verdict on a configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Came {
+pub enum SafetyVerdict {
     /// No violation was found.
     Safe,
     /// The hunt was inconclusive.
@@ -27,29 +27,29 @@ pub enum Came {
     Unsafe,
 }
 
-impl Came {
+impl SafetyVerdict {
     /// The label in text and JSON output.
-    pub fn word(self) -> &'static str {
+    pub fn label(self) -> &'static str {
         match self {
-            Came::Safe => "safe",
-            Came::Unknown => "unknown",
-            Came::Unavailable => "unavailable",
-            Came::Unsafe => "unsafe",
+            SafetyVerdict::Safe => "safe",
+            SafetyVerdict::Unknown => "unknown",
+            SafetyVerdict::Unavailable => "unavailable",
+            SafetyVerdict::Unsafe => "unsafe",
         }
     }
 
     /// The corresponding checker verdict.
     pub fn verdict(self) -> Verdict {
         match self {
-            Came::Safe => Verdict::Valid,
-            Came::Unknown => Verdict::Unknown,
-            Came::Unavailable | Came::Unsafe => Verdict::Invalid,
+            SafetyVerdict::Safe => Verdict::Valid,
+            SafetyVerdict::Unknown => Verdict::Unknown,
+            SafetyVerdict::Unavailable | SafetyVerdict::Unsafe => Verdict::Invalid,
         }
     }
 }
 
 /// The settings shared by all trials.
-pub struct Trials {
+pub struct TrialRunner {
     /// The plugins.
     pub engine: Engine,
     /// The parent directory of each trial's repro files.
@@ -57,7 +57,7 @@ pub struct Trials {
     /// The time limit of each hunt.
     pub time: Duration,
     /// The counters and the stop flag that all hunts share.
-    pub progress: Arc<Progress>,
+    pub progress: Arc<HuntProgress>,
 }
 
 /// The result of one trial.
@@ -65,95 +65,101 @@ pub struct Trial {
     /// The name of the workload or setting, and of the trial's directory.
     pub name: String,
     /// The hunt's statistics.
-    pub hunted: Hunted,
+    pub hunt_result: HuntSummary,
     /// The minimized findings.
-    pub kept: Vec<Finding>,
+    pub findings: Vec<Finding>,
     /// The names of the checkers that were applied.
-    judges: Vec<String>,
+    checkers: Vec<String>,
 }
 
 /// A trial's result for one property.
-pub struct Said {
+pub struct PropertyResult {
     /// The property's name.
     pub name: String,
     /// Whether the property held. `None` if no run was conclusive.
-    pub kept: Option<bool>,
+    pub held: Option<bool>,
     /// The violation's summary, or the bound on the failure rate.
-    pub words: String,
+    pub summary: String,
 }
 
 /// The time limit for shrinking a finding.
-const SHRINK: Duration = Duration::from_secs(5);
+const SHRINK_BUDGET: Duration = Duration::from_secs(5);
 
-impl Trials {
+impl TrialRunner {
     /// Hunts a scenario. With `keep_going`, the hunt continues after its first finding.
-    pub(crate) fn try_out(&self, scenario: &Scenario, name: &str, all: bool) -> Result<Trial, Failure> {
+    pub(crate) fn run(&self, scenario: &Scenario, name: &str, keep_going: bool) -> Result<Trial, Failure> {
         if self.progress.stop.load(Ordering::Relaxed) {
             return Err(Failure::Interrupted("the validation was ended before it knew".into()));
         }
         // Reset the shared counter, which the hunt uses to decide when to stop.
         self.progress.findings.store(0, Ordering::Relaxed);
-        let how = Options {
+        let options = SearchOptions {
             runs: None,
             time: Some(self.time),
             jobs: std::thread::available_parallelism().map_or(1, usize::from),
-            keep_going: all,
+            keep_going,
             base: scenario.seed.unwrap_or_default(),
             extras: duress_hunt::implied(scenario),
         };
-        let hunted = hunt::search(&self.engine, scenario, &how, &self.progress)?;
-        if let Some((seed, words)) = &hunted.broken {
-            return Err(Failure::Infrastructure(format!("the simulator failed in the run with seed {seed}: {words}")));
+        let hunt_result = hunt::search(&self.engine, scenario, &options, &self.progress)?;
+        if let Some((seed, summary)) = &hunt_result.harness_failure {
+            return Err(Failure::Infrastructure(format!(
+                "the simulator failed in the run with seed {seed}: {summary}"
+            )));
         }
         let folder = self.directory.path().join(name);
         let failed = |e| Failure::infrastructure(&format!("can't make {}", folder.display()), e);
         std::fs::create_dir_all(&folder).map_err(failed)?;
         let folder = RunDir::open(&folder).map_err(failed)?;
-        let shrink = SHRINK.min(self.time);
+        let shrink = SHRINK_BUDGET.min(self.time);
         let keep = |(property, found): (&Property, _)| {
-            hunt::keep(&self.engine, scenario, &how, property, found, shrink, &folder)
+            hunt::shrink_and_store(&self.engine, scenario, &options, property, found, shrink, &folder)
         };
-        let kept = hunted.findings.iter().map(keep).collect::<Result<_, _>>()?;
-        let judges = simulator(&self.engine).checkers(scenario);
-        let judges = judges.iter().map(|judge| judge.name().to_owned()).collect();
-        Ok(Trial { name: name.to_owned(), hunted, kept, judges })
+        let findings = hunt_result.findings.iter().map(keep).collect::<Result<_, _>>()?;
+        let checkers = simulator(&self.engine).checkers(scenario);
+        let checkers = checkers.iter().map(|checker| checker.name().to_owned()).collect();
+        Ok(Trial { name: name.to_owned(), hunt_result, findings, checkers })
     }
 }
 
 impl Trial {
     /// The trial's verdict.
-    pub fn came(&self) -> Came {
-        let broken = self.kept.iter().any(|one| one.property != Property::Unavailable);
-        match (broken, self.kept.is_empty()) {
-            (true, _) => Came::Unsafe,
-            (_, false) => Came::Unavailable,
-            _ if self.hunted.clean() == 0 || self.hunted.interrupted => Came::Unknown,
-            _ => Came::Safe,
+    pub fn safety(&self) -> SafetyVerdict {
+        let violated = self.findings.iter().any(|finding| finding.property != Property::Unavailable);
+        match (violated, self.findings.is_empty()) {
+            (true, _) => SafetyVerdict::Unsafe,
+            (_, false) => SafetyVerdict::Unavailable,
+            _ if self.hunt_result.clean() == 0 || self.hunt_result.interrupted => SafetyVerdict::Unknown,
+            _ => SafetyVerdict::Safe,
         }
     }
 
     /// The result for each checked property.
-    pub fn promises(&self) -> Vec<Said> {
-        let mut names = self.judges.clone();
+    pub fn properties(&self) -> Vec<PropertyResult> {
+        let mut names = self.checkers.clone();
         names.push(Property::Unavailable.name().to_owned());
-        for other in self.kept.iter().map(|one| one.property.name()) {
+        for other in self.findings.iter().map(|finding| finding.property.name()) {
             if !names.iter().any(|name| name == other) {
                 names.push(other.to_owned());
             }
         }
-        let judged = self.hunted.clean() + self.hunted.failed;
-        let said = |name: String| {
-            let found = self.kept.iter().find(|one| one.property.name() == name);
-            let words = match found {
-                Some(one) => one.summary(),
-                None if judged == 0 => "no run says anything".into(),
-                None => statistics::in_words(0, judged),
+        let checked = self.hunt_result.clean() + self.hunt_result.failed;
+        let result_for = |name: String| {
+            let found = self.findings.iter().find(|finding| finding.property.name() == name);
+            let summary = match found {
+                Some(finding) => finding.summary(),
+                None if checked == 0 => "no run says anything".into(),
+                None => statistics::describe(0, checked),
             };
             // This property is named after its failure, so a pass needs an explanation.
-            let served = name == Property::Unavailable.name() && found.is_none() && judged > 0;
-            let words = if served { format!("never: everybody served again; {words}") } else { words };
-            Said { name, kept: if found.is_some() { Some(false) } else { (judged > 0).then_some(true) }, words }
+            let served = name == Property::Unavailable.name() && found.is_none() && checked > 0;
+            let summary = if served { format!("never: everybody served again; {summary}") } else { summary };
+            PropertyResult {
+                name,
+                held: if found.is_some() { Some(false) } else { (checked > 0).then_some(true) },
+                summary,
+            }
         };
-        names.into_iter().map(said).collect()
+        names.into_iter().map(result_for).collect()
     }
 }

@@ -8,7 +8,7 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Redirect, Response};
 use duress_engine::Failure;
 
-use crate::state::Shared;
+use crate::state::SharedState;
 
 /// The content security policy of stored files. `sandbox` without `allow-same-origin` gives a report an opaque origin, and
 /// the rest permits only what a self-contained report needs.
@@ -26,35 +26,35 @@ pub(crate) fn random() -> Result<u64, Failure> {
 }
 
 /// Authorizes a request. A loopback server requires a loopback `Host` header, and any other requires the token.
-pub(crate) async fn admit(State(served): Shared, request: Request, next: Next) -> Response {
+pub(crate) async fn authorize(State(state): SharedState, request: Request, next: Next) -> Response {
     let headers = request.headers();
-    if !served.guarded && !names_this_machine(headers) {
+    if !state.requires_token && !has_loopback_host(headers) {
         return (StatusCode::FORBIDDEN, "ask for it by the address that it printed").into_response();
     }
-    let cookie = format!("duress={}", served.secret);
+    let cookie = format!("duress={}", state.secret);
     let text = |name: header::HeaderName| headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
-    let known = text(header::COOKIE).split("; ").any(|one| one == cookie);
-    if served.guarded && !known {
-        if !request.uri().query().unwrap_or_default().split('&').any(|one| one == format!("token={}", served.secret)) {
+    let has_cookie = text(header::COOKIE).split("; ").any(|one| one == cookie);
+    if state.requires_token && !has_cookie {
+        if !request.uri().query().unwrap_or_default().split('&').any(|one| one == format!("token={}", state.secret)) {
             return (StatusCode::FORBIDDEN, "this needs the address with the token that it printed").into_response();
         }
-        let mut answer = Redirect::to("/").into_response();
+        let mut response = Redirect::to("/").into_response();
         // Not `Strict`: a link from one sandboxed report to another counts as cross-site.
         if let Ok(value) = HeaderValue::from_str(&format!("{cookie}; HttpOnly; SameSite=Lax; Path=/")) {
-            answer.headers_mut().insert(header::SET_COOKIE, value);
+            response.headers_mut().insert(header::SET_COOKIE, value);
         }
-        return answer;
+        return response;
     }
     let policy = if request.uri().path().starts_with("/runs/") { STORED_FILE_POLICY } else { OWN_PAGE_POLICY };
-    let mut answer = next.run(request).await;
-    answer.headers_mut().insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
-    answer.headers_mut().insert(header::REFERRER_POLICY, HeaderValue::from_static("no-referrer"));
-    answer.headers_mut().insert(header::CONTENT_SECURITY_POLICY, HeaderValue::from_static(policy));
-    answer
+    let mut response = next.run(request).await;
+    response.headers_mut().insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
+    response.headers_mut().insert(header::REFERRER_POLICY, HeaderValue::from_static("no-referrer"));
+    response.headers_mut().insert(header::CONTENT_SECURITY_POLICY, HeaderValue::from_static(policy));
+    response
 }
 
 /// Whether the `Host` header names loopback. Rejecting other names prevents DNS rebinding.
-fn names_this_machine(headers: &HeaderMap) -> bool {
+fn has_loopback_host(headers: &HeaderMap) -> bool {
     let host = headers.get(header::HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
     let Some(host) = format!("http://{host}").parse::<Uri>().ok().and_then(|uri| uri.host().map(str::to_owned)) else {
         return false;
@@ -67,11 +67,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_names_of_this_machine_are_answered_to() {
+    fn accepts_only_loopback_hosts() {
         let named = |host: &str| {
             let mut headers = HeaderMap::new();
             headers.insert(header::HOST, HeaderValue::from_str(host).unwrap());
-            names_this_machine(&headers)
+            has_loopback_host(&headers)
         };
         assert!(named("127.0.0.1:8080") && named("localhost") && named("[::1]:80"));
         assert!(!named("evil.example:8080") && !named("127.0.0.1.evil.example") && !named("") && !named("10.0.0.1"));

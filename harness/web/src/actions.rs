@@ -14,11 +14,11 @@ use serde::Deserialize;
 
 use crate::access::random;
 use crate::pages;
-use crate::state::Shared;
+use crate::state::SharedState;
 
 /// Responds with a fresh bundle of the run, built by a child process.
-pub(crate) async fn bundle(State(served): Shared, Path((scenario, time)): Path<(String, String)>) -> Response {
-    let Some(directory) = served.store.run(&scenario, &time) else { return StatusCode::NOT_FOUND.into_response() };
+pub(crate) async fn bundle(State(state): SharedState, Path((scenario, time)): Path<(String, String)>) -> Response {
+    let Some(directory) = state.store.run(&scenario, &time) else { return StatusCode::NOT_FOUND.into_response() };
     let name = format!("duress-{scenario}-{time}.zip");
     // A new private folder: in a shared one, another user could plant a link under the file's name.
     let folder = random().ok().map(|random| std::env::temp_dir().join(format!("duress-bundle-{random:016x}")));
@@ -29,7 +29,7 @@ pub(crate) async fn bundle(State(served): Shared, Path((scenario, time)): Path<(
         let mut command = tokio::process::Command::new(std::env::current_exe().ok()?);
         command.arg("bundle").arg(directory).arg("-o").arg(folder.join(&name));
         // A received scenario can name any file of this machine.
-        command.args((!served.allow_programs).then_some("--no-files"));
+        command.args((!state.allow_programs).then_some("--no-files"));
         let ended = command.stdout(Stdio::null()).stdin(Stdio::null()).status().await.ok()?;
         let bytes = tokio::fs::read(folder.join(&name)).await.ok()?;
         ended.success().then_some(bytes)
@@ -43,35 +43,35 @@ pub(crate) async fn bundle(State(served): Shared, Path((scenario, time)): Path<(
 }
 
 #[derive(Deserialize)]
-pub(crate) struct Again {
+pub(crate) struct RerunForm {
     secret: String,
     scenario: String,
     time: String,
 }
 
 /// Repeats a run in a child process that may outlive the server.
-pub(crate) async fn again(State(served): Shared, Form(asked): Form<Again>) -> Response {
-    if asked.secret != served.secret {
+pub(crate) async fn rerun(State(state): SharedState, Form(form): Form<RerunForm>) -> Response {
+    if form.secret != state.secret {
         return (StatusCode::FORBIDDEN, "this must come from one of our own pages").into_response();
     }
-    let Some(file) = served.store.file(&asked.scenario, &asked.time, "scenario.yaml") else {
+    let Some(file) = state.store.file(&form.scenario, &form.time, "scenario.yaml") else {
         return StatusCode::NOT_FOUND.into_response();
     };
     let Ok(run) = RunDir::open(file.parent().unwrap_or(&file)) else { return StatusCode::NOT_FOUND.into_response() };
-    if let Err((status, reason)) = may_run(&served.engine, &run, served.allow_programs) {
-        return (status, Html(pages::said("The run was not started", &reason))).into_response();
+    if let Err((status, reason)) = may_run(&state.engine, &run, state.allow_programs) {
+        return (status, Html(pages::text_page("The run was not started", &reason))).into_response();
     }
     let simulated = run.is_simulated();
-    let began = std::env::current_exe().and_then(|program| {
+    let spawned = std::env::current_exe().and_then(|program| {
         let mut command = tokio::process::Command::new(program);
-        command.arg("run").arg(&file).arg("--out").arg(served.store.path());
+        command.arg("run").arg(&file).arg("--out").arg(state.store.path());
         if simulated {
             command.args(["--world", "sim"]);
         }
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
         command.spawn()
     });
-    match began {
+    match spawned {
         Ok(mut child) => {
             tokio::spawn(async move { child.wait().await });
             Redirect::to("/").into_response()
@@ -97,33 +97,33 @@ fn may_run(engine: &Engine, run: &RunDir, allow_programs: bool) -> Result<(), (S
 }
 
 #[derive(Deserialize)]
-pub(crate) struct Replayed {
+pub(crate) struct ReplayForm {
     secret: String,
     run: String,
     file: String,
 }
 
 /// The time limit for replaying a finding.
-const REPLAY: Duration = Duration::from_secs(120);
+const REPLAY_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Replays a finding in the simulator and shows the output.
-pub(crate) async fn replay(State(served): Shared, Form(asked): Form<Replayed>) -> Response {
-    if asked.secret != served.secret {
+pub(crate) async fn replay(State(state): SharedState, Form(form): Form<ReplayForm>) -> Response {
+    if form.secret != state.secret {
         return (StatusCode::FORBIDDEN, "this must come from one of our own pages").into_response();
     }
-    let file = asked.run.split_once('/').and_then(|(scenario, time)| served.store.file(scenario, time, &asked.file));
+    let file = form.run.split_once('/').and_then(|(scenario, time)| state.store.file(scenario, time, &form.file));
     let Some(file) = file.filter(|file| file.extension().is_some_and(|kind| kind == "yaml")) else {
         return StatusCode::NOT_FOUND.into_response();
     };
-    let said = async {
+    let captured = async {
         let mut command = tokio::process::Command::new(std::env::current_exe()?);
         command.arg("replay").arg(&file).stdin(Stdio::null()).kill_on_drop(true);
         command.output().await
     };
-    match tokio::time::timeout(REPLAY, said).await {
+    match tokio::time::timeout(REPLAY_TIMEOUT, captured).await {
         Ok(Ok(output)) => {
-            let said = [output.stdout, output.stderr].concat();
-            Html(pages::said(&file.display().to_string(), &String::from_utf8_lossy(&said))).into_response()
+            let captured = [output.stdout, output.stderr].concat();
+            Html(pages::text_page(&file.display().to_string(), &String::from_utf8_lossy(&captured))).into_response()
         }
         Ok(Err(error)) => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),
         Err(_) => (StatusCode::INTERNAL_SERVER_ERROR, "it takes too long").into_response(),

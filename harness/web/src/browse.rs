@@ -5,21 +5,21 @@ use axum::http::{StatusCode, header};
 use axum::response::{Html, IntoResponse, Response};
 use serde::Deserialize;
 
-use crate::state::Shared;
-use crate::store::Search;
+use crate::state::SharedState;
+use crate::store::RunQuery;
 use crate::{pages, report};
 
-pub(crate) async fn list(State(served): Shared, Query(search): Query<Search>) -> Response {
+pub(crate) async fn list(State(state): SharedState, Query(search): Query<RunQuery>) -> Response {
     let began = std::time::Instant::now();
-    let (looked, wanted) = (served.clone(), search.clone());
-    match tokio::task::spawn_blocking(move || looked.store.runs(&wanted)).await {
-        Ok(runs) => Html(pages::list(&served.engine, &runs, &search, began.elapsed(), &served.secret)).into_response(),
+    let (task_state, query) = (state.clone(), search.clone());
+    match tokio::task::spawn_blocking(move || task_state.store.runs(&query)).await {
+        Ok(runs) => Html(pages::list(&state.engine, &runs, &search, began.elapsed(), &state.secret)).into_response(),
         Err(_) => StatusCode::INTERNAL_SERVER_ERROR.into_response(),
     }
 }
 
 #[derive(Deserialize)]
-pub(crate) struct Two {
+pub(crate) struct CompareQuery {
     #[serde(default)]
     run: String,
     #[serde(default)]
@@ -27,31 +27,31 @@ pub(crate) struct Two {
 }
 
 /// Two reports side by side.
-pub(crate) async fn compare(State(served): Shared, Query(two): Query<Two>) -> Response {
+pub(crate) async fn compare(State(state): SharedState, Query(query): Query<CompareQuery>) -> Response {
     let found = |run: &String| {
         let (scenario, time) = run.split_once('/')?;
-        report::is_available(&served.store, scenario, time).then(|| run.clone())
+        report::is_available(&state.store, scenario, time).then(|| run.clone())
     };
-    match (found(&two.run), found(&two.with)) {
+    match (found(&query.run), found(&query.with)) {
         (Some(one), Some(other)) => Html(pages::compare(&one, &other)).into_response(),
         _ => (StatusCode::NOT_FOUND, "choose two runs that have reports").into_response(),
     }
 }
 
 pub(crate) async fn file(
-    State(served): Shared,
+    State(state): SharedState,
     Path((scenario, time, name)): Path<(String, String, String)>,
 ) -> Response {
-    let Some(path) = served.store.file(&scenario, &time, &name) else {
-        if name != report::FILE || !report::is_available(&served.store, &scenario, &time) {
+    let Some(path) = state.store.file(&scenario, &time, &name) else {
+        if name != report::FILE || !report::is_available(&state.store, &scenario, &time) {
             return StatusCode::NOT_FOUND.into_response();
         }
         let rendered =
-            tokio::task::spawn_blocking(move || report::render(&served.engine, &served.store, &scenario, &time)).await;
+            tokio::task::spawn_blocking(move || report::render(&state.engine, &state.store, &scenario, &time)).await;
         return match rendered.unwrap_or_else(|error| Err(error.to_string())) {
             Ok(page) => Html(page).into_response(),
-            Err(why) => {
-                (StatusCode::UNPROCESSABLE_ENTITY, format!("the report can't be rendered: {why}")).into_response()
+            Err(reason) => {
+                (StatusCode::UNPROCESSABLE_ENTITY, format!("the report can't be rendered: {reason}")).into_response()
             }
         };
     };

@@ -15,5 +15,5 @@ mod server;
 mod state;
 mod store;
 
-pub use retention::Limits;
+pub use retention::RetentionLimits;
 pub use server::{Options, serve};

@@ -13,56 +13,56 @@ use axum::response::{Html, IntoResponse, Response};
 use duress_core::history::{EventKind, Outcome, Phase, Stage};
 use serde_json::{Value, json};
 
-use crate::state::Shared;
+use crate::state::SharedState;
 use crate::{pages, store};
 
 /// The interval between reads of the history.
-const EVERY: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-pub(crate) async fn page(State(served): Shared, Path((scenario, time)): Path<(String, String)>) -> Response {
-    match served.store.run(&scenario, &time) {
+pub(crate) async fn page(State(state): SharedState, Path((scenario, time)): Path<(String, String)>) -> Response {
+    match state.store.run(&scenario, &time) {
         Some(_) => Html(pages::live(&format!("{scenario}/{time}"))).into_response(),
         None => StatusCode::NOT_FOUND.into_response(),
     }
 }
 
-pub(crate) async fn events(State(served): Shared, Path((scenario, time)): Path<(String, String)>) -> Response {
-    let Some(directory) = served.store.run(&scenario, &time) else { return StatusCode::NOT_FOUND.into_response() };
-    let stream = futures_util::stream::unfold(Follower::new(directory), |mut follower| async {
-        if follower.over {
+pub(crate) async fn events(State(state): SharedState, Path((scenario, time)): Path<(String, String)>) -> Response {
+    let Some(directory) = state.store.run(&scenario, &time) else { return StatusCode::NOT_FOUND.into_response() };
+    let stream = futures_util::stream::unfold(HistoryFollower::new(directory), |mut follower| async {
+        if follower.finished {
             return None;
         }
-        tokio::time::sleep(EVERY).await;
-        let seen = follower.look();
-        Some((Ok::<_, Infallible>(Event::default().data(seen.to_string())), follower))
+        tokio::time::sleep(POLL_INTERVAL).await;
+        let status = follower.poll();
+        Some((Ok::<_, Infallible>(Event::default().data(status.to_string())), follower))
     });
     Sse::new(stream).into_response()
 }
 
 /// An incremental reader of a growing history.
-struct Follower {
+struct HistoryFollower {
     directory: PathBuf,
-    read: u64,
+    offset: u64,
     outcomes: [u64; 3],
     faults: BTreeMap<u64, String>,
     phase: Option<Phase>,
     seconds: f64,
-    over: bool,
+    finished: bool,
 }
 
-impl Follower {
-    fn new(directory: PathBuf) -> Follower {
+impl HistoryFollower {
+    fn new(directory: PathBuf) -> HistoryFollower {
         let faults = BTreeMap::new();
-        Follower { directory, read: 0, outcomes: [0; 3], faults, phase: None, seconds: 0.0, over: false }
+        HistoryFollower { directory, offset: 0, outcomes: [0; 3], faults, phase: None, seconds: 0.0, finished: false }
     }
 
     /// Reads the new events and returns the current status.
-    fn look(&mut self) -> Value {
+    fn poll(&mut self) -> Value {
         if self.directory.join("report.html").is_file() {
-            self.over = true;
+            self.finished = true;
             return json!({ "over": true });
         }
-        let _ = self.read_on();
+        let _ = self.read_new_events();
         let [ok, fail, info] = self.outcomes;
         json!({
             "time": format!("{:.1} s", self.seconds),
@@ -74,25 +74,25 @@ impl Follower {
         })
     }
 
-    fn read_on(&mut self) -> std::io::Result<()> {
+    fn read_new_events(&mut self) -> std::io::Result<()> {
         let history = store::regular(self.directory.join("history.jsonl")).ok_or(std::io::ErrorKind::NotFound)?;
         let mut file = std::fs::File::open(history)?;
-        file.seek(SeekFrom::Start(self.read))?;
+        file.seek(SeekFrom::Start(self.offset))?;
         let mut lines = BufReader::new(file);
         let mut line = Vec::new();
         // A line without a newline is still being written.
         while lines.read_until(b'\n', &mut line)? > 0 && line.last() == Some(&b'\n') {
-            self.read += line.len() as u64;
+            self.offset += line.len() as u64;
             if let Ok(event) = duress_core::history::jsonl::event(&line) {
                 self.seconds = event.time.seconds();
-                self.see(event.kind);
+                self.apply(event.kind);
             }
             line.clear();
         }
         Ok(())
     }
 
-    fn see(&mut self, event: EventKind) {
+    fn apply(&mut self, event: EventKind) {
         match event {
             EventKind::Complete(completion) => {
                 self.outcomes[match completion.outcome {

@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use duress_engine::Engine;
 use duress_fault::Kind;
-use duress_report::ci::encoded;
+use duress_report::ci::percent_encode;
 use duress_report::html::STYLE;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
-use crate::store::{Search, Stored};
+use crate::store::{RunQuery, StoredRun};
 
 /// The number of runs per page.
-const SHOWN: usize = 200;
+const PAGE_SIZE: usize = 200;
 
 const OUTCOMES: [&str; 6] = ["bug", "unavailable", "inconclusive", "infrastructure", "ok", "unfinished"];
 
@@ -33,7 +33,7 @@ fn page(title: &str, body: Markup) -> String {
 }
 
 /// The list of runs that match a search.
-pub(crate) fn list(engine: &Engine, runs: &[Stored], search: &Search, took: Duration, secret: &str) -> String {
+pub(crate) fn list(engine: &Engine, runs: &[StoredRun], search: &RunQuery, took: Duration, secret: &str) -> String {
     let body = html! {
         main {
             h1 { "Runs" }
@@ -41,7 +41,7 @@ pub(crate) fn list(engine: &Engine, runs: &[Stored], search: &Search, took: Dura
             form action="/compare" {
                 table class="list" {
                     tr { th { "when (UTC)" } th { "scenario" } th { "outcome" } th {} th { "compare" } }
-                    @for run in runs.iter().skip(search.page * SHOWN).take(SHOWN) { (row(run)) }
+                    @for run in runs.iter().skip(search.page * PAGE_SIZE).take(PAGE_SIZE) { (row(run)) }
                 }
                 @if runs.is_empty() { p { "There is none." } }
                 button { "Compare two" }
@@ -53,15 +53,15 @@ pub(crate) fn list(engine: &Engine, runs: &[Stored], search: &Search, took: Dura
                 }
             }
         }
-        @if runs.len() > (search.page + 1) * SHOWN {
+        @if runs.len() > (search.page + 1) * PAGE_SIZE {
             main { p { a href=(next_page_url(search)) { "older ones" } } }
         }
     };
     page("Duress: runs", body)
 }
 
-fn search_form(engine: &Engine, search: &Search, found: usize, took: Duration) -> Markup {
-    let targets = engine.targets().map(|kit| kit.target().name());
+fn search_form(engine: &Engine, search: &RunQuery, found: usize, took: Duration) -> Markup {
+    let targets = engine.targets().map(|adapter| adapter.target().name());
     html! {
         form class="search" {
             input type="search" name="q" value=(search.q) placeholder="words of the scenario" aria-label="words" autofocus;
@@ -78,8 +78,8 @@ fn search_form(engine: &Engine, search: &Search, found: usize, took: Duration) -
 }
 
 /// One row of the list. The store admits no quotes or backslashes in names, so they are safe in the inline handlers.
-fn row(run: &Stored) -> Markup {
-    let Stored { scenario, time, .. } = run;
+fn row(run: &StoredRun) -> Markup {
+    let StoredRun { scenario, time, .. } = run;
     let verdict = run.verdict.map_or("unknown".into(), |verdict| verdict.to_string());
     let place = format!("{scenario}/{time}");
     let open = if run.verdict.is_some() || run.outcome != "unfinished" {
@@ -109,12 +109,12 @@ fn row(run: &Stored) -> Markup {
     }
 }
 
-fn next_page_url(search: &Search) -> String {
-    let Search { q, outcome, target, fault, from, to, .. } = search;
-    let asked = [("q", q), ("outcome", outcome), ("target", target), ("fault", fault), ("from", from), ("to", to)];
-    let asked = asked.iter().filter(|(_, value)| !value.is_empty());
-    let asked: String = asked.map(|(name, value)| format!("{name}={}&", encoded(value))).collect();
-    format!("/?{asked}page={}", search.page + 1)
+fn next_page_url(search: &RunQuery) -> String {
+    let RunQuery { q, outcome, target, fault, from, to, .. } = search;
+    let query = [("q", q), ("outcome", outcome), ("target", target), ("fault", fault), ("from", from), ("to", to)];
+    let query = query.iter().filter(|(_, value)| !value.is_empty());
+    let query: String = query.map(|(name, value)| format!("{name}={}&", percent_encode(value))).collect();
+    format!("/?{query}page={}", search.page + 1)
 }
 
 /// A drop-down filter with an "any" option.
@@ -128,8 +128,8 @@ fn choice<'n>(name: &str, chosen: &str, all: impl Iterator<Item = &'n str>) -> M
 }
 
 /// A page of preformatted text, such as a command's output.
-pub(crate) fn said(title: &str, words: &str) -> String {
-    page(title, html! { main { h1 { (title) } pre { (words) } p { a href="/" { "All runs" } } } })
+pub(crate) fn text_page(title: &str, text: &str) -> String {
+    page(title, html! { main { h1 { (title) } pre { (text) } p { a href="/" { "All runs" } } } })
 }
 
 /// Two reports side by side.

@@ -8,23 +8,23 @@ use duress_artifacts::{html, messages};
 use duress_checker_api::Verdict;
 use duress_engine::simulation::trace;
 use duress_engine::{Engine, RunDir, check, program, scenario};
-use duress_report::html::{Finding, Listed, Page};
+use duress_report::html::{Finding, HtmlReport, ListedRun};
 use duress_report::text::shell_path;
 use serde::Deserialize;
 
-use crate::store::Store;
+use crate::store::RunStore;
 
 /// The file name of a report.
 pub(crate) const FILE: &str = "report.html";
 
 /// Whether a directory of the store has a report, or the results to render one from.
-pub(crate) fn is_available(store: &Store, scenario: &str, time: &str) -> bool {
+pub(crate) fn is_available(store: &RunStore, scenario: &str, time: &str) -> bool {
     [FILE, "results.json", "hunt.json", "suite.jsonl"].iter().any(|name| store.file(scenario, time, name).is_some())
 }
 
 /// The page, or why it can't be rendered.
-pub(crate) fn render(engine: &Engine, store: &Store, scenario: &str, time: &str) -> Result<String, String> {
-    // `Store::file` follows no links.
+pub(crate) fn render(engine: &Engine, store: &RunStore, scenario: &str, time: &str) -> Result<String, String> {
+    // `RunStore::file` follows no links.
     let file = |name| store.file(scenario, time, name);
     if let Some(journal) = file("suite.jsonl") {
         return suite(scenario, &journal);
@@ -44,13 +44,13 @@ fn read(file: &Path) -> Result<String, String> {
 
 fn run(engine: &Engine, directory: &RunDir) -> Result<String, String> {
     let scenario = scenario::stored(engine, directory).map_err(|failure| failure.to_string())?;
-    let judged =
+    let checked =
         check::recorded(directory).map_err(|failure| failure.to_string())?.ok_or("results.json is unreadable")?;
     let case = directory.is_simulated().then(|| trace::case(engine, &scenario)).flatten();
-    let diagram = case.map(|case| messages::violation_diagram(engine, &judged, &case)).unwrap_or_default();
+    let diagram = case.map(|case| messages::violation_diagram(engine, &checked, &case)).unwrap_or_default();
     let world = if directory.is_simulated() { " --world sim" } else { "" };
-    let again = format!("{} run {}{world}", program::name(), shell_path(&directory.scenario()));
-    let page = html::render_page(engine, &judged, directory, &scenario, again, diagram);
+    let rerun_command = format!("{} run {}{world}", program::name(), shell_path(&directory.scenario()));
+    let page = html::render_report(engine, &checked, directory, &scenario, rerun_command, diagram);
     if page.is_empty() { Err("history.jsonl is malformed".into()) } else { Ok(page) }
 }
 
@@ -81,16 +81,16 @@ fn hunt(engine: &Engine, directory: &RunDir, results: &Path) -> Result<String, S
     let finding = |HuntFinding { property, summary, story }| {
         let repro = directory.path().join(format!("{property}.repro.yaml"));
         let replay = format!("{} replay {}", program::name(), shell_path(&repro));
-        Finding { property, summary, story, replay, ..Finding::default() }
+        Finding { property, summary, counterexample: story, replay, ..Finding::default() }
     };
-    let page = Page {
+    let page = HtmlReport {
         name: &scenario.name,
         verdict,
         outcome: Some(hunt.verdict),
         subject: format!("{}; {}", scenario::describe(&scenario), hunt.statistics),
         findings: hunt.findings.into_iter().map(finding).collect(),
         scenario: scenario.to_yaml(),
-        ..Page::default()
+        ..HtmlReport::default()
     };
     Ok(page.html())
 }
@@ -106,14 +106,14 @@ struct Entry {
 }
 
 fn suite(name: &str, journal: &Path) -> Result<String, String> {
-    let listed: Vec<Listed> = (read(journal)?.lines())
+    let listed: Vec<ListedRun> = (read(journal)?.lines())
         // A crash can cut off the last line.
         .filter_map(|line| serde_json::from_str(line).ok())
-        .map(|Entry { name, verdict, outcome, words, seconds }| Listed {
+        .map(|Entry { name, verdict, outcome, words, seconds }| ListedRun {
             name,
             verdict,
             outcome,
-            words,
+            summary: words,
             seconds,
             page: String::new(),
         })
@@ -126,5 +126,5 @@ fn suite(name: &str, journal: &Path) -> Result<String, String> {
         listed.len(),
         if finished { "" } else { "; the suite is unfinished" }
     );
-    Ok(Page { name, verdict, outcome: worst, listed, ..Page::default() }.html())
+    Ok(HtmlReport { name, verdict, outcome: worst, listed, ..HtmlReport::default() }.html())
 }

@@ -7,17 +7,17 @@ use std::time::{Duration, SystemTime};
 use duress_checker_api::Verdict;
 use duress_engine::{Engine, RunDir, run_dir};
 
-use crate::store::{Search, Store, Stored};
+use crate::store::{RunQuery, RunStore, StoredRun};
 
 /// Runs that did not pass are kept this many times longer.
-const LONGER: u32 = 10;
+const FAILED_RUN_AGE_FACTOR: u32 = 10;
 /// A run without results counts as running until its history has not been written to for this long.
-const UNDER_WAY: Duration = Duration::from_secs(24 * 3600);
+const ACTIVE_RUN_WINDOW: Duration = Duration::from_secs(24 * 3600);
 
 /// Retention limits. Each scenario always keeps its newest finished run and the target of `latest`. A directory that the
 /// user has renamed is neither counted nor removed.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Limits {
+pub struct RetentionLimits {
     /// The maximum age of a valid run. Other runs are kept ten times as long.
     pub age: Option<Duration>,
     /// The maximum number of runs.
@@ -28,7 +28,7 @@ pub struct Limits {
 
 /// The properties of a run that decide its retention.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Kept {
+struct RetentionCandidate {
     scenario: String,
     time: String,
     /// Whether the run was valid. Valid runs are removed first.
@@ -40,36 +40,36 @@ struct Kept {
     bytes: u64,
 }
 
-impl Limits {
+impl RetentionLimits {
     /// Removes the runs that exceed the limits, and returns their number and total size.
-    pub(crate) fn apply(self, engine: &Engine, store: &Store) -> (usize, u64) {
+    pub(crate) fn apply(self, engine: &Engine, store: &RunStore) -> (usize, u64) {
         if self.age.is_none() && self.runs.is_none() && self.bytes.is_none() {
             return (0, 0);
         }
         let now = SystemTime::now();
-        let runs: Vec<Kept> =
-            store.runs(&Search::default()).iter().filter_map(|run| self.known(store, run, now)).collect();
-        let mut gone = (0, 0);
-        for run in self.too_many(runs) {
+        let runs: Vec<RetentionCandidate> =
+            store.runs(&RunQuery::default()).iter().filter_map(|run| self.candidate(store, run, now)).collect();
+        let mut removed = (0, 0);
+        for run in self.select_for_removal(runs) {
             let Some(path) = store.run(&run.scenario, &run.time) else { continue };
             match std::fs::remove_dir_all(&path) {
-                Ok(()) => gone = (gone.0 + 1, gone.1 + run.bytes),
+                Ok(()) => removed = (removed.0 + 1, removed.1 + run.bytes),
                 Err(error) => engine.warn(&format!("{} can't be removed: {error}", path.display())),
             }
         }
-        gone
+        removed
     }
 
     /// `None` for a run that was renamed.
-    fn known(self, store: &Store, run: &Stored, now: SystemTime) -> Option<Kept> {
+    fn candidate(self, store: &RunStore, run: &StoredRun, now: SystemTime) -> Option<RetentionCandidate> {
         let folder = store.path().join(&run.scenario);
         let path = folder.join(&run.time);
         let (started, _) = run_dir::started(&run.time)?;
         let since = |time| now.duration_since(time).unwrap_or_default();
         let written = || RunDir::open(&path).and_then(|run| run.history().metadata()?.modified()).unwrap_or(started);
-        let is_running = run.verdict.is_none() && since(written().max(started)) < UNDER_WAY;
+        let is_running = run.verdict.is_none() && since(written().max(started)) < ACTIVE_RUN_WINDOW;
         let is_latest = folder.join("latest").canonicalize().is_ok_and(|latest| latest == path);
-        Some(Kept {
+        Some(RetentionCandidate {
             scenario: run.scenario.clone(),
             time: run.time.clone(),
             passed: run.verdict == Some(Verdict::Valid),
@@ -81,29 +81,31 @@ impl Limits {
     }
 
     /// Selects the runs to remove. `runs` must be sorted newest first.
-    fn too_many(self, runs: Vec<Kept>) -> Vec<Kept> {
+    fn select_for_removal(self, runs: Vec<RetentionCandidate>) -> Vec<RetentionCandidate> {
         let (mut count, mut bytes) = (runs.len(), runs.iter().map(|run| run.bytes).sum::<u64>());
         let (mut seen, mut seen_finished) = (BTreeSet::new(), BTreeSet::new());
-        let mut stays = |run: &Kept| {
+        let mut is_protected = |run: &RetentionCandidate| {
             let is_newest = seen.insert(run.scenario.clone());
             let is_newest_finished = run.finished && seen_finished.insert(run.scenario.clone());
             is_newest || is_newest_finished || run.in_use
         };
-        let mut may_go: Vec<Kept> = runs.into_iter().filter(|run| !stays(run)).collect();
+        let mut removable: Vec<RetentionCandidate> = runs.into_iter().filter(|run| !is_protected(run)).collect();
         // Runs of the same second have the same age, and the sort is stable.
-        may_go.reverse();
+        removable.reverse();
         // Valid runs first, and within each group the oldest first.
-        may_go.sort_by(|a, b| b.passed.cmp(&a.passed).then(b.age.cmp(&a.age)));
-        may_go.retain(|run| {
-            let old = self.age.is_some_and(|age| run.age > if run.passed { age } else { age.saturating_mul(LONGER) });
-            let many = self.runs.is_some_and(|most| count > most) || self.bytes.is_some_and(|most| bytes > most);
+        removable.sort_by(|a, b| b.passed.cmp(&a.passed).then(b.age.cmp(&a.age)));
+        removable.retain(|run| {
+            let old = self
+                .age
+                .is_some_and(|age| run.age > if run.passed { age } else { age.saturating_mul(FAILED_RUN_AGE_FACTOR) });
+            let many = self.runs.is_some_and(|max| count > max) || self.bytes.is_some_and(|max| bytes > max);
             if old || many {
                 count -= 1;
                 bytes -= run.bytes;
             }
             old || many
         });
-        may_go
+        removable
     }
 }
 
@@ -125,13 +127,25 @@ mod tests {
 
     const DAY: Duration = Duration::from_secs(24 * 3600);
 
-    fn run(scenario: &str, days: u32, passed: bool) -> Kept {
+    fn run(scenario: &str, days: u32, passed: bool) -> RetentionCandidate {
         let time = format!("{days}");
-        Kept { scenario: scenario.into(), time, passed, finished: true, in_use: false, age: DAY * days, bytes: 10 }
+        RetentionCandidate {
+            scenario: scenario.into(),
+            time,
+            passed,
+            finished: true,
+            in_use: false,
+            age: DAY * days,
+            bytes: 10,
+        }
     }
 
-    fn gone(limits: Limits, runs: &[Kept]) -> Vec<String> {
-        limits.too_many(runs.to_vec()).into_iter().map(|run| format!("{}/{}", run.scenario, run.time)).collect()
+    fn removed(limits: RetentionLimits, runs: &[RetentionCandidate]) -> Vec<String> {
+        limits
+            .select_for_removal(runs.to_vec())
+            .into_iter()
+            .map(|run| format!("{}/{}", run.scenario, run.time))
+            .collect()
     }
 
     #[test]
@@ -144,12 +158,12 @@ mod tests {
             run("b", 20, true),
             run("b", 50, false),
         ];
-        let none = Limits::default();
-        assert_eq!(gone(none, &runs), [""; 0]);
-        assert_eq!(gone(Limits { age: Some(DAY * 3), ..none }, &runs), ["b/20", "a/4", "b/50"]);
-        assert_eq!(gone(Limits { runs: Some(4), ..none }, &runs), ["b/20", "a/4"]);
-        assert_eq!(gone(Limits { bytes: Some(30), ..none }, &runs), ["b/20", "a/4", "b/50"]);
-        assert_eq!(gone(Limits { runs: Some(0), ..none }, &runs).len(), 4, "the newest of a and of b stay");
+        let none = RetentionLimits::default();
+        assert_eq!(removed(none, &runs), [""; 0]);
+        assert_eq!(removed(RetentionLimits { age: Some(DAY * 3), ..none }, &runs), ["b/20", "a/4", "b/50"]);
+        assert_eq!(removed(RetentionLimits { runs: Some(4), ..none }, &runs), ["b/20", "a/4"]);
+        assert_eq!(removed(RetentionLimits { bytes: Some(30), ..none }, &runs), ["b/20", "a/4", "b/50"]);
+        assert_eq!(removed(RetentionLimits { runs: Some(0), ..none }, &runs).len(), 4, "the newest of a and of b stay");
     }
 
     /// The runs that `--keep-runs 1` leaves of `names`. A name that ends in `-99` has no results.
@@ -164,8 +178,8 @@ mod tests {
             }
         }
         std::os::unix::fs::symlink(latest, folder.join("latest")).unwrap();
-        Limits { runs: Some(1), ..Limits::default() }
-            .apply(&Engine::from(&[] as &[_]), &Store::open(store.path()).unwrap());
+        RetentionLimits { runs: Some(1), ..RetentionLimits::default() }
+            .apply(&Engine::from(&[] as &[_]), &RunStore::open(store.path()).unwrap());
         names.iter().filter(|name| folder.join(name).exists()).map(ToString::to_string).collect()
     }
 

@@ -11,13 +11,13 @@ use axum::routing::{get, post};
 use duress_engine::signals::Signals;
 use duress_engine::{Engine, Failure};
 
-use crate::access::{admit, random};
-use crate::actions::{again, bundle, replay};
+use crate::access::{authorize, random};
+use crate::actions::{bundle, replay, rerun};
 use crate::browse::{compare, file, list};
 use crate::live;
-use crate::retention::Limits;
-use crate::state::Served;
-use crate::store::Store;
+use crate::retention::RetentionLimits;
+use crate::state::ServerState;
+use crate::store::RunStore;
 
 /// The server's settings.
 #[derive(Debug)]
@@ -27,7 +27,7 @@ pub struct Options {
     /// The address to listen on. Any address other than loopback requires a token from clients.
     pub listen: SocketAddr,
     /// The retention limits, applied at startup and then hourly.
-    pub limits: Limits,
+    pub limits: RetentionLimits,
     /// Whether stored scenarios may start programs and have their files bundled.
     pub allow_programs: bool,
 }
@@ -35,14 +35,14 @@ pub struct Options {
 /// Serves until a termination signal arrives. `on_ready` receives the URL once the server is listening.
 pub fn serve(engine: &Engine, options: &Options, on_ready: &dyn Fn(&str)) -> Result<(), Failure> {
     let failed = |e| Failure::Usage(format!("can't serve {}: {e}", options.directory.display()));
-    let store = Store::open(&options.directory).map_err(failed)?;
-    let guarded = !options.listen.ip().is_loopback();
+    let store = RunStore::open(&options.directory).map_err(failed)?;
+    let requires_token = !options.listen.ip().is_loopback();
     let secret = format!("{:016x}{:016x}", random()?, random()?);
-    let served = Arc::new(Served {
+    let state = Arc::new(ServerState {
         engine: engine.clone(),
         store: store.clone(),
         secret: secret.clone(),
-        guarded,
+        requires_token,
         allow_programs: options.allow_programs,
     });
     let router = Router::new()
@@ -52,18 +52,18 @@ pub fn serve(engine: &Engine, options: &Options, on_ready: &dyn Fn(&str)) -> Res
         .route("/live/{scenario}/{time}", get(live::page))
         .route("/events/{scenario}/{time}", get(live::events))
         .route("/bundle/{scenario}/{time}", get(bundle))
-        .route("/again", post(again))
+        .route("/again", post(rerun))
         .route("/replay", post(replay))
-        .layer(from_fn_with_state(served.clone(), admit))
-        .with_state(served);
+        .layer(from_fn_with_state(state.clone(), authorize))
+        .with_state(state);
     let failure = |e| Failure::infrastructure(&format!("can't listen on {}", options.listen), e);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(failure)?;
     runtime.block_on(async {
         let listener = tokio::net::TcpListener::bind(options.listen).await.map_err(failure)?;
         let address = listener.local_addr().map_err(failure)?;
-        let token = if guarded { format!("/?token={secret}") } else { "/".into() };
+        let token = if requires_token { format!("/?token={secret}") } else { "/".into() };
         on_ready(&format!("http://{address}{token}"));
-        tokio::spawn(keep(engine.clone(), store, options.limits));
+        tokio::spawn(enforce_retention(engine.clone(), store, options.limits));
         let mut signals = Signals::listen().map_err(failure)?;
         tokio::select! {
             ended = async { axum::serve(listener, router).await } => ended.map_err(failure),
@@ -74,7 +74,7 @@ pub fn serve(engine: &Engine, options: &Options, on_ready: &dyn Fn(&str)) -> Res
 }
 
 /// Keeps a store within its limits.
-async fn keep(engine: Engine, store: Store, limits: Limits) {
+async fn enforce_retention(engine: Engine, store: RunStore, limits: RetentionLimits) {
     let mut hours = tokio::time::interval(Duration::from_secs(3600));
     loop {
         hours.tick().await;

@@ -5,18 +5,18 @@ use std::sync::Arc;
 use axum::extract::State;
 use duress_engine::Engine;
 
-use crate::store::Store;
+use crate::store::RunStore;
 
 /// The shared state of the server.
-pub(crate) struct Served {
+pub(crate) struct ServerState {
     pub(crate) engine: Engine,
-    pub(crate) store: Store,
+    pub(crate) store: RunStore,
     /// The CSRF secret embedded in the server's own pages, which is also the access token.
     pub(crate) secret: String,
     /// Whether clients must present the secret for any access.
-    pub(crate) guarded: bool,
+    pub(crate) requires_token: bool,
     /// Whether the user trusts the stored scenarios with running programs and naming files.
     pub(crate) allow_programs: bool,
 }
 
-pub(crate) type Shared = State<Arc<Served>>;
+pub(crate) type SharedState = State<Arc<ServerState>>;

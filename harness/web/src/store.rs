@@ -6,21 +6,21 @@ use std::path::{Path, PathBuf};
 
 use duress_checker_api::{Class, Verdict};
 use duress_engine::{files, run_dir};
-use duress_report::ci::word;
+use duress_report::ci::outcome_name;
 use rayon::prelude::*;
 use serde::Deserialize;
 
 /// Maximum number of runs that are searched.
-const MOST: usize = 100_000;
+const MAX_RUNS: usize = 100_000;
 
 /// A folder with runs: `<scenario>/<time>/`.
 #[derive(Clone, Debug)]
-pub(crate) struct Store(PathBuf);
+pub(crate) struct RunStore(PathBuf);
 
 /// A search query. An empty field matches every run.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
-pub(crate) struct Search {
+pub(crate) struct RunQuery {
     /// Words that must occur in the scenario, its name, the run's time or its outcome.
     pub(crate) q: String,
     /// An outcome class, or `unfinished`.
@@ -37,31 +37,31 @@ pub(crate) struct Search {
     pub(crate) page: usize,
 }
 
-impl Search {
+impl RunQuery {
     /// Whether a run's directory name is in the date range. Reads no files.
-    fn takes(&self, time: &str) -> bool {
+    fn matches_date(&self, time: &str) -> bool {
         let (from, to) = (self.from.replace('-', ""), self.to.replace('-', ""));
         let day = time.get(..8).unwrap_or(time);
         (from.is_empty() || day >= from.as_str()) && (to.is_empty() || day <= to.as_str())
     }
 
-    fn fits(&self, run: &Stored, words: &[String]) -> bool {
-        let is = |wanted: &String, there: &str| wanted.is_empty() || wanted == there;
+    fn matches(&self, run: &StoredRun, words: &[String]) -> bool {
+        let is = |filter: &String, actual: &str| filter.is_empty() || filter == actual;
         is(&self.outcome, &run.outcome)
             && is(&self.target, &run.target)
-            && (self.fault.is_empty() || names(&run.faults, &self.fault))
+            && (self.fault.is_empty() || contains_word(&run.faults, &self.fault))
             && words.iter().all(|word| run.text.contains(word))
     }
 }
 
 /// Whether `text` contains `name` as a whole word.
-fn names(text: &str, name: &str) -> bool {
+fn contains_word(text: &str, name: &str) -> bool {
     text.split(|c: char| !c.is_alphanumeric() && c != '-').any(|word| word == name)
 }
 
 /// A run in the store.
 #[derive(Clone, Debug)]
-pub(crate) struct Stored {
+pub(crate) struct StoredRun {
     pub(crate) scenario: String,
     /// The directory name, which is the start time in UTC.
     pub(crate) time: String,
@@ -81,24 +81,24 @@ pub(crate) struct Stored {
 
 /// The part of a run's results that the list shows.
 #[derive(Deserialize)]
-struct Brief {
+struct ResultsHeader {
     verdict: Verdict,
     #[serde(default)]
     class: Option<Class>,
 }
 
-impl Brief {
+impl ResultsHeader {
     /// Reads a results file. A run's file may be large but starts with these fields, so a prefix is tried first.
-    fn of(path: &Path) -> Option<Brief> {
+    fn read(path: &Path) -> Option<ResultsHeader> {
         const HEAD: u64 = 256;
         let mut file = std::fs::File::open(path).ok()?;
         let mut text = String::new();
-        let whole = file.metadata().is_ok_and(|about| about.len() <= HEAD);
+        let is_short = file.metadata().is_ok_and(|metadata| metadata.len() <= HEAD);
         (&mut file)
             .take(HEAD)
             .read_to_string(&mut text)
             .ok()
-            .filter(|_| !whole)
+            .filter(|_| !is_short)
             .and_then(|_| {
                 let (head, _) = text.split_once("\"reports\"")?;
                 serde_json::from_str(&format!("{}}}", head.trim_end().trim_end_matches(','))).ok()
@@ -107,10 +107,10 @@ impl Brief {
     }
 }
 
-impl Store {
+impl RunStore {
     /// The store in a folder.
-    pub(crate) fn open(folder: &Path) -> std::io::Result<Store> {
-        folder.canonicalize().map(Store)
+    pub(crate) fn open(folder: &Path) -> std::io::Result<RunStore> {
+        folder.canonicalize().map(RunStore)
     }
 
     pub(crate) fn path(&self) -> &Path {
@@ -118,17 +118,17 @@ impl Store {
     }
 
     /// All matching runs, newest first. O(n log n).
-    pub(crate) fn runs(&self, search: &Search) -> Vec<Stored> {
+    pub(crate) fn runs(&self, search: &RunQuery) -> Vec<StoredRun> {
         let words: Vec<String> = search.q.to_lowercase().split_whitespace().map(str::to_owned).collect();
-        let fits = |run: &Stored| search.fits(run, &words);
+        let matches = |run: &StoredRun| search.matches(run, &words);
         let times = |scenario: String| {
-            let times = folders(&self.0.join(&scenario)).into_iter().filter(|time| search.takes(time));
+            let times = folders(&self.0.join(&scenario)).into_iter().filter(|time| search.matches_date(time));
             times.map(move |time| (scenario.clone(), time))
         };
-        let all: Vec<(String, String)> = folders(&self.0).into_iter().flat_map(times).take(MOST).collect();
+        let all: Vec<(String, String)> = folders(&self.0).into_iter().flat_map(times).take(MAX_RUNS).collect();
         // Each run needs two file reads, so read in parallel.
-        let found = all.par_iter().filter_map(|(scenario, time)| stored(&self.0, scenario, time).filter(fits));
-        let mut runs: Vec<Stored> = found.collect();
+        let found = all.par_iter().filter_map(|(scenario, time)| load_run(&self.0, scenario, time).filter(matches));
+        let mut runs: Vec<StoredRun> = found.collect();
         // Renamed runs have no start time, and come last.
         runs.sort_by_cached_key(|run| (Reverse((run_dir::started(&run.time), run.time.clone())), run.scenario.clone()));
         runs
@@ -136,7 +136,7 @@ impl Store {
 
     /// The directory of a run, if it exists inside the store and is not a symlink.
     pub(crate) fn run(&self, scenario: &str, time: &str) -> Option<PathBuf> {
-        let path = self.0.join(part(scenario)?).join(part(time)?);
+        let path = self.0.join(safe_component(scenario)?).join(safe_component(time)?);
         let real = path.canonicalize().ok()?;
         (real == path && real.is_dir()).then_some(real)
     }
@@ -155,7 +155,7 @@ impl Store {
             "duress.log",
             "capture.pcapng",
         ];
-        if !FILES.contains(&name) && !part(name)?.ends_with(".repro.yaml") {
+        if !FILES.contains(&name) && !safe_component(name)?.ends_with(".repro.yaml") {
             return None;
         }
         regular(self.run(scenario, time)?.join(name))
@@ -168,7 +168,7 @@ pub(crate) fn regular(path: PathBuf) -> Option<PathBuf> {
 }
 
 /// `name`, if it is safe to use as one path component.
-fn part(name: &str) -> Option<&str> {
+fn safe_component(name: &str) -> Option<&str> {
     let plain = |c: char| c.is_alphanumeric() || "-_.".contains(c);
     (!name.is_empty() && !name.starts_with('.') && name.chars().all(plain)).then_some(name)
 }
@@ -176,31 +176,36 @@ fn part(name: &str) -> Option<&str> {
 fn folders(path: &Path) -> Vec<String> {
     let entries = std::fs::read_dir(path).into_iter().flatten().flatten();
     let folders = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
-    folders.filter_map(|entry| entry.file_name().into_string().ok()).filter(|name| part(name).is_some()).collect()
+    folders
+        .filter_map(|entry| entry.file_name().into_string().ok())
+        .filter(|name| safe_component(name).is_some())
+        .collect()
 }
 
-fn stored(store: &Path, scenario: &str, time: &str) -> Option<Stored> {
+fn load_run(store: &Path, scenario: &str, time: &str) -> Option<StoredRun> {
     let path = store.join(scenario).join(time);
-    let asked = regular(path.join("scenario.yaml")).and_then(|file| files::read(&file).ok());
-    let asked = asked.map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
-    let brief =
-        ["results.json", "hunt.json", "suite.json"].iter().find_map(|name| Brief::of(&regular(path.join(name))?));
-    if asked.is_none() && !path.join("suite.jsonl").is_file() {
+    let yaml = regular(path.join("scenario.yaml")).and_then(|file| files::read(&file).ok());
+    let yaml = yaml.map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
+    let header = ["results.json", "hunt.json", "suite.json"]
+        .iter()
+        .find_map(|name| ResultsHeader::read(&regular(path.join(name))?));
+    if yaml.is_none() && !path.join("suite.jsonl").is_file() {
         return None;
     }
-    let outcome = brief.as_ref().map_or_else(|| "unfinished".into(), |brief| word(brief.class));
-    let asked = asked.unwrap_or_default();
-    let target = section(&asked, "target").find_map(|line| line.trim().strip_prefix("kind: "));
+    let outcome = header.as_ref().map_or_else(|| "unfinished".into(), |header| outcome_name(header.class));
+    let yaml = yaml.unwrap_or_default();
+    let target = section(&yaml, "target").find_map(|line| line.trim().strip_prefix("kind: "));
     let target = target.unwrap_or_default().to_owned();
-    let faults = section(&asked, "faults").collect::<Vec<_>>().join("\n");
-    let text = format!("{scenario} {time} {outcome} {asked}").to_lowercase();
-    let verdict = brief.map(|brief| brief.verdict);
+    let faults = section(&yaml, "faults").collect::<Vec<_>>().join("\n");
+    let text = format!("{scenario} {time} {outcome} {yaml}").to_lowercase();
+    let verdict = header.map(|header| header.verdict);
     let finding = || {
-        let names = std::fs::read_dir(&path).ok()?.flatten().filter_map(|entry| entry.file_name().into_string().ok());
-        names.filter(|name| part(name).is_some() && name.ends_with(".repro.yaml")).min()
+        let file_names =
+            std::fs::read_dir(&path).ok()?.flatten().filter_map(|entry| entry.file_name().into_string().ok());
+        file_names.filter(|name| safe_component(name).is_some() && name.ends_with(".repro.yaml")).min()
     };
     let finding = if outcome == "bug" && scenario.ends_with("-hunt") { finding() } else { None };
-    Some(Stored { scenario: scenario.into(), time: time.into(), verdict, outcome, finding, target, faults, text })
+    Some(StoredRun { scenario: scenario.into(), time: time.into(), verdict, outcome, finding, target, faults, text })
 }
 
 /// The lines of a top-level key in a scenario as it is stored.
@@ -215,49 +220,48 @@ fn section<'t>(scenario: &'t str, key: &str) -> impl Iterator<Item = &'t str> {
 mod tests {
     use super::*;
 
-    fn store(folder: &Path) -> Store {
+    fn store(folder: &Path) -> RunStore {
         for (scenario, time, results) in
             [("atc", "1", "invalid\",\"class\":\"bug"), ("atc", "3", "valid"), ("ring", "2", "")]
         {
             let path = folder.join("runs").join(scenario).join(time);
             std::fs::create_dir_all(&path).unwrap();
-            let asked =
-                format!("name: {scenario}\ntarget:\n  kind: {scenario}-{time}\nfaults:\n- pause: n1\nseed: 1\n");
-            std::fs::write(path.join("scenario.yaml"), asked).unwrap();
+            let yaml = format!("name: {scenario}\ntarget:\n  kind: {scenario}-{time}\nfaults:\n- pause: n1\nseed: 1\n");
+            std::fs::write(path.join("scenario.yaml"), yaml).unwrap();
             if !results.is_empty() {
                 std::fs::write(path.join("results.json"), format!("{{\"verdict\":\"{results}\",\"reports\":[]}}"))
                     .unwrap();
             }
         }
         std::fs::write(folder.join("secret"), "x").unwrap();
-        Store::open(&folder.join("runs")).unwrap()
+        RunStore::open(&folder.join("runs")).unwrap()
     }
 
     #[test]
     fn runs_are_found_by_words_and_outcome_the_newest_first() {
         let folder = tempfile::tempdir().unwrap();
         let store = store(folder.path());
-        let found = |search: Search| -> Vec<String> { store.runs(&search).into_iter().map(|run| run.time).collect() };
-        assert_eq!(found(Search::default()), ["3", "2", "1"]);
+        let found = |search: RunQuery| -> Vec<String> { store.runs(&search).into_iter().map(|run| run.time).collect() };
+        assert_eq!(found(RunQuery::default()), ["3", "2", "1"]);
         let text = |text: &str| text.to_owned();
-        assert_eq!(found(Search { q: text("pause ATC"), ..Search::default() }), ["3", "1"]);
-        assert_eq!(found(Search { outcome: text("bug"), ..Search::default() }), ["1"]);
-        assert_eq!(found(Search { outcome: text("unfinished"), ..Search::default() }), ["2"]);
-        assert_eq!(found(Search { target: text("atc-3"), ..Search::default() }), ["3"]);
-        assert_eq!(found(Search { fault: text("pause"), ..Search::default() }), ["3", "2", "1"]);
-        assert!(found(Search { fault: text("crash"), ..Search::default() }).is_empty());
-        assert_eq!(found(Search { from: text("2"), to: text("2"), ..Search::default() }), ["2"]);
+        assert_eq!(found(RunQuery { q: text("pause ATC"), ..RunQuery::default() }), ["3", "1"]);
+        assert_eq!(found(RunQuery { outcome: text("bug"), ..RunQuery::default() }), ["1"]);
+        assert_eq!(found(RunQuery { outcome: text("unfinished"), ..RunQuery::default() }), ["2"]);
+        assert_eq!(found(RunQuery { target: text("atc-3"), ..RunQuery::default() }), ["3"]);
+        assert_eq!(found(RunQuery { fault: text("pause"), ..RunQuery::default() }), ["3", "2", "1"]);
+        assert!(found(RunQuery { fault: text("crash"), ..RunQuery::default() }).is_empty());
+        assert_eq!(found(RunQuery { from: text("2"), to: text("2"), ..RunQuery::default() }), ["2"]);
     }
 
     #[test]
-    fn days_are_taken_whole() {
-        let search = Search { from: "2027-01-30".into(), to: "2027-01-31".into(), ..Search::default() };
+    fn date_range_includes_whole_days() {
+        let search = RunQuery { from: "2027-01-30".into(), to: "2027-01-31".into(), ..RunQuery::default() };
         let times = ["20270129T235959Z", "20270130T000000Z", "20270131T235959Z-1", "20270201T000000Z"];
-        assert_eq!(times.map(|time| search.takes(time)), [false, true, true, false]);
+        assert_eq!(times.map(|time| search.matches_date(time)), [false, true, true, false]);
     }
 
     #[test]
-    fn a_run_with_much_to_say_is_read_by_its_beginning() {
+    fn reads_verdict_from_prefix_of_large_results() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("results.json");
         for (text, class) in [
@@ -272,7 +276,7 @@ mod tests {
             ),
         ] {
             std::fs::write(&file, text).unwrap();
-            assert_eq!(Brief::of(&file).unwrap().class, class);
+            assert_eq!(ResultsHeader::read(&file).unwrap().class, class);
         }
     }
 

@@ -15,7 +15,7 @@ pub(crate) fn now(clock: Clock) -> i64 {
 
 /// The skew of one clock. All times are in nanoseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Setting {
+pub(crate) struct ClockSetting {
     /// The true time at which the setting took effect.
     pub(crate) base: i64,
     /// The skewed time at `base`.
@@ -25,7 +25,7 @@ pub(crate) struct Setting {
     /// The strobe's period, or zero for no strobe.
     pub(crate) period: i64,
     /// The offset added in odd periods.
-    pub(crate) other: i64,
+    pub(crate) strobe_offset: i64,
     /// Whether the clock is skewed.
     pub(crate) active: bool,
 }
@@ -40,20 +40,20 @@ pub(crate) fn clock_of(id: i32) -> Option<Clock> {
     }
 }
 
-/// The [`Setting::rate`] of a clock that runs twice as fast.
+/// The [`ClockSetting::rate`] of a clock that runs twice as fast.
 pub(crate) const ONE: i64 = 1 << 32;
 
-impl Setting {
+impl ClockSetting {
     /// The skewed time at the true time `now`, exactly as the stub computes it.
-    pub(crate) fn tell(&self, now: i64) -> i64 {
+    pub(crate) fn skewed_time(&self, now: i64) -> i64 {
         if !self.active {
             return now;
         }
-        let mut told = self.steady(now);
+        let mut time = self.steady(now);
         if self.period > 0 && (now.wrapping_sub(self.base) / self.period) % 2 != 0 {
-            told = told.wrapping_add(self.other);
+            time = time.wrapping_add(self.strobe_offset);
         }
-        told.max(0)
+        time.max(0)
     }
 
     /// The skewed time without the strobe.
@@ -62,8 +62,8 @@ impl Setting {
             return now;
         }
         let d = now.wrapping_sub(self.base);
-        let more = ((i128::from(d) * i128::from(self.rate)) >> 32) as i64;
-        self.value.wrapping_add(d).wrapping_add(more)
+        let drift = ((i128::from(d) * i128::from(self.rate)) >> 32) as i64;
+        self.value.wrapping_add(d).wrapping_add(drift)
     }
 }
 
@@ -74,7 +74,7 @@ const BLOCKS: usize = 512;
 const BLOCK: usize = 256;
 /// The number of blocks. One is active. The others hold old settings, which a thread stopped inside the stub may still
 /// read, and space for new ones.
-const COUNT: usize = 14;
+const BLOCK_COUNT: usize = 14;
 /// The offset of the per-clock read counters.
 const READS: usize = 32;
 /// The offset of the word that points to the active block.
@@ -87,91 +87,97 @@ const VERSION: u64 = 2;
 
 /// The bytes of a page of data.
 #[derive(Clone)]
-pub(crate) struct Page(Vec<u8>);
+pub(crate) struct DataPage(Vec<u8>);
 
 /// The address and original bytes of a patched vDSO entry point.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Saved {
+pub(crate) struct SavedEntry {
     pub(crate) address: u64,
     pub(crate) bytes: [u8; 8],
 }
 
-impl Page {
+impl DataPage {
     /// Bytes of the page that are used.
-    pub(crate) const LENGTH: usize = BLOCKS + BLOCK * COUNT;
+    pub(crate) const LENGTH: usize = BLOCKS + BLOCK * BLOCK_COUNT;
     /// The maximum number of saved entry points.
-    pub(crate) const ENTRIES: usize = 4;
+    pub(crate) const MAX_ENTRIES: usize = 4;
 
-    pub(crate) fn new(saved: &[Saved]) -> Page {
-        let mut page = Page(vec![0; Page::LENGTH]);
+    pub(crate) fn new(saved: &[SavedEntry]) -> DataPage {
+        let mut page = DataPage(vec![0; DataPage::LENGTH]);
         page.put(0, MAGIC);
         page.put(8, VERSION);
         page.put(16, saved.len() as u64);
         page.put(CURRENT, BLOCKS as u64);
-        for (number, one) in saved.iter().enumerate() {
-            page.put(SAVED + number * 16, one.address);
-            page.put(SAVED + number * 16 + 8, u64::from_le_bytes(one.bytes));
+        for (number, entry) in saved.iter().enumerate() {
+            page.put(SAVED + number * 16, entry.address);
+            page.put(SAVED + number * 16 + 8, u64::from_le_bytes(entry.bytes));
         }
         page
     }
 
     /// Validates a page read from a process.
-    pub(crate) fn from_bytes(bytes: Vec<u8>) -> Option<Page> {
-        let page = Page(bytes);
-        let fits = page.0.len() == Page::LENGTH
+    pub(crate) fn from_bytes(bytes: Vec<u8>) -> Option<DataPage> {
+        let page = DataPage(bytes);
+        let is_valid = page.0.len() == DataPage::LENGTH
             && page.get(0) == MAGIC
             && page.get(8) == VERSION
-            && page.get(16) as usize <= Page::ENTRIES
-            && (0..COUNT).any(|number| BLOCKS + number * BLOCK == page.get(CURRENT) as usize);
-        fits.then_some(page)
+            && page.get(16) as usize <= DataPage::MAX_ENTRIES
+            && (0..BLOCK_COUNT).any(|number| BLOCKS + number * BLOCK == page.get(CURRENT) as usize);
+        is_valid.then_some(page)
     }
 
     pub(crate) fn bytes(&self) -> &[u8] {
         &self.0
     }
 
-    pub(crate) fn saved(&self) -> Vec<Saved> {
-        let one = |number: usize| Saved {
+    pub(crate) fn saved(&self) -> Vec<SavedEntry> {
+        let entry = |number: usize| SavedEntry {
             address: self.get(SAVED + number * 16),
             bytes: self.get(SAVED + number * 16 + 8).to_le_bytes(),
         };
-        (0..self.get(16) as usize).map(one).collect()
+        (0..self.get(16) as usize).map(entry).collect()
     }
 
     pub(crate) fn reads(&self, clock: Clock) -> u64 {
         self.get(READS + clock as usize * 8)
     }
 
-    pub(crate) fn settings(&self) -> [Setting; 3] {
+    pub(crate) fn settings(&self) -> [ClockSetting; 3] {
         let block = self.get(CURRENT) as usize;
         Clock::ALL.map(|clock| {
             let at = block + clock as usize * SETTING;
-            Setting {
+            ClockSetting {
                 base: self.get(at) as i64,
                 value: self.get(at + 8) as i64,
                 rate: self.get(at + 16) as i64,
                 period: self.get(at + 24) as i64,
-                other: self.get(at + 32) as i64,
+                strobe_offset: self.get(at + 32) as i64,
                 active: self.get(at + 40) != 0,
             }
         })
     }
 
     /// Picks a block that is neither active nor `in_use`, which takes a range of page offsets. Returns its offset and
-    /// the encoded settings. To activate them, write the bytes and then store the offset at [`Page::CURRENT`].
+    /// the encoded settings. To activate them, write the bytes and then store the offset at [`DataPage::CURRENT`].
     pub(crate) fn next_block(
         &self,
-        settings: &[Setting; 3],
+        settings: &[ClockSetting; 3],
         in_use: impl Fn(std::ops::Range<usize>) -> bool,
     ) -> Option<(usize, Vec<u8>)> {
         let current = (self.get(CURRENT) as usize - BLOCKS) / BLOCK;
         // Prefer the least recently active block.
-        let mut places = (1..COUNT).map(|after| BLOCKS + (current + after) % COUNT * BLOCK);
-        let at = places.find(|place| !in_use(*place..place + BLOCK))?;
-        let mut block = Page(vec![0; SETTING * 3]);
+        let mut offsets = (1..BLOCK_COUNT).map(|after| BLOCKS + (current + after) % BLOCK_COUNT * BLOCK);
+        let at = offsets.find(|offset| !in_use(*offset..offset + BLOCK))?;
+        let mut block = DataPage(vec![0; SETTING * 3]);
         for (number, setting) in settings.iter().enumerate() {
-            let words =
-                [setting.base, setting.value, setting.rate, setting.period, setting.other, i64::from(setting.active)];
+            let words = [
+                setting.base,
+                setting.value,
+                setting.rate,
+                setting.period,
+                setting.strobe_offset,
+                i64::from(setting.active),
+            ];
             for (word, value) in words.into_iter().enumerate() {
                 block.put(number * SETTING + word * 8, value as u64);
             }

@@ -39,5 +39,5 @@ mod watch;
 pub use data::Clock;
 pub use error::ClockError;
 pub use host::{HostClock, supervise};
-pub use patch::{Change, Reading, State, family, read, skew};
-pub use watch::{Watch, watch};
+pub use patch::{Change, ClockState, Reading, process_tree, read, skew};
+pub use watch::{ClockSamples, watch};

@@ -17,7 +17,7 @@ pub(crate) struct Mapping {
     pub(crate) is_anonymous: bool,
 }
 
-pub(crate) fn of(pid: i32) -> Result<Vec<Mapping>, ClockError> {
+pub(crate) fn read(pid: i32) -> Result<Vec<Mapping>, ClockError> {
     // The paths of mapped files need not be UTF-8.
     fs::read(format!("/proc/{pid}/maps"))
         .and_then(|bytes| parse(&String::from_utf8_lossy(&bytes)))
@@ -39,18 +39,18 @@ fn parse(text: &str) -> io::Result<Vec<Mapping>> {
 /// Free addresses for `length` bytes within `reach` of `near`, nearest first. The kernel may still refuse any of them.
 pub(crate) fn gaps(maps: &[Mapping], near: u64, length: u64, reach: u64) -> Vec<u64> {
     // Prefer addresses just after a mapping to those just before one, because the stack grows downwards.
-    let mut places = Vec::new();
+    let mut addresses = Vec::new();
     for (number, mapping) in maps.iter().enumerate() {
         let next = maps.get(number + 1).map_or(mapping.end.saturating_add(16 * length), |next| next.start);
         if next.saturating_sub(mapping.end) >= 2 * length {
-            places.push(mapping.end);
-            places.push(mapping.end + (next - mapping.end) / 2 / length * length);
+            addresses.push(mapping.end);
+            addresses.push(mapping.end + (next - mapping.end) / 2 / length * length);
         }
     }
-    places.retain(|place| place.abs_diff(near) < reach);
-    places.sort_by_key(|place| place.abs_diff(near));
-    places.dedup();
-    places
+    addresses.retain(|address| address.abs_diff(near) < reach);
+    addresses.sort_by_key(|address| address.abs_diff(near));
+    addresses.dedup();
+    addresses
 }
 
 #[cfg(test)]
@@ -59,7 +59,7 @@ mod tests {
 
     /// User addresses have 48 bits on AArch64 and 47 on x86-64, whose map also lists a kernel page.
     #[test]
-    fn there_is_room_at_any_height() {
+    fn finds_gaps_at_high_addresses() {
         let lines = "ffffb081b000-ffffb081c000 r-xp 00000000 00:00 0 [vdso]\n\
                      ffffffffff600000-ffffffffff601000 --xp 00000000 00:00 0 [vsyscall]";
         let maps = parse(lines).unwrap();

@@ -102,10 +102,10 @@ mod tests {
     use std::process::Command;
 
     use super::*;
-    use crate::data::{Clock, ONE, Setting};
+    use crate::data::{Clock, ClockSetting, ONE};
 
     #[test]
-    fn jumps_lead_where_they_should() {
+    fn jump_targets_round_trip() {
         let before = [1, 2, 3, 4, 5, 6, 7, 8];
         for (from, to) in [(0x7fff_0000_0af0, 0x7fff_0001_2010), (0x7fff_0400_0000, 0x7fff_0000_0010)] {
             let bytes = jump(from, to, before);
@@ -122,8 +122,8 @@ mod tests {
         assert!(entries().iter().all(|at| *at as usize <= code().len()));
     }
 
-    /// Runs a native or emulated build of the stub, and compares its results with the arithmetic of [`Setting`].
-    fn tells_what_it_should(compiler: &[&str], assembly: &str, runner: &[&str]) {
+    /// Runs a native or emulated build of the stub, and compares its results with the arithmetic of [`ClockSetting`].
+    fn check_against_model(compiler: &[&str], assembly: &str, runner: &[&str]) {
         let folder = tempfile::tempdir().expect("a folder");
         let here = std::path::Path::new(env!("CARGO_MANIFEST_DIR"));
         let program = folder.path().join("stub");
@@ -147,16 +147,17 @@ mod tests {
         for round in 0..60 {
             let settings = Clock::ALL.map(|clock| {
                 let now = crate::data::now(clock);
-                Setting {
+                ClockSetting {
                     base: now - draw(20_000_000_000),
                     value: now + if round % 2 == 0 { draw(1 << 50) } else { -draw(1 << 36) },
                     rate: [0, -ONE, draw(ONE), -draw(ONE), 1000 * ONE][round % 5],
                     period: [0, 0, 1_000_000_000][round % 3],
-                    other: draw(1 << 40) - (1 << 39),
+                    strobe_offset: draw(1 << 40) - (1 << 39),
                     active: round % 7 != 6,
                 }
             });
-            let words = settings.iter().flat_map(|s| [s.base, s.value, s.rate, s.period, s.other, i64::from(s.active)]);
+            let words =
+                settings.iter().flat_map(|s| [s.base, s.value, s.rate, s.period, s.strobe_offset, i64::from(s.active)]);
             let mut command = Command::new(runner.first().map_or(program.as_os_str(), |runner| runner.as_ref()));
             if !runner.is_empty() {
                 command.args(&runner[1..]).arg(&program);
@@ -167,14 +168,17 @@ mod tests {
             for line in text.lines().filter(|line| !line.starts_with("reads")) {
                 let n: Vec<i64> = line.split(' ').map(|n| n.parse().expect("a number")).collect();
                 let setting = settings[if n[0] > 2 { 0 } else { n[0] as usize }];
-                let (before, after) = (setting.tell(n[1]), setting.tell(n[3]));
+                let (before, after) = (setting.skewed_time(n[1]), setting.skewed_time(n[3]));
                 // A fast clock magnifies the error from rounding the true time to microseconds.
                 let microsecond = 2_001 + setting.rate.max(0) / (ONE / 1_000);
-                let rough = [0, 0, 0, microsecond, 1_000_000_000][n[0] as usize];
+                let tolerance = [0, 0, 0, microsecond, 1_000_000_000][n[0] as usize];
                 // A strobe may flip in between.
                 let flips = setting.period > 0
                     && (n[1] - setting.base) / setting.period != (n[3] - setting.base) / setting.period;
-                assert!(flips || (before - rough..=after).contains(&n[2]), "{line}: {before}..={after} by {setting:?}");
+                assert!(
+                    flips || (before - tolerance..=after).contains(&n[2]),
+                    "{line}: {before}..={after} by {setting:?}"
+                );
             }
             let reads = if text.contains("\n4 ") { "reads 4 1 1" } else { "reads 2 1 1" };
             assert!(text.ends_with(&format!("{reads}\n")), "{text}");
@@ -183,14 +187,14 @@ mod tests {
 
     #[cfg(target_arch = "x86_64")]
     #[test]
-    fn the_stub_tells_what_it_should() {
-        tells_what_it_should(&["cc"], "src/stub/x86_64.s", &[]);
+    fn x86_64_stub_matches_the_model() {
+        check_against_model(&["cc"], "src/stub/x86_64.s", &[]);
     }
 
     /// Needs a cross compiler and an emulator.
     #[duress_testkit::requires("aarch64-linux-gnu-gcc", "qemu-aarch64")]
     #[test]
-    fn the_stub_of_aarch64_tells_what_it_should() {
-        tells_what_it_should(&["aarch64-linux-gnu-gcc"], "src/stub/aarch64.s", &["qemu-aarch64"]);
+    fn aarch64_stub_matches_the_model() {
+        check_against_model(&["aarch64-linux-gnu-gcc"], "src/stub/aarch64.s", &["qemu-aarch64"]);
     }
 }

@@ -18,40 +18,40 @@ use crate::procfs::is_dead;
 use crate::{ClockError, stub};
 
 /// The limit on single steps. Every vDSO function is shorter.
-const STEPS: usize = 20_000;
+const MAX_STEPS: usize = 20_000;
 /// How often a thread is polled without sleeping, and the sleep between later polls.
-const EAGER: u32 = 100;
-const PAUSE: Duration = Duration::from_micros(50);
+const SPIN_POLLS: u32 = 100;
+const POLL_INTERVAL: Duration = Duration::from_micros(50);
 
 /// A process whose threads are all stopped. Dropping it resumes them.
-pub(crate) struct Stopped {
+pub(crate) struct StoppedProcess {
     pid: i32,
     /// Each thread and its intercepted signal, if any.
     threads: BTreeMap<i32, Option<Signal>>,
     memory: File,
 }
 
-impl Stopped {
+impl StoppedProcess {
     /// Stops every thread, including those created meanwhile.
-    pub(crate) fn stop(pid: i32) -> Result<Stopped, ClockError> {
+    pub(crate) fn stop(pid: i32) -> Result<StoppedProcess, ClockError> {
         let memory = OpenOptions::new().read(true).write(true).open(format!("/proc/{pid}/mem"));
         let memory = memory.map_err(|e| ClockError::file("open the memory", pid, &e))?;
-        let mut stopped = Stopped { pid, threads: BTreeMap::new(), memory };
+        let mut stopped = StoppedProcess { pid, threads: BTreeMap::new(), memory };
         loop {
             let mut new = stopped.list()?;
             new.retain(|thread| !stopped.threads.contains_key(thread));
             // Interrupt all threads before waiting for any, so that their scheduling delays overlap.
-            let mut told = Vec::new();
+            let mut interrupted = Vec::new();
             for thread in new {
                 if stopped.seize(thread)? {
-                    told.push(thread);
+                    interrupted.push(thread);
                 }
             }
-            if told.is_empty() {
+            if interrupted.is_empty() {
                 break;
             }
-            for thread in told {
-                stopped.halted(thread)?;
+            for thread in interrupted {
+                stopped.wait_for_stop(thread)?;
             }
         }
         if stopped.threads.is_empty() { Err(ClockError::Gone(pid)) } else { Ok(stopped) }
@@ -77,7 +77,7 @@ impl Stopped {
     }
 
     /// Waits for a thread to stop. Returns `false` if it has exited.
-    fn halted(&mut self, thread: i32) -> Result<bool, ClockError> {
+    fn wait_for_stop(&mut self, thread: i32) -> Result<bool, ClockError> {
         match self.wait(thread) {
             // Keep the dead leader in the table, to be released after the other threads.
             Ok(WaitStatus::StillAlive) => return Ok(false),
@@ -85,7 +85,7 @@ impl Stopped {
                 self.threads.remove(&thread);
                 return Ok(false);
             }
-            Ok(WaitStatus::Stopped(_, signal)) if signal != Signal::SIGTRAP => self.keep(thread, signal),
+            Ok(WaitStatus::Stopped(_, signal)) if signal != Signal::SIGTRAP => self.defer_signal(thread, signal),
             Ok(_) => {}
             Err(e) => return Err(ClockError::kernel("stop a thread", self.pid, e)),
         }
@@ -99,24 +99,24 @@ impl Stopped {
         if thread != self.pid {
             return waitpid(id, Some(WaitPidFlag::__WALL));
         }
-        let mut looks = 0_u32;
+        let mut polls = 0_u32;
         loop {
             // Check this before `waitpid`: a thread that was already dead and has no status never will.
-            let dead = looks >= EAGER && is_dead(self.pid, thread);
+            let dead = polls >= SPIN_POLLS && is_dead(self.pid, thread);
             match waitpid(id, Some(WaitPidFlag::__WALL | WaitPidFlag::WNOHANG)) {
-                Ok(WaitStatus::StillAlive) if !dead && looks < EAGER => std::thread::yield_now(),
-                Ok(WaitStatus::StillAlive) if !dead => std::thread::sleep(PAUSE),
-                told => return told,
+                Ok(WaitStatus::StillAlive) if !dead && polls < SPIN_POLLS => std::thread::yield_now(),
+                Ok(WaitStatus::StillAlive) if !dead => std::thread::sleep(POLL_INTERVAL),
+                status => return status,
             }
-            looks = looks.saturating_add(1);
+            polls = polls.saturating_add(1);
         }
     }
 
     /// Saves an intercepted signal for delivery when the thread resumes.
-    fn keep(&mut self, thread: i32, signal: Signal) {
-        let kept = self.threads.entry(thread).or_default();
-        if kept.is_none() {
-            *kept = Some(signal);
+    fn defer_signal(&mut self, thread: i32, signal: Signal) {
+        let pending = self.threads.entry(thread).or_default();
+        if pending.is_none() {
+            *pending = Some(signal);
         } else {
             // Resuming delivers only one signal, so resend any others.
             let _ = nix::sys::signal::kill(Pid::from_raw(thread), signal);
@@ -125,14 +125,14 @@ impl Stopped {
 
     /// Single-steps each thread until its instruction pointer no longer satisfies `is_unsafe`. The other threads stay
     /// stopped.
-    pub(crate) fn clear(&mut self, disturbs: &dyn Fn(u64) -> bool) -> Result<(), ClockError> {
+    pub(crate) fn step_out_of(&mut self, is_unsafe: &dyn Fn(u64) -> bool) -> Result<(), ClockError> {
         for thread in self.threads.keys().copied().collect::<Vec<_>>() {
             let mut steps = 0;
             while let Ok(registers) = ptrace::getregs(Pid::from_raw(thread))
-                && disturbs(instruction(&registers))
+                && is_unsafe(instruction(&registers))
             {
                 steps += 1;
-                if steps > STEPS {
+                if steps > MAX_STEPS {
                     return Err(ClockError::Busy(self.pid));
                 }
                 if !self.step(thread)? {
@@ -146,15 +146,15 @@ impl Stopped {
     /// Single-steps a thread, or saves a signal that arrives first. Returns `false` if the thread has exited.
     fn step(&mut self, thread: i32) -> Result<bool, ClockError> {
         match ptrace::step(Pid::from_raw(thread), None) {
-            Ok(()) | Err(Errno::ESRCH) => self.halted(thread),
+            Ok(()) | Err(Errno::ESRCH) => self.wait_for_stop(thread),
             Err(e) => Err(ClockError::kernel("step a thread", self.pid, e)),
         }
     }
 
     /// The stub's settings pointer in each thread whose instruction pointer satisfies `in_stub`.
-    pub(crate) fn pointers(&self, of_interest: impl Fn(u64) -> bool) -> Vec<u64> {
+    pub(crate) fn pointers(&self, in_stub: impl Fn(u64) -> bool) -> Vec<u64> {
         let registers = self.threads.keys().filter_map(|thread| ptrace::getregs(Pid::from_raw(*thread)).ok());
-        registers.filter(|registers| of_interest(instruction(registers))).map(|registers| pointer(&registers)).collect()
+        registers.filter(|registers| in_stub(instruction(registers))).map(|registers| pointer(&registers)).collect()
     }
 
     pub(crate) fn read(&self, address: u64, length: usize) -> Result<Vec<u8>, ClockError> {
@@ -180,7 +180,7 @@ impl Stopped {
         call(&mut registers, at, number, arguments);
         ptrace::setregs(id, registers).map_err(failed("set the registers"))?;
         let mut result = Err(ClockError::Busy(pid));
-        for _ in 0..STEPS {
+        for _ in 0..MAX_STEPS {
             if !self.step(thread)? {
                 return Err(ClockError::Gone(pid));
             }
@@ -195,10 +195,10 @@ impl Stopped {
     }
 }
 
-impl Drop for Stopped {
+impl Drop for StoppedProcess {
     fn drop(&mut self) {
-        let first = self.threads.get_key_value(&self.pid);
-        for (thread, signal) in self.threads.iter().filter(|(thread, _)| **thread != self.pid).chain(first) {
+        let leader = self.threads.get_key_value(&self.pid);
+        for (thread, signal) in self.threads.iter().filter(|(thread, _)| **thread != self.pid).chain(leader) {
             let detach = || ptrace::detach(Pid::from_raw(*thread), *signal);
             // Detaching fails if the thread has yet to stop or is dying. Wait for it, or its parent is never notified.
             if detach().is_err() && self.wait(*thread).is_ok() {

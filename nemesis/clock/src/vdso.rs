@@ -65,7 +65,7 @@ mod tests {
     use proptest::prelude::*;
 
     fn own() -> Vec<u8> {
-        let maps = crate::maps::of(std::process::id() as i32).expect("own map");
+        let maps = crate::maps::read(std::process::id() as i32).expect("own map");
         let vdso = maps.iter().find(|m| m.is_vdso).expect("a vDSO");
         let memory = std::fs::File::open("/proc/self/mem").expect("own memory");
         let mut image = vec![0; (vdso.end - vdso.start) as usize];

@@ -3,33 +3,33 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
-pub use duress_deploy_api::clocks::Watch;
+pub use duress_deploy_api::clocks::ClockSamples;
 
-use crate::{ClockError, State, read};
+use crate::{ClockError, ClockState, read};
 
 /// The interval between samples.
-const LOOK: Duration = Duration::from_millis(1);
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(1);
 
 /// Samples a process's clocks until `is_done` accepts the samples or `timeout` has passed. The process is not stopped,
 /// and need not be a child.
 ///
 /// # Errors
 /// See [`ClockError`].
-pub fn watch(pid: i32, within: Duration, enough: impl Fn(&Watch) -> bool) -> Result<Watch, ClockError> {
-    sample(|| read(pid), within, enough)
+pub fn watch(pid: i32, timeout: Duration, is_done: impl Fn(&ClockSamples) -> bool) -> Result<ClockSamples, ClockError> {
+    sample(|| read(pid), timeout, is_done)
 }
 
 /// Calls `read` repeatedly until `is_done` accepts the samples or `timeout` has passed.
 pub(crate) fn sample(
-    read: impl Fn() -> Result<State, ClockError>,
-    within: Duration,
-    enough: impl Fn(&Watch) -> bool,
-) -> Result<Watch, ClockError> {
-    let until = Instant::now() + within;
-    let mut seen = Watch::new(read()?);
-    while !enough(&seen) && Instant::now() < until {
-        thread::sleep(LOOK);
-        seen.look(read()?);
+    read: impl Fn() -> Result<ClockState, ClockError>,
+    timeout: Duration,
+    is_done: impl Fn(&ClockSamples) -> bool,
+) -> Result<ClockSamples, ClockError> {
+    let deadline = Instant::now() + timeout;
+    let mut samples = ClockSamples::new(read()?);
+    while !is_done(&samples) && Instant::now() < deadline {
+        thread::sleep(SAMPLE_INTERVAL);
+        samples.record(read()?);
     }
-    Ok(seen)
+    Ok(samples)
 }

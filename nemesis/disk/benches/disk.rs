@@ -7,7 +7,7 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use criterion::{Criterion, Throughput};
-use duress_disk::Disk;
+use duress_disk::FuseDisk;
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
 
@@ -24,9 +24,9 @@ fn main() {
     let plain = tempfile::tempdir_in(".").expect("there is room");
     let memory = tempfile::tempdir_in("/dev/shm").expect("there is shared memory");
     let below = tempfile::tempdir_in(".").expect("there is room");
-    let over = below.path().join("data");
-    fs::create_dir(&over).expect("a fresh directory takes a name");
-    let disk = Disk::mount(&over).expect("a disk can be mounted");
+    let mount_point = below.path().join("data");
+    fs::create_dir(&mount_point).expect("a fresh directory takes a name");
+    let disk = FuseDisk::mount(&mount_point).expect("a disk can be mounted");
     let mut criterion = Criterion::default().configure_from_args();
     for (name, directory) in [("plain", plain.path()), ("memory", memory.path()), ("ours", disk.directory())] {
         appends(&mut criterion, name, directory);
@@ -38,14 +38,16 @@ fn main() {
 
 /// Writes and syncs 200 bytes in a preallocated file.
 fn appends(criterion: &mut Criterion, name: &str, directory: &Path) {
-    const ROOM: u64 = 8 << 20;
+    const FILE_BYTES: u64 = 8 << 20;
     let path = directory.join("log");
     let mut file = OpenOptions::new().write(true).create_new(true).open(&path).expect("the name is free");
-    file.write_all(&vec![0; ROOM as usize]).and_then(|()| file.sync_all()).expect("there is room");
+    file.write_all(&vec![0; FILE_BYTES as usize]).and_then(|()| file.sync_all()).expect("there is room");
     let mut at = 0;
     criterion.bench_function(&format!("write and sync/{name}"), |bencher| {
         bencher.iter(|| {
-            file.write_all_at(&[1; 200], at % (ROOM - 200)).and_then(|()| file.sync_data()).expect("the disk works");
+            file.write_all_at(&[1; 200], at % (FILE_BYTES - 200))
+                .and_then(|()| file.sync_data())
+                .expect("the disk works");
             at += 200;
         });
     });

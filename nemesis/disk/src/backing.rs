@@ -22,7 +22,7 @@ use nix::unistd::{UnlinkatFlags, linkat, symlinkat, unlinkat};
 use crate::DiskError;
 
 /// The temporary name of a link that is about to replace another. It cannot collide with an object.
-const COMING: &str = "coming";
+const TEMP_LINK: &str = "coming";
 
 /// The backing directory and its object store. Paths are relative to the backing directory.
 #[derive(Debug)]
@@ -30,7 +30,7 @@ pub(crate) struct Backing {
     root: OwnedFd,
     objects: OwnedFd,
     /// The path of the object store.
-    place: PathBuf,
+    objects_path: PathBuf,
 }
 
 impl Backing {
@@ -39,19 +39,19 @@ impl Backing {
     pub(crate) fn open(directory: &Path) -> Result<Backing, DiskError> {
         let mut name = directory.file_name().unwrap_or(OsStr::new("data")).to_owned();
         name.push(".objects");
-        let place = directory.with_file_name(name);
-        match fs::remove_dir_all(&place) {
+        let objects_path = directory.with_file_name(name);
+        match fs::remove_dir_all(&objects_path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                return Err(DiskError::io("clear", &place)(error));
+                return Err(DiskError::io("clear", &objects_path)(error));
             }
             _ => {}
         }
-        fs::create_dir(&place).map_err(DiskError::io("make", &place))?;
+        fs::create_dir(&objects_path).map_err(DiskError::io("make", &objects_path))?;
         let handle = |path: &Path| {
             let flags = OFlag::O_DIRECTORY | OFlag::O_RDONLY | OFlag::O_CLOEXEC;
             open(path, flags, Mode::empty()).map_err(|errno| DiskError::io("open", path)(errno.into()))
         };
-        Ok(Backing { root: handle(directory)?, objects: handle(&place)?, place })
+        Ok(Backing { root: handle(directory)?, objects: handle(&objects_path)?, objects_path })
     }
 
     /// Makes an empty object.
@@ -66,7 +66,7 @@ impl Backing {
     }
 
     /// Opens a file in the backing directory for reading.
-    pub(crate) fn shown(&self, path: &Path) -> nix::Result<File> {
+    pub(crate) fn open_durable(&self, path: &Path) -> nix::Result<File> {
         openat(&self.root, path, OFlag::O_RDONLY | OFlag::O_CLOEXEC, Mode::empty()).map(File::from)
     }
 
@@ -81,23 +81,23 @@ impl Backing {
     }
 
     /// Links an object into the backing directory, atomically replacing any file at `path`.
-    pub(crate) fn show(&self, inode: u64, path: &Path) -> nix::Result<()> {
-        match unlinkat(&self.objects, COMING, UnlinkatFlags::NoRemoveDir) {
+    pub(crate) fn link(&self, inode: u64, path: &Path) -> nix::Result<()> {
+        match unlinkat(&self.objects, TEMP_LINK, UnlinkatFlags::NoRemoveDir) {
             Ok(()) | Err(Errno::ENOENT) => {}
             Err(errno) => return Err(errno),
         }
-        linkat(&self.objects, object(inode).as_str(), &self.objects, COMING, AtFlags::empty())?;
-        renameat(&self.objects, COMING, &self.root, path)
+        linkat(&self.objects, object(inode).as_str(), &self.objects, TEMP_LINK, AtFlags::empty())?;
+        renameat(&self.objects, TEMP_LINK, &self.root, path)
     }
 
     /// Makes a directory.
     pub(crate) fn make_directory(&self, path: &Path, mode: u32) -> nix::Result<()> {
         mkdirat(&self.root, path, Mode::S_IRWXU)?;
-        self.permit_directory(path, mode)
+        self.set_directory_mode(path, mode)
     }
 
     /// Sets a directory's mode, always keeping full access for its owner.
-    pub(crate) fn permit_directory(&self, path: &Path, mode: u32) -> nix::Result<()> {
+    pub(crate) fn set_directory_mode(&self, path: &Path, mode: u32) -> nix::Result<()> {
         let mode = Mode::from_bits_truncate(mode) | Mode::S_IRWXU;
         fchmodat(&self.root, &Path::new(".").join(path), mode, FchmodatFlags::FollowSymlink)
     }
@@ -113,15 +113,15 @@ impl Backing {
     }
 
     /// Removes a path from the backing directory, recursively.
-    pub(crate) fn hide(&self, path: &Path) -> nix::Result<()> {
-        let mut waiting = vec![path.to_path_buf()];
+    pub(crate) fn remove_path(&self, path: &Path) -> nix::Result<()> {
+        let mut stack = vec![path.to_path_buf()];
         let mut directories = Vec::new();
-        while let Some(path) = waiting.pop() {
+        while let Some(path) = stack.pop() {
             match unlinkat(&self.root, &path, UnlinkatFlags::NoRemoveDir) {
                 // Unlinking a directory gives EPERM in POSIX and EISDIR on Linux.
                 Err(Errno::EISDIR | Errno::EPERM) => {
                     for name in self.names(&path)? {
-                        waiting.push(path.join(name));
+                        stack.push(path.join(name));
                     }
                     directories.push(path);
                 }
@@ -146,18 +146,18 @@ impl Backing {
     }
 
     /// The space statistics of the underlying file system.
-    pub(crate) fn room(&self) -> nix::Result<Statvfs> {
+    pub(crate) fn space(&self) -> nix::Result<Statvfs> {
         fstatvfs(&self.root)
     }
 
     /// Removes the object store. Files with a durable name remain.
     pub(crate) fn close(self) -> io::Result<()> {
-        fs::remove_dir_all(&self.place)
+        fs::remove_dir_all(&self.objects_path)
     }
 }
 
 /// Sets an object's mode, always keeping read and write access for its owner.
-pub(crate) fn permit(object: &File, mode: u32) -> io::Result<()> {
+pub(crate) fn set_mode(object: &File, mode: u32) -> io::Result<()> {
     object.set_permissions(fs::Permissions::from_mode(mode & 0o777 | 0o600))
 }
 

@@ -24,7 +24,7 @@ pub(crate) const MAX_LENGTH: u64 = 1 << 40;
 
 /// The content of a file. The durable data is in an object of the backing store, which callers pass in.
 #[derive(Debug, Default)]
-pub(crate) struct Content {
+pub(crate) struct FileContent {
     /// The length that programs see.
     size: u64,
     /// The durable length.
@@ -41,10 +41,10 @@ pub(crate) struct Content {
     stale: Overlay,
 }
 
-impl Content {
+impl FileContent {
     /// A file without unsynced changes.
-    pub(crate) fn durable(length: u64) -> Content {
-        Content { size: length, durable: length, base: length, ..Content::default() }
+    pub(crate) fn durable(length: u64) -> FileContent {
+        FileContent { size: length, durable: length, base: length, ..FileContent::default() }
     }
 
     /// The length that programs see.
@@ -79,8 +79,8 @@ impl Content {
         let visible = self.base.saturating_sub(offset).min(length);
         object.read_exact_at(&mut out[..visible as usize], offset)?;
         for hole in &self.holes {
-            let place = |at: u64| (at.clamp(offset, offset + length) - offset) as usize;
-            out[place(hole.start)..place(hole.end)].fill(0);
+            let index = |at: u64| (at.clamp(offset, offset + length) - offset) as usize;
+            out[index(hole.start)..index(hole.end)].fill(0);
         }
         self.stale.read(offset, &mut out);
         self.dirty.read(offset, &mut out);
@@ -189,9 +189,9 @@ impl Content {
     }
 
     /// Discards unsynced changes. Returns the number of bytes lost.
-    pub(crate) fn forget(&mut self) -> u64 {
+    pub(crate) fn discard_unsynced(&mut self) -> u64 {
         let lost = self.unsynced();
-        *self = Content::durable(self.durable);
+        *self = FileContent::durable(self.durable);
         lost
     }
 
@@ -200,7 +200,7 @@ impl Content {
     pub(crate) fn tear(&mut self, object: &File, offset: u64, length: u64, seed: Seed) -> io::Result<(u64, u64)> {
         let data = self.read(object, offset, length)?;
         self.commit_length(object)?;
-        let lost = self.forget();
+        let lost = self.discard_unsynced();
         if data.is_empty() {
             return Ok((lost, 0));
         }
@@ -208,11 +208,11 @@ impl Content {
         let (first, count) = (offset / SECTOR, (end - 1) / SECTOR - offset / SECTOR + 1);
         let chosen = |sector: u64| seed.decide(&[sector]).chance(0.5);
         // With several sectors, one always survives and the next is always lost.
-        let sure = seed.derive("kept").decide(&[]).below(count);
+        let survivor = seed.derive("kept").decide(&[]).below(count);
         let kept = |sector: u64| match count {
             1 => chosen(0),
-            _ if sector == sure => true,
-            _ if sector == (sure + 1) % count => false,
+            _ if sector == survivor => true,
+            _ if sector == (survivor + 1) % count => false,
             _ => chosen(sector),
         };
         let mut survived = 0;
@@ -223,7 +223,7 @@ impl Content {
             survived += to - from;
             self.durable = self.durable.max(to);
         }
-        *self = Content::durable(self.durable);
+        *self = FileContent::durable(self.durable);
         Ok((lost.saturating_sub(survived), survived))
     }
 
@@ -233,7 +233,7 @@ impl Content {
     }
 
     /// Whether a read at this offset returns the durable byte.
-    pub(crate) fn shows(&self, at: u64) -> bool {
+    pub(crate) fn reads_durable(&self, at: u64) -> bool {
         !self.replaces(at) && !self.stale.covers(at)
     }
 }

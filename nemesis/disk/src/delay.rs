@@ -13,11 +13,11 @@ pub(crate) struct Delays {
 
 #[derive(Default)]
 struct State {
-    held: Vec<Held>,
+    held: Vec<DelayedReply>,
     closed: bool,
 }
 
-struct Held {
+struct DelayedReply {
     since: Instant,
     delay: Duration,
     send: Box<dyn FnOnce() + Send>,
@@ -36,7 +36,7 @@ impl Delays {
 
     /// Calls `send` after `delay`.
     pub(crate) fn hold(&self, delay: Duration, send: impl FnOnce() + Send + 'static) {
-        self.lock().held.push(Held { since: Instant::now(), delay, send: Box::new(send) });
+        self.lock().held.push(DelayedReply { since: Instant::now(), delay, send: Box::new(send) });
         self.changed.notify_one();
     }
 
@@ -57,7 +57,8 @@ impl Delays {
         let mut state = self.lock();
         loop {
             let (now, closed) = (Instant::now(), state.closed);
-            let due: Vec<Held> = state.held.extract_if(.., |held| closed || held.since + held.delay <= now).collect();
+            let due: Vec<DelayedReply> =
+                state.held.extract_if(.., |held| closed || held.since + held.delay <= now).collect();
             if !due.is_empty() {
                 drop(state);
                 due.into_iter().for_each(|held| (held.send)());

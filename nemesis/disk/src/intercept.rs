@@ -14,7 +14,7 @@ use libc::{BPF_ABS, BPF_JEQ, BPF_JMP, BPF_K, BPF_LD, BPF_RET, BPF_W, seccomp_not
 use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
-use crate::{Disk, apart};
+use crate::{FuseDisk, on_isolated_thread};
 
 #[cfg(target_arch = "x86_64")]
 const AUDIT_ARCH: u32 = 0xc000_003e;
@@ -26,7 +26,7 @@ const AUDIT_ARCH: u32 = 0xc000_00b7;
 ///
 /// The second result is an error if the calls cannot be intercepted, for example because the surrounding container
 /// has a seccomp listener of its own. `spawn` has run in that case too.
-pub fn intercept_syncs<T: Send>(disk: &Arc<Disk>, spawn: impl FnOnce() -> T + Send) -> (T, io::Result<()>) {
+pub fn intercept_syncs<T: Send>(disk: &Arc<FuseDisk>, spawn: impl FnOnce() -> T + Send) -> (T, io::Result<()>) {
     // A filter stays with its thread and is inherited by that thread's children, so use a throwaway thread.
     let filtered = || {
         let listener = install_filter();
@@ -68,7 +68,7 @@ fn install_filter() -> io::Result<OwnedFd> {
 }
 
 /// Answers calls until the last process with the filter is gone.
-fn serve(listener: &OwnedFd, disk: &Weak<Disk>) {
+fn serve(listener: &OwnedFd, disk: &Weak<FuseDisk>) {
     loop {
         let mut polled = [PollFd::new(listener.as_fd(), PollFlags::POLLIN)];
         match poll(&mut polled, PollTimeout::NONE) {
@@ -99,12 +99,14 @@ fn serve(listener: &OwnedFd, disk: &Weak<Disk>) {
 
 /// The result of a call, or `None` if it concerns another file system and the kernel should execute it. A `sync`
 /// never reaches the kernel: the machine's real disks do not lose power, and flushing them can take seconds.
-fn answer(disk: &Disk, call: &seccomp_notif) -> Option<Result<(), Errno>> {
+fn answer(disk: &FuseDisk, call: &seccomp_notif) -> Option<Result<(), Errno>> {
     if libc::c_long::from(call.data.nr) == libc::SYS_sync {
         return Some(disk.sync_all(false));
     }
     let descriptor = format!("/proc/{}/fd/{}", call.pid, call.data.args[0] as i32);
-    match apart(|| Ok::<_, io::Error>(fs::metadata(&descriptor)?.dev() == fs::metadata(disk.directory())?.dev())) {
+    match on_isolated_thread(|| {
+        Ok::<_, io::Error>(fs::metadata(&descriptor)?.dev() == fs::metadata(disk.directory())?.dev())
+    }) {
         Ok(true) => Some(disk.sync_all(true)),
         Ok(false) => None,
         // The descriptor is invalid or hidden from us. An extra sync cannot cause a false violation; a missed one can.

@@ -4,12 +4,12 @@
 use std::panic::resume_unwind;
 use std::thread;
 
-/// Runs `work`, which accesses a [`Disk`](crate::Disk) of this process, on a thread with its own descriptor table.
+/// Runs `work`, which accesses a [`FuseDisk`](crate::FuseDisk) of this process, on a thread with its own descriptor table.
 ///
 /// A thread waiting for a FUSE reply cannot be killed, and the kernel aborts the request only once the FUSE device is
 /// closed. A thread that shared the server's descriptors would keep the device open after the server threads were
 /// killed, and hang forever. This thread therefore drops the inherited descriptors, which requires Linux 5.9.
-pub fn apart<T: Send>(work: impl FnOnce() -> T + Send) -> T {
+pub fn on_isolated_thread<T: Send>(work: impl FnOnce() -> T + Send) -> T {
     let work = || {
         // SAFETY: the descriptors are closed only in this thread's unshared table. `work` uses none of them, and opens
         // the files that it needs.

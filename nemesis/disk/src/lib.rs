@@ -1,8 +1,8 @@
 //! A fault-injecting file system for a node's data directory. It simulates power losses, failed or ignored syncs,
 //! corruption, read errors, and a slow, full or read-only disk.
 //!
-//! A [`Disk`] is a FUSE mount in the run's mount namespace. Durable data is in the underlying directory. Unsynced data
-//! is in memory, and [`Disk::power_loss`] discards it. [`Conditions`] holds the active faults, and [`Counters`] records
+//! A [`FuseDisk`] is a FUSE mount in the run's mount namespace. Durable data is in the underlying directory. Unsynced data
+//! is in memory, and [`FuseDisk::power_loss`] discards it. [`DiskConditions`] holds the active faults, and [`DiskCounters`] records
 //! their effects as evidence.
 //!
 //! A [`Model`] decides when a change becomes durable: like ext4, or only as POSIX guarantees. Renames are atomic;
@@ -29,8 +29,11 @@ mod wire;
 
 pub use error::DiskError;
 pub use intercept::intercept_syncs;
-pub use isolated_thread::apart;
-pub use mount::{Disk, device};
-pub use tree::OWN_PREFIX;
-pub use volume::{Conditions, Counters, Flip, Loss, LossReport, LostChange, LostPath, Model, PowerCut, Syncs};
+pub use isolated_thread::on_isolated_thread;
+pub use mount::{FuseDisk, open_device};
+pub use tree::PROBE_PREFIX;
+pub use volume::{
+    DiskConditions, DiskCounters, FlippedBit, LossReport, LossTotals, LostChange, LostPath, Model, PowerCut,
+    SyncBehavior,
+};
 pub use wire::DEVICE;

@@ -16,18 +16,18 @@ use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use crate::delay::Delays;
 use crate::server::{Server, Shared};
 use crate::tree::ROOT;
-use crate::volume::{Conditions, Counters, Flip, Loss, LossReport, Model, PowerCut, Volume};
+use crate::volume::{DiskConditions, DiskCounters, FlippedBit, LossReport, LossTotals, Model, PowerCut, Volume};
 use crate::{DiskError, wire};
 
 /// How long to wait for the server threads after unmounting.
-const PATIENCE: Duration = Duration::from_secs(2);
+const UNMOUNT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A fault-injecting disk, mounted over a directory until dropped.
 ///
 /// Durable data is in the covered directory; everything else is in memory. Threads of this process serve the mount, so
 /// every call on it fails once the process dies.
 #[derive(Debug)]
-pub struct Disk {
+pub struct FuseDisk {
     directory: PathBuf,
     shared: Arc<Shared>,
     /// The server threads.
@@ -38,7 +38,7 @@ pub struct Disk {
 ///
 /// # Errors
 /// If the device is missing or inaccessible. The message includes a remedy.
-pub fn device() -> Result<OwnedFd, DiskError> {
+pub fn open_device() -> Result<OwnedFd, DiskError> {
     OpenOptions::new()
         .read(true)
         .write(true)
@@ -48,28 +48,28 @@ pub fn device() -> Result<OwnedFd, DiskError> {
         .map_err(|source| DiskError::Device { source })
 }
 
-impl Disk {
+impl FuseDisk {
     /// Mounts a disk over a directory, keeping its contents. The caller needs permission to mount in its mount
     /// namespace, and every process in that namespace sees the disk. A sibling directory `<directory>.objects` exists
-    /// until [`unmount`](Disk::unmount).
+    /// until [`unmount`](FuseDisk::unmount).
     ///
     /// # Errors
     /// If the device is unusable, the directory is unreadable, or mounting fails.
-    pub fn mount(directory: &Path) -> Result<Disk, DiskError> {
-        Disk::mount_with(directory, false)
+    pub fn mount(directory: &Path) -> Result<FuseDisk, DiskError> {
+        FuseDisk::mount_with(directory, false)
     }
 
-    /// Like [`mount`](Disk::mount), but files go through the page cache on every kernel. [`mount`](Disk::mount)
+    /// Like [`mount`](FuseDisk::mount), but files go through the page cache on every kernel. [`mount`](FuseDisk::mount)
     /// does that only before Linux 6.6, where shared mappings require it.
     ///
     /// # Errors
-    /// As [`mount`](Disk::mount).
-    pub fn mount_cached(directory: &Path) -> Result<Disk, DiskError> {
-        Disk::mount_with(directory, true)
+    /// As [`mount`](FuseDisk::mount).
+    pub fn mount_cached(directory: &Path) -> Result<FuseDisk, DiskError> {
+        FuseDisk::mount_with(directory, true)
     }
 
-    fn mount_with(directory: &Path, cached: bool) -> Result<Disk, DiskError> {
-        let device = device()?;
+    fn mount_with(directory: &Path, cached: bool) -> Result<FuseDisk, DiskError> {
+        let device = open_device()?;
         let volume = Mutex::new(Some(Volume::open(directory)?));
         let options = format!(
             "fd={},rootmode=40000,user_id={},group_id={},allow_other,default_permissions",
@@ -83,7 +83,7 @@ impl Disk {
         let shared = Arc::new(Shared { device: device.into(), delays: Delays::default(), volume });
         let (server, delayed) = (Server::new(Arc::clone(&shared), cached), Arc::clone(&shared));
         // If a thread fails to start, dropping the disk unmounts it.
-        let disk = Disk { directory: directory.to_path_buf(), shared, threads: Mutex::default() };
+        let disk = FuseDisk { directory: directory.to_path_buf(), shared, threads: Mutex::default() };
         disk.spawn("disk", move || server.run())?;
         disk.spawn("slow disk", move || delayed.delays.run())?;
         Ok(disk)
@@ -102,7 +102,7 @@ impl Disk {
     }
 
     /// Changes the fault conditions. If the disk becomes faster, calls that are waiting complete sooner too.
-    pub fn set(&self, change: impl FnOnce(&mut Conditions)) {
+    pub fn set(&self, change: impl FnOnce(&mut DiskConditions)) {
         let mut reads_begin_to_fail = false;
         if let Some(volume) = self.shared.lock().as_mut() {
             // Background work that was due belongs to the old conditions. If it fails, so does the next request.
@@ -131,7 +131,7 @@ impl Disk {
     /// If the backing directory fails.
     pub fn checkpoint(&self) -> Result<(), DiskError> {
         self.drop_cached_pages();
-        self.with("write back", Volume::checkpoint).map(drop)
+        self.with_volume("write back", Volume::checkpoint).map(drop)
     }
 
     /// Does the work of a program's `syncfs` (with `can_fail`) or `sync`, which Linux does not pass on to a FUSE
@@ -157,12 +157,12 @@ impl Disk {
     }
 
     /// The active faults.
-    pub fn conditions(&self) -> Conditions {
+    pub fn conditions(&self) -> DiskConditions {
         self.shared.lock().as_ref().map(|volume| volume.conditions).unwrap_or_default()
     }
 
     /// The disk's statistics.
-    pub fn counters(&self) -> Counters {
+    pub fn counters(&self) -> DiskCounters {
         self.shared.lock().as_ref().map(|volume| volume.counters).unwrap_or_default()
     }
 
@@ -172,7 +172,7 @@ impl Disk {
     /// # Errors
     /// If the backing directory fails.
     pub fn durable(&self, path: &Path) -> Result<Option<Vec<u8>>, DiskError> {
-        Ok(self.with("look at what is durable of", |volume| volume.durable(path))?.flatten())
+        Ok(self.with_volume("look at what is durable of", |volume| volume.durable(path))?.flatten())
     }
 
     /// Simulates a power loss: unsynced changes are discarded, and open files fail with `EIO`. A seed selects sectors
@@ -180,12 +180,12 @@ impl Disk {
     ///
     /// # Errors
     /// If the backing directory fails.
-    pub fn power_loss(&self, torn: Option<Seed>) -> Result<Loss, DiskError> {
+    pub fn power_loss(&self, torn: Option<Seed>) -> Result<LossTotals, DiskError> {
         let cut = PowerCut { torn: torn.is_some(), reorder: false, seed: torn.map_or(0, |seed| seed.0) };
         Ok(self.cut_power(cut)?.loss)
     }
 
-    /// Like [`power_loss`](Disk::power_loss), with all options and a report of the affected paths.
+    /// Like [`power_loss`](FuseDisk::power_loss), with all options and a report of the affected paths.
     ///
     /// # Errors
     /// If the backing directory fails.
@@ -194,8 +194,8 @@ impl Disk {
             let report = volume.power_loss(cut)?;
             Ok((report, volume.tree.inodes.keys().copied().collect::<Vec<_>>()))
         };
-        let (report, inodes) = self.with("lose power on", lose)?.unwrap_or_default();
-        inodes.into_iter().for_each(|inode| self.forget(inode));
+        let (report, inodes) = self.with_volume("lose power on", lose)?.unwrap_or_default();
+        inodes.into_iter().for_each(|inode| self.invalidate(inode));
         Ok(report)
     }
 
@@ -203,9 +203,9 @@ impl Disk {
     ///
     /// # Errors
     /// If the backing directory fails.
-    pub fn flip(&self, seed: Seed) -> Result<Option<Flip>, DiskError> {
-        let flipped = self.with("flip a bit of", |volume| volume.flip(seed))?.flatten();
-        self.forget_flipped(flipped.as_ref());
+    pub fn flip(&self, seed: Seed) -> Result<Option<FlippedBit>, DiskError> {
+        let flipped = self.with_volume("flip a bit of", |volume| volume.flip(seed))?.flatten();
+        self.invalidate_flipped(flipped.as_ref());
         Ok(flipped)
     }
 
@@ -213,10 +213,10 @@ impl Disk {
     ///
     /// # Errors
     /// If the backing directory fails.
-    pub fn mend(&self, flip: &Flip) -> Result<bool, DiskError> {
-        let mended = self.with("mend a bit of", |volume| volume.mend(flip))?.unwrap_or_default();
-        self.forget_flipped(Some(flip));
-        Ok(mended)
+    pub fn restore_bit(&self, flip: &FlippedBit) -> Result<bool, DiskError> {
+        let restored = self.with_volume("mend a bit of", |volume| volume.restore_bit(flip))?.unwrap_or_default();
+        self.invalidate_flipped(Some(flip));
+        Ok(restored)
     }
 
     /// Whether a flipped bit has been neither restored nor overwritten.
@@ -225,13 +225,13 @@ impl Disk {
     }
 
     /// Calls `work` on the volume, unless the disk is unmounted.
-    fn with<T>(
+    fn with_volume<T>(
         &self,
-        doing: &'static str,
+        operation: &'static str,
         work: impl FnOnce(&mut Volume) -> nix::Result<T>,
     ) -> Result<Option<T>, DiskError> {
         let done = self.shared.lock().as_mut().map(work).transpose();
-        done.map_err(|errno| self.error(doing, errno.into()))
+        done.map_err(|errno| self.error(operation, errno.into()))
     }
 
     /// Makes everything durable and leaves an ordinary directory with the disk's contents. Files that are still open
@@ -245,8 +245,8 @@ impl Disk {
         self.shared.delays.close();
         let threads = std::mem::take(&mut *self.threads.lock().unwrap_or_else(PoisonError::into_inner));
         // The server ends once the last user of the mount is gone.
-        let until = Instant::now() + PATIENCE;
-        while !threads.iter().all(JoinHandle::is_finished) && Instant::now() < until {
+        let deadline = Instant::now() + UNMOUNT_TIMEOUT;
+        while !threads.iter().all(JoinHandle::is_finished) && Instant::now() < deadline {
             thread::sleep(Duration::from_millis(1));
         }
         volume.close().map_err(|error| self.error("write back", error))?;
@@ -254,7 +254,7 @@ impl Disk {
     }
 
     /// Invalidates a file's cached pages. The kernel may write them back first, so the volume must not be locked.
-    fn forget(&self, inode: u64) {
+    fn invalidate(&self, inode: u64) {
         wire::invalidate(&self.shared.device, inode);
     }
 
@@ -265,21 +265,21 @@ impl Disk {
             open.map(|(number, _)| *number).collect::<Vec<_>>()
         };
         let inodes = self.shared.lock().as_ref().map(open).unwrap_or_default();
-        inodes.into_iter().for_each(|inode| self.forget(inode));
+        inodes.into_iter().for_each(|inode| self.invalidate(inode));
     }
 
-    fn forget_flipped(&self, flip: Option<&Flip>) {
+    fn invalidate_flipped(&self, flip: Option<&FlippedBit>) {
         if let Some(flip) = flip {
-            self.forget(flip.inode);
+            self.invalidate(flip.inode);
         }
     }
 
-    fn error(&self, doing: &'static str, error: io::Error) -> DiskError {
-        DiskError::io(doing, &self.directory)(error)
+    fn error(&self, operation: &'static str, error: io::Error) -> DiskError {
+        DiskError::io(operation, &self.directory)(error)
     }
 }
 
-impl Drop for Disk {
+impl Drop for FuseDisk {
     fn drop(&mut self) {
         // Callers that need the result call `unmount` explicitly.
         let _ = self.unmount();

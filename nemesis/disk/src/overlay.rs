@@ -46,18 +46,18 @@ impl Overlay {
         {
             let rest = range.split_off((from - start) as usize);
             self.bytes -= rest.len() as u64;
-            self.keep_behind(from, rest, to);
+            self.keep_tail(from, rest, to);
         }
         while let Some((&start, _)) = self.ranges.range(from..to).next() {
             if let Some(range) = self.ranges.remove(&start) {
                 self.bytes -= range.len() as u64;
-                self.keep_behind(start, range, to);
+                self.keep_tail(start, range, to);
             }
         }
     }
 
     /// Reinserts the part from `to` onwards of a range that began at `start`.
-    fn keep_behind(&mut self, start: u64, mut range: Vec<u8>, to: u64) {
+    fn keep_tail(&mut self, start: u64, mut range: Vec<u8>, to: u64) {
         if start + range.len() as u64 > to {
             let tail = range.split_off((to - start) as usize);
             self.bytes += tail.len() as u64;
@@ -109,7 +109,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn it_is_a_map_of_bytes(steps in prop::collection::vec(step(), 0..40)) {
+        fn matches_a_naive_byte_map(steps in prop::collection::vec(step(), 0..40)) {
             let mut overlay = Overlay::default();
             let mut naive = [None; 64];
             for step in steps {

@@ -9,13 +9,13 @@ use std::time::{Duration, Instant, SystemTime};
 
 use nix::errno::Errno;
 
-use crate::content::Content;
+use crate::content::FileContent;
 use crate::delay::Delays;
-use crate::tree::{Directory, Kind, Owner, is_own};
+use crate::tree::{Directory, InodeKind, Owner, is_probe_name};
 use crate::volume::Volume;
 use crate::wire::{self, Attributes, Body, MAX_WRITE, Request, op};
 
-/// The state that the server's threads share with the [`Disk`](crate::Disk).
+/// The state that the server's threads share with the [`FuseDisk`](crate::FuseDisk).
 #[derive(Debug)]
 pub(crate) struct Shared {
     pub(crate) device: File,
@@ -106,7 +106,7 @@ impl Server {
             op::GETATTR => Ok(Body::status(&attributes(volume, inode)?)),
             op::SETATTR => set_attributes(volume, request),
             op::READLINK => match &volume.tree.inode(inode)?.kind {
-                Kind::Link(target) => Ok(Body(target.clone().into_os_string().into_vec())),
+                InodeKind::Link(target) => Ok(Body(target.clone().into_os_string().into_vec())),
                 _ => Err(Errno::EINVAL),
             },
             op::SYMLINK | op::MKNOD | op::MKDIR => make(volume, request),
@@ -129,7 +129,9 @@ impl Server {
                 let [_flags, mode, _umask, _] = request.u32s()?;
                 let owner = owner(request, mode);
                 let file = match request.opcode {
-                    op::CREATE => volume.make(inode, request.name()?, Kind::File(Content::default()), owner)?,
+                    op::CREATE => {
+                        volume.make(inode, request.name()?, InodeKind::File(FileContent::default()), owner)?
+                    }
                     _ => volume.make_unnamed(inode, owner)?,
                 };
                 let body = entry(volume, file)?;
@@ -166,7 +168,7 @@ impl Server {
                 volume.close_file(inode, listing.epoch).map(done)
             }
             op::STATFS => {
-                let room = volume.tree.backing.room()?;
+                let room = volume.tree.backing.space()?;
                 let free = |blocks: u64| if volume.conditions.full { 0 } else { blocks };
                 let counts = [room.blocks(), free(room.blocks_free()), free(room.blocks_available())];
                 let sizes = [room.block_size() as u32, 255, room.fragment_size() as u32];
@@ -179,7 +181,7 @@ impl Server {
 
     /// Whether a file bypasses the page cache. The probe file always does: it is never mapped.
     fn is_direct(&self, volume: &Volume, inode: u64) -> bool {
-        !self.cached || volume.is_own(inode)
+        !self.cached || volume.is_probe(inode)
     }
 
     fn open(&self, volume: &mut Volume, inode: u64, write: bool, body: Body) -> nix::Result<Body> {
@@ -192,7 +194,7 @@ impl Server {
         let names = &mut self.listings.get_mut(&handle).ok_or(Errno::EBADF)?.names;
         let directory = volume.tree.directory(request.inode)?;
         if offset == 0 || names.is_empty() {
-            let visible = directory.entries.keys().filter(|name| !is_own(name)).cloned();
+            let visible = directory.entries.keys().filter(|name| !is_probe_name(name)).cloned();
             *names = [".".into(), "..".into()].into_iter().chain(visible).collect();
         }
         let mut body = Body::default();
@@ -219,21 +221,21 @@ fn owner(request: &Request<'_>, mode: u32) -> Owner {
 
 /// Creates a symbolic link, a directory, or a node such as a socket.
 fn make(volume: &mut Volume, request: &mut Request<'_>) -> nix::Result<Body> {
-    let (mode, name, kind): (u32, &OsStr, Kind) = match request.opcode {
-        op::SYMLINK => (0o777, request.name()?, Kind::Link(request.name()?.into())),
-        op::MKDIR => (request.u32s::<2>()?[0], request.name()?, Kind::Directory(Directory::default())),
+    let (mode, name, kind): (u32, &OsStr, InodeKind) = match request.opcode {
+        op::SYMLINK => (0o777, request.name()?, InodeKind::Link(request.name()?.into())),
+        op::MKDIR => (request.u32s::<2>()?[0], request.name()?, InodeKind::Directory(Directory::default())),
         _ => {
             let [mode, _device, _umask, _] = request.u32s()?;
             let kind = match mode & libc::S_IFMT {
-                libc::S_IFREG => Kind::File(Content::default()),
-                special @ (libc::S_IFSOCK | libc::S_IFIFO) => Kind::Special(special),
+                libc::S_IFREG => InodeKind::File(FileContent::default()),
+                special @ (libc::S_IFSOCK | libc::S_IFIFO) => InodeKind::Special(special),
                 _ => return Err(Errno::EPERM),
             };
             (mode, request.name()?, kind)
         }
     };
     let made = volume.make(request.inode, name, kind, owner(request, mode))?;
-    volume.tree.rest(made);
+    volume.tree.release_object(made);
     entry(volume, made)
 }
 
@@ -256,7 +258,7 @@ fn set_attributes(volume: &mut Volume, request: &mut Request<'_>) -> nix::Result
         volume.truncate(inode, size)?;
     }
     if !has(SIZE) || has(MODE | USER | GROUP) {
-        volume.own(inode, |owner| {
+        volume.set_owner(inode, |owner| {
             owner.mode = if has(MODE) { mode & 0o7777 } else { owner.mode };
             owner.user = if has(USER) { user } else { owner.user };
             owner.group = if has(GROUP) { group } else { owner.group };
@@ -279,10 +281,10 @@ fn entry(volume: &Volume, inode: u64) -> nix::Result<Body> {
 fn attributes(volume: &Volume, number: u64) -> nix::Result<Attributes> {
     let inode = volume.tree.inode(number)?;
     let size = match &inode.kind {
-        Kind::File(content) => content.size(),
-        Kind::Link(target) => target.as_os_str().len() as u64,
-        Kind::Directory(_) => 4096,
-        Kind::Special(_) => 0,
+        InodeKind::File(content) => content.size(),
+        InodeKind::Link(target) => target.as_os_str().len() as u64,
+        InodeKind::Directory(_) => 4096,
+        InodeKind::Special(_) => 0,
     };
     Ok(Attributes {
         inode: number,

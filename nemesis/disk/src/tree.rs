@@ -12,15 +12,15 @@ use std::time::SystemTime;
 
 use nix::errno::Errno;
 
-use crate::backing::{Backing, permit};
-use crate::content::Content;
+use crate::backing::{Backing, set_mode};
+use crate::content::FileContent;
 
 /// The inode of the root, which has no name.
 pub(crate) const ROOT: u64 = 1;
 
 /// The name prefix of the harness's probe files. They are hidden from listings and counters, and exempt from torn
 /// writes and bit flips.
-pub const OWN_PREFIX: &str = ".duress";
+pub const PROBE_PREFIX: &str = ".duress";
 
 /// The maximum length of a name in bytes, as in other file systems.
 const MAX_NAME: usize = 255;
@@ -29,35 +29,35 @@ const MAX_NAME: usize = 255;
 const MAX_DEPTH: usize = 100;
 
 /// The names in a directory.
-pub(crate) type Names = BTreeMap<OsString, u64>;
+pub(crate) type DirEntries = BTreeMap<OsString, u64>;
 
 /// A directory.
 #[derive(Debug, Default)]
 pub(crate) struct Directory {
     pub(crate) parent: u64,
-    pub(crate) entries: Names,
-    pub(crate) durable: Names,
+    pub(crate) entries: DirEntries,
+    pub(crate) durable: DirEntries,
     /// The parent inode and name under which this directory is durable.
-    pub(crate) home: Option<(u64, OsString)>,
+    pub(crate) durable_entry: Option<(u64, OsString)>,
 }
 
 #[derive(Debug)]
-pub(crate) enum Kind {
-    File(Content),
+pub(crate) enum InodeKind {
+    File(FileContent),
     Directory(Directory),
     Link(PathBuf),
     /// A socket or a named pipe, with its `S_IFMT` bits. The kernel does its IO.
     Special(u32),
 }
 
-impl Kind {
+impl InodeKind {
     /// The `S_IFMT` bits of its mode.
     pub(crate) fn file_type(&self) -> u32 {
         match self {
-            Kind::File(_) => libc::S_IFREG,
-            Kind::Directory(_) => libc::S_IFDIR,
-            Kind::Link(_) => libc::S_IFLNK,
-            Kind::Special(file_type) => *file_type,
+            InodeKind::File(_) => libc::S_IFREG,
+            InodeKind::Directory(_) => libc::S_IFDIR,
+            InodeKind::Link(_) => libc::S_IFLNK,
+            InodeKind::Special(file_type) => *file_type,
         }
     }
 }
@@ -73,7 +73,7 @@ pub(crate) struct Owner {
 
 #[derive(Debug)]
 pub(crate) struct Inode {
-    pub(crate) kind: Kind,
+    pub(crate) kind: InodeKind,
     pub(crate) owner: Owner,
     pub(crate) accessed: SystemTime,
     pub(crate) modified: SystemTime,
@@ -85,13 +85,13 @@ pub(crate) struct Inode {
     /// The durable link count.
     pub(crate) durable_names: u32,
     /// Whether this is one of the harness's probe files.
-    pub(crate) own: bool,
+    pub(crate) is_probe: bool,
     /// The open backing object, while the inode is in use.
     object: Option<File>,
 }
 
 impl Inode {
-    pub(crate) fn new(kind: Kind, owner: Owner) -> Inode {
+    pub(crate) fn new(kind: InodeKind, owner: Owner) -> Inode {
         let now = SystemTime::now();
         let (accessed, modified, changed) = (now, now, now);
         Inode {
@@ -103,7 +103,7 @@ impl Inode {
             opens: 0,
             names: 0,
             durable_names: 0,
-            own: false,
+            is_probe: false,
             object: None,
         }
     }
@@ -117,7 +117,7 @@ impl Inode {
 
 /// All inodes of one disk.
 #[derive(Debug)]
-pub(crate) struct Tree {
+pub(crate) struct InodeTree {
     pub(crate) inodes: BTreeMap<u64, Inode>,
     pub(crate) backing: Backing,
     next: u64,
@@ -127,14 +127,14 @@ pub(crate) struct Tree {
     changed: BTreeSet<u64>,
 }
 
-impl Tree {
+impl InodeTree {
     /// Creates a tree with an empty root.
-    pub(crate) fn new(backing: Backing, owner: Owner) -> Tree {
+    pub(crate) fn new(backing: Backing, owner: Owner) -> InodeTree {
         let root = Directory { parent: ROOT, ..Directory::default() };
-        let mut root = Inode::new(Kind::Directory(root), owner);
+        let mut root = Inode::new(InodeKind::Directory(root), owner);
         (root.names, root.durable_names) = (1, 1);
         let inodes = BTreeMap::from([(ROOT, root)]);
-        Tree { inodes, backing, next: ROOT + 1, moves: BTreeSet::new(), changed: BTreeSet::new() }
+        InodeTree { inodes, backing, next: ROOT + 1, moves: BTreeSet::new(), changed: BTreeSet::new() }
     }
 
     pub(crate) fn inode(&self, inode: u64) -> nix::Result<&Inode> {
@@ -147,32 +147,32 @@ impl Tree {
 
     pub(crate) fn directory(&self, inode: u64) -> nix::Result<&Directory> {
         match &self.inode(inode)?.kind {
-            Kind::Directory(directory) => Ok(directory),
+            InodeKind::Directory(directory) => Ok(directory),
             _ => Err(Errno::ENOTDIR),
         }
     }
 
     fn directory_mut(&mut self, inode: u64) -> nix::Result<&mut Directory> {
         match &mut self.inode_mut(inode)?.kind {
-            Kind::Directory(directory) => Ok(directory),
+            InodeKind::Directory(directory) => Ok(directory),
             _ => Err(Errno::ENOTDIR),
         }
     }
 
     /// A file's content and its object.
-    pub(crate) fn content(&mut self, inode: u64) -> nix::Result<(&mut Content, &File)> {
-        let Tree { inodes, backing, .. } = self;
+    pub(crate) fn content(&mut self, inode: u64) -> nix::Result<(&mut FileContent, &File)> {
+        let InodeTree { inodes, backing, .. } = self;
         let Inode { kind, object, .. } = inodes.get_mut(&inode).ok_or(Errno::ENOENT)?;
         match kind {
-            Kind::File(content) => {
+            InodeKind::File(content) => {
                 let object = match object {
                     Some(object) => object,
                     None => object.insert(backing.object(inode)?),
                 };
                 Ok((content, object))
             }
-            Kind::Directory(_) => Err(Errno::EISDIR),
-            Kind::Link(_) | Kind::Special(_) => Err(Errno::EINVAL),
+            InodeKind::Directory(_) => Err(Errno::EISDIR),
+            InodeKind::Link(_) | InodeKind::Special(_) => Err(Errno::EINVAL),
         }
     }
 
@@ -184,7 +184,7 @@ impl Tree {
     }
 
     /// Allocates an inode without a name.
-    pub(crate) fn add(&mut self, kind: Kind, owner: Owner) -> u64 {
+    pub(crate) fn add(&mut self, kind: InodeKind, owner: Owner) -> u64 {
         let inode = self.next;
         self.next += 1;
         self.inodes.insert(inode, Inode::new(kind, owner));
@@ -192,32 +192,32 @@ impl Tree {
     }
 
     /// Creates an inode under a new name.
-    pub(crate) fn make(&mut self, parent: u64, name: &OsStr, kind: Kind, owner: Owner) -> nix::Result<u64> {
+    pub(crate) fn make(&mut self, parent: u64, name: &OsStr, kind: InodeKind, owner: Owner) -> nix::Result<u64> {
         self.check_new(parent, name)?;
         let inode = self.make_unnamed(parent, kind, owner)?;
         let made = self.inode_mut(inode)?;
-        (made.names, made.own) = (1, is_own(name));
+        (made.names, made.is_probe) = (1, is_probe_name(name));
         self.set_name(parent, name, Some(inode))?;
         Ok(inode)
     }
 
     /// Creates an inode without a name. It inherits the group of `parent` if that has the set-group-ID bit.
-    pub(crate) fn make_unnamed(&mut self, parent: u64, mut kind: Kind, mut owner: Owner) -> nix::Result<u64> {
-        let above = self.inode(parent)?.owner;
-        if above.mode & libc::S_ISGID != 0 {
-            owner.group = above.group;
+    pub(crate) fn make_unnamed(&mut self, parent: u64, mut kind: InodeKind, mut owner: Owner) -> nix::Result<u64> {
+        let parent_owner = self.inode(parent)?.owner;
+        if parent_owner.mode & libc::S_ISGID != 0 {
+            owner.group = parent_owner.group;
         }
         let mut object = None;
         match &mut kind {
-            Kind::File(_) => {
+            InodeKind::File(_) => {
                 let object = object.insert(self.backing.create(self.next)?);
-                permit(object, owner.mode).map_err(|error| errno(&error))?;
+                set_mode(object, owner.mode).map_err(|error| errno(&error))?;
             }
-            Kind::Directory(directory) => {
+            InodeKind::Directory(directory) => {
                 directory.parent = parent;
-                owner.mode |= above.mode & libc::S_ISGID;
+                owner.mode |= parent_owner.mode & libc::S_ISGID;
             }
-            Kind::Link(_) | Kind::Special(_) => {}
+            InodeKind::Link(_) | InodeKind::Special(_) => {}
         }
         let inode = self.add(kind, owner);
         self.inode_mut(inode)?.object = object;
@@ -242,7 +242,7 @@ impl Tree {
     /// Gives a file another name.
     pub(crate) fn link(&mut self, inode: u64, parent: u64, name: &OsStr) -> nix::Result<()> {
         self.check_new(parent, name)?;
-        if matches!(self.inode(inode)?.kind, Kind::Directory(_)) {
+        if matches!(self.inode(inode)?.kind, InodeKind::Directory(_)) {
             return Err(Errno::EPERM);
         }
         self.inode_mut(inode)?.names += 1;
@@ -253,9 +253,9 @@ impl Tree {
     pub(crate) fn unlink(&mut self, parent: u64, name: &OsStr, directory: bool) -> nix::Result<()> {
         let inode = self.lookup(parent, name)?;
         match (&self.inode(inode)?.kind, directory) {
-            (Kind::Directory(_), false) => return Err(Errno::EISDIR),
-            (Kind::Directory(gone), true) if !gone.entries.is_empty() => return Err(Errno::ENOTEMPTY),
-            (Kind::File(_) | Kind::Link(_) | Kind::Special(_), true) => return Err(Errno::ENOTDIR),
+            (InodeKind::Directory(_), false) => return Err(Errno::EISDIR),
+            (InodeKind::Directory(gone), true) if !gone.entries.is_empty() => return Err(Errno::ENOTEMPTY),
+            (InodeKind::File(_) | InodeKind::Link(_) | InodeKind::Special(_), true) => return Err(Errno::ENOTDIR),
             _ => {}
         }
         self.set_name(parent, name, None)?;
@@ -266,16 +266,16 @@ impl Tree {
     /// Renames, replacing any existing entry. Returns whether a directory moved to another parent.
     pub(crate) fn rename(&mut self, from: (u64, &OsStr), to: (u64, &OsStr)) -> nix::Result<bool> {
         let inode = self.lookup(from.0, from.1)?;
-        let moved = matches!(self.inode(inode)?.kind, Kind::Directory(_));
+        let moved = matches!(self.inode(inode)?.kind, InodeKind::Directory(_));
         self.check_path(to.0, to.1)?;
-        if moved && self.above(to.0).any(|above| above == inode) {
+        if moved && self.ancestors(to.0).any(|ancestors| ancestors == inode) {
             return Err(Errno::EINVAL);
         }
         if let Ok(target) = self.lookup(to.0, to.1) {
             if target == inode {
                 return Ok(false);
             }
-            let replaced = matches!(self.inode(target)?.kind, Kind::Directory(_));
+            let replaced = matches!(self.inode(target)?.kind, InodeKind::Directory(_));
             match (moved, replaced) {
                 (true, false) => return Err(Errno::ENOTDIR),
                 (false, true) => return Err(Errno::EISDIR),
@@ -283,20 +283,22 @@ impl Tree {
             }
         }
         self.set_name(from.0, from.1, None)?;
-        self.place(inode, from.0, to)
+        self.move_into(inode, from.0, to)
     }
 
     /// Swaps two entries. Returns whether a directory moved to another parent.
     pub(crate) fn exchange(&mut self, a: (u64, &OsStr), b: (u64, &OsStr)) -> nix::Result<bool> {
         let (at_a, at_b) = (self.lookup(a.0, a.1)?, self.lookup(b.0, b.1)?);
-        if self.above(a.0).any(|above| above == at_b) || self.above(b.0).any(|above| above == at_a) {
+        if self.ancestors(a.0).any(|ancestors| ancestors == at_b)
+            || self.ancestors(b.0).any(|ancestors| ancestors == at_a)
+        {
             return Err(Errno::EINVAL);
         }
-        Ok(self.place(at_a, a.0, b)? | self.place(at_b, b.0, a)?)
+        Ok(self.move_into(at_a, a.0, b)? | self.move_into(at_b, b.0, a)?)
     }
 
     /// Enters an inode that comes from the directory `from`. Returns whether it is a directory with a new parent.
-    fn place(&mut self, inode: u64, from: u64, to: (u64, &OsStr)) -> nix::Result<bool> {
+    fn move_into(&mut self, inode: u64, from: u64, to: (u64, &OsStr)) -> nix::Result<bool> {
         self.set_name(to.0, to.1, Some(inode))?;
         if from == to.0 {
             return Ok(false);
@@ -313,12 +315,12 @@ impl Tree {
     pub(crate) fn close(&mut self, inode: u64) -> nix::Result<()> {
         let closed = self.inode_mut(inode)?;
         closed.opens = closed.opens.saturating_sub(1);
-        self.rest(inode);
+        self.release_object(inode);
         self.collect(inode)
     }
 
     /// Closes the object of an inode that isn't open.
-    pub(crate) fn rest(&mut self, inode: u64) {
+    pub(crate) fn release_object(&mut self, inode: u64) {
         if let Some(inode) = self.inodes.get_mut(&inode)
             && inode.opens == 0
         {
@@ -327,7 +329,7 @@ impl Tree {
     }
 
     /// A directory and its ancestors up to the root.
-    fn above(&self, inode: u64) -> impl Iterator<Item = u64> {
+    fn ancestors(&self, inode: u64) -> impl Iterator<Item = u64> {
         std::iter::successors(Some(inode), |at| match *at {
             ROOT => None,
             at => self.directory(at).ok().map(|directory| directory.parent),
@@ -347,7 +349,7 @@ impl Tree {
 
     /// Whether the path to `name` in `parent` is short enough.
     fn check_path(&self, parent: u64, name: &OsStr) -> nix::Result<()> {
-        if name.len() > MAX_NAME || self.above(parent).nth(MAX_DEPTH).is_some() {
+        if name.len() > MAX_NAME || self.ancestors(parent).nth(MAX_DEPTH).is_some() {
             return Err(Errno::ENAMETOOLONG);
         }
         Ok(())
@@ -355,27 +357,27 @@ impl Tree {
 
     /// Frees an inode if it is unreachable, along with any children that only it references.
     fn collect(&mut self, inode: u64) -> nix::Result<()> {
-        let mut waiting = vec![inode];
-        while let Some(at) = waiting.pop() {
+        let mut stack = vec![inode];
+        while let Some(at) = stack.pop() {
             let inode = self.inode_mut(at)?;
             if inode.names > 0 || inode.opens > 0 {
                 continue;
             }
             // Its unsynced data can no longer be read or synced.
-            if let Kind::File(content) = &mut inode.kind {
-                content.forget();
+            if let InodeKind::File(content) = &mut inode.kind {
+                content.discard_unsynced();
             }
             inode.object = None;
             if inode.durable_names > 0 {
                 continue;
             }
             match self.inodes.remove(&at).map(|inode| inode.kind) {
-                Some(Kind::File(_)) => self.backing.remove(at)?,
-                Some(Kind::Directory(directory)) => {
+                Some(InodeKind::File(_)) => self.backing.remove(at)?,
+                Some(InodeKind::Directory(directory)) => {
                     for child in directory.durable.into_values() {
                         let inode = self.inode_mut(child)?;
                         inode.durable_names -= 1;
-                        waiting.push(child);
+                        stack.push(child);
                     }
                     self.moves.retain(|(a, b)| *a != at && *b != at);
                     self.changed.remove(&at);
@@ -388,8 +390,8 @@ impl Tree {
 }
 
 /// Whether a name belongs to one of the harness's probe files.
-pub(crate) fn is_own(name: &OsStr) -> bool {
-    name.as_encoded_bytes().starts_with(OWN_PREFIX.as_bytes())
+pub(crate) fn is_probe_name(name: &OsStr) -> bool {
+    name.as_encoded_bytes().starts_with(PROBE_PREFIX.as_bytes())
 }
 
 /// The errno of an I/O error, or `EIO` if it has none.

@@ -17,14 +17,15 @@ use std::{fs, io};
 
 use duress_deploy_api::disks::MAX_PROBE_DELAY;
 pub use duress_deploy_api::disks::{
-    Conditions, Counters, Flip, Loss, LossReport, LostChange, LostPath, Model, PowerCut, Syncs,
+    DiskConditions, DiskCounters, FlippedBit, LossReport, LossTotals, LostChange, LostPath, Model, PowerCut,
+    SyncBehavior,
 };
 use nix::errno::Errno;
 
 use crate::DiskError;
-use crate::backing::{Backing, permit};
-use crate::content::{Content, MAX_LENGTH};
-use crate::tree::{Directory, Kind, Owner, ROOT, Tree, errno, is_own};
+use crate::backing::{Backing, set_mode};
+use crate::content::{FileContent, MAX_LENGTH};
+use crate::tree::{Directory, InodeKind, InodeTree, Owner, ROOT, errno, is_probe_name};
 use durability::Pending;
 
 /// This many of the latest unsynced writes are remembered, for a power loss to tear or reorder.
@@ -44,9 +45,9 @@ struct Write {
 /// The state of a disk.
 #[derive(Debug)]
 pub(crate) struct Volume {
-    pub(crate) tree: Tree,
-    pub(crate) conditions: Conditions,
-    pub(crate) counters: Counters,
+    pub(crate) tree: InodeTree,
+    pub(crate) conditions: DiskConditions,
+    pub(crate) counters: DiskCounters,
     /// The number of power losses so far. Handles from an earlier epoch are invalid.
     pub(crate) epoch: u64,
     pub(crate) model: Model,
@@ -57,7 +58,7 @@ pub(crate) struct Volume {
     recent: VecDeque<Write>,
     unsynced: u64,
     /// The flipped bits that have been neither restored nor overwritten.
-    flips: Vec<Flip>,
+    flips: Vec<FlippedBit>,
 }
 
 impl Volume {
@@ -69,23 +70,23 @@ impl Volume {
             group: metadata.gid(),
         };
         let metadata = fs::metadata(directory).map_err(DiskError::io("look at", directory))?;
-        let mut tree = Tree::new(Backing::open(directory)?, owner(&metadata));
-        let mut waiting = vec![(ROOT, PathBuf::new())];
-        while let Some((parent, inside)) = waiting.pop() {
-            let path = directory.join(&inside);
+        let mut tree = InodeTree::new(Backing::open(directory)?, owner(&metadata));
+        let mut stack = vec![(ROOT, PathBuf::new())];
+        while let Some((parent, relative)) = stack.pop() {
+            let path = directory.join(&relative);
             for entry in fs::read_dir(&path).map_err(DiskError::io("read", &path))? {
                 let entry = entry.map_err(DiskError::io("read", &path))?;
                 let metadata = entry.metadata().map_err(DiskError::io("look at", entry.path()))?;
-                let inside = inside.join(entry.file_name());
+                let relative = relative.join(entry.file_name());
                 let kind = if metadata.is_file() {
-                    Kind::File(Content::durable(metadata.len()))
+                    InodeKind::File(FileContent::durable(metadata.len()))
                 } else if metadata.is_dir() {
                     let home = Some((parent, entry.file_name()));
-                    Kind::Directory(Directory { parent, home, ..Directory::default() })
+                    InodeKind::Directory(Directory { parent, durable_entry: home, ..Directory::default() })
                 } else if metadata.is_symlink() {
-                    Kind::Link(fs::read_link(entry.path()).map_err(DiskError::io("read", entry.path()))?)
+                    InodeKind::Link(fs::read_link(entry.path()).map_err(DiskError::io("read", entry.path()))?)
                 } else if metadata.file_type().is_socket() || metadata.file_type().is_fifo() {
-                    Kind::Special(metadata.mode() & libc::S_IFMT)
+                    InodeKind::Special(metadata.mode() & libc::S_IFMT)
                 } else {
                     continue;
                 };
@@ -95,17 +96,17 @@ impl Volume {
                     adopted.modified = modified;
                 }
                 if file {
-                    let adopted = tree.backing.adopt(inode, &inside);
+                    let adopted = tree.backing.adopt(inode, &relative);
                     adopted.map_err(|errno| DiskError::io("link", entry.path())(errno.into()))?;
                 } else if metadata.is_dir() {
-                    waiting.push((inode, inside));
+                    stack.push((inode, relative));
                 }
             }
         }
         Ok(Volume {
             tree,
-            conditions: Conditions::default(),
-            counters: Counters::default(),
+            conditions: DiskConditions::default(),
+            counters: DiskCounters::default(),
             epoch: 0,
             model: Model::default(),
             modifications: 0,
@@ -118,17 +119,17 @@ impl Volume {
 
     /// Removes the probe files, makes everything else durable, and releases the directory.
     pub(crate) fn close(mut self) -> io::Result<()> {
-        let names = self.tree.directory(ROOT)?.entries.keys().filter(|name| is_own(name)).cloned();
+        let names = self.tree.directory(ROOT)?.entries.keys().filter(|name| is_probe_name(name)).cloned();
         for name in names.collect::<Vec<_>>() {
             self.tree.unlink(ROOT, &name, false)?;
         }
         let inodes: Vec<u64> = self.tree.inodes.keys().copied().collect();
         for inode in inodes {
             match self.tree.inodes.get(&inode).map(|inode| &inode.kind) {
-                Some(Kind::File(content)) if content.is_dirty() || content.unsynced() > 0 => {
+                Some(InodeKind::File(content)) if content.is_dirty() || content.unsynced() > 0 => {
                     let (content, object) = self.tree.content(inode)?;
                     content.write_back(object)?;
-                    self.tree.rest(inode);
+                    self.tree.release_object(inode);
                 }
                 _ => {}
             }
@@ -138,14 +139,14 @@ impl Volume {
     }
 
     /// Increments a counter, unless the inode is a probe file.
-    pub(crate) fn count(&mut self, inode: u64, counter: impl FnOnce(&mut Counters) -> &mut u64) {
-        if self.tree.inode(inode).is_ok_and(|inode| !inode.own) {
+    pub(crate) fn count(&mut self, inode: u64, counter: impl FnOnce(&mut DiskCounters) -> &mut u64) {
+        if self.tree.inode(inode).is_ok_and(|inode| !inode.is_probe) {
             *counter(&mut self.counters) += 1;
         }
     }
 
     /// Fails with `EROFS` if the disk is read-only.
-    fn change(&mut self, inode: u64) -> nix::Result<()> {
+    fn check_writable(&mut self, inode: u64) -> nix::Result<()> {
         if self.conditions.read_only {
             self.count(inode, |counters| &mut counters.read_only);
             return Err(Errno::EROFS);
@@ -154,8 +155,8 @@ impl Volume {
     }
 
     /// Fails if the disk is read-only or full.
-    fn grow(&mut self, inode: u64) -> nix::Result<()> {
-        self.change(inode)?;
+    fn check_space(&mut self, inode: u64) -> nix::Result<()> {
+        self.check_writable(inode)?;
         if self.conditions.full {
             self.count(inode, |counters| &mut counters.no_space);
             return Err(Errno::ENOSPC);
@@ -164,8 +165,8 @@ impl Volume {
     }
 
     /// Whether an inode belongs to the harness's probes.
-    pub(crate) fn is_own(&self, inode: u64) -> bool {
-        self.tree.inode(inode).is_ok_and(|inode| inode.own)
+    pub(crate) fn is_probe(&self, inode: u64) -> bool {
+        self.tree.inode(inode).is_ok_and(|inode| inode.is_probe)
     }
 
     /// How long the reply to a read, write or sync of an inode is held back. Counts the call if it is.
@@ -174,43 +175,43 @@ impl Volume {
         if !slow.is_zero() {
             self.count(inode, |counters| &mut counters.slowed);
         }
-        if self.is_own(inode) { slow.min(MAX_PROBE_DELAY) } else { slow }
+        if self.is_probe(inode) { slow.min(MAX_PROBE_DELAY) } else { slow }
     }
 
     /// Notes an attempt to change a name.
     fn name_changes(&mut self, name: &OsStr) {
-        self.modifications += u64::from(!is_own(name));
+        self.modifications += u64::from(!is_probe_name(name));
         self.pending.metadata_changed();
     }
 
     /// Creates a file, a directory, a link, a socket or a pipe.
-    pub(crate) fn make(&mut self, parent: u64, name: &OsStr, kind: Kind, owner: Owner) -> nix::Result<u64> {
+    pub(crate) fn make(&mut self, parent: u64, name: &OsStr, kind: InodeKind, owner: Owner) -> nix::Result<u64> {
         match kind {
             // Empty directories, such as the mount points of a container's volumes, store no data.
-            Kind::Directory(_) => self.pending.metadata_changed(),
+            InodeKind::Directory(_) => self.pending.metadata_changed(),
             _ => self.name_changes(name),
         }
-        self.grow(parent)?;
+        self.check_space(parent)?;
         self.tree.make(parent, name, kind, owner)
     }
 
     /// Creates a file without a name, for `O_TMPFILE`.
     pub(crate) fn make_unnamed(&mut self, parent: u64, owner: Owner) -> nix::Result<u64> {
-        self.grow(parent)?;
-        self.tree.make_unnamed(parent, Kind::File(Content::default()), owner)
+        self.check_space(parent)?;
+        self.tree.make_unnamed(parent, InodeKind::File(FileContent::default()), owner)
     }
 
     /// Gives a file another name.
     pub(crate) fn link(&mut self, inode: u64, parent: u64, name: &OsStr) -> nix::Result<()> {
         self.name_changes(name);
-        self.grow(parent)?;
+        self.check_space(parent)?;
         self.tree.link(inode, parent, name)
     }
 
     /// Removes a name.
     pub(crate) fn unlink(&mut self, parent: u64, name: &OsStr, directory: bool) -> nix::Result<()> {
         self.name_changes(name);
-        self.change(parent)?;
+        self.check_writable(parent)?;
         let inode = self.tree.lookup(parent, name)?;
         self.tree.unlink(parent, name, directory)?;
         self.forget_if_gone(inode);
@@ -227,7 +228,7 @@ impl Volume {
     /// Renames, with the flags of `renameat2`.
     pub(crate) fn rename(&mut self, from: (u64, &OsStr), to: (u64, &OsStr), flags: u32) -> nix::Result<()> {
         self.name_changes(to.1);
-        self.change(from.0)?;
+        self.check_writable(from.0)?;
         let (inode, replaced) = (self.tree.lookup(from.0, from.1)?, self.tree.lookup(to.0, to.1).ok());
         let moved_directory = match flags {
             libc::RENAME_EXCHANGE => self.tree.exchange(from, to)?,
@@ -249,7 +250,7 @@ impl Volume {
     /// Opens a file and returns its handle.
     pub(crate) fn open_file(&mut self, inode: u64, write: bool) -> nix::Result<u64> {
         if write {
-            self.change(inode)?;
+            self.check_writable(inode)?;
         }
         self.tree.content(inode)?;
         self.tree.open(inode)?;
@@ -267,13 +268,13 @@ impl Volume {
     }
 
     /// Fails with `EIO` if the handle predates a power loss.
-    fn check(&self, handle: u64) -> nix::Result<()> {
+    fn check_handle(&self, handle: u64) -> nix::Result<()> {
         if handle == self.epoch { Ok(()) } else { Err(Errno::EIO) }
     }
 
     /// Reads from a file.
     pub(crate) fn read(&mut self, inode: u64, handle: u64, offset: u64, length: u64) -> nix::Result<Vec<u8>> {
-        self.check(handle)?;
+        self.check_handle(handle)?;
         self.count(inode, |counters| &mut counters.reads);
         if self.conditions.read_error {
             self.count(inode, |counters| &mut counters.reads_failed);
@@ -285,24 +286,24 @@ impl Volume {
 
     /// Writes to a file, and makes it durable at once if `sync` is set.
     pub(crate) fn write(&mut self, inode: u64, handle: u64, offset: u64, data: &[u8], sync: bool) -> nix::Result<()> {
-        self.check(handle)?;
+        self.check_handle(handle)?;
         self.count(inode, |counters| &mut counters.writes);
-        let own = self.is_own(inode);
-        self.modifications += u64::from(!own);
+        let is_probe = self.is_probe(inode);
+        self.modifications += u64::from(!is_probe);
         let end = offset.saturating_add(data.len() as u64);
         if end > MAX_LENGTH {
             return Err(Errno::EFBIG);
         }
-        self.change(inode)?;
+        self.check_writable(inode)?;
         if end > self.tree.content(inode)?.0.size() {
-            self.grow(inode)?;
+            self.check_space(inode)?;
         }
-        self.tracked(inode, |content, _| {
+        self.modify_content(inode, |content, _| {
             content.write(offset, data);
             Ok(())
         })?;
         self.tree.inode_mut(inode)?.touch();
-        if !own {
+        if !is_probe {
             self.pending.written(inode);
             if self.recent.len() == MAX_RECENT {
                 self.recent.pop_front();
@@ -312,7 +313,7 @@ impl Volume {
         if self.unsynced > MAX_UNSYNCED {
             self.write_back()?;
             // On ext4 the new lengths can't become durable before earlier metadata does.
-            if self.model == Model::Ext4 && self.conditions.syncs == Syncs::Work {
+            if self.model == Model::Ext4 && self.conditions.syncs == SyncBehavior::Work {
                 self.commit()?;
             }
         }
@@ -333,7 +334,7 @@ impl Volume {
 
     /// `fallocate`: reserves, punches or zeroes a range.
     pub(crate) fn allocate(&mut self, inode: u64, handle: u64, range: Range<u64>, mode: i32) -> nix::Result<()> {
-        self.check(handle)?;
+        self.check_handle(handle)?;
         let zeroing = libc::FALLOC_FL_PUNCH_HOLE | libc::FALLOC_FL_ZERO_RANGE;
         if mode & !(zeroing | libc::FALLOC_FL_KEEP_SIZE) != 0 {
             return Err(Errno::EOPNOTSUPP);
@@ -360,39 +361,43 @@ impl Volume {
         inode: u64,
         grows: bool,
         empties: bool,
-        work: impl FnOnce(&mut Content, &fs::File) -> io::Result<()>,
+        work: impl FnOnce(&mut FileContent, &fs::File) -> io::Result<()>,
     ) -> nix::Result<()> {
-        let own = self.is_own(inode);
-        self.modifications += u64::from(!own);
-        if grows { self.grow(inode) } else { self.change(inode) }?;
-        self.tracked(inode, work)?;
-        if !own {
+        let is_probe = self.is_probe(inode);
+        self.modifications += u64::from(!is_probe);
+        if grows { self.check_space(inode) } else { self.check_writable(inode) }?;
+        self.modify_content(inode, work)?;
+        if !is_probe {
             self.pending.resized(inode, empties);
         }
         self.tree.inode_mut(inode)?.touch();
-        self.tree.rest(inode);
+        self.tree.release_object(inode);
         Ok(())
     }
 
     /// Changes permissions or owners.
-    pub(crate) fn own(&mut self, inode: u64, change: impl FnOnce(&mut Owner)) -> nix::Result<()> {
-        self.change(inode)?;
+    pub(crate) fn set_owner(&mut self, inode: u64, update: impl FnOnce(&mut Owner)) -> nix::Result<()> {
+        self.check_writable(inode)?;
         let changed = self.tree.inode_mut(inode)?;
-        change(&mut changed.owner);
+        update(&mut changed.owner);
         changed.changed = std::time::SystemTime::now();
         let mode = changed.owner.mode;
-        if matches!(changed.kind, Kind::File(_)) {
+        if matches!(changed.kind, InodeKind::File(_)) {
             let (_, object) = self.tree.content(inode)?;
-            permit(object, mode).map_err(|error| errno(&error))?;
-            self.tree.rest(inode);
+            set_mode(object, mode).map_err(|error| errno(&error))?;
+            self.tree.release_object(inode);
         } else if let Some(path) = self.tree.durable_path(inode) {
-            self.tree.backing.permit_directory(&path, mode)?;
+            self.tree.backing.set_directory_mode(&path, mode)?;
         }
         Ok(())
     }
 
     /// Modifies a file's content and updates the count of unsynced bytes.
-    fn tracked(&mut self, inode: u64, work: impl FnOnce(&mut Content, &fs::File) -> io::Result<()>) -> nix::Result<()> {
+    fn modify_content(
+        &mut self,
+        inode: u64,
+        work: impl FnOnce(&mut FileContent, &fs::File) -> io::Result<()>,
+    ) -> nix::Result<()> {
         let (content, object) = self.tree.content(inode)?;
         let before = content.unsynced();
         let result = work(content, object).map_err(|error| errno(&error));
@@ -402,9 +407,9 @@ impl Volume {
 
     /// Makes the files with the most unsynced bytes durable, until the total is at most half the limit.
     fn write_back(&mut self) -> nix::Result<()> {
-        let unsynced = |tree: &Tree| -> Vec<(u64, u64)> {
-            let of = |kind: &Kind| if let Kind::File(content) = kind { content.unsynced() } else { 0 };
-            tree.inodes.iter().map(|(inode, at)| (of(&at.kind), *inode)).filter(|(bytes, _)| *bytes > 0).collect()
+        let unsynced = |tree: &InodeTree| -> Vec<(u64, u64)> {
+            let bytes_of = |kind: &InodeKind| if let InodeKind::File(content) = kind { content.unsynced() } else { 0 };
+            tree.inodes.iter().map(|(inode, at)| (bytes_of(&at.kind), *inode)).filter(|(bytes, _)| *bytes > 0).collect()
         };
         // Recount, because freeing an unreachable file does not subtract its bytes.
         let mut files = unsynced(&self.tree);
@@ -414,15 +419,15 @@ impl Volume {
             && let Some((bytes, inode)) = files.pop()
         {
             self.counters.written_back += bytes;
-            self.tracked(inode, |content, object| content.write_back(object))?;
-            self.tree.rest(inode);
+            self.modify_content(inode, |content, object| content.write_back(object))?;
+            self.tree.release_object(inode);
         }
         Ok(())
     }
 
     /// The durable content of a file with a durable name.
     pub(crate) fn durable(&self, path: &Path) -> nix::Result<Option<Vec<u8>>> {
-        match self.tree.backing.shown(path) {
+        match self.tree.backing.open_durable(path) {
             Ok(mut file) => {
                 let mut bytes = Vec::new();
                 file.read_to_end(&mut bytes).map_err(|error| errno(&error))?;
@@ -434,14 +439,14 @@ impl Volume {
     }
 }
 
-impl Tree {
+impl InodeTree {
     /// Adds an entry that already exists in the backing directory.
-    fn adopt(&mut self, parent: u64, name: OsString, kind: Kind, owner: Owner) -> u64 {
+    fn adopt(&mut self, parent: u64, name: OsString, kind: InodeKind, owner: Owner) -> u64 {
         let inode = self.add(kind, owner);
         if let Some(made) = self.inodes.get_mut(&inode) {
-            (made.names, made.durable_names, made.own) = (1, 1, is_own(&name));
+            (made.names, made.durable_names, made.is_probe) = (1, 1, is_probe_name(&name));
         }
-        if let Some(Kind::Directory(directory)) = self.inodes.get_mut(&parent).map(|parent| &mut parent.kind) {
+        if let Some(InodeKind::Directory(directory)) = self.inodes.get_mut(&parent).map(|parent| &mut parent.kind) {
             directory.entries.insert(name.clone(), inode);
             directory.durable.insert(name, inode);
         }

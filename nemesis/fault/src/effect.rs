@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use duress_core::seed::Shape;
+use duress_core::seed::DelayDistribution;
 
 use crate::Kind;
 
@@ -31,7 +31,7 @@ impl Share {
     }
 
     /// The share as a number from 0 to 1.
-    pub fn of_one(self) -> f64 {
+    pub fn fraction(self) -> f64 {
         f64::from(self.0) / 1e6
     }
 }
@@ -55,7 +55,7 @@ pub enum Checksum {
 
 /// A fault on links.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum LinkHarm {
+pub enum LinkFault {
     /// All frames are dropped.
     Cut,
     /// All frames are delayed.
@@ -65,7 +65,7 @@ pub enum LinkHarm {
         /// The variation of the delay.
         jitter: Duration,
         /// The distribution of the delay.
-        shape: Shape,
+        shape: DelayDistribution,
     },
     /// A share of the frames is lost.
     Loss(Share),
@@ -139,7 +139,7 @@ pub enum ClockChange {
 
 /// A fault on hosts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum HostHarm {
+pub enum HostFault {
     /// Nodes are killed without warning (SIGKILL) and started again at the fault's end.
     Kill,
     /// Nodes are stopped gracefully (SIGTERM, unless the target says otherwise), killed after a timeout and restarted
@@ -186,7 +186,7 @@ pub enum HostHarm {
         model: DiskModel,
     },
     /// The disks of nodes misbehave.
-    Disk(DiskHarm),
+    Disk(DiskFault),
     /// This share of a node's messages is forged: withheld, replaced by an earlier message or mutated.
     Lie(Share),
     /// A message that would bring a node closer to a decision waits until no other has arrived for this long.
@@ -194,11 +194,11 @@ pub enum HostHarm {
 }
 
 /// Combines message faults into the forged share and the stall time.
-pub fn tampered(harms: &[HostHarm]) -> (Share, Duration) {
+pub fn tampered(faults: &[HostFault]) -> (Share, Duration) {
     let none = (Share::ppm(0), Duration::ZERO);
-    harms.iter().fold(none, |(lies, stalls), harm| match harm {
-        HostHarm::Lie(share) => (lies.max(*share), stalls),
-        HostHarm::Stall(by) => (lies, stalls.max(*by)),
+    faults.iter().fold(none, |(lies, stalls), fault| match fault {
+        HostFault::Lie(share) => (lies.max(*share), stalls),
+        HostFault::Stall(by) => (lies, stalls.max(*by)),
         _ => (lies, stalls),
     })
 }
@@ -215,7 +215,7 @@ pub enum DiskModel {
 
 /// A fault on a disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum DiskHarm {
+pub enum DiskFault {
     /// Reads, writes and syncs take this much longer.
     Slow(Duration),
     /// Writes that need more space fail with `ENOSPC`.
@@ -232,104 +232,104 @@ pub enum DiskHarm {
     ReadError,
 }
 
-/// The period in which a [slow](HostHarm::Slow) host gets its share of the processor.
+/// The period in which a [slow](HostFault::Slow) host gets its share of the processor.
 pub const SLICE: Duration = Duration::from_millis(100);
 
 /// The effect of a resolved fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Effect {
     /// An effect on links.
-    Links(LinkHarm),
+    Links(LinkFault),
     /// An effect on hosts.
-    Hosts(HostHarm),
+    Hosts(HostFault),
 }
 
 impl Effect {
     /// The corresponding fault kind.
     pub fn kind(&self) -> Kind {
         match self {
-            Effect::Links(harm) => harm.kind(),
-            Effect::Hosts(harm) => harm.kind(),
+            Effect::Links(fault) => fault.kind(),
+            Effect::Hosts(fault) => fault.kind(),
         }
     }
 }
 
-impl LinkHarm {
+impl LinkFault {
     /// The corresponding fault kind.
     pub fn kind(&self) -> Kind {
         match self {
-            LinkHarm::Cut => Kind::Partition,
-            LinkHarm::Delay { .. } => Kind::Delay,
-            LinkHarm::Loss(_) => Kind::Loss,
-            LinkHarm::Reorder { .. } => Kind::Reorder,
-            LinkHarm::Duplicate(_) => Kind::Duplicate,
-            LinkHarm::Corrupt { .. } => Kind::Corrupt,
-            LinkHarm::Bandwidth { .. } => Kind::Bandwidth,
-            LinkHarm::BlackHole { .. } => Kind::BlackHole,
-            LinkHarm::Reset => Kind::Reset,
-            LinkHarm::Flap { .. } => Kind::Flap,
+            LinkFault::Cut => Kind::Partition,
+            LinkFault::Delay { .. } => Kind::Delay,
+            LinkFault::Loss(_) => Kind::Loss,
+            LinkFault::Reorder { .. } => Kind::Reorder,
+            LinkFault::Duplicate(_) => Kind::Duplicate,
+            LinkFault::Corrupt { .. } => Kind::Corrupt,
+            LinkFault::Bandwidth { .. } => Kind::Bandwidth,
+            LinkFault::BlackHole { .. } => Kind::BlackHole,
+            LinkFault::Reset => Kind::Reset,
+            LinkFault::Flap { .. } => Kind::Flap,
         }
     }
 }
 
-impl HostHarm {
+impl HostFault {
     /// A power loss under the default disk model, without reordering.
-    pub const fn power_loss(torn: bool) -> HostHarm {
-        HostHarm::PowerLoss { torn, reorder: false, model: DiskModel::Ext4 }
+    pub const fn power_loss(torn: bool) -> HostFault {
+        HostFault::PowerLoss { torn, reorder: false, model: DiskModel::Ext4 }
     }
 
     /// The disk model that this fault needs, if it depends on one.
     pub fn disk_model(&self) -> Option<DiskModel> {
-        if let HostHarm::PowerLoss { model, .. } = self { Some(*model) } else { None }
+        if let HostFault::PowerLoss { model, .. } = self { Some(*model) } else { None }
     }
 
     /// The corresponding fault kind.
     pub fn kind(&self) -> Kind {
         match self {
-            HostHarm::Kill => Kind::Crash,
-            HostHarm::Shutdown => Kind::Shutdown,
-            HostHarm::Stop => Kind::Pause,
-            HostHarm::Suspend => Kind::Suspend,
-            HostHarm::Slow(_) => Kind::Slow,
-            HostHarm::CrashLoop { .. } => Kind::CrashLoop,
-            HostHarm::Memory { .. } => Kind::Memory,
-            HostHarm::Descriptors { .. } => Kind::Descriptors,
-            HostHarm::NewAddress => Kind::NewAddress,
-            HostHarm::Clock { change: ClockChange::Jump(_), .. } => Kind::ClockJump,
-            HostHarm::Clock { change: ClockChange::Rate(_), .. } => Kind::ClockRate,
-            HostHarm::Clock { change: ClockChange::Strobe { .. }, .. } => Kind::ClockStrobe,
-            HostHarm::Clock { change: ClockChange::Freeze, .. } => Kind::ClockFreeze,
-            HostHarm::PowerLoss { .. } => Kind::PowerLoss,
-            HostHarm::Disk(DiskHarm::Slow(_)) => Kind::SlowDisk,
-            HostHarm::Disk(DiskHarm::Full) => Kind::FullDisk,
-            HostHarm::Disk(DiskHarm::ReadOnly) => Kind::ReadOnlyDisk,
-            HostHarm::Disk(DiskHarm::SyncFails) => Kind::SyncFails,
-            HostHarm::Disk(DiskHarm::SyncLies) => Kind::SyncLies,
-            HostHarm::Disk(DiskHarm::BitFlip) => Kind::BitFlip,
-            HostHarm::Disk(DiskHarm::ReadError) => Kind::ReadError,
-            HostHarm::Lie(_) => Kind::Byzantine,
-            HostHarm::Stall(_) => Kind::Adversary,
+            HostFault::Kill => Kind::Crash,
+            HostFault::Shutdown => Kind::Shutdown,
+            HostFault::Stop => Kind::Pause,
+            HostFault::Suspend => Kind::Suspend,
+            HostFault::Slow(_) => Kind::Slow,
+            HostFault::CrashLoop { .. } => Kind::CrashLoop,
+            HostFault::Memory { .. } => Kind::Memory,
+            HostFault::Descriptors { .. } => Kind::Descriptors,
+            HostFault::NewAddress => Kind::NewAddress,
+            HostFault::Clock { change: ClockChange::Jump(_), .. } => Kind::ClockJump,
+            HostFault::Clock { change: ClockChange::Rate(_), .. } => Kind::ClockRate,
+            HostFault::Clock { change: ClockChange::Strobe { .. }, .. } => Kind::ClockStrobe,
+            HostFault::Clock { change: ClockChange::Freeze, .. } => Kind::ClockFreeze,
+            HostFault::PowerLoss { .. } => Kind::PowerLoss,
+            HostFault::Disk(DiskFault::Slow(_)) => Kind::SlowDisk,
+            HostFault::Disk(DiskFault::Full) => Kind::FullDisk,
+            HostFault::Disk(DiskFault::ReadOnly) => Kind::ReadOnlyDisk,
+            HostFault::Disk(DiskFault::SyncFails) => Kind::SyncFails,
+            HostFault::Disk(DiskFault::SyncLies) => Kind::SyncLies,
+            HostFault::Disk(DiskFault::BitFlip) => Kind::BitFlip,
+            HostFault::Disk(DiskFault::ReadError) => Kind::ReadError,
+            HostFault::Lie(_) => Kind::Byzantine,
+            HostFault::Stall(_) => Kind::Adversary,
         }
     }
 
     /// Whether the fault applies only to nodes, not to client hosts.
     pub fn nodes_only(&self) -> bool {
-        !matches!(self, HostHarm::Stop | HostHarm::Suspend | HostHarm::Clock { .. })
+        !matches!(self, HostFault::Stop | HostFault::Suspend | HostFault::Clock { .. })
     }
 
     /// Whether the fault needs a fault-injecting file system.
     pub fn needs_disk(&self) -> bool {
-        matches!(self, HostHarm::PowerLoss { .. } | HostHarm::Disk(_))
+        matches!(self, HostFault::PowerLoss { .. } | HostFault::Disk(_))
     }
 
     /// Whether the fault tampers with messages. That requires a state-machine node, so external programs are excluded.
     pub fn tampers(&self) -> bool {
-        matches!(self, HostHarm::Lie(_) | HostHarm::Stall(_))
+        matches!(self, HostFault::Lie(_) | HostFault::Stall(_))
     }
 
     /// Whether an affected node is down until the fault's end.
     pub fn takes_down(&self) -> bool {
-        matches!(self, HostHarm::Kill | HostHarm::Shutdown | HostHarm::NewAddress | HostHarm::PowerLoss { .. })
+        matches!(self, HostFault::Kill | HostFault::Shutdown | HostFault::NewAddress | HostFault::PowerLoss { .. })
     }
 }
 
@@ -339,48 +339,48 @@ fn signed(nanos: Nanos) -> String {
     format!("{sign}{:?}", Duration::from_nanos(nanos.unsigned_abs()))
 }
 
-impl fmt::Display for LinkHarm {
+impl fmt::Display for LinkFault {
     /// Formats the kind with its parameters, such as "delay of 100ms".
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let kind = self.kind();
         match self {
-            LinkHarm::Cut | LinkHarm::Reset => write!(f, "{kind}"),
-            LinkHarm::Delay { by, shape: Shape::Constant, .. } => write!(f, "delay of {by:?}"),
-            LinkHarm::Delay { by, jitter, shape } => {
+            LinkFault::Cut | LinkFault::Reset => write!(f, "{kind}"),
+            LinkFault::Delay { by, shape: DelayDistribution::Constant, .. } => write!(f, "delay of {by:?}"),
+            LinkFault::Delay { by, jitter, shape } => {
                 let shape = match shape {
-                    Shape::Constant => "constant",
-                    Shape::Uniform => "uniform",
-                    Shape::Normal => "normal",
-                    Shape::Pareto => "Pareto",
+                    DelayDistribution::Constant => "constant",
+                    DelayDistribution::Uniform => "uniform",
+                    DelayDistribution::Normal => "normal",
+                    DelayDistribution::Pareto => "Pareto",
                 };
                 write!(f, "delay of {by:?} and {jitter:?} of {shape} jitter")
             }
-            LinkHarm::Loss(share) | LinkHarm::Duplicate(share) => write!(f, "{kind} of {share}"),
-            LinkHarm::Reorder { share, by } => write!(f, "reorder of {share} by {by:?}"),
-            LinkHarm::Corrupt { share, checksum: Checksum::Wrong } => write!(f, "corrupt of {share}"),
-            LinkHarm::Corrupt { share, checksum: Checksum::Right } => {
+            LinkFault::Loss(share) | LinkFault::Duplicate(share) => write!(f, "{kind} of {share}"),
+            LinkFault::Reorder { share, by } => write!(f, "reorder of {share} by {by:?}"),
+            LinkFault::Corrupt { share, checksum: Checksum::Wrong } => write!(f, "corrupt of {share}"),
+            LinkFault::Corrupt { share, checksum: Checksum::Right } => {
                 write!(f, "corrupt of {share}, unnoticed by checksums")
             }
-            LinkHarm::Bandwidth { rate } => write!(f, "bandwidth of {rate} bit/s"),
-            LinkHarm::BlackHole { above } => write!(f, "black-hole for packets above {above} bytes"),
-            LinkHarm::Flap { every } => write!(f, "flap every {every:?}"),
+            LinkFault::Bandwidth { rate } => write!(f, "bandwidth of {rate} bit/s"),
+            LinkFault::BlackHole { above } => write!(f, "black-hole for packets above {above} bytes"),
+            LinkFault::Flap { every } => write!(f, "flap every {every:?}"),
         }
     }
 }
 
-impl fmt::Display for HostHarm {
+impl fmt::Display for HostFault {
     /// Formats the kind with its parameters, such as "slow to 10%".
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let kind = self.kind();
         match self {
-            HostHarm::Kill | HostHarm::Shutdown | HostHarm::Stop | HostHarm::Suspend | HostHarm::NewAddress => {
+            HostFault::Kill | HostFault::Shutdown | HostFault::Stop | HostFault::Suspend | HostFault::NewAddress => {
                 write!(f, "{kind}")
             }
-            HostHarm::Slow(share) => write!(f, "slow to {share}"),
-            HostHarm::CrashLoop { every } => write!(f, "crash-loop every {every:?}"),
-            HostHarm::Memory { headroom } => write!(f, "memory for {headroom} bytes more"),
-            HostHarm::Descriptors { spare } => write!(f, "descriptors for {spare} more"),
-            HostHarm::Clock { clocks, change } => {
+            HostFault::Slow(share) => write!(f, "slow to {share}"),
+            HostFault::CrashLoop { every } => write!(f, "crash-loop every {every:?}"),
+            HostFault::Memory { headroom } => write!(f, "memory for {headroom} bytes more"),
+            HostFault::Descriptors { spare } => write!(f, "descriptors for {spare} more"),
+            HostFault::Clock { clocks, change } => {
                 match change {
                     ClockChange::Jump(by) => write!(f, "{kind} of {}", signed(*by))?,
                     // From 1% upwards, a factor such as `2x` is easier to read.
@@ -397,7 +397,7 @@ impl fmt::Display for HostHarm {
                     Clocks::All => f.write_str(" of all clocks"),
                 }
             }
-            HostHarm::PowerLoss { torn, reorder, model } => {
+            HostFault::PowerLoss { torn, reorder, model } => {
                 let writes = match (torn, reorder) {
                     (false, false) => "",
                     (true, false) => " with torn writes",
@@ -407,10 +407,10 @@ impl fmt::Display for HostHarm {
                 let model = if *model == DiskModel::Posix { " under the POSIX disk model" } else { "" };
                 write!(f, "{kind}{writes}{model}")
             }
-            HostHarm::Disk(DiskHarm::Slow(by)) => write!(f, "{kind} by {by:?}"),
-            HostHarm::Lie(share) => write!(f, "{kind}: {share} of messages forged"),
-            HostHarm::Stall(by) => write!(f, "{kind}: decisive messages wait {by:?}"),
-            HostHarm::Disk(_) => write!(f, "{kind}"),
+            HostFault::Disk(DiskFault::Slow(by)) => write!(f, "{kind} by {by:?}"),
+            HostFault::Lie(share) => write!(f, "{kind}: {share} of messages forged"),
+            HostFault::Stall(by) => write!(f, "{kind}: decisive messages wait {by:?}"),
+            HostFault::Disk(_) => write!(f, "{kind}"),
         }
     }
 }

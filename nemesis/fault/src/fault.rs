@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::{Effect, Grudge, HostHarm, Kind, LinkHarm, Selector, Sides};
+use crate::{Effect, Grudge, HostFault, Kind, LinkFault, Selector, Sides};
 
 /// A fault to inject into a cluster. Healing reverses it: links reopen, crashed nodes restart, paused hosts resume and
 /// clocks return to true time.
@@ -15,46 +15,46 @@ pub enum Fault {
         /// Whether client hosts are partitioned too. Applies only to grudges [with sides](Grudge::has_sides).
         clients: Sides,
         /// The effect on the links.
-        harm: LinkHarm,
+        effect: LinkFault,
     },
     /// A fault on hosts.
     Hosts {
         /// Selects the hosts.
-        who: Selector,
+        selector: Selector,
         /// The effect on the hosts.
-        harm: HostHarm,
+        effect: HostFault,
     },
 }
 
 impl Fault {
     /// Nodes are killed, and started again at the fault's end.
-    pub fn crash(who: Selector) -> Fault {
-        Fault::Hosts { who, harm: HostHarm::Kill }
+    pub fn crash(selector: Selector) -> Fault {
+        Fault::Hosts { selector, effect: HostFault::Kill }
     }
 
     /// Hosts are paused until the fault's end.
-    pub fn pause(who: Selector) -> Fault {
-        Fault::Hosts { who, harm: HostHarm::Stop }
+    pub fn pause(selector: Selector) -> Fault {
+        Fault::Hosts { selector, effect: HostFault::Stop }
     }
 
     /// A link fault that spares client hosts unless the grudge names them.
-    pub fn links(grudge: Grudge, harm: LinkHarm) -> Fault {
-        Fault::Links { grudge, clients: Sides::Stay, harm }
+    pub fn links(grudge: Grudge, effect: LinkFault) -> Fault {
+        Fault::Links { grudge, clients: Sides::Stay, effect }
     }
 
     /// The same effect on one arbitrary node, or on all links of one.
-    pub fn at_anybody(&self) -> Fault {
+    pub fn on_any_node(&self) -> Fault {
         match *self {
-            Fault::Links { clients, harm, .. } => Fault::Links { grudge: Grudge::IsolateOne, clients, harm },
-            Fault::Hosts { harm, .. } => Fault::Hosts { who: Selector::One, harm },
+            Fault::Links { clients, effect, .. } => Fault::Links { grudge: Grudge::IsolateOne, clients, effect },
+            Fault::Hosts { effect, .. } => Fault::Hosts { selector: Selector::One, effect },
         }
     }
 
     /// The fault's kind.
     pub fn kind(&self) -> Kind {
         match self {
-            Fault::Links { harm, .. } => harm.kind(),
-            Fault::Hosts { harm, .. } => harm.kind(),
+            Fault::Links { effect, .. } => effect.kind(),
+            Fault::Hosts { effect, .. } => effect.kind(),
         }
     }
 
@@ -69,7 +69,7 @@ impl Fault {
     /// The selector of a host fault.
     pub fn selector(&self) -> Option<&Selector> {
         match self {
-            Fault::Hosts { who, .. } => Some(who),
+            Fault::Hosts { selector, .. } => Some(selector),
             Fault::Links { .. } => None,
         }
     }
@@ -77,8 +77,8 @@ impl Fault {
     /// The fault's effect, without its targets.
     pub fn effect(&self) -> Effect {
         match self {
-            Fault::Links { harm, .. } => Effect::Links(*harm),
-            Fault::Hosts { harm, .. } => Effect::Hosts(*harm),
+            Fault::Links { effect, .. } => Effect::Links(*effect),
+            Fault::Hosts { effect, .. } => Effect::Hosts(*effect),
         }
     }
 }
@@ -87,9 +87,9 @@ impl fmt::Display for Fault {
     /// Describes the unresolved fault, as in "crash: primary".
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Fault::Links { grudge, clients: Sides::Stay, harm } => write!(f, "{harm}: {grudge}"),
-            Fault::Links { grudge, clients: Sides::Split, harm } => write!(f, "{harm}: {grudge}, clients split"),
-            Fault::Hosts { who, harm } => write!(f, "{harm}: {who}"),
+            Fault::Links { grudge, clients: Sides::Stay, effect } => write!(f, "{effect}: {grudge}"),
+            Fault::Links { grudge, clients: Sides::Split, effect } => write!(f, "{effect}: {grudge}, clients split"),
+            Fault::Hosts { selector, effect } => write!(f, "{effect}: {selector}"),
         }
     }
 }
@@ -97,6 +97,6 @@ impl fmt::Display for Fault {
 impl From<Grudge> for Fault {
     /// A partition that leaves client hosts connected to every node.
     fn from(grudge: Grudge) -> Fault {
-        Fault::links(grudge, LinkHarm::Cut)
+        Fault::links(grudge, LinkFault::Cut)
     }
 }

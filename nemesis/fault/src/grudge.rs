@@ -86,7 +86,7 @@ impl Grudge {
             Grudge::HalfOpen => "half-open",
             Grudge::ClientFromNode => "client-from-node",
             Grudge::Links { .. } | Grudge::Between { .. } => "links",
-            Grudge::OneWay(of) => of.name(),
+            Grudge::OneWay(inner) => inner.name(),
         }
     }
 
@@ -101,7 +101,7 @@ impl Grudge {
     }
 
     /// The minimum number of nodes required.
-    pub fn least_nodes(&self) -> usize {
+    pub fn min_nodes(&self) -> usize {
         match self {
             Grudge::Bridge | Grudge::MajoritiesRing => 3,
             // Two nodes have no minority.
@@ -109,13 +109,13 @@ impl Grudge {
             Grudge::ClientFromNode => 1,
             Grudge::Links { .. } => 0,
             Grudge::Between { groups, .. } => {
-                let least = |(from, to): &(Selector, Selector)| {
-                    let two = if from.is_of_nodes() && to.is_of_nodes() { 2 } else { 1 };
-                    from.least_nodes().max(to.least_nodes()).max(two)
+                let required = |(from, to): &(Selector, Selector)| {
+                    let two = if from.selects_only_nodes() && to.selects_only_nodes() { 2 } else { 1 };
+                    from.min_nodes().max(to.min_nodes()).max(two)
                 };
-                groups.iter().map(least).max().unwrap_or(0)
+                groups.iter().map(required).max().unwrap_or(0)
             }
-            Grudge::OneWay(of) => of.least_nodes(),
+            Grudge::OneWay(inner) => inner.min_nodes(),
             _ => 2,
         }
     }
@@ -125,13 +125,13 @@ impl Grudge {
         match self {
             Grudge::PrimaryAlone | Grudge::PrimaryMinority => true,
             Grudge::Between { groups, .. } => groups.iter().any(|(a, b)| a.needs_primary() || b.needs_primary()),
-            Grudge::OneWay(of) => of.needs_primary(),
+            Grudge::OneWay(inner) => inner.needs_primary(),
             _ => false,
         }
     }
 
     /// Whether default plans omit the grudge because another one is similar.
-    pub(crate) fn is_special(&self) -> bool {
+    pub(crate) fn is_opt_in(&self) -> bool {
         matches!(self, Grudge::BareMajority | Grudge::PrimaryMinority | Grudge::HalfOpen)
     }
 
@@ -141,7 +141,7 @@ impl Grudge {
         match self {
             Grudge::IsolateOne | Grudge::PrimaryAlone | Grudge::SingleLink | Grudge::HalfOpen => nodes > majority,
             Grudge::MajorityMinority | Grudge::BareMajority | Grudge::PrimaryMinority => nodes > 2,
-            Grudge::OneWay(of) => of.leaves_majority(nodes),
+            Grudge::OneWay(inner) => inner.leaves_majority(nodes),
             Grudge::Halves => nodes % 2 == 1,
             Grudge::Bridge => true,
             Grudge::MajoritiesRing => nodes == 3,
@@ -152,9 +152,9 @@ impl Grudge {
 
     /// Whether the grudge divides the nodes into sides, to which client hosts can be assigned.
     pub fn has_sides(&self) -> bool {
-        let one = if let Grudge::OneWay(of) = self { of } else { self };
+        let base = if let Grudge::OneWay(inner) = self { inner } else { self };
         matches!(
-            one,
+            base,
             Grudge::IsolateOne
                 | Grudge::Halves
                 | Grudge::MajorityMinority
@@ -176,7 +176,7 @@ impl fmt::Display for Grudge {
             Grudge::Between { groups, one_way } => {
                 groups.iter().map(|(from, to)| format!("{from} {} {to}", arrow(*one_way))).collect()
             }
-            Grudge::OneWay(of) => return write!(f, "{of}, one way"),
+            Grudge::OneWay(inner) => return write!(f, "{inner}, one way"),
             named => return f.write_str(named.name()),
         };
         f.write_str(&links.join(", "))

@@ -1,7 +1,7 @@
 //! Faults, their targets and their schedules, as pure data.
 //!
-//! A [`Fault`] is abstract ("isolate the primary"). At injection time, [`Fault::resolve`] uses a [`View`] of the
-//! cluster to produce a [`Resolved`] fault with concrete hosts and directed links. A [`Schedule`] is a timed list of
+//! A [`Fault`] is abstract ("isolate the primary"). At injection time, [`Fault::resolve`] uses a [`ClusterView`] of the
+//! cluster to produce a [`ResolvedFault`] fault with concrete hosts and directed links. A [`Schedule`] is a timed list of
 //! faults, either scripted or drawn from a seed by a [`Plan`]. Every choice is a function of the seed and the fault's
 //! number, so removing one fault leaves the others unchanged.
 //!
@@ -18,18 +18,18 @@ mod schedule;
 mod selector;
 mod trigger;
 
-pub use duress_core::seed::Shape;
+pub use duress_core::seed::DelayDistribution;
 pub use effect::{
-    Checksum, ClockChange, Clocks, DiskHarm, DiskModel, Effect, HostHarm, LinkHarm, Nanos, SLICE, Share, tampered,
+    Checksum, ClockChange, Clocks, DiskFault, DiskModel, Effect, HostFault, LinkFault, Nanos, SLICE, Share, tampered,
 };
 pub use fault::Fault;
 pub use grudge::{Grudge, Sides};
 pub use kind::{Kind, On};
 pub use plan::Plan;
-pub use resolve::{Resolved, Unresolvable, View};
-pub use schedule::{Leeway, Schedule, Timed};
+pub use resolve::{ClusterView, ResolvedFault, Unresolvable};
+pub use schedule::{Leeway, Schedule, TimedFault};
 pub use selector::Selector;
-pub use trigger::{Lookout, Part, Trigger, Turn};
+pub use trigger::{FaultTransition, Trigger, TriggerRole, TriggerWatcher};
 
 /// The name of a host: a node (`n1`) or a client host (`c1`).
 pub type Host = smol_str::SmolStr;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use duress_core::seed::{Seed, shuffled};
 
-use crate::{Effect, Fault, Grudge, Kind, Leeway, On, Schedule, Selector, Sides, Timed};
+use crate::{Effect, Fault, Grudge, Kind, Leeway, On, Schedule, Selector, Sides, TimedFault};
 
 /// The parameters of a random schedule.
 ///
@@ -35,9 +35,9 @@ pub struct Plan {
     /// The selectors for pauses.
     pub pause: Vec<Selector>,
     /// The selectors for all other host faults.
-    pub who: Vec<Selector>,
-    /// Effects that replace a kind's [defaults](Kind::typical). They rotate too.
-    pub measures: BTreeMap<Kind, Vec<Effect>>,
+    pub selectors: Vec<Selector>,
+    /// Effects that replace a kind's [defaults](Kind::default_effects). They rotate too.
+    pub effects: BTreeMap<Kind, Vec<Effect>>,
 }
 
 impl Default for Plan {
@@ -52,13 +52,13 @@ impl Default for Plan {
             grudges: Grudge::ALL
                 .iter()
                 .map(|(grudge, _)| grudge.clone())
-                .filter(|grudge| !grudge.is_special())
+                .filter(|grudge| !grudge.is_opt_in())
                 .collect(),
             clients: Sides::Stay,
             crash: vec![Selector::One, Selector::Minority, Selector::Primary, Selector::Majority, Selector::All],
             pause: vec![Selector::One, Selector::Minority, Selector::Primary],
-            who: vec![Selector::One, Selector::Minority, Selector::Primary, Selector::All],
-            measures: BTreeMap::new(),
+            selectors: vec![Selector::One, Selector::Minority, Selector::Primary, Selector::All],
+            effects: BTreeMap::new(),
         }
     }
 }
@@ -68,7 +68,7 @@ const KINDS: u64 = 1;
 const CHOICES: u64 = 2;
 const LASTS: u64 = 3;
 const STARTS: u64 = 4;
-const MEASURES: u64 = 5;
+const EFFECTS: u64 = 5;
 
 /// The maximum number of faults in a schedule.
 const MAX_FAULTS: u64 = 100_000;
@@ -76,20 +76,20 @@ const MAX_FAULTS: u64 = 100_000;
 impl Plan {
     /// Removes the choices that need more than `nodes` nodes or a leader that the target does not have, and those that
     /// violate [`keep_majority`](Plan::keep_majority).
-    pub fn fit(mut self, nodes: usize, leads: bool) -> Plan {
+    pub fn fit(mut self, nodes: usize, has_leader: bool) -> Plan {
         let keep = self.keep_majority;
         self.grudges.retain(|grudge| {
             let kept = !keep || grudge.leaves_majority(nodes);
-            nodes >= grudge.least_nodes() && (leads || !grudge.needs_primary()) && kept
+            nodes >= grudge.min_nodes() && (has_leader || !grudge.needs_primary()) && kept
         });
         let fits = |selector: &Selector| {
-            nodes >= selector.least_nodes()
-                && (leads || !selector.needs_primary())
+            nodes >= selector.min_nodes()
+                && (has_leader || !selector.needs_primary())
                 && (!keep || selector.leaves_majority(nodes))
         };
         self.crash.retain(fits);
         self.pause.retain(fits);
-        self.who.retain(fits);
+        self.selectors.retain(fits);
         self
     }
 
@@ -116,7 +116,7 @@ impl Plan {
             let lasts =
                 seed.decide(&[LASTS, slot]).between(duration.mul_f64(0.75), duration.mul_f64(1.25)).min(longest);
             let starts = seed.decide(&[STARTS, slot]).between(Duration::ZERO, latest.min(longest - lasts));
-            let (round, choice) = turn(seed, &[KINDS], slot, kinds.len());
+            let (round, choice) = round_robin(seed, &[KINDS], slot, kinds.len());
             let kind = kinds[choice];
             // How often this kind has been drawn: in the rounds before, and in this one.
             let first = kinds.partition_point(|other| *other < kind);
@@ -126,15 +126,15 @@ impl Plan {
             // A tenth of the slot stays free ahead of the fault, so that the target is seen
             // working before the first fault and, without overlap, between any two.
             let at = begins + (interval - latest) + starts;
-            let leeway = if self.may_hit_anybody(&fault) { Leeway::TimeAndAim } else { Leeway::Time };
-            Timed { leeway, ..Timed::new(slot + 1, at, lasts, fault) }
+            let leeway = if self.may_retarget(&fault) { Leeway::TimeAndTarget } else { Leeway::Time };
+            TimedFault { leeway, ..TimedFault::new(slot + 1, at, lasts, fault) }
         });
         Schedule::new(faults.filter(|timed| timed.end() <= total).collect())
     }
 
     /// The effects used for this kind.
-    pub fn measures(&self, kind: Kind) -> Vec<Effect> {
-        self.measures.get(&kind).cloned().unwrap_or_else(|| kind.typical())
+    pub fn effects(&self, kind: Kind) -> Vec<Effect> {
+        self.effects.get(&kind).cloned().unwrap_or_else(|| kind.default_effects())
     }
 
     /// The selectors used for this kind of host fault.
@@ -142,44 +142,46 @@ impl Plan {
         match kind {
             Kind::Crash => &self.crash,
             Kind::Pause => &self.pause,
-            _ => &self.who,
+            _ => &self.selectors,
         }
     }
 
     /// Whether a fault depends on the leader and the plan also allows its kind on an arbitrary node.
-    fn may_hit_anybody(&self, fault: &Fault) -> bool {
+    fn may_retarget(&self, fault: &Fault) -> bool {
         match fault {
             Fault::Links { grudge, .. } => grudge.needs_primary() && self.grudges.contains(&Grudge::IsolateOne),
-            Fault::Hosts { who, harm } => who.needs_primary() && self.victims(harm.kind()).contains(&Selector::One),
+            Fault::Hosts { selector, effect } => {
+                selector.needs_primary() && self.victims(effect.kind()).contains(&Selector::One)
+            }
         }
     }
 
     fn choices(&self, kind: Kind) -> usize {
         match kind.on() {
-            _ if self.measures.get(&kind).is_some_and(Vec::is_empty) => 0,
+            _ if self.effects.get(&kind).is_some_and(Vec::is_empty) => 0,
             On::Links => self.grudges.len(),
             On::Hosts => self.victims(kind).len(),
         }
     }
 
     /// Draws the fault for the given occurrence of a kind, starting at 0.
-    fn draw(&self, kind: Kind, turn_of_kind: u64, seed: Seed) -> Fault {
-        let (_, choice) = turn(seed, &[CHOICES, kind as u64], turn_of_kind, self.choices(kind));
-        let measures = self.measures(kind);
-        let (_, measure) = turn(seed, &[MEASURES, kind as u64], turn_of_kind, measures.len());
-        match measures[measure] {
-            Effect::Links(harm) => {
+    fn draw(&self, kind: Kind, occurrence: u64, seed: Seed) -> Fault {
+        let (_, choice) = round_robin(seed, &[CHOICES, kind as u64], occurrence, self.choices(kind));
+        let effects = self.effects(kind);
+        let (_, effect_index) = round_robin(seed, &[EFFECTS, kind as u64], occurrence, effects.len());
+        match effects[effect_index] {
+            Effect::Links(effect) => {
                 let grudge = self.grudges[choice].clone();
                 let clients = if grudge.has_sides() { self.clients } else { Sides::Stay };
-                Fault::Links { grudge, clients, harm }
+                Fault::Links { grudge, clients, effect }
             }
-            Effect::Hosts(harm) => Fault::Hosts { who: self.victims(kind)[choice].clone(), harm },
+            Effect::Hosts(effect) => Fault::Hosts { selector: self.victims(kind)[choice].clone(), effect },
         }
     }
 }
 
 /// The round and the index of the `n`th pick, when `choices` options rotate in shuffled rounds.
-fn turn(seed: Seed, key: &[u64], n: u64, choices: usize) -> (u64, usize) {
+fn round_robin(seed: Seed, key: &[u64], n: u64, choices: usize) -> (u64, usize) {
     let choices = choices.max(1);
     let round = n / choices as u64;
     let mut key = key.to_vec();

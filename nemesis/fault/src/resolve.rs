@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use duress_core::seed::{Seed, shuffled};
 use thiserror::Error;
 
-use crate::{Effect, Fault, Grudge, Host, HostHarm, Selector, Sides};
+use crate::{Effect, Fault, Grudge, Host, HostFault, Selector, Sides};
 
 /// The known state of a cluster at injection time.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct View {
+pub struct ClusterView {
     /// The members of the target.
     pub nodes: Vec<Host>,
     /// The client hosts.
@@ -24,13 +24,13 @@ pub struct View {
 
 /// A fault with concrete targets.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Resolved {
+pub struct ResolvedFault {
     /// The kind's name: `partition`, `crash`, ….
     pub kind: &'static str,
     /// The effect.
     pub effect: Effect,
     /// A description such as "partition: n1 | n2 n3 (halves)".
-    pub what: String,
+    pub description: String,
     /// The hosts that are hit, in order: those killed or stopped, or the ends of the links.
     pub hosts: Vec<Host>,
     /// The directed links that are hit, as (from, to).
@@ -48,7 +48,7 @@ pub enum Unresolvable {
     NoHolder,
     /// Every host that could be chosen is held down by another fault.
     #[error("every host that it could hit is already down")]
-    NobodyLeft,
+    AllDown,
     /// The target is too small.
     #[error("it needs at least {needed} nodes, and there are {found}")]
     TooFewNodes {
@@ -70,8 +70,8 @@ pub enum Unresolvable {
 
 impl Unresolvable {
     /// Whether the error may be temporary, so that retrying makes sense.
-    pub fn may_pass(&self) -> bool {
-        matches!(self, Unresolvable::NoPrimary | Unresolvable::NoHolder | Unresolvable::NobodyLeft)
+    pub fn is_transient(&self) -> bool {
+        matches!(self, Unresolvable::NoPrimary | Unresolvable::NoHolder | Unresolvable::AllDown)
     }
 }
 
@@ -80,17 +80,17 @@ impl Fault {
     ///
     /// # Errors
     /// If the cluster currently has no suitable target.
-    pub fn resolve(&self, view: &View, seed: Seed, key: u64) -> Result<Resolved, Unresolvable> {
-        let draw = Draw { view, seed, key };
+    pub fn resolve(&self, view: &ClusterView, seed: Seed, key: u64) -> Result<ResolvedFault, Unresolvable> {
+        let resolver = Resolver { view, seed, key };
         match self {
-            Fault::Links { grudge, clients, harm } => {
-                let (links, words) = draw.links(grudge, *clients)?;
+            Fault::Links { grudge, clients, effect } => {
+                let (links, text) = resolver.links(grudge, *clients)?;
                 let hosts: BTreeSet<Host> = links.iter().flat_map(|(from, to)| [from.clone(), to.clone()]).collect();
-                let what = format!("{harm}: {words}");
-                let (kind, hosts) = (harm.kind().name(), hosts.into_iter().collect());
-                Ok(Resolved { kind, effect: Effect::Links(*harm), what, hosts, links })
+                let description = format!("{effect}: {text}");
+                let (kind, hosts) = (effect.kind().name(), hosts.into_iter().collect());
+                Ok(ResolvedFault { kind, effect: Effect::Links(*effect), description, hosts, links })
             }
-            Fault::Hosts { who, harm } => draw.on_hosts(*harm, who),
+            Fault::Hosts { selector, effect } => resolver.on_hosts(*effect, selector),
         }
     }
 }
@@ -98,8 +98,8 @@ impl Fault {
 type Links = BTreeSet<(Host, Host)>;
 
 /// The inputs of one fault's random decisions.
-struct Draw<'a> {
-    view: &'a View,
+struct Resolver<'a> {
+    view: &'a ClusterView,
     seed: Seed,
     key: u64,
 }
@@ -111,31 +111,37 @@ const CLIENTS: u64 = 3;
 const PICK: u64 = 4;
 const LINK: u64 = 5;
 
-impl Draw<'_> {
-    fn decide(&self, about: &[u64]) -> duress_core::seed::Decision {
-        let key: Vec<u64> = std::iter::once(self.key).chain(about.iter().copied()).collect();
+impl Resolver<'_> {
+    fn decide(&self, topic: &[u64]) -> duress_core::seed::Decision {
+        let key: Vec<u64> = std::iter::once(self.key).chain(topic.iter().copied()).collect();
         self.seed.decide(&key)
     }
 
-    fn shuffled(&self, about: u64, hosts: &[Host]) -> Vec<Host> {
-        shuffled(self.seed, &[self.key, about], hosts.len()).into_iter().map(|i| hosts[i].clone()).collect()
+    fn shuffled(&self, topic: u64, hosts: &[Host]) -> Vec<Host> {
+        shuffled(self.seed, &[self.key, topic], hosts.len()).into_iter().map(|i| hosts[i].clone()).collect()
     }
 
-    fn on_hosts(&self, harm: HostHarm, who: &Selector) -> Result<Resolved, Unresolvable> {
-        let hosts = self.select(who)?;
-        let why = match who {
+    fn on_hosts(&self, effect: HostFault, selector: &Selector) -> Result<ResolvedFault, Unresolvable> {
+        let hosts = self.select(selector)?;
+        let why = match selector {
             Selector::Names(_) => String::new(),
             other => format!(" ({})", other.name()),
         };
-        let what = format!("{harm}: {}{why}", hosts.join(" "));
-        Ok(Resolved { kind: harm.kind().name(), effect: Effect::Hosts(harm), what, hosts, links: Links::new() })
+        let description = format!("{effect}: {}{why}", hosts.join(" "));
+        Ok(ResolvedFault {
+            kind: effect.kind().name(),
+            effect: Effect::Hosts(effect),
+            description,
+            hosts,
+            links: Links::new(),
+        })
     }
 
     fn select(&self, selector: &Selector) -> Result<Vec<Host>, Unresolvable> {
         let view = self.view;
         let n = view.nodes.len();
-        if n < selector.least_nodes() {
-            return Err(Unresolvable::TooFewNodes { needed: selector.least_nodes(), found: n });
+        if n < selector.min_nodes() {
+            return Err(Unresolvable::TooFewNodes { needed: selector.min_nodes(), found: n });
         }
         let up = |hosts: &[Host]| -> Vec<Host> { hosts.iter().filter(|h| !view.down.contains(*h)).cloned().collect() };
         let count = match selector {
@@ -152,13 +158,13 @@ impl Draw<'_> {
             }
             Selector::Holder => {
                 let holder = view.holder.clone().ok_or(Unresolvable::NoHolder)?;
-                return if view.down.contains(&holder) { Err(Unresolvable::NobodyLeft) } else { Ok(vec![holder]) };
+                return if view.down.contains(&holder) { Err(Unresolvable::AllDown) } else { Ok(vec![holder]) };
             }
             Selector::Client if view.clients.is_empty() => return Err(Unresolvable::NoClients),
             Selector::Client => {
                 let up = up(&view.clients);
                 let picked = self.decide(&[PICK]).pick(&up).cloned();
-                return Ok(vec![picked.ok_or(Unresolvable::NobodyLeft)?]);
+                return Ok(vec![picked.ok_or(Unresolvable::AllDown)?]);
             }
             Selector::Backup | Selector::Backups => {
                 let primary = self.primary().ok_or(Unresolvable::NoPrimary)?;
@@ -168,7 +174,7 @@ impl Draw<'_> {
                     return Ok(others);
                 }
                 let picked = self.decide(&[PICK]).pick(&others).cloned();
-                return Ok(vec![picked.ok_or(Unresolvable::NobodyLeft)?]);
+                return Ok(vec![picked.ok_or(Unresolvable::AllDown)?]);
             }
             Selector::PrimaryAndBackup => {
                 let mut hosts = self.select(&Selector::Primary)?;
@@ -184,7 +190,7 @@ impl Draw<'_> {
         let mut hosts = up(&self.shuffled(ORDER, &view.nodes));
         hosts.truncate(count);
         hosts.sort();
-        if hosts.is_empty() { Err(Unresolvable::NobodyLeft) } else { Ok(hosts) }
+        if hosts.is_empty() { Err(Unresolvable::AllDown) } else { Ok(hosts) }
     }
 
     fn primary(&self) -> Option<Host> {
@@ -195,12 +201,12 @@ impl Draw<'_> {
     fn links(&self, grudge: &Grudge, clients: Sides) -> Result<(Links, String), Unresolvable> {
         let view = self.view;
         let n = view.nodes.len();
-        if n < grudge.least_nodes() {
-            return Err(Unresolvable::TooFewNodes { needed: grudge.least_nodes(), found: n });
+        if n < grudge.min_nodes() {
+            return Err(Unresolvable::TooFewNodes { needed: grudge.min_nodes(), found: n });
         }
         let name = grudge.name();
         let (grudge, one_way) = match grudge {
-            Grudge::OneWay(of) => (&**of, true),
+            Grudge::OneWay(inner) => (&**inner, true),
             other => (other, false),
         };
         match grudge {
@@ -279,12 +285,12 @@ impl Draw<'_> {
     fn groups(&self, number: u64, from: &Selector, to: &Selector) -> Result<(Vec<Host>, Vec<Host>), Unresolvable> {
         let drawn = |selector: &Selector| matches!(selector, Selector::One | Selector::Minority | Selector::Majority);
         let select = |which: u64, selector: &Selector, others: &[Host]| {
-            let mut view = View { down: BTreeSet::new(), ..self.view.clone() };
+            let mut view = ClusterView { down: BTreeSet::new(), ..self.view.clone() };
             if drawn(selector) {
                 let rest = view.nodes.iter().filter(|node| !others.contains(node)).count();
                 view.down.extend(others.iter().filter(|_| rest > 0).cloned());
             }
-            Draw { view: &view, seed: self.seed.derive("groups"), key: self.key * 1_000 + number * 2 + which }
+            Resolver { view: &view, seed: self.seed.derive("groups"), key: self.key * 1_000 + number * 2 + which }
                 .select(selector)
         };
         if drawn(from) && !drawn(to) {
@@ -321,8 +327,8 @@ impl Draw<'_> {
             second.extend(for_second.iter().cloned());
         }
         let middle = bridge.map(|node| format!(", {node} sees both")).unwrap_or_default();
-        let (between, how) = if one_way { ("->", ", one way") } else { ("|", "") };
-        (links, format!("{} {between} {}{middle} ({name}{how})", first.join(" "), second.join(" ")))
+        let (between, suffix) = if one_way { ("->", ", one way") } else { ("|", "") };
+        (links, format!("{} {between} {}{middle} ({name}{suffix})", first.join(" "), second.join(" ")))
     }
 
     /// Each node reaches only itself and its `reach` nearest neighbours on either side of a ring. With four or more
@@ -345,8 +351,8 @@ impl Draw<'_> {
                 }
             }
         }
-        let words = format!("each of {} sees only its {reach} nearest on either side ({name})", order.join(" "));
-        (links, words)
+        let text = format!("each of {} sees only its {reach} nearest on either side ({name})", order.join(" "));
+        (links, text)
     }
 
     fn random_asymmetric(&self) -> (Links, String) {
@@ -389,14 +395,14 @@ fn both_ways(pairs: impl Iterator<Item = (Host, Host)>) -> Links {
 fn named_links(pairs: &[(Host, Host)], one_way: bool, name: &str) -> (Links, String) {
     let links: Links = if one_way { pairs.iter().cloned().collect() } else { both_ways(pairs.iter().cloned()) };
     // List a link only once if both directions are affected.
-    let mut words: BTreeMap<(Host, Host), &str> = BTreeMap::new();
+    let mut text: BTreeMap<(Host, Host), &str> = BTreeMap::new();
     for (from, to) in &links {
         if !links.contains(&(to.clone(), from.clone())) {
-            words.insert((from.clone(), to.clone()), "->");
+            text.insert((from.clone(), to.clone()), "->");
         } else if from < to {
-            words.insert((from.clone(), to.clone()), "<->");
+            text.insert((from.clone(), to.clone()), "<->");
         }
     }
-    let words: Vec<String> = words.into_iter().map(|((from, to), arrow)| format!("{from} {arrow} {to}")).collect();
-    (links, format!("{} ({name})", words.join(", ")))
+    let text: Vec<String> = text.into_iter().map(|((from, to), arrow)| format!("{from} {arrow} {to}")).collect();
+    (links, format!("{} ({name})", text.join(", ")))
 }

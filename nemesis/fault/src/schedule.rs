@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::{Fault, Lookout, Trigger, Turn};
+use crate::{Fault, FaultTransition, Trigger, TriggerWatcher};
 
 /// A fault with its timing.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Timed {
+pub struct TimedFault {
     /// Identifies the fault within its run and keys all its random decisions. The number is stable when other faults
     /// are removed.
     pub number: u64,
@@ -30,14 +30,14 @@ pub enum Leeway {
     None,
     /// The fault may be postponed while other faults keep all its candidates down.
     Time,
-    /// The fault may also be redirected to [any node](Fault::at_anybody) if no leader appears in time.
-    TimeAndAim,
+    /// The fault may also be redirected to [any node](Fault::on_any_node) if no leader appears in time.
+    TimeAndTarget,
 }
 
-impl Timed {
+impl TimedFault {
     /// A fault that waits for no trigger and has no leeway.
-    pub fn new(number: u64, at: Duration, lasts: Duration, fault: Fault) -> Timed {
-        Timed { number, at, lasts, fault, when: None, leeway: Leeway::None }
+    pub fn new(number: u64, at: Duration, lasts: Duration, fault: Fault) -> TimedFault {
+        TimedFault { number, at, lasts, fault, when: None, leeway: Leeway::None }
     }
 
     /// The heal time, relative to the start of the main phase or to the trigger.
@@ -49,31 +49,31 @@ impl Timed {
 /// Faults in the order of their injection. They may overlap.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Schedule {
-    faults: Vec<Timed>,
+    faults: Vec<TimedFault>,
 }
 
-impl Lookout {
+impl TriggerWatcher {
     /// Creates a watcher for the triggers of these faults.
-    pub fn over(faults: &[Timed]) -> Lookout {
-        Lookout::new(faults.iter().filter_map(|timed| Some((timed.number, timed.when.as_ref()?))))
+    pub fn for_faults(faults: &[TimedFault]) -> TriggerWatcher {
+        TriggerWatcher::new(faults.iter().filter_map(|timed| Some((timed.number, timed.when.as_ref()?))))
     }
 }
 
 impl Schedule {
     /// A schedule of these faults, put in the order of their injection.
-    pub fn new(mut faults: Vec<Timed>) -> Schedule {
+    pub fn new(mut faults: Vec<TimedFault>) -> Schedule {
         faults.sort_by_key(|timed| (timed.at, timed.number));
         Schedule { faults }
     }
 
     /// The faults, in the order of their injection.
-    pub fn faults(&self) -> &[Timed] {
+    pub fn faults(&self) -> &[TimedFault] {
         &self.faults
     }
 
     /// The heal time of the last fault, assuming that all triggers fire immediately.
     pub fn end(&self) -> Duration {
-        self.faults.iter().map(Timed::end).max().unwrap_or_default()
+        self.faults.iter().map(TimedFault::end).max().unwrap_or_default()
     }
 
     /// The earliest start of each fault, by number. Assumes that cluster events occur at the start of the main phase
@@ -81,26 +81,26 @@ impl Schedule {
     ///
     /// Takes time quadratic in the number of faults.
     pub fn earliest(&self) -> BTreeMap<u64, Duration> {
-        let mut lookout = Lookout::over(&self.faults);
-        lookout.begin();
-        let by_number: BTreeMap<u64, &Timed> = self.faults.iter().map(|timed| (timed.number, timed)).collect();
+        let mut watcher = TriggerWatcher::for_faults(&self.faults);
+        watcher.begin();
+        let by_number: BTreeMap<u64, &TimedFault> = self.faults.iter().map(|timed| (timed.number, timed)).collect();
         // The pending events: time, transition and fault number.
-        let mut coming: BTreeSet<(Duration, Turn, u64)> = BTreeSet::new();
+        let mut pending: BTreeSet<(Duration, FaultTransition, u64)> = BTreeSet::new();
         for timed in &self.faults {
             if !matches!(timed.when, Some(Trigger::Faults { .. })) {
-                coming.insert((timed.at, Turn::Starts, timed.number));
+                pending.insert((timed.at, FaultTransition::Starts, timed.number));
             }
         }
         let mut earliest = BTreeMap::new();
-        while let Some((now, turn, number)) = coming.pop_first() {
-            if turn == Turn::Starts {
+        while let Some((now, transition, number)) = pending.pop_first() {
+            if transition == FaultTransition::Starts {
                 earliest.insert(number, now);
                 let lasts = by_number.get(&number).map_or(Duration::ZERO, |timed| timed.lasts);
-                coming.insert((now.saturating_add(lasts), Turn::Ends, number));
+                pending.insert((now.saturating_add(lasts), FaultTransition::Ends, number));
             }
-            for fired in lookout.fault(number, turn) {
+            for fired in watcher.fault(number, transition) {
                 let after = by_number.get(&fired).map_or(Duration::ZERO, |timed| timed.at);
-                coming.insert((now.saturating_add(after), Turn::Starts, fired));
+                pending.insert((now.saturating_add(after), FaultTransition::Starts, fired));
             }
         }
         earliest
@@ -108,10 +108,10 @@ impl Schedule {
 
     /// The faults renumbered by position starting at 1, with their triggers updated. A trigger that refers only to
     /// absent faults is removed.
-    pub fn renumbered(&self) -> Vec<Timed> {
+    pub fn renumbered(&self) -> Vec<TimedFault> {
         let numbers: BTreeMap<u64, u64> =
             self.faults.iter().zip(1..).map(|(timed, number)| (timed.number, number)).collect();
-        let renumber = |timed: &Timed| {
+        let renumber = |timed: &TimedFault| {
             let mut timed = timed.clone();
             timed.number = numbers[&timed.number];
             if let Some(Trigger::Faults { numbers: waited, .. }) = &mut timed.when {

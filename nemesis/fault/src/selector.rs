@@ -76,12 +76,12 @@ impl Selector {
     }
 
     /// Whether the selector can choose only nodes.
-    pub fn is_of_nodes(&self) -> bool {
+    pub fn selects_only_nodes(&self) -> bool {
         !matches!(self, Selector::Names(_) | Selector::Holder | Selector::Client)
     }
 
     /// The minimum number of nodes required.
-    pub fn least_nodes(&self) -> usize {
+    pub fn min_nodes(&self) -> usize {
         match self {
             Selector::Minority => 3,
             Selector::Backup | Selector::Backups | Selector::PrimaryAndBackup => 2,

@@ -15,7 +15,7 @@ pub enum Trigger {
         /// The node; `None` matches any.
         node: Option<Host>,
         /// The role.
-        part: Part,
+        role: TriggerRole,
         /// Which occurrence fires the trigger, starting at 1.
         nth: u32,
     },
@@ -24,7 +24,7 @@ pub enum Trigger {
         /// The numbers of those faults.
         numbers: BTreeSet<u64>,
         /// Whether to wait for the first start or the last end.
-        turn: Turn,
+        transition: FaultTransition,
     },
     /// This many operations have completed, with any outcome.
     Operations(u64),
@@ -32,7 +32,7 @@ pub enum Trigger {
 
 /// The beginning or the end of faults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Turn {
+pub enum FaultTransition {
     /// The first of the faults is injected.
     Starts,
     /// All of the faults are healed.
@@ -41,7 +41,7 @@ pub enum Turn {
 
 /// A node role that a trigger can wait for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Part {
+pub enum TriggerRole {
     /// The leader. Leading a new term counts as becoming primary again.
     Primary,
     /// A follower.
@@ -56,73 +56,73 @@ pub enum Part {
     Down,
 }
 
-impl Part {
+impl TriggerRole {
     /// Every role, with a one-line description.
-    pub const ALL: &'static [(Part, &'static str)] = &[
-        (Part::Primary, "the node that leads; `leader` is the same"),
-        (Part::Backup, "a node that follows; `follower` is the same"),
-        (Part::Candidate, "a node that tries to become the one that leads"),
-        (Part::Recovering, "a node that has started and doesn't take part yet"),
-        (Part::Replica, "a node at work where nobody leads"),
-        (Part::Down, "a node without a process"),
+    pub const ALL: &'static [(TriggerRole, &'static str)] = &[
+        (TriggerRole::Primary, "the node that leads; `leader` is the same"),
+        (TriggerRole::Backup, "a node that follows; `follower` is the same"),
+        (TriggerRole::Candidate, "a node that tries to become the one that leads"),
+        (TriggerRole::Recovering, "a node that has started and doesn't take part yet"),
+        (TriggerRole::Replica, "a node at work where nobody leads"),
+        (TriggerRole::Down, "a node without a process"),
     ];
 
     /// The short name: `primary`, `backup`, ….
     pub fn name(self) -> &'static str {
         match self {
-            Part::Primary => "primary",
-            Part::Backup => "backup",
-            Part::Candidate => "candidate",
-            Part::Recovering => "recovering",
-            Part::Replica => "replica",
-            Part::Down => "down",
+            TriggerRole::Primary => "primary",
+            TriggerRole::Backup => "backup",
+            TriggerRole::Candidate => "candidate",
+            TriggerRole::Recovering => "recovering",
+            TriggerRole::Replica => "replica",
+            TriggerRole::Down => "down",
         }
     }
 
     /// Looks up a role by name. `leader` and `follower` are accepted as aliases.
-    pub fn named(name: &str) -> Option<Part> {
+    pub fn named(name: &str) -> Option<TriggerRole> {
         match name {
-            "leader" => Some(Part::Primary),
-            "follower" => Some(Part::Backup),
-            name => Part::ALL.iter().map(|(part, _)| *part).find(|part| part.name() == name),
+            "leader" => Some(TriggerRole::Primary),
+            "follower" => Some(TriggerRole::Backup),
+            name => TriggerRole::ALL.iter().map(|(role, _)| *role).find(|role| role.name() == name),
         }
     }
 
     /// Whether the role exists in a target with a leader (`leads`) or without one.
     pub fn fits(self, leads: bool) -> bool {
         match self {
-            Part::Primary | Part::Backup | Part::Candidate => leads,
-            Part::Replica => !leads,
-            Part::Recovering | Part::Down => true,
+            TriggerRole::Primary | TriggerRole::Backup | TriggerRole::Candidate => leads,
+            TriggerRole::Replica => !leads,
+            TriggerRole::Recovering | TriggerRole::Down => true,
         }
     }
 
-    fn of(role: &str, leads: bool) -> Option<Part> {
-        if leads { Some(Part::Primary) } else { Part::named(role) }
+    fn from_report(role: &str, leads: bool) -> Option<TriggerRole> {
+        if leads { Some(TriggerRole::Primary) } else { TriggerRole::named(role) }
     }
 }
 
 impl fmt::Display for Trigger {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Trigger::Becomes { node, part, nth } => {
+            Trigger::Becomes { node, role, nth } => {
                 let node = node.as_deref().unwrap_or("any node");
-                write!(f, "when {node} becomes {}", part.name())?;
+                write!(f, "when {node} becomes {}", role.name())?;
                 match nth {
                     0 | 1 => Ok(()),
                     nth => write!(f, " for the {}", ordinal(*nth)),
                 }
             }
-            Trigger::Faults { numbers, turn } => {
+            Trigger::Faults { numbers, transition } => {
                 let many = numbers.len() > 1;
                 let numbers: Vec<String> = numbers.iter().map(u64::to_string).collect();
-                let word = match (turn, many) {
-                    (Turn::Starts, false) => "starts",
-                    (Turn::Starts, true) => "start",
-                    (Turn::Ends, false) => "ends",
-                    (Turn::Ends, true) => "have ended",
+                let verb = match (transition, many) {
+                    (FaultTransition::Starts, false) => "starts",
+                    (FaultTransition::Starts, true) => "start",
+                    (FaultTransition::Ends, false) => "ends",
+                    (FaultTransition::Ends, true) => "have ended",
                 };
-                write!(f, "when {} {} {word}", if many { "faults" } else { "fault" }, numbers.join(", "))
+                write!(f, "when {} {} {verb}", if many { "faults" } else { "fault" }, numbers.join(", "))
             }
             Trigger::Operations(count) => write!(f, "after {count} operations"),
         }
@@ -142,14 +142,14 @@ fn ordinal(n: u32) -> String {
 
 /// A fault with the unmet remainder of its trigger.
 #[derive(Clone, Debug)]
-struct Waiting {
+struct PendingTrigger {
     number: u64,
     trigger: Trigger,
 }
 
-impl Waiting {
+impl PendingTrigger {
     /// Counts one occurrence. Returns whether the trigger fires.
-    fn once(&mut self) -> bool {
+    fn count_occurrence(&mut self) -> bool {
         match &mut self.trigger {
             Trigger::Becomes { nth: left, .. } => {
                 *left = left.saturating_sub(1);
@@ -170,18 +170,19 @@ impl Waiting {
 /// Roles reported before [`begin`](Self::begin) set the baseline and fire nothing. Each event takes time linear in the
 /// number of waiting faults.
 #[derive(Clone, Debug, Default)]
-pub struct Lookout {
+pub struct TriggerWatcher {
     begun: bool,
-    waiting: Vec<Waiting>,
+    waiting: Vec<PendingTrigger>,
     /// Each node's last role, and its term if it leads.
-    parts: BTreeMap<Host, (Option<Part>, u64)>,
+    roles: BTreeMap<Host, (Option<TriggerRole>, u64)>,
 }
 
-impl Lookout {
+impl TriggerWatcher {
     /// Creates a watcher from pairs of fault number and trigger.
-    pub fn new<'a>(triggered: impl IntoIterator<Item = (u64, &'a Trigger)>) -> Lookout {
-        let waiting = triggered.into_iter().map(|(number, trigger)| Waiting { number, trigger: trigger.clone() });
-        Lookout { waiting: waiting.collect(), ..Lookout::default() }
+    pub fn new<'a>(triggered: impl IntoIterator<Item = (u64, &'a Trigger)>) -> TriggerWatcher {
+        let waiting =
+            triggered.into_iter().map(|(number, trigger)| PendingTrigger { number, trigger: trigger.clone() });
+        TriggerWatcher { waiting: waiting.collect(), ..TriggerWatcher::default() }
     }
 
     /// Whether no trigger is pending, so that events need not be reported.
@@ -201,35 +202,37 @@ impl Lookout {
 
     /// Reports a node's role. Returns the faults that this fires.
     pub fn role(&mut self, node: &str, role: &str, leads: bool, term: u64) -> Vec<u64> {
-        self.becomes(node, Part::of(role, leads), if leads { term } else { 0 })
+        self.becomes(node, TriggerRole::from_report(role, leads), if leads { term } else { 0 })
     }
 
     /// A node has no process any more. Returns the faults that this fires.
     pub fn down(&mut self, node: &str) -> Vec<u64> {
-        self.becomes(node, Some(Part::Down), 0)
+        self.becomes(node, Some(TriggerRole::Down), 0)
     }
 
-    fn becomes(&mut self, node: &str, now: Option<Part>, term: u64) -> Vec<u64> {
+    fn becomes(&mut self, node: &str, now: Option<TriggerRole>, term: u64) -> Vec<u64> {
         if self.is_idle() {
             return Vec::new();
         }
-        let before = self.parts.insert(SmolStr::new(node), (now, term));
+        let before = self.roles.insert(SmolStr::new(node), (now, term));
         if before == Some((now, term)) {
             return Vec::new();
         }
         self.fire(|waiting| match &waiting.trigger {
-            Trigger::Becomes { node: wanted, part, .. } => {
-                now == Some(*part) && wanted.as_deref().is_none_or(|wanted| wanted == node) && waiting.once()
+            Trigger::Becomes { node: wanted, role, .. } => {
+                now == Some(*role)
+                    && wanted.as_deref().is_none_or(|wanted| wanted == node)
+                    && waiting.count_occurrence()
             }
             _ => false,
         })
     }
 
     /// A fault begins or ends. Returns the faults that this fires.
-    pub fn fault(&mut self, number: u64, turn: Turn) -> Vec<u64> {
+    pub fn fault(&mut self, number: u64, transition: FaultTransition) -> Vec<u64> {
         self.fire(|waiting| match &mut waiting.trigger {
-            Trigger::Faults { numbers, turn: wanted } if *wanted == turn => {
-                numbers.remove(&number) && (turn == Turn::Starts || numbers.is_empty())
+            Trigger::Faults { numbers, transition: wanted } if *wanted == transition => {
+                numbers.remove(&number) && (transition == FaultTransition::Starts || numbers.is_empty())
             }
             _ => false,
         })
@@ -237,10 +240,10 @@ impl Lookout {
 
     /// An operation has ended. Returns the faults that this fires.
     pub fn operation(&mut self) -> Vec<u64> {
-        self.fire(|waiting| matches!(waiting.trigger, Trigger::Operations(_)) && waiting.once())
+        self.fire(|waiting| matches!(waiting.trigger, Trigger::Operations(_)) && waiting.count_occurrence())
     }
 
-    fn fire(&mut self, mut fires: impl FnMut(&mut Waiting) -> bool) -> Vec<u64> {
+    fn fire(&mut self, mut fires: impl FnMut(&mut PendingTrigger) -> bool) -> Vec<u64> {
         let mut fired = Vec::new();
         if self.begun && !self.waiting.is_empty() {
             self.waiting.retain_mut(|waiting| {

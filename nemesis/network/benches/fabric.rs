@@ -10,18 +10,18 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use duress_network::{Fabric, Options, Rule};
+use duress_network::{Fabric, FabricOptions, Rule};
 
 #[path = "../tests/it/network.rs"]
 mod network;
 
-use network::{Host, PATIENCE, fabric, hosts, prober, run_ip};
+use network::{Host, TIMEOUT, fabric, hosts, prober, run_ip};
 
 const ROUNDS: usize = 40;
 const PINGS_PER_ROUND: usize = 500;
 const TRANSFER: Duration = Duration::from_millis(1500);
-const CROWD: Duration = Duration::from_secs(2);
-const CROWD_PAIRS: u16 = 5;
+const CONCURRENT_DURATION: Duration = Duration::from_secs(2);
+const CONCURRENT_PAIRS: u16 = 5;
 const DELAY: Duration = Duration::from_millis(2);
 const DELAYED: usize = 1000;
 const DELAYED_PER_ROUND: usize = 100;
@@ -40,11 +40,11 @@ fn main() {
     lines.extend(over_bridge.iter().map(|host| format!("link set {} master bridge", host.interface)));
     run_ip(&lines).expect("the kernel has bridges");
     let over_fabric = hosts("switched", 2);
-    let running = fabric(&over_fabric, &Options::default());
+    let running = fabric(&over_fabric, &FabricOptions::default());
 
     // Warm up, and wait until the bridge forwards.
     for both in [&over_bridge, &over_fabric] {
-        let ready = prober(both).matrix(PATIENCE).compare(&|_, _| false);
+        let ready = prober(both).matrix(TIMEOUT).compare(&|_, _| false);
         assert_eq!(ready, [], "the hosts don't reach each other");
     }
 
@@ -71,8 +71,8 @@ fn main() {
             fabric_rate += throughput(&over_fabric) / 2.0;
         }
     });
-    let mut crowd_rate = 0.0;
-    let crowd_cost = cost(&running, || crowd_rate = crowd(&over_fabric));
+    let mut concurrent_rate = 0.0;
+    let concurrent_cost = cost(&running, || concurrent_rate = concurrent_pings(&over_fabric));
 
     bridge_trips.sort_unstable();
     fabric_trips.sort_unstable();
@@ -93,7 +93,7 @@ fn main() {
     println!("\nprocessor time of the forwarding thread, the receiving host's network stack included");
     println!("{:<34} {:>12} {:>16} {:>10}", "", "frames/s", "s/million frames", "load");
     for (name, cost) in
-        [("pings, one at a time", ping_cost), ("bulk TCP", bulk_cost), ("pings, five pairs", crowd_cost)]
+        [("pings, one at a time", ping_cost), ("bulk TCP", bulk_cost), ("pings, five pairs", concurrent_cost)]
     {
         println!(
             "{name:<34} {:>12.0} {:>16.2} {:>9.0}%",
@@ -102,14 +102,14 @@ fn main() {
             cost.busy / cost.wall * 100.0
         );
     }
-    println!("five pairs make {crowd_rate:.0} round trips a second");
+    println!("five pairs make {concurrent_rate:.0} round trips a second");
 
     let links = running.links();
     let ports: Vec<_> = over_fabric.iter().filter_map(|host| links.port(&host.name)).collect();
     links.set(ports[0], ports[1], Rule::delayed(DELAY));
     let prober = prober(&over_fabric);
     let mut late: Vec<Duration> = (0..DELAYED)
-        .filter_map(|_| prober.probe(&[(0, 1)], PATIENCE).latency(0, 1))
+        .filter_map(|_| prober.probe(&[(0, 1)], TIMEOUT).latency(0, 1))
         .map(|latency| latency.saturating_sub(DELAY))
         .collect();
     let mut latest: Vec<Duration> =
@@ -174,16 +174,16 @@ fn echo_until(socket: &UdpSocket, done: &AtomicBool) {
 }
 
 fn round_trips(hosts: &[Host], count: usize) -> Vec<Duration> {
-    let (asker, answerer) = (hosts[0].udp(5000), hosts[1].udp(5000));
+    let (client, server) = (hosts[0].udp(5000), hosts[1].udp(5000));
     let done = AtomicBool::new(false);
     std::thread::scope(|scope| {
-        scope.spawn(|| echo_until(&answerer, &done));
+        scope.spawn(|| echo_until(&server, &done));
         let mut buffer = [0; 64];
         let mut trips = Vec::with_capacity(count);
         for _ in 0..count {
             let started = Instant::now();
-            asker.send_to(&buffer, (hosts[1].address, 5000)).expect("the route is there");
-            asker.recv(&mut buffer).expect("nothing is lost");
+            client.send_to(&buffer, (hosts[1].address, 5000)).expect("the route is there");
+            client.recv(&mut buffer).expect("nothing is lost");
             trips.push(started.elapsed());
         }
         done.store(true, Ordering::Relaxed);
@@ -215,20 +215,20 @@ fn throughput(hosts: &[Host]) -> f64 {
 }
 
 /// Round trips per second of several pairs of sockets at once.
-fn crowd(hosts: &[Host]) -> f64 {
-    let all_done: Vec<AtomicBool> = (0..CROWD_PAIRS).map(|_| AtomicBool::new(false)).collect();
+fn concurrent_pings(hosts: &[Host]) -> f64 {
+    let all_done: Vec<AtomicBool> = (0..CONCURRENT_PAIRS).map(|_| AtomicBool::new(false)).collect();
     let trips = AtomicU64::new(0);
     let started = Instant::now();
     std::thread::scope(|scope| {
         for (port, done) in (6000..).zip(&all_done) {
-            let (asker, answerer) = (hosts[0].udp(port), hosts[1].udp(port));
+            let (client, server) = (hosts[0].udp(port), hosts[1].udp(port));
             let trips = &trips;
-            scope.spawn(move || echo_until(&answerer, done));
+            scope.spawn(move || echo_until(&server, done));
             scope.spawn(move || {
                 let mut buffer = [0; 64];
-                while started.elapsed() < CROWD {
-                    asker.send_to(&buffer, (hosts[1].address, port)).expect("the route is there");
-                    asker.recv(&mut buffer).expect("nothing is lost");
+                while started.elapsed() < CONCURRENT_DURATION {
+                    client.send_to(&buffer, (hosts[1].address, port)).expect("the route is there");
+                    client.recv(&mut buffer).expect("nothing is lost");
                     trips.fetch_add(1, Ordering::Relaxed);
                 }
                 done.store(true, Ordering::Relaxed);

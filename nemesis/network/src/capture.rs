@@ -16,7 +16,7 @@ use std::sync::mpsc::{Receiver, SyncSender, TryRecvError, sync_channel};
 use std::thread::JoinHandle;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-pub use duress_deploy_api::Captured;
+pub use duress_deploy_api::CaptureStats;
 
 use self::pcapng::CaptureFile;
 use crate::counter::add;
@@ -27,9 +27,9 @@ const SNAP_LENGTH: usize = 1600;
 /// The capacity of the queue, in frames.
 const QUEUE: usize = 4096;
 /// The maximum length of a comment, in bytes.
-const LONGEST_COMMENT: usize = 8 << 10;
+const MAX_COMMENT_BYTES: usize = 8 << 10;
 /// The file size beyond which frames are skipped.
-const LONGEST_FILE: u64 = 1 << 30;
+const MAX_FILE_BYTES: u64 = 1 << 30;
 
 /// The direction of a frame, from the host's point of view.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,18 +47,18 @@ enum Entry {
 }
 
 #[derive(Debug, Default)]
-struct Figures {
+struct CaptureCounters {
     frames: AtomicU64,
     /// Frames skipped because the queue was full. Written by the forwarding thread.
-    hurried: AtomicU64,
+    queue_full: AtomicU64,
     /// Frames skipped because the file was full. Written by the capture thread.
-    beyond: AtomicU64,
+    file_full: AtomicU64,
 }
 
 /// The producer side of a capture.
 pub(crate) struct Tap {
     queue: SyncSender<Entry>,
-    figures: Arc<Figures>,
+    counters: Arc<CaptureCounters>,
 }
 
 impl Tap {
@@ -68,7 +68,7 @@ impl Tap {
         let bytes = frame[..frame.len().min(SNAP_LENGTH)].into();
         let (at, length, comment) = (now(), frame.len(), comment.into());
         if self.queue.try_send(Entry::Frame { at, port, direction, length, bytes, comment }).is_err() {
-            add(&self.figures.hurried, 1);
+            add(&self.counters.queue_full, 1);
         }
     }
 
@@ -78,40 +78,40 @@ impl Tap {
         let _ = self.queue.send(Entry::Note { at: now(), text: text.to_owned() });
     }
 
-    pub(crate) fn captured(&self) -> Captured {
-        self.figures.captured()
+    pub(crate) fn captured(&self) -> CaptureStats {
+        self.counters.captured()
     }
 }
 
-impl Figures {
-    fn captured(&self) -> Captured {
+impl CaptureCounters {
+    fn captured(&self) -> CaptureStats {
         let read = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
-        Captured { frames: read(&self.frames), missed: read(&self.hurried) + read(&self.beyond) }
+        CaptureStats { frames: read(&self.frames), missed: read(&self.queue_full) + read(&self.file_full) }
     }
 }
 
 /// The writing thread.
 #[derive(Debug)]
-pub(crate) struct Writer {
+pub(crate) struct CaptureWriter {
     queue: SyncSender<Entry>,
     thread: JoinHandle<()>,
 }
 
-impl Writer {
+impl CaptureWriter {
     /// Starts a capture of frames at these ports, in a new file at `path`.
-    pub(crate) fn start(path: &Path, ports: &[String]) -> io::Result<(Writer, Tap)> {
+    pub(crate) fn start(path: &Path, ports: &[String]) -> io::Result<(CaptureWriter, Tap)> {
         let file = BufWriter::with_capacity(1 << 18, File::create(path)?);
         let mut file = CaptureFile::new(file, ports, SNAP_LENGTH as u32)?;
         file.flush()?;
         let (queue, entries) = sync_channel(QUEUE);
-        let figures = Arc::new(Figures::default());
-        let tap = Tap { queue: queue.clone(), figures: Arc::clone(&figures) };
+        let counters = Arc::new(CaptureCounters::default());
+        let tap = Tap { queue: queue.clone(), counters: Arc::clone(&counters) };
         let thread = std::thread::Builder::new().name("capture".to_owned()).spawn(move || {
-            if let Err(error) = write(file, &entries, &figures) {
+            if let Err(error) = write(file, &entries, &counters) {
                 tracing::error!(%error, "the capture can't be written and ends");
             }
         })?;
-        Ok((Writer { queue, thread }, tap))
+        Ok((CaptureWriter { queue, thread }, tap))
     }
 
     /// Drains the queue and stops the thread.
@@ -124,7 +124,11 @@ impl Writer {
     }
 }
 
-fn write(mut file: CaptureFile<BufWriter<File>>, entries: &Receiver<Entry>, figures: &Figures) -> io::Result<()> {
+fn write(
+    mut file: CaptureFile<BufWriter<File>>,
+    entries: &Receiver<Entry>,
+    counters: &CaptureCounters,
+) -> io::Result<()> {
     loop {
         let entry = match entries.try_recv() {
             Ok(entry) => Some(entry),
@@ -136,14 +140,14 @@ fn write(mut file: CaptureFile<BufWriter<File>>, entries: &Receiver<Entry>, figu
             Err(TryRecvError::Disconnected) => None,
         };
         match entry {
-            Some(Entry::Frame { .. }) if file.written > LONGEST_FILE => add(&figures.beyond, 1),
+            Some(Entry::Frame { .. }) if file.written > MAX_FILE_BYTES => add(&counters.file_full, 1),
             Some(Entry::Frame { at, port, direction, length, bytes, comment }) => {
                 file.frame(port as u32, at, direction, length, &bytes, shorten(&comment))?;
-                add(&figures.frames, 1);
+                add(&counters.frames, 1);
             }
             Some(Entry::Note { at, text }) => file.note(at, shorten(&text))?,
             Some(Entry::End) | None => {
-                let Captured { frames, missed } = figures.captured();
+                let CaptureStats { frames, missed } = counters.captured();
                 let text = format!("end of the capture: {frames} frames, and {missed} more that are not in it");
                 file.note(now(), &text)?;
                 if missed > 0 {
@@ -157,7 +161,7 @@ fn write(mut file: CaptureFile<BufWriter<File>>, entries: &Receiver<Entry>, figu
 
 /// Truncates a comment at a character boundary.
 fn shorten(text: &str) -> &str {
-    let mut end = text.len().min(LONGEST_COMMENT);
+    let mut end = text.len().min(MAX_COMMENT_BYTES);
     while !text.is_char_boundary(end) {
         end -= 1;
     }
@@ -174,17 +178,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_writer_that_is_slow_holds_nobody_up_and_what_is_lost_is_counted() {
+    fn slow_writer_drops_and_counts_frames() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("capture.pcapng");
-        let (writer, tap) = Writer::start(&path, &["a".to_owned()]).unwrap();
+        let (writer, tap) = CaptureWriter::start(&path, &["a".to_owned()]).unwrap();
         let sent = 50 * QUEUE as u64;
         for _ in 0..sent {
             tap.frame(0, Direction::Sent, &[0; OFFLOAD_HEADER + 3000], "");
         }
         tap.note("the last word");
         writer.finish();
-        let Captured { frames, missed } = tap.captured();
+        let CaptureStats { frames, missed } = tap.captured();
         assert_eq!(frames + missed, sent);
         assert!(frames > 0);
         let file = std::fs::read(&path).unwrap();
@@ -197,9 +201,9 @@ mod tests {
     #[test]
     fn comments_are_shortened_between_characters() {
         assert_eq!(shorten("short"), "short");
-        let long = "é".repeat(LONGEST_COMMENT);
-        assert_eq!(shorten(&long).len(), LONGEST_COMMENT);
+        let long = "é".repeat(MAX_COMMENT_BYTES);
+        assert_eq!(shorten(&long).len(), MAX_COMMENT_BYTES);
         let odd = format!("x{long}");
-        assert_eq!(shorten(&odd).len(), LONGEST_COMMENT - 1);
+        assert_eq!(shorten(&odd).len(), MAX_COMMENT_BYTES - 1);
     }
 }

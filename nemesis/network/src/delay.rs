@@ -11,7 +11,7 @@ const OVERHEAD: usize = 64;
 
 /// A delayed frame.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Held {
+pub(crate) struct DelayedFrame {
     /// The delivery time. Frames are ordered by this, then by `sequence`.
     pub(crate) due: u64,
     /// The insertion number, which keeps equal due times in FIFO order.
@@ -28,7 +28,7 @@ pub(crate) struct Held {
 /// the order they went in.
 #[derive(Debug)]
 pub(crate) struct DelayQueue {
-    held: BinaryHeap<Reverse<Held>>,
+    held: BinaryHeap<Reverse<DelayedFrame>>,
     pushed: u64,
     bytes: usize,
     limit: usize,
@@ -48,7 +48,7 @@ impl DelayQueue {
             return false;
         }
         self.bytes += cost;
-        self.held.push(Reverse(Held { due, sequence: self.pushed, from, to, frame: frame.into() }));
+        self.held.push(Reverse(DelayedFrame { due, sequence: self.pushed, from, to, frame: frame.into() }));
         self.pushed += 1;
         true
     }
@@ -59,7 +59,7 @@ impl DelayQueue {
     }
 
     /// Takes out the next frame if it is due at `now`. O(log n).
-    pub(crate) fn pop_due(&mut self, now: u64) -> Option<Held> {
+    pub(crate) fn pop_due(&mut self, now: u64) -> Option<DelayedFrame> {
         if self.next_due()? > now {
             return None;
         }
@@ -112,7 +112,7 @@ mod tests {
 
     /// The oracle is a list, stably sorted by due time.
     #[test]
-    fn it_agrees_with_a_stable_sort() {
+    fn matches_a_stable_sort() {
         for round in 0..50 {
             let mut queue = DelayQueue::new(1 << 20);
             let mut naive = Vec::new();

@@ -17,13 +17,13 @@ use nix::sys::time::TimeSpec;
 use nix::sys::timerfd::{ClockId, Expiration, TimerFd, TimerFlags, TimerSetTimeFlags};
 
 use crate::counter::add;
-use crate::delay::{DelayQueue, Held};
-use crate::frame::{Destination, OFFLOAD_HEADER, Stations};
-use crate::links::{InForce, Shared, monotonic};
-use crate::options::Options;
-use crate::priority::ask_for_short_turns;
+use crate::delay::{DelayQueue, DelayedFrame};
+use crate::frame::{Destination, MacTable, OFFLOAD_HEADER};
+use crate::links::{ActiveRule, Shared, monotonic};
+use crate::options::FabricOptions;
+use crate::priority::request_short_time_slice;
 use crate::shaper::Shaper;
-use crate::socket::{Batch, PacketSocket, Sender};
+use crate::socket::{BatchSender, PacketSocket, ReceiveBatch};
 
 /// The number of frames per read: enough to amortize system calls, but few enough that large frames stay in the CPU
 /// cache until written.
@@ -34,10 +34,10 @@ const BATCH: usize = 32;
 const SEND_RETRIES: u32 = 8;
 
 /// The number of full reads between checks of the kernel's drop counter.
-const FULL_READS_PER_LOOK: u32 = 64;
+const FULL_READS_PER_CHECK: u32 = 64;
 
 /// The number of consecutive read failures after which a port is abandoned.
-const READ_FAILURES: u32 = 1000;
+const MAX_READ_FAILURES: u32 = 1000;
 
 /// The thread's event sources. They are created before it starts, so that the caller can report a failure.
 pub(crate) struct Wakeups {
@@ -67,10 +67,10 @@ pub(crate) struct Forwarder {
     seed: Seed,
     shared: Arc<Shared>,
     sockets: Vec<PacketSocket>,
-    stations: Stations,
+    mac_table: MacTable,
     wakeups: Wakeups,
     /// The thread's copy of the rules, by link, and its generation.
-    rules: Vec<InForce>,
+    rules: Vec<ActiveRule>,
     rules_seen: u64,
     /// The rate limiter of each link.
     shapers: Vec<Shaper>,
@@ -96,9 +96,9 @@ struct PortState {
 /// The thread's buffers. They are separate from [`Forwarder`] so that both can be borrowed at once, and are created on
 /// the thread because they hold raw pointers.
 struct Buffers {
-    batch: Batch,
-    sender: Sender,
-    released: Vec<Held>,
+    batch: ReceiveBatch,
+    sender: BatchSender,
+    released: Vec<DelayedFrame>,
 }
 
 impl Forwarder {
@@ -106,24 +106,24 @@ impl Forwarder {
         seed: Seed,
         shared: Arc<Shared>,
         sockets: Vec<PacketSocket>,
-        stations: Stations,
+        mac_table: MacTable,
         wakeups: Wakeups,
-        options: &Options,
+        options: &FabricOptions,
     ) -> Forwarder {
         let ports = sockets.len();
         Forwarder {
             seed,
             shared,
-            stations,
+            mac_table,
             wakeups,
-            rules: vec![InForce::default(); ports * ports],
+            rules: vec![ActiveRule::default(); ports * ports],
             rules_seen: 0,
             shapers: vec![Shaper::default(); ports * ports],
             frame_numbers: vec![0; ports * ports],
             ports: (0..ports)
                 .map(|_| PortState { outbox: Vec::with_capacity(BATCH), ..PortState::default() })
                 .collect(),
-            queue: DelayQueue::new(options.held_limit),
+            queue: DelayQueue::new(options.max_delayed_bytes),
             armed: None,
             sockets,
         }
@@ -131,11 +131,14 @@ impl Forwarder {
 
     /// Forwards frames until stopped.
     pub(crate) fn run(mut self) {
-        if let Err(error) = ask_for_short_turns() {
+        if let Err(error) = request_short_time_slice() {
             tracing::debug!(%error, "the fabric takes its turns like any other thread");
         }
-        let mut buffers =
-            Buffers { batch: Batch::new(BATCH), sender: Sender::new(BATCH), released: Vec::with_capacity(BATCH) };
+        let mut buffers = Buffers {
+            batch: ReceiveBatch::new(BATCH),
+            sender: BatchSender::new(BATCH),
+            released: Vec::with_capacity(BATCH),
+        };
         let ports = self.sockets.len();
         let mut events = vec![EpollEvent::empty(); ports + 2];
         loop {
@@ -169,11 +172,11 @@ impl Forwarder {
         self.note_pressure(from, received == buffers.batch.size());
         self.shared.refresh(&mut self.rules_seen, &mut self.rules);
         for i in 0..received {
-            match self.stations.destination(from, buffers.batch.frame(i)) {
-                Destination::Port(to) => self.pass(from, to, i, &buffers.batch),
+            match self.mac_table.destination(from, buffers.batch.frame(i)) {
+                Destination::Port(to) => self.apply_rule(from, to, i, &buffers.batch),
                 Destination::Flood => {
                     for to in (0..self.sockets.len()).filter(|to| *to != from) {
-                        self.pass(from, to, i, &buffers.batch);
+                        self.apply_rule(from, to, i, &buffers.batch);
                     }
                 }
                 Destination::Nowhere => {}
@@ -200,8 +203,8 @@ impl Forwarder {
             while buffers.released.len() < BATCH
                 && let Some(held) = self.queue.pop_due(now)
             {
-                let place = held.from * ports + held.to;
-                if !self.is_stopped(place, now, &held) {
+                let link_index = held.from * ports + held.to;
+                if !self.drop_if_cut(link_index, now, &held) {
                     self.ports[held.to].outbox.push(buffers.released.len());
                     buffers.released.push(held);
                 }
@@ -234,13 +237,13 @@ impl Forwarder {
     fn note_pressure(&mut self, port: usize, was_full: bool) {
         let state = &mut self.ports[port];
         state.failures = 0;
-        let look = if was_full {
+        let should_check = if was_full {
             state.full_reads += 1;
-            state.full_reads.is_multiple_of(FULL_READS_PER_LOOK)
+            state.full_reads.is_multiple_of(FULL_READS_PER_CHECK)
         } else {
             std::mem::take(&mut state.full_reads) > 0
         };
-        if look {
+        if should_check {
             add(self.shared.missed(port), self.sockets[port].take_missed());
         }
     }
@@ -253,7 +256,7 @@ impl Forwarder {
         }
         tracing::debug!(port, %error, "reading from a port of the fabric failed");
         self.ports[port].failures += 1;
-        if self.ports[port].failures == READ_FAILURES {
+        if self.ports[port].failures == MAX_READ_FAILURES {
             tracing::warn!(port, %error, "a port of the fabric keeps failing and is given up");
             if let Err(error) = self.wakeups.epoll.delete(&self.sockets[port]) {
                 tracing::error!(port, %error, "can't stop listening to a port of the fabric");
@@ -266,7 +269,7 @@ impl Forwarder {
 /// the kernel still refuses after a few retries is dropped and counted.
 fn write<'a>(
     socket: &PacketSocket,
-    sender: &mut Sender,
+    sender: &mut BatchSender,
     shared: &Shared,
     count: usize,
     frame: impl Fn(usize) -> (&'a [u8], usize),
@@ -277,8 +280,8 @@ fn write<'a>(
         match sender.send(socket, (next..count).map(|i| frame(i).0)) {
             Ok(sent) => {
                 for i in next..next + sent {
-                    let (bytes, place) = frame(i);
-                    let counters = shared.counters(place);
+                    let (bytes, link_index) = frame(i);
+                    let counters = shared.counters(link_index);
                     add(&counters.frames, 1);
                     add(&counters.bytes, (bytes.len() - OFFLOAD_HEADER) as u64);
                 }

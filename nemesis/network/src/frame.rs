@@ -25,19 +25,19 @@ pub(crate) enum Destination {
 
 /// Maps Ethernet addresses to ports. There is no MAC learning, so a host cannot hijack another's frames.
 #[derive(Debug)]
-pub(crate) struct Stations {
+pub(crate) struct MacTable {
     /// Sorted by address.
     owners: Vec<([u8; 6], usize)>,
 }
 
-impl Stations {
+impl MacTable {
     /// Assigns the addresses to ports in order. Returns a duplicate address as the error.
-    pub(crate) fn new(addresses: impl IntoIterator<Item = [u8; 6]>) -> Result<Stations, [u8; 6]> {
+    pub(crate) fn new(addresses: impl IntoIterator<Item = [u8; 6]>) -> Result<MacTable, [u8; 6]> {
         let mut owners: Vec<_> = addresses.into_iter().enumerate().map(|(port, mac)| (mac, port)).collect();
         owners.sort_unstable();
         match owners.windows(2).find(|pair| pair[0].0 == pair[1].0) {
             Some(pair) => Err(pair[0].0),
-            None => Ok(Stations { owners }),
+            None => Ok(MacTable { owners }),
         }
     }
 
@@ -52,8 +52,8 @@ impl Stations {
             return Destination::Flood;
         }
         match self.owners.binary_search_by(|(mac, _)| mac.as_slice().cmp(address)) {
-            Ok(place) if self.owners[place].1 == from => Destination::Nowhere,
-            Ok(place) => Destination::Port(self.owners[place].1),
+            Ok(index) if self.owners[index].1 == from => Destination::Nowhere,
+            Ok(index) => Destination::Port(self.owners[index].1),
             Err(_) => Destination::Flood,
         }
     }
@@ -74,29 +74,29 @@ mod tests {
 
     #[test]
     fn frames_go_to_the_owner_of_their_address() {
-        let stations = Stations::new([A, B]).unwrap();
-        assert_eq!(stations.destination(0, &frame_to(B)), Destination::Port(1));
-        assert_eq!(stations.destination(1, &frame_to(A)), Destination::Port(0));
-        assert_eq!(stations.destination(0, &frame_to(A)), Destination::Nowhere);
+        let table = MacTable::new([A, B]).unwrap();
+        assert_eq!(table.destination(0, &frame_to(B)), Destination::Port(1));
+        assert_eq!(table.destination(1, &frame_to(A)), Destination::Port(0));
+        assert_eq!(table.destination(0, &frame_to(A)), Destination::Nowhere);
     }
 
     #[test]
     fn group_and_unknown_addresses_are_flooded() {
-        let stations = Stations::new([A, B]).unwrap();
-        assert_eq!(stations.destination(0, &frame_to([0xff; 6])), Destination::Flood);
-        assert_eq!(stations.destination(0, &frame_to([1, 0, 0x5e, 0, 0, 1])), Destination::Flood);
-        assert_eq!(stations.destination(0, &frame_to([2, 0, 0, 0, 0, 7])), Destination::Flood);
+        let table = MacTable::new([A, B]).unwrap();
+        assert_eq!(table.destination(0, &frame_to([0xff; 6])), Destination::Flood);
+        assert_eq!(table.destination(0, &frame_to([1, 0, 0x5e, 0, 0, 1])), Destination::Flood);
+        assert_eq!(table.destination(0, &frame_to([2, 0, 0, 0, 0, 7])), Destination::Flood);
     }
 
     #[test]
-    fn a_stump_goes_nowhere() {
-        let stations = Stations::new([A, B]).unwrap();
-        assert_eq!(stations.destination(0, &frame_to(B)[..OFFLOAD_HEADER + 13]), Destination::Nowhere);
-        assert_eq!(stations.destination(0, &[]), Destination::Nowhere);
+    fn truncated_frames_are_dropped() {
+        let table = MacTable::new([A, B]).unwrap();
+        assert_eq!(table.destination(0, &frame_to(B)[..OFFLOAD_HEADER + 13]), Destination::Nowhere);
+        assert_eq!(table.destination(0, &[]), Destination::Nowhere);
     }
 
     #[test]
     fn an_address_has_one_owner() {
-        assert_eq!(Stations::new([A, B, A]).unwrap_err(), A);
+        assert_eq!(MacTable::new([A, B, A]).unwrap_err(), A);
     }
 }

@@ -6,11 +6,11 @@
 //! corruption, rate limits, black holes for large packets, and TCP resets. This needs no iptables, nft, tc or netem,
 //! and no privilege outside the interfaces' namespace.
 //!
-//! - [`Fabric`] starts and stops the switch. [`Links`] sets rules and reads [`Counters`]. [`decide`] is the pure
+//! - [`Fabric`] starts and stops the switch. [`FabricLinks`] sets rules and reads [`LinkCounters`]. [`decide`] is the pure
 //!   per-frame decision.
-//! - [`Options::capture`] writes every frame to a pcapng file, annotated with injected faults and rule changes.
-//! - A [`Wire`] tunnels an interface's frames to or from another machine.
-//! - [`Prober`] measures connectivity and link quality ([`Volley`]), as evidence that a rule took effect.
+//! - [`FabricOptions::capture`] writes every frame to a pcapng file, annotated with injected faults and rule changes.
+//! - A [`Tunnel`] tunnels an interface's frames to or from another machine.
+//! - [`Prober`] measures connectivity and link quality ([`BurstResult`]), as evidence that a rule took effect.
 //!
 //! The caller must set up the interfaces as follows:
 //!
@@ -43,13 +43,13 @@ mod socket;
 mod switch;
 mod tunnel;
 
-pub use burst::{Shots, Volley};
-pub use capture::Captured;
-pub use links::{Counters, Links};
-pub use matrix::{Matrix, Mismatch};
-pub use options::Options;
+pub use burst::{BurstResult, BurstSpec};
+pub use capture::CaptureStats;
+pub use links::{FabricLinks, LinkCounters};
+pub use matrix::{ConnectivityMatrix, LinkMismatch};
+pub use options::FabricOptions;
 pub use port::PortId;
 pub use probe::{PROBE_PORT, PROBE_WAIT, Prober};
-pub use rule::{ALL, Cause, Delivery, Flip, Link, Rule, Seen, Shape, Verdict, decide};
+pub use rule::{ALL, DelayDistribution, Delivery, DropCause, FrameAction, FrameInfo, Link, PayloadFlip, Rule, decide};
 pub use switch::{Fabric, FabricError, PortSpec};
-pub use tunnel::{Wire, receiver};
+pub use tunnel::{Tunnel, destination_address};

@@ -7,13 +7,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-pub use duress_deploy_api::links::Counters;
+pub use duress_deploy_api::links::LinkCounters;
 
-use crate::capture::{Captured, Tap};
+use crate::capture::{CaptureStats, Tap};
 use crate::port::PortId;
 use crate::rule::{Link, Rule};
 
-/// Defines the atomic counterpart of [`Counters`].
+/// Defines the atomic counterpart of [`LinkCounters`].
 macro_rules! counters {
     ($($name:ident,)*) => {
         #[derive(Default)]
@@ -22,8 +22,8 @@ macro_rules! counters {
         }
 
         impl AtomicCounters {
-            fn read(&self) -> Counters {
-                Counters { $($name: self.$name.load(Ordering::Relaxed),)* }
+            fn read(&self) -> LinkCounters {
+                LinkCounters { $($name: self.$name.load(Ordering::Relaxed),)* }
             }
         }
     };
@@ -50,7 +50,7 @@ counters! {
 /// The state shared by the handles and the forwarding thread.
 pub(crate) struct Shared {
     names: Vec<String>,
-    rules: Mutex<Vec<InForce>>,
+    rules: Mutex<Vec<ActiveRule>>,
     /// Counts changes of `rules`; written with the mutex held.
     generation: AtomicU64,
     counters: Vec<AtomicCounters>,
@@ -62,23 +62,24 @@ pub(crate) struct Shared {
 
 /// An active rule, with flags precomputed for the per-frame path.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct InForce {
+pub(crate) struct ActiveRule {
     pub(crate) rule: Rule,
     /// When the flap period last changed, in monotonic nanoseconds. Other rule changes keep the flap's phase.
     pub(crate) since: u64,
     /// Whether the rule injects any fault.
-    pub(crate) harms: bool,
+    pub(crate) is_faulty: bool,
     /// Whether frames may have to be held back or changed.
-    pub(crate) holds: bool,
+    pub(crate) needs_queue: bool,
 }
 
-impl InForce {
+impl ActiveRule {
     fn change(&mut self, rule: Rule, now: u64) {
         if self.rule.flap != rule.flap {
             self.since = now;
         }
-        let straight = Rule { drop: false, loss: 0, black_hole: None, flap: None, ..rule };
-        *self = InForce { rule, since: self.since, harms: !rule.is_open(), holds: !straight.is_open() };
+        let without_drops = Rule { drop: false, loss: 0, black_hole: None, flap: None, ..rule };
+        *self =
+            ActiveRule { rule, since: self.since, is_faulty: !rule.is_open(), needs_queue: !without_drops.is_open() };
     }
 
     /// The time elapsed since `since`.
@@ -98,7 +99,7 @@ impl Shared {
         let (ports, links) = (names.len(), names.len() * names.len());
         Shared {
             names,
-            rules: Mutex::new(vec![InForce::default(); links]),
+            rules: Mutex::new(vec![ActiveRule::default(); links]),
             generation: AtomicU64::new(0),
             counters: (0..links).map(|_| AtomicCounters::default()).collect(),
             missed: (0..ports).map(|_| AtomicU64::new(0)).collect(),
@@ -107,7 +108,7 @@ impl Shared {
     }
 
     /// The index of a link in per-link tables.
-    pub(crate) fn place(&self, link: Link) -> usize {
+    pub(crate) fn link_index(&self, link: Link) -> usize {
         let ports = self.names.len();
         assert!(
             link.from.index() < ports && link.to.index() < ports,
@@ -116,8 +117,8 @@ impl Shared {
         link.from.index() * ports + link.to.index()
     }
 
-    pub(crate) fn counters(&self, place: usize) -> &AtomicCounters {
-        &self.counters[place]
+    pub(crate) fn counters(&self, link_index: usize) -> &AtomicCounters {
+        &self.counters[link_index]
     }
 
     pub(crate) fn missed(&self, port: usize) -> &AtomicU64 {
@@ -133,7 +134,7 @@ impl Shared {
     }
 
     /// Brings `copy` up to date with the rules if they have changed since generation `seen`.
-    pub(crate) fn refresh(&self, seen: &mut u64, copy: &mut [InForce]) {
+    pub(crate) fn refresh(&self, seen: &mut u64, copy: &mut [ActiveRule]) {
         if self.generation.load(Ordering::Acquire) == *seen {
             return;
         }
@@ -144,21 +145,21 @@ impl Shared {
 
     fn change(&self, changes: impl IntoIterator<Item = (Link, Rule)>) {
         let now = monotonic();
-        let mut told = Vec::new();
+        let mut notes = Vec::new();
         let mut rules = self.rules.lock().unwrap_or_else(PoisonError::into_inner);
         for (link, rule) in changes {
-            let in_force = &mut rules[self.place(link)];
-            if self.tap.is_some() && in_force.rule != rule {
-                told.push(format!("{} -> {}: {rule}", self.name(link.from.index()), self.name(link.to.index())));
+            let active = &mut rules[self.link_index(link)];
+            if self.tap.is_some() && active.rule != rule {
+                notes.push(format!("{} -> {}: {rule}", self.name(link.from.index()), self.name(link.to.index())));
             }
-            in_force.change(rule, now);
+            active.change(rule, now);
         }
         self.generation.fetch_add(1, Ordering::Release);
         drop(rules);
         if let Some(tap) = &self.tap
-            && !told.is_empty()
+            && !notes.is_empty()
         {
-            tap.note(&told.join("; "));
+            tap.note(&notes.join("; "));
         }
     }
 }
@@ -172,13 +173,13 @@ impl Shared {
 /// # Panics
 /// All methods that take a [`PortId`] panic if it is not a port of this fabric.
 #[derive(Clone)]
-pub struct Links {
+pub struct FabricLinks {
     shared: Arc<Shared>,
 }
 
-impl Links {
-    pub(crate) fn new(shared: Arc<Shared>) -> Links {
-        Links { shared }
+impl FabricLinks {
+    pub(crate) fn new(shared: Arc<Shared>) -> FabricLinks {
+        FabricLinks { shared }
     }
 
     /// The names of the ports, in the order the fabric was started with.
@@ -214,8 +215,8 @@ impl Links {
 
     /// The rule of one directed link.
     pub fn rule(&self, from: PortId, to: PortId) -> Rule {
-        let place = self.shared.place(Link { from, to });
-        self.shared.rules.lock().unwrap_or_else(PoisonError::into_inner)[place].rule
+        let link_index = self.shared.link_index(Link { from, to });
+        self.shared.rules.lock().unwrap_or_else(PoisonError::into_inner)[link_index].rule
     }
 
     /// Opens every link. Frames that are already delayed keep their due times.
@@ -224,8 +225,8 @@ impl Links {
     }
 
     /// The statistics of one directed link. They are not an atomic snapshot, so they may be slightly inconsistent.
-    pub fn counters(&self, from: PortId, to: PortId) -> Counters {
-        self.shared.counters(self.shared.place(Link { from, to })).read()
+    pub fn counters(&self, from: PortId, to: PortId) -> LinkCounters {
+        self.shared.counters(self.shared.link_index(Link { from, to })).read()
     }
 
     /// Annotates the packet capture, if there is one.
@@ -236,7 +237,7 @@ impl Links {
     }
 
     /// How much has been captured so far, if frames are captured.
-    pub fn captured(&self) -> Option<Captured> {
+    pub fn captured(&self) -> Option<CaptureStats> {
         self.shared.tap.as_ref().map(Tap::captured)
     }
 
@@ -247,7 +248,7 @@ impl Links {
     }
 }
 
-impl std::fmt::Debug for Links {
+impl std::fmt::Debug for FabricLinks {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Links").field("ports", &self.shared.names).finish_non_exhaustive()
     }
@@ -257,8 +258,8 @@ impl std::fmt::Debug for Links {
 mod tests {
     use super::*;
 
-    fn links(n: usize) -> Links {
-        Links::new(Arc::new(Shared::new((0..n).map(|i| format!("n{i}")).collect(), None)))
+    fn links(n: usize) -> FabricLinks {
+        FabricLinks::new(Arc::new(Shared::new((0..n).map(|i| format!("n{i}")).collect(), None)))
     }
 
     #[test]
@@ -284,7 +285,7 @@ mod tests {
     fn a_copy_is_refreshed_only_by_a_change() {
         let links = links(2);
         let (a, b) = (PortId::new(0), PortId::new(1));
-        let stale = InForce { harms: true, ..InForce::default() };
+        let stale = ActiveRule { is_faulty: true, ..ActiveRule::default() };
         let mut copy = vec![stale; 4];
         let mut seen = 0;
         links.shared.refresh(&mut seen, &mut copy);
@@ -292,21 +293,21 @@ mod tests {
         links.set(a, b, Rule::delayed(Duration::from_millis(1)));
         links.shared.refresh(&mut seen, &mut copy);
         assert_eq!(copy[1].rule, Rule::delayed(Duration::from_millis(1)));
-        assert!(copy[1].harms && copy[1].holds);
-        assert!(copy[0].rule.is_open() && !copy[0].harms && seen == 1);
+        assert!(copy[1].is_faulty && copy[1].needs_queue);
+        assert!(copy[0].rule.is_open() && !copy[0].is_faulty && seen == 1);
     }
 
     #[test]
-    fn a_flap_goes_on_when_another_harm_joins_it() {
+    fn adding_a_fault_keeps_the_flap_phase() {
         let flapping = Rule { flap: Some(Duration::from_millis(5)), ..Rule::OPEN };
-        let mut in_force = InForce::default();
-        in_force.change(flapping, 100);
-        in_force.change(Rule { loss: 5, ..flapping }, 200);
-        assert_eq!((in_force.since, in_force.age(250)), (100, Duration::from_nanos(150)));
-        assert!(in_force.harms && !in_force.holds, "frames are dropped, none is held");
-        in_force.change(Rule::OPEN, 300);
-        in_force.change(flapping, 400);
-        assert_eq!(in_force.since, 400);
+        let mut active = ActiveRule::default();
+        active.change(flapping, 100);
+        active.change(Rule { loss: 5, ..flapping }, 200);
+        assert_eq!((active.since, active.age(250)), (100, Duration::from_nanos(150)));
+        assert!(active.is_faulty && !active.needs_queue, "frames are dropped, none is held");
+        active.change(Rule::OPEN, 300);
+        active.change(flapping, 400);
+        assert_eq!(active.since, 400);
     }
 
     #[test]

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 /// The reachability and latency of each probed link. Hosts are identified by their index in the prober.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Matrix {
+pub struct ConnectivityMatrix {
     hosts: Vec<String>,
     cells: Vec<Cell>,
 }
@@ -18,7 +18,7 @@ enum Cell {
 
 /// A link whose measured state differs from the expected one.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Mismatch {
+pub struct LinkMismatch {
     /// The sending host.
     pub from: String,
     /// The receiving host.
@@ -27,7 +27,7 @@ pub struct Mismatch {
     pub expected_cut: bool,
 }
 
-impl std::fmt::Display for Mismatch {
+impl std::fmt::Display for LinkMismatch {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let found =
             if self.expected_cut { "passes probes but was to be cut" } else { "passes no probe but was to be open" };
@@ -35,23 +35,23 @@ impl std::fmt::Display for Mismatch {
     }
 }
 
-impl Matrix {
+impl ConnectivityMatrix {
     /// The state before the first probe of `links` has arrived.
     ///
     /// # Panics
     /// If a link is not between two different hosts.
-    pub(crate) fn unreached(hosts: Vec<String>, links: &[(usize, usize)]) -> Matrix {
+    pub(crate) fn unreached(hosts: Vec<String>, links: &[(usize, usize)]) -> ConnectivityMatrix {
         let n = hosts.len();
         let mut cells = vec![Cell::NotProbed; n * n];
         for &(from, to) in links {
             assert!(from != to && from < n && to < n, "link {from} to {to} is not between two of {n} hosts");
             cells[from * n + to] = Cell::NotReached;
         }
-        Matrix { hosts, cells }
+        ConnectivityMatrix { hosts, cells }
     }
 
     /// Records an arrival. Returns whether it is the first on its link.
-    pub(crate) fn reach(&mut self, from: usize, to: usize, latency: Duration) -> bool {
+    pub(crate) fn record_arrival(&mut self, from: usize, to: usize, latency: Duration) -> bool {
         let cell = &mut self.cells[from * self.hosts.len() + to];
         let before = *cell;
         *cell = match before {
@@ -69,7 +69,7 @@ impl Matrix {
     /// The links that were probed, in order of sender, then receiver.
     pub fn links(&self) -> impl Iterator<Item = (usize, usize)> + '_ {
         let n = self.hosts.len();
-        (0..n * n).map(move |place| (place / n, place % n)).filter(|(from, to)| self.probed(*from, *to))
+        (0..n * n).map(move |index| (index / n, index % n)).filter(|(from, to)| self.probed(*from, *to))
     }
 
     /// Whether this link was probed at all.
@@ -91,10 +91,10 @@ impl Matrix {
     }
 
     /// The probed links whose state contradicts `expected_cut(from, to)`.
-    pub fn compare(&self, expected_cut: &dyn Fn(usize, usize) -> bool) -> Vec<Mismatch> {
+    pub fn compare(&self, expected_cut: &dyn Fn(usize, usize) -> bool) -> Vec<LinkMismatch> {
         self.links()
             .filter(|(from, to)| self.reached(*from, *to) == expected_cut(*from, *to))
-            .map(|(from, to)| Mismatch {
+            .map(|(from, to)| LinkMismatch {
                 from: self.hosts[from].clone(),
                 to: self.hosts[to].clone(),
                 expected_cut: expected_cut(from, to),
@@ -116,14 +116,14 @@ mod tests {
     #[test]
     fn a_comparison_names_both_kinds_of_mismatch() {
         let hosts = vec!["a".to_owned(), "b".to_owned(), "c".to_owned()];
-        let mut matrix = Matrix::unreached(hosts, &[(0, 1), (1, 0), (1, 2)]);
-        assert!(matrix.reach(0, 1, Duration::from_micros(9)));
-        assert!(!matrix.reach(0, 1, Duration::from_micros(5)));
-        assert!(!matrix.reach(0, 1, Duration::from_micros(7)));
+        let mut matrix = ConnectivityMatrix::unreached(hosts, &[(0, 1), (1, 0), (1, 2)]);
+        assert!(matrix.record_arrival(0, 1, Duration::from_micros(9)));
+        assert!(!matrix.record_arrival(0, 1, Duration::from_micros(5)));
+        assert!(!matrix.record_arrival(0, 1, Duration::from_micros(7)));
         assert_eq!(matrix.latency(0, 1), Some(Duration::from_micros(5)));
         assert_eq!(matrix.compare(&|from, to| (from, to) != (0, 1)), []);
         let found: Vec<String> =
-            matrix.compare(&|from, to| (from, to) == (0, 1)).iter().map(Mismatch::to_string).collect();
+            matrix.compare(&|from, to| (from, to) == (0, 1)).iter().map(LinkMismatch::to_string).collect();
         assert_eq!(
             found,
             [
@@ -137,6 +137,6 @@ mod tests {
     #[test]
     #[should_panic(expected = "not between two")]
     fn a_host_has_no_link_to_itself() {
-        Matrix::unreached(vec!["a".to_owned()], &[(0, 0)]);
+        ConnectivityMatrix::unreached(vec!["a".to_owned()], &[(0, 0)]);
     }
 }

@@ -5,7 +5,7 @@
 //! in the header. ARP, IPv6, fragments and other protocols are never modified.
 
 use crate::frame::OFFLOAD_HEADER;
-use crate::rule::Flip;
+use crate::rule::PayloadFlip;
 
 const ETHERNET_HEADER: usize = 14;
 const IP: usize = OFFLOAD_HEADER + ETHERNET_HEADER;
@@ -55,9 +55,9 @@ fn layout(frame: &[u8]) -> Option<Layout> {
         UDP => 8,
         _ => return None,
     };
-    let least = if ip[9] == TCP { TCP_HEADER } else { 8 };
-    let sound = !is_fragment && transport >= IP + 20 && header >= least && transport + header <= end;
-    (sound && end <= frame.len()).then(|| Layout { protocol: ip[9], transport, payload: transport + header, end })
+    let min_header = if ip[9] == TCP { TCP_HEADER } else { 8 };
+    let is_valid = !is_fragment && transport >= IP + 20 && header >= min_header && transport + header <= end;
+    (is_valid && end <= frame.len()).then(|| Layout { protocol: ip[9], transport, payload: transport + header, end })
 }
 
 /// The offset of the TCP or UDP checksum.
@@ -94,7 +94,7 @@ fn fold(mut sum: u64) -> u16 {
 
 /// The size of a frame after segmentation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct OnWire {
+pub(crate) struct WireSize {
     /// The size of its largest IP packet.
     pub(crate) packet: u32,
     /// The size of all its Ethernet frames together.
@@ -102,9 +102,9 @@ pub(crate) struct OnWire {
 }
 
 /// Computes the size that a frame would have on a physical network.
-pub(crate) fn on_wire(frame: &[u8]) -> OnWire {
+pub(crate) fn wire_size(frame: &[u8]) -> WireSize {
     let whole = frame.len().saturating_sub(OFFLOAD_HEADER);
-    let one = OnWire { packet: whole.saturating_sub(ETHERNET_HEADER) as u32, bytes: whole };
+    let one = WireSize { packet: whole.saturating_sub(ETHERNET_HEADER) as u32, bytes: whole };
     let segment = offload(frame, 4);
     if frame.get(1).is_none_or(|kind| *kind == 0) || segment == 0 {
         return one;
@@ -113,7 +113,7 @@ pub(crate) fn on_wire(frame: &[u8]) -> OnWire {
     let headers = layout.payload - OFFLOAD_HEADER;
     let payload = layout.end - layout.payload;
     let segments = payload.div_ceil(segment).max(1);
-    OnWire { packet: (headers - ETHERNET_HEADER + segment.min(payload)) as u32, bytes: payload + segments * headers }
+    WireSize { packet: (headers - ETHERNET_HEADER + segment.min(payload)) as u32, bytes: payload + segments * headers }
 }
 
 /// Flips one payload bit. Returns the frames to deliver instead, usually one, or `None` if there is no payload to
@@ -121,13 +121,13 @@ pub(crate) fn on_wire(frame: &[u8]) -> OnWire {
 ///
 /// Detectable corruption needs a checksum completed before the flip, because an offloaded one would match the corrupt
 /// data. The kernel always recomputes the checksums of a large frame, so such a frame is segmented here.
-pub(crate) fn damaged(frame: &[u8], flip: Flip) -> Option<Vec<Box<[u8]>>> {
+pub(crate) fn damaged(frame: &[u8], flip: PayloadFlip) -> Option<Vec<Box<[u8]>>> {
     let layout = layout(frame).filter(|layout| layout.payload < layout.end)?;
-    let bit = flip.place.below((layout.end - layout.payload) as u64 * 8) as usize;
+    let bit = flip.position.below((layout.end - layout.payload) as u64 * 8) as usize;
     let (offset, mask) = (bit / 8, 1 << (bit % 8));
     if flip.unnoticed {
         let mut frame: Box<[u8]> = frame.into();
-        flip_unnoticed(&mut frame, &layout, layout.payload + offset, mask);
+        flip_with_valid_checksum(&mut frame, &layout, layout.payload + offset, mask);
         return Some(vec![frame]);
     }
     let segment = if frame[1] == 0 { 0 } else { offload(frame, 4) };
@@ -149,7 +149,7 @@ pub(crate) fn damaged(frame: &[u8], flip: Flip) -> Option<Vec<Box<[u8]>>> {
 
 /// Flips bits of one byte and updates the checksum incrementally (RFC 1624, equation 3), unless it is absent or
 /// offloaded.
-fn flip_unnoticed(frame: &mut [u8], layout: &Layout, at: usize, mask: u8) {
+fn flip_with_valid_checksum(frame: &mut [u8], layout: &Layout, at: usize, mask: u8) {
     frame[at] ^= mask;
     let field = checksum_at(layout);
     let old = word(frame, field);

@@ -14,7 +14,7 @@ const SLICE_NANOS: u64 = 100_000;
 ///
 /// # Errors
 /// If the kernel refuses. Scheduling is then unchanged.
-pub(crate) fn ask_for_short_turns() -> io::Result<()> {
+pub(crate) fn request_short_time_slice() -> io::Result<()> {
     // SAFETY: all zeroes is a valid value of this plain C struct.
     let mut attributes: libc::sched_attr = unsafe { std::mem::zeroed() };
     let size = size_of::<libc::sched_attr>() as libc::c_uint;
@@ -35,8 +35,8 @@ pub(crate) fn ask_for_short_turns() -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn short_turns_are_free_to_ask_for() {
+    fn short_time_slices_need_no_privilege() {
         // Use a temporary thread, so that the change affects no other test.
-        std::thread::spawn(|| super::ask_for_short_turns().unwrap()).join().unwrap();
+        std::thread::spawn(|| super::request_short_time_slice().unwrap()).join().unwrap();
     }
 }

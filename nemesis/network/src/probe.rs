@@ -14,7 +14,7 @@ use nix::poll::{PollFd, PollFlags, ppoll};
 use nix::sys::socket::{ControlMessageOwned, MsgFlags, recvmsg, setsockopt, sockopt::ReceiveTimestampns};
 use nix::sys::time::TimeSpec;
 
-use crate::matrix::Matrix;
+use crate::matrix::ConnectivityMatrix;
 
 /// The UDP port the sockets given to a [`Prober`] should be bound to.
 pub const PROBE_PORT: u16 = 9471;
@@ -35,18 +35,18 @@ const READS_PER_TURN: usize = 64;
 #[derive(Debug)]
 pub struct Prober {
     names: Vec<String>,
-    pub(crate) hosts: Vec<Host>,
+    pub(crate) hosts: Vec<ProbedHost>,
     /// The number of the last round, which distinguishes late probes. The lock serializes rounds.
     round: Mutex<u64>,
 }
 
 #[derive(Debug)]
-pub(crate) struct Host {
+pub(crate) struct ProbedHost {
     pub(crate) socket: UdpSocket,
     address: Mutex<SocketAddr>,
 }
 
-impl Host {
+impl ProbedHost {
     /// The address of the host's probe socket.
     pub(crate) fn address(&self) -> SocketAddr {
         *self.address.lock().unwrap_or_else(PoisonError::into_inner)
@@ -67,7 +67,7 @@ impl Prober {
             setsockopt(&socket, ReceiveTimestampns, &true)?;
             let address = SocketAddr::from((address, socket.local_addr()?.port()));
             names.push(name);
-            hosts.push(Host { socket, address: Mutex::new(address) });
+            hosts.push(ProbedHost { socket, address: Mutex::new(address) });
         }
         // Avoid the round numbers of any earlier prober on the same hosts.
         let first = since_epoch().as_nanos() as u64;
@@ -87,7 +87,7 @@ impl Prober {
     }
 
     /// Probes every ordered pair of different hosts: [`probe`](Self::probe) of all links.
-    pub fn matrix(&self, wait: Duration) -> Matrix {
+    pub fn matrix(&self, wait: Duration) -> ConnectivityMatrix {
         let n = self.hosts.len();
         let links: Vec<_> =
             (0..n).flat_map(|from| (0..n).filter(move |to| from != *to).map(move |to| (from, to))).collect();
@@ -102,9 +102,9 @@ impl Prober {
     ///
     /// # Panics
     /// If a link is not between two different hosts of this prober.
-    pub fn probe(&self, links: &[(usize, usize)], wait: Duration) -> Matrix {
+    pub fn probe(&self, links: &[(usize, usize)], wait: Duration) -> ConnectivityMatrix {
         let number = self.next_round();
-        let mut round = Round::new(*number, Matrix::unreached(self.names.clone(), links));
+        let mut round = Round::new(*number, ConnectivityMatrix::unreached(self.names.clone(), links));
         for attempt in 0..ATTEMPTS {
             for &(from, to) in links {
                 if !round.matrix.reached(from, to) {
@@ -135,11 +135,11 @@ impl Prober {
     }
 
     /// Receives probes until the deadline. Returns `true` as soon as every link has delivered one.
-    fn listen(&self, round: &mut Round, until: Instant) -> bool {
+    fn listen(&self, round: &mut Round, deadline: Instant) -> bool {
         let mut waited_on: Vec<_> =
             self.hosts.iter().map(|host| PollFd::new(host.socket.as_fd(), PollFlags::POLLIN)).collect();
         while round.missing > 0 {
-            let left = until.saturating_duration_since(Instant::now());
+            let left = deadline.saturating_duration_since(Instant::now());
             match ppoll(&mut waited_on, Some(TimeSpec::from_duration(left)), None) {
                 // Poll once more after the deadline, in case this thread was descheduled.
                 Ok(0) if left.is_zero() => return false,
@@ -201,21 +201,21 @@ struct Round {
     number: u64,
     /// The send time of each attempt, by link index.
     sent: Vec<[Option<Duration>; ATTEMPTS]>,
-    matrix: Matrix,
+    matrix: ConnectivityMatrix,
     /// Links not reached yet.
     missing: usize,
 }
 
 impl Round {
-    fn new(number: u64, matrix: Matrix) -> Round {
+    fn new(number: u64, matrix: ConnectivityMatrix) -> Round {
         let n = matrix.hosts().len();
         let missing = matrix.links().filter(|(from, to)| !matrix.reached(*from, *to)).count();
         Round { number, sent: vec![[None; ATTEMPTS]; n * n], matrix, missing }
     }
 
     fn sent(&mut self, datagram: &Datagram, at: Duration) {
-        let place = datagram.from * self.matrix.hosts().len() + datagram.to;
-        self.sent[place][datagram.attempt] = Some(at);
+        let index = datagram.from * self.matrix.hosts().len() + datagram.to;
+        self.sent[index][datagram.attempt] = Some(at);
     }
 
     /// Notes a datagram that arrived at `host`, if this round sent it there.
@@ -225,7 +225,7 @@ impl Round {
             return;
         }
         if let Some(sent) = self.sent[datagram.from * n + datagram.to][datagram.attempt] {
-            let first = self.matrix.reach(datagram.from, datagram.to, at.saturating_sub(sent));
+            let first = self.matrix.record_arrival(datagram.from, datagram.to, at.saturating_sub(sent));
             self.missing -= usize::from(first);
         }
     }
@@ -293,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_was_asked_for_is_probed() {
+    fn probes_only_the_requested_links() {
         let prober = prober(3);
         let matrix = prober.probe(&[(2, 0)], WAIT);
         assert!(matrix.reached(2, 0));
@@ -302,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn a_silent_link_is_found_out_after_the_wait() {
+    fn detects_a_dead_link_after_the_timeout() {
         let listener = UdpSocket::bind("127.77.1.1:0").unwrap();
         let deaf = UdpSocket::bind("127.77.1.2:0").unwrap();
         // Probes for the second host go to an unbound address.
@@ -320,8 +320,8 @@ mod tests {
     }
 
     #[test]
-    fn strays_don_t_count() {
-        let mut round = Round::new(7, Matrix::unreached(vec!["a".into(), "b".into()], &[(0, 1)]));
+    fn ignores_stray_datagrams() {
+        let mut round = Round::new(7, ConnectivityMatrix::unreached(vec!["a".into(), "b".into()], &[(0, 1)]));
         let sent = Datagram { round: 7, from: 0, to: 1, attempt: 0 };
         round.sent(&sent, Duration::from_secs(1));
         let at = Duration::from_secs(2);

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use duress_core::seed::{Decision, Seed};
-pub use duress_deploy_api::links::{ALL, Rule, Shape};
+pub use duress_deploy_api::links::{ALL, DelayDistribution, Rule};
 
 use crate::port::PortId;
 
@@ -21,7 +21,7 @@ pub struct Link {
 
 /// The properties of a frame that a decision depends on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Seen {
+pub struct FrameInfo {
     /// The frame's sequence number on its link, starting at 0.
     pub number: u64,
     /// The size of its IP packet after segmentation, in bytes.
@@ -32,18 +32,18 @@ pub struct Seen {
     pub age: Duration,
 }
 
-impl Seen {
+impl FrameInfo {
     /// A small frame that is not TCP, under a rule set just now.
-    pub const fn small(number: u64) -> Seen {
-        Seen { number, packet: 64, is_tcp: false, age: Duration::ZERO }
+    pub const fn small(number: u64) -> FrameInfo {
+        FrameInfo { number, packet: 64, is_tcp: false, age: Duration::ZERO }
     }
 }
 
 /// The action to take on a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Verdict {
+pub enum FrameAction {
     /// Drop the frame.
-    Drop(Cause),
+    Drop(DropCause),
     /// Drop the frame and reset both ends of its TCP connection.
     Reset,
     /// Deliver the frame.
@@ -52,7 +52,7 @@ pub enum Verdict {
 
 /// The reason for dropping a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Cause {
+pub enum DropCause {
     /// The link is cut.
     Cut,
     /// The link flaps and is cut at the moment.
@@ -73,14 +73,14 @@ pub struct Delivery {
     /// Whether the frame is duplicated.
     pub twice: bool,
     /// The bit to flip, if the frame has a payload.
-    pub flip: Option<Flip>,
+    pub flip: Option<PayloadFlip>,
 }
 
 /// A bit to be flipped in the payload of a packet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Flip {
+pub struct PayloadFlip {
     /// The bit's position, as a 64-bit fraction of the payload's length.
-    pub place: Decision,
+    pub position: Decision,
     /// Whether the checksum is updated to hide the corruption.
     pub unnoticed: bool,
 }
@@ -100,27 +100,27 @@ mod decision {
 ///
 /// This is a pure function. Each random choice depends only on `seed` and the key (kind of decision, link, frame
 /// number), so adding a fault to a link leaves the decisions of the others unchanged.
-pub fn decide(rule: &Rule, seed: Seed, link: Link, seen: &Seen) -> Verdict {
-    let draw = |what| seed.decide(&[what, link.from.index() as u64, link.to.index() as u64, seen.number]);
-    let happens = |what, share: u32| share > 0 && draw(what).below(u64::from(ALL)) < u64::from(share);
+pub fn decide(rule: &Rule, seed: Seed, link: Link, frame: &FrameInfo) -> FrameAction {
+    let draw = |kind| seed.decide(&[kind, link.from.index() as u64, link.to.index() as u64, frame.number]);
+    let happens = |kind, share: u32| share > 0 && draw(kind).below(u64::from(ALL)) < u64::from(share);
     if rule.drop {
-        return Verdict::Drop(Cause::Cut);
+        return FrameAction::Drop(DropCause::Cut);
     }
-    if rule.is_cut_at(seen.age) {
-        return Verdict::Drop(Cause::Flap);
+    if rule.is_cut_at(frame.age) {
+        return FrameAction::Drop(DropCause::Flap);
     }
     if happens(decision::LOSS, rule.loss) {
-        return Verdict::Drop(Cause::Loss);
+        return FrameAction::Drop(DropCause::Loss);
     }
-    if rule.black_hole.is_some_and(|largest| seen.packet > largest) {
-        return Verdict::Drop(Cause::BlackHole);
+    if rule.black_hole.is_some_and(|largest| frame.packet > largest) {
+        return FrameAction::Drop(DropCause::BlackHole);
     }
-    if rule.reset && seen.is_tcp {
-        return Verdict::Reset;
+    if rule.reset && frame.is_tcp {
+        return FrameAction::Reset;
     }
     let unnoticed = happens(decision::UNNOTICED, rule.corrupt_unnoticed);
-    let flip =
-        (happens(decision::CORRUPT, rule.corrupt) || unnoticed).then(|| Flip { place: draw(decision::BIT), unnoticed });
+    let flip = (happens(decision::CORRUPT, rule.corrupt) || unnoticed)
+        .then(|| PayloadFlip { position: draw(decision::BIT), unnoticed });
     let reordered = happens(decision::REORDER, rule.reorder);
     let extra = if reordered { rule.reorder_by } else { Duration::ZERO };
     let after = match rule.jitter.is_zero() {
@@ -128,7 +128,7 @@ pub fn decide(rule: &Rule, seed: Seed, link: Link, seen: &Seen) -> Verdict {
         false => Duration::from_nanos(rule.shape.draw(nanos(rule.delay), nanos(rule.jitter), draw(decision::DELAY))),
     };
     let twice = happens(decision::DUPLICATE, rule.duplicate);
-    Verdict::Deliver(Delivery { after: after.saturating_add(extra), reordered, twice, flip })
+    FrameAction::Deliver(Delivery { after: after.saturating_add(extra), reordered, twice, flip })
 }
 
 /// Converts to nanoseconds, saturating.

@@ -1,9 +1,9 @@
 //! Rate limiting for a link. No I/O: the caller supplies the time in nanoseconds.
 
 /// The queue capacity of a slow link, in bytes.
-const QUEUE: u64 = 64 << 10;
+const QUEUE_BYTES: u64 = 64 << 10;
 /// The queue capacity of a faster link, in nanoseconds of transmission time.
-const PATIENCE: u64 = 100_000_000;
+const QUEUE_NANOS: u64 = 100_000_000;
 
 /// Models a link that transmits queued frames one at a time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -18,20 +18,20 @@ impl Shaper {
     pub(crate) fn admit(&mut self, now: u64, bytes: usize, rate: u64) -> Option<u64> {
         let rate = rate.max(1);
         let starts = self.free_at.max(now);
-        if starts - now > Self::longest_wait(rate) {
+        if starts - now > Self::max_wait(rate) {
             return None;
         }
-        self.free_at = starts.saturating_add(Self::takes(bytes as u64, rate));
+        self.free_at = starts.saturating_add(Self::transmission_time(bytes as u64, rate));
         Some(self.free_at)
     }
 
-    fn takes(bytes: u64, rate: u64) -> u64 {
+    fn transmission_time(bytes: u64, rate: u64) -> u64 {
         let nanos = u128::from(bytes) * 8_000_000_000 / u128::from(rate);
         u64::try_from(nanos).unwrap_or(u64::MAX)
     }
 
-    fn longest_wait(rate: u64) -> u64 {
-        Self::takes(QUEUE, rate).max(PATIENCE)
+    fn max_wait(rate: u64) -> u64 {
+        Self::transmission_time(QUEUE_BYTES, rate).max(QUEUE_NANOS)
     }
 }
 
@@ -59,7 +59,9 @@ mod tests {
                 let now = i * 10_000;
                 match link.admit(now, 1500, rate) {
                     Some(at) => {
-                        assert!(at >= last && at - now <= Shaper::longest_wait(rate) + Shaper::takes(1500, rate));
+                        assert!(
+                            at >= last && at - now <= Shaper::max_wait(rate) + Shaper::transmission_time(1500, rate)
+                        );
                         last = at;
                         left += 1500;
                     }
@@ -74,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rate_of_nothing_passes_next_to_nothing() {
+    fn zero_rate_does_not_divide_by_zero() {
         let mut link = Shaper::default();
         assert!(link.admit(0, 65_000, 0).is_some());
         assert_eq!(Shaper { free_at: u64::MAX }.admit(0, 1, 0), None);

@@ -111,17 +111,17 @@ fn empty_header() -> libc::mmsghdr {
 }
 
 /// Buffers for the frames of one read.
-pub(crate) struct Batch {
+pub(crate) struct ReceiveBatch {
     buffers: Vec<Box<[u8]>>,
     headers: Vec<libc::mmsghdr>,
     iovecs: Vec<libc::iovec>,
 }
 
-impl Batch {
+impl ReceiveBatch {
     /// Allocates buffers for `size` frames of maximum length.
-    pub(crate) fn new(size: usize) -> Batch {
+    pub(crate) fn new(size: usize) -> ReceiveBatch {
         let no_buffer = libc::iovec { iov_base: std::ptr::null_mut(), iov_len: 0 };
-        Batch {
+        ReceiveBatch {
             buffers: (0..size).map(|_| vec![0; FRAME_LIMIT].into_boxed_slice()).collect(),
             headers: vec![empty_header(); size],
             iovecs: vec![no_buffer; size],
@@ -170,15 +170,15 @@ impl Batch {
 }
 
 /// Headers for the frames of one write.
-pub(crate) struct Sender {
+pub(crate) struct BatchSender {
     headers: Vec<libc::mmsghdr>,
     iovecs: Vec<libc::iovec>,
 }
 
-impl Sender {
+impl BatchSender {
     /// Writes up to `size` frames at once.
-    pub(crate) fn new(size: usize) -> Sender {
-        Sender { headers: Vec::with_capacity(size), iovecs: Vec::with_capacity(size) }
+    pub(crate) fn new(size: usize) -> BatchSender {
+        BatchSender { headers: Vec::with_capacity(size), iovecs: Vec::with_capacity(size) }
     }
 
     /// Writes frames in order, and returns how many the kernel accepted.

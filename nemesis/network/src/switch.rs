@@ -8,11 +8,11 @@ use std::thread::JoinHandle;
 use duress_core::seed::Seed;
 use nix::sys::eventfd::{EfdFlags, EventFd};
 
-use crate::capture::Writer;
+use crate::capture::CaptureWriter;
 use crate::forward::{Forwarder, Wakeups};
-use crate::frame::Stations;
-use crate::links::{Links, Shared};
-use crate::options::Options;
+use crate::frame::MacTable;
+use crate::links::{FabricLinks, Shared};
+use crate::options::FabricOptions;
 use crate::socket::PacketSocket;
 
 /// One port: the switch's end of a veth pair.
@@ -65,10 +65,10 @@ pub enum FabricError {
 #[derive(Debug)]
 #[must_use = "the switch stops when this is dropped"]
 pub struct Fabric {
-    links: Links,
+    links: FabricLinks,
     stop: Arc<EventFd>,
     thread: Option<JoinHandle<()>>,
-    capture: Option<Writer>,
+    capture: Option<CaptureWriter>,
 }
 
 impl Fabric {
@@ -79,16 +79,16 @@ impl Fabric {
     /// If the ports are not distinct, an interface cannot be opened (it is missing, or CAP_NET_RAW or AF_PACKET is
     /// unavailable), or a thread or the capture cannot be started.
     pub fn start(ports: Vec<PortSpec>, seed: Seed) -> Result<Fabric, FabricError> {
-        Fabric::start_with(ports, seed, &Options::default())
+        Fabric::start_with(ports, seed, &FabricOptions::default())
     }
 
     /// [`start`](Self::start), with options.
     ///
     /// # Errors
     /// As `start`.
-    pub fn start_with(ports: Vec<PortSpec>, seed: Seed, options: &Options) -> Result<Fabric, FabricError> {
+    pub fn start_with(ports: Vec<PortSpec>, seed: Seed, options: &FabricOptions) -> Result<Fabric, FabricError> {
         check(&ports)?;
-        let stations = Stations::new(ports.iter().map(|port| port.mac))
+        let mac_table = MacTable::new(ports.iter().map(|port| port.mac))
             .map_err(|mac| FabricError::Ports(format!("two have the Ethernet address {mac:02x?}")))?;
         let sockets = ports
             .iter()
@@ -109,20 +109,20 @@ impl Fabric {
         let names: Vec<String> = ports.into_iter().map(|port| port.name).collect();
         let capture = options.capture.as_ref().map(|path| {
             let failed = |source| FabricError::Capture { path: path.clone(), source };
-            Writer::start(path, &names).map_err(failed)
+            CaptureWriter::start(path, &names).map_err(failed)
         });
         let (capture, tap) = capture.transpose()?.unzip();
         let shared = Arc::new(Shared::new(names, tap));
-        let forwarder = Forwarder::new(seed, Arc::clone(&shared), sockets, stations, wakeups, options);
+        let forwarder = Forwarder::new(seed, Arc::clone(&shared), sockets, mac_table, wakeups, options);
         let thread = std::thread::Builder::new()
             .name("fabric".to_owned())
             .spawn(move || forwarder.run())
             .map_err(|source| FabricError::Thread { step: "start the thread", source })?;
-        Ok(Fabric { links: Links::new(shared), stop, thread: Some(thread), capture })
+        Ok(Fabric { links: FabricLinks::new(shared), stop, thread: Some(thread), capture })
     }
 
     /// A handle on the links.
-    pub fn links(&self) -> Links {
+    pub fn links(&self) -> FabricLinks {
         self.links.clone()
     }
 
@@ -133,10 +133,10 @@ impl Fabric {
 
     /// Ends the forwarding thread and waits for it. Frames still held back are lost.
     pub fn stop(mut self) {
-        self.end();
+        self.shut_down();
     }
 
-    fn end(&mut self) {
+    fn shut_down(&mut self) {
         let Some(thread) = self.thread.take() else { return };
         if let Err(error) = self.stop.write(1) {
             // A single write to an eventfd cannot fail. If it did, joining would hang.
@@ -154,7 +154,7 @@ impl Fabric {
 
 impl Drop for Fabric {
     fn drop(&mut self) {
-        self.end();
+        self.shut_down();
     }
 }
 

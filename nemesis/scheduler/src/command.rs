@@ -3,51 +3,51 @@
 use std::collections::BTreeSet;
 
 use duress_core::history::{Evidence, FaultEvent, Stage};
-use duress_fault::{Host, Resolved, View};
+use duress_fault::{ClusterView, Host, ResolvedFault};
 
 /// A command for the driver. Nodes are identified by their index in the run configuration.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Order {
-    /// Set a timer, and [report](crate::Conductor::wake) its expiry.
+pub enum FaultCommand {
+    /// Set a timer, and [report](crate::FaultScheduler::wake) its expiry.
     Wait {
         /// The expiry time on the driver's clock.
         at: u64,
         /// The value to pass back.
-        wake: Wake,
+        timer: FaultTimer,
     },
-    /// Observe the cluster and [report](crate::Conductor::choose) its state.
-    Look {
+    /// Observe the cluster and [report](crate::FaultScheduler::choose) its state.
+    Observe {
         /// The fault that is to be injected.
         number: u64,
     },
-    /// Check the targets' state, inject the fault and [confirm](crate::Conductor::applied), or
-    /// [refuse](crate::Conductor::refused).
-    Apply {
+    /// Check the targets' state, inject the fault and [confirm](crate::FaultScheduler::applied), or
+    /// [refuse](crate::FaultScheduler::refused).
+    Inject {
         /// The fault's number.
         number: u64,
         /// The effect and its targets.
-        resolved: Resolved,
+        resolved: ResolvedFault,
     },
-    /// Measure a fault's effect and [report](crate::Conductor::measured) the result.
+    /// Measure a fault's effect and [report](crate::FaultScheduler::measured) the result.
     Measure {
         /// The fault's number.
         number: u64,
         /// Whether to verify the injection or the heal.
         stage: Stage,
     },
-    /// Heal a fault and [confirm](crate::Conductor::undone).
-    Undo {
+    /// Heal a fault and [confirm](crate::FaultScheduler::healed).
+    Heal {
         /// The fault's number.
         number: u64,
     },
-    /// Repeat a recurring fault on a node and [confirm](crate::Conductor::struck).
-    Strike {
+    /// Repeat a recurring fault on a node and [confirm](crate::FaultScheduler::repeated).
+    Repeat {
         /// The fault's number.
         number: u64,
         /// The node.
         node: usize,
     },
-    /// Restart a node that was fenced or has exited, and [report](crate::Conductor::runs) when it is ready.
+    /// Restart a node that was fenced or has exited, and [report](crate::FaultScheduler::restarted) when it is ready.
     Start {
         /// The node.
         node: usize,
@@ -57,7 +57,7 @@ pub enum Order {
     /// Record evidence in the history.
     Evidence(Evidence),
     /// A fault was abandoned. The preceding commands have recorded that.
-    GaveUp {
+    Abandoned {
         /// The fault's kind.
         kind: &'static str,
     },
@@ -65,60 +65,60 @@ pub enum Order {
 
 /// A timer of the fault scheduler. Stale timers are ignored, so they need no cancellation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Wake {
+pub enum FaultTimer {
     /// A fault is due to be injected.
-    Comes {
+    Inject {
         /// The fault's number.
         number: u64,
     },
     /// A fault is due to be healed.
-    Ends {
+    Heal {
         /// The fault's number.
         number: u64,
     },
     /// A recurring fault is due to repeat on a node.
-    Strikes {
+    Repeat {
         /// The fault's number.
         number: u64,
         /// The node.
         node: usize,
     },
     /// Fenced and exited nodes are due to be restarted.
-    Operator,
+    Repair,
 }
 
 /// A snapshot of the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Sight {
+pub struct ClusterSnapshot {
     /// The nodes, in order.
-    pub nodes: Vec<NodeSight>,
+    pub nodes: Vec<NodeSnapshot>,
     /// The index of the client host that holds a lock.
     pub holder: Option<usize>,
 }
 
 /// A snapshot of a node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct NodeSight {
+pub struct NodeSnapshot {
     /// Whether the node has a process, running or paused.
-    pub runs: bool,
+    pub is_up: bool,
     /// The node's term, if it claims to lead.
-    pub leads: Option<u64>,
+    pub leader_term: Option<u64>,
 }
 
-impl Sight {
+impl ClusterSnapshot {
     /// Builds the view for resolving a fault. `down` holds the hosts that faults keep down.
-    pub(crate) fn view(&self, nodes: &[Host], clients: &[Host], mut down: BTreeSet<Host>) -> View {
+    pub(crate) fn view(&self, nodes: &[Host], clients: &[Host], mut down: BTreeSet<Host>) -> ClusterView {
         let mut primaries: Vec<(u64, &Host)> = Vec::new();
         for (node, name) in self.nodes.iter().zip(nodes) {
-            primaries.extend(node.leads.map(|term| (term, name)));
+            primaries.extend(node.leader_term.map(|term| (term, name)));
             // A node that stopped for another reason has no process to target either.
-            if !node.runs {
+            if !node.is_up {
                 down.insert(name.clone());
             }
         }
         // The leader with the highest term is the most credible.
         primaries.sort_by_key(|(term, _)| std::cmp::Reverse(*term));
-        View {
+        ClusterView {
             nodes: nodes.to_vec(),
             clients: clients.to_vec(),
             primaries: primaries.into_iter().map(|(_, name)| name.clone()).collect(),

@@ -1,14 +1,14 @@
 //! The fault scheduler, shared by the simulator and real runs. It decides when each fault is injected, healed or
 //! abandoned, which hosts it affects, and what the history records.
 //!
-//! A [`Conductor`] receives events (a timer expired, a node changed role or was fenced, a fault was injected, measured
-//! or healed) and returns [`Order`]s. A driver executes them and makes no decisions, so simulated and real runs differ
+//! A [`FaultScheduler`] receives events (a timer expired, a node changed role or was fenced, a fault was injected, measured
+//! or healed) and returns [`FaultCommand`]s. A driver executes them and makes no decisions, so simulated and real runs differ
 //! only in the mechanics of a fault.
 //!
 //! The scheduler is sans-IO and deterministic. Times are nanoseconds on the driver's clock, and waiting is a command
-//! whose [`Wake`] the driver passes back on expiry. Commands must be executed in order, each with its follow-up
+//! whose [`FaultTimer`] the driver passes back on expiry. Commands must be executed in order, each with its follow-up
 //! commands before the next. If that takes time, as probes do, the driver must not interleave anything except a heal
-//! that is [due](Conductor::next_heal).
+//! that is [due](FaultScheduler::next_heal).
 //!
 //! The states of a fault:
 //!
@@ -29,20 +29,20 @@ mod quorum;
 mod run_config;
 mod scheduler;
 
-pub use command::{NodeSight, Order, Sight, Wake};
-pub use measurement::Found;
-pub use quorum::HeldBack;
-pub use run_config::Course;
-pub use scheduler::{Conductor, Departure, Fencing, InForce, Standing};
+pub use command::{ClusterSnapshot, FaultCommand, FaultTimer, NodeSnapshot};
+pub use measurement::FaultFindings;
+pub use quorum::QuorumSplit;
+pub use run_config::RunConfig;
+pub use scheduler::{ActiveFault, FaultActivity, FaultScheduler, FenceDecision, OutageCause};
 
 use std::time::Duration;
 
 /// Unscheduled faults are numbered above this value.
 pub const UNSCHEDULED: u64 = 1 << 32;
 /// The minimum time that a fault waits for its target, such as a primary or a lock holder.
-pub const PATIENCE: Duration = Duration::from_secs(3);
+pub const MIN_TARGET_WAIT: Duration = Duration::from_secs(3);
 /// The retry interval of a fault that has no target.
-pub const AGAIN: Duration = Duration::from_millis(5);
+pub const RETRY_INTERVAL: Duration = Duration::from_millis(5);
 /// The delay before a fenced or exited node is restarted. If faults are active, the restart instead follows the last
 /// heal.
-pub const OPERATOR: Duration = Duration::from_secs(1);
+pub const REPAIR_DELAY: Duration = Duration::from_secs(1);

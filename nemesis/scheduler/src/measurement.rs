@@ -6,37 +6,37 @@ use smol_str::{SmolStr, format_smolstr};
 
 /// The measurements of one stage of a fault.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Found {
+pub struct FaultFindings {
     /// The observations that contradict the expected state.
-    pub wrong: Vec<String>,
+    pub problems: Vec<String>,
     /// The observations that confirm the expected state.
-    pub seen: Vec<String>,
+    pub confirmed: Vec<String>,
     /// The metrics for the history.
-    pub figures: BTreeMap<SmolStr, f64>,
+    pub metrics: BTreeMap<SmolStr, f64>,
 }
 
-impl Found {
+impl FaultFindings {
     /// Records an observation and whether it matches the expected state.
-    pub fn claim(&mut self, (words, holds): (String, bool)) {
-        if holds { &mut self.seen } else { &mut self.wrong }.push(words);
+    pub fn record(&mut self, (description, matches): (String, bool)) {
+        if matches { &mut self.confirmed } else { &mut self.problems }.push(description);
     }
 
     /// Records a metric of a host.
-    pub fn figure(&mut self, name: &str, host: &str, value: f64) {
-        self.figures.insert(format_smolstr!("{name}_{host}"), value);
+    pub fn add_metric(&mut self, name: &str, host: &str, value: f64) {
+        self.metrics.insert(format_smolstr!("{name}_{host}"), value);
     }
 
     /// Whether there is no problem and at least one confirmation. Without any, the fault hit nothing.
-    pub fn holds(&self) -> bool {
-        self.wrong.is_empty() && !self.seen.is_empty()
+    pub fn is_verified(&self) -> bool {
+        self.problems.is_empty() && !self.confirmed.is_empty()
     }
 
     /// Describes the problems or, if there are none, the confirmations.
-    pub fn words(&self) -> String {
-        match (&self.wrong[..], &self.seen[..]) {
+    pub fn description(&self) -> String {
+        match (&self.problems[..], &self.confirmed[..]) {
             ([], []) => "the fault hit nothing".into(),
-            ([], seen) => seen.join(", "),
-            (wrong, _) => wrong.join(", "),
+            ([], confirmed) => confirmed.join(", "),
+            (problems, _) => problems.join(", "),
         }
     }
 }

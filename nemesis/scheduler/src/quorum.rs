@@ -3,22 +3,22 @@
 use std::collections::BTreeSet;
 
 use duress_core::seed::{Seed, shuffled};
-use duress_fault::{Effect, Host, HostHarm, LinkHarm, Resolved};
+use duress_fault::{Effect, Host, HostFault, LinkFault, ResolvedFault};
 
 /// A split of the nodes into a quorum that must serve and a rest that is kept unavailable.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct HeldBack {
+pub struct QuorumSplit {
     /// The nodes that are healed, in order.
     pub healed: Vec<Host>,
     /// The unavailable nodes, in order.
-    pub away: Vec<Host>,
+    pub unavailable: Vec<Host>,
     /// The fault that kills or isolates the unavailable nodes.
-    pub fault: Resolved,
+    pub fault: ResolvedFault,
 }
 
-impl HeldBack {
+impl QuorumSplit {
     /// Draws `first` nodes to heal, and whether the rest is killed or isolated. `None` if no node remains.
-    pub fn draw(nodes: &[Host], clients: &[Host], first: usize, seed: Seed) -> Option<HeldBack> {
+    pub fn draw(nodes: &[Host], clients: &[Host], first: usize, seed: Seed) -> Option<QuorumSplit> {
         if first >= nodes.len() {
             return None;
         }
@@ -27,24 +27,31 @@ impl HeldBack {
             let part: BTreeSet<usize> = part.iter().copied().collect();
             part.into_iter().map(|at| nodes[at].clone()).collect::<Vec<Host>>()
         };
-        let (healed, away) = (names(&order[..first]), names(&order[first..]));
-        let who = format!("{}, while {} must serve", away.join(" "), healed.join(" "));
+        let (healed, unavailable) = (names(&order[..first]), names(&order[first..]));
+        let summary = format!("{}, while {} must serve", unavailable.join(" "), healed.join(" "));
         let fault = if seed.decide(&[2]).chance(0.5) {
-            let (what, hosts) = (format!("crash: {who}"), away.clone());
-            Resolved { kind: "crash", effect: Effect::Hosts(HostHarm::Kill), what, hosts, links: BTreeSet::new() }
+            let (description, hosts) = (format!("crash: {summary}"), unavailable.clone());
+            ResolvedFault {
+                kind: "crash",
+                effect: Effect::Hosts(HostFault::Kill),
+                description,
+                hosts,
+                links: BTreeSet::new(),
+            }
         } else {
-            let pairs = healed.iter().chain(clients).flat_map(|a| away.iter().map(move |b| (a.clone(), b.clone())));
+            let pairs =
+                healed.iter().chain(clients).flat_map(|a| unavailable.iter().map(move |b| (a.clone(), b.clone())));
             let links: BTreeSet<(Host, Host)> = pairs.flat_map(|(a, b)| [(a.clone(), b.clone()), (b, a)]).collect();
             let hosts: BTreeSet<Host> = links.iter().map(|(from, _)| from.clone()).collect();
-            let what = format!("partition: cut off from everybody: {who}");
-            Resolved {
+            let description = format!("partition: cut off from everybody: {summary}");
+            ResolvedFault {
                 kind: "partition",
-                effect: Effect::Links(LinkHarm::Cut),
-                what,
+                effect: Effect::Links(LinkFault::Cut),
+                description,
                 hosts: hosts.into_iter().collect(),
                 links,
             }
         };
-        Some(HeldBack { healed, away, fault })
+        Some(QuorumSplit { healed, unavailable, fault })
     }
 }

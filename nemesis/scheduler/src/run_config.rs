@@ -4,29 +4,29 @@ use std::time::Duration;
 
 use duress_core::history::Host;
 use duress_core::seed::Seed;
-use duress_fault::Timed;
+use duress_fault::TimedFault;
 use smol_str::SmolStr;
 
 /// The settings that every driver needs. Driver-specific ones belong in the driver's own plan.
 #[derive(Clone, Debug)]
-pub struct Course {
+pub struct RunConfig {
     /// The scenario's name.
     pub scenario: SmolStr,
     /// The members of the target.
     pub nodes: Vec<Host>,
     /// The number of nodes, from the start of the list, that serve clients; at least 1.
-    pub asked: usize,
+    pub serving_nodes: usize,
     /// The client hosts, at least one.
     pub clients: Vec<Host>,
     /// The number of concurrent client processes.
     pub concurrency: usize,
     /// How long the main phase lasts.
     pub time: Duration,
-    /// The main phase goes on for [`time`](Course::time) if the clients finish earlier than this. At a low rate
+    /// The main phase goes on for [`time`](RunConfig::time) if the clients finish earlier than this. At a low rate
     /// their last operation can precede a scheduled fault. Invariant: `min_time <= time`.
     pub min_time: Duration,
     /// The faults, in order of injection.
-    pub schedule: Vec<Timed>,
+    pub schedule: Vec<TimedFault>,
     /// Determines all random choices.
     pub seed: Seed,
     /// How long the healed target may take to answer again.
@@ -35,7 +35,7 @@ pub struct Course {
     /// [`recovery`](Self::recovery) while the others are down or isolated. `None` heals everything at once.
     pub heal_first: Option<usize>,
     /// How long to wait for a client host to complete an operation.
-    pub patience: Duration,
+    pub operation_timeout: Duration,
     /// The name of the operation that probes whether a node serves.
     pub probe: &'static str,
     /// Whether the resource that locks protect checks tokens.
@@ -44,13 +44,13 @@ pub struct Course {
     pub max_operations: u64,
 }
 
-impl Default for Course {
+impl Default for RunConfig {
     /// An empty run without hosts.
-    fn default() -> Course {
-        Course {
+    fn default() -> RunConfig {
+        RunConfig {
             scenario: SmolStr::default(),
             nodes: Vec::new(),
-            asked: 0,
+            serving_nodes: 0,
             clients: Vec::new(),
             concurrency: 0,
             time: Duration::ZERO,
@@ -59,7 +59,7 @@ impl Default for Course {
             seed: Seed(0),
             recovery: Duration::from_secs(15),
             heal_first: None,
-            patience: Duration::from_secs(30),
+            operation_timeout: Duration::from_secs(30),
             probe: "write",
             fencing: true,
             max_operations: u64::MAX,

@@ -7,60 +7,64 @@ use std::time::Duration;
 
 use duress_core::history::{Evidence, FaultEvent, Stage};
 use duress_core::seed::Seed;
-use duress_fault::{Effect, Fault, Host, HostHarm, Leeway, Lookout, Resolved, Timed, Turn, Unresolvable};
+use duress_fault::{
+    Effect, Fault, FaultTransition, Host, HostFault, Leeway, ResolvedFault, TimedFault, TriggerWatcher, Unresolvable,
+};
 use smol_str::SmolStr;
 
-use crate::{AGAIN, Course, Found, HeldBack, Order, PATIENCE, Sight, Wake};
+use crate::{
+    ClusterSnapshot, FaultCommand, FaultFindings, FaultTimer, MIN_TARGET_WAIT, QuorumSplit, RETRY_INTERVAL, RunConfig,
+};
 use unscheduled::Unscheduled;
-pub use unscheduled::{Departure, Fencing};
+pub use unscheduled::{FenceDecision, OutageCause};
 
 /// Schedules the faults of one run; see [the crate documentation](crate). An event takes time linear in the number of
 /// faults, and negligible time if no trigger is pending.
 #[derive(Debug)]
-pub struct Conductor {
+pub struct FaultScheduler {
     nodes: Vec<Host>,
     clients: Vec<Host>,
-    planned: Vec<Planned>,
+    planned: Vec<ScheduledFault>,
     seed: Seed,
     heal_first: Option<usize>,
-    lookout: Lookout,
-    in_force: Vec<InForce>,
-    held: Option<(u64, HeldBack)>,
+    triggers: TriggerWatcher,
+    active_faults: Vec<ActiveFault>,
+    held: Option<(u64, QuorumSplit)>,
     main: bool,
     unscheduled: Unscheduled,
 }
 
 /// A fault of the schedule.
 #[derive(Debug)]
-struct Planned {
-    timed: Timed,
-    fate: Fate,
+struct ScheduledFault {
+    timed: TimedFault,
+    state: ScheduleState,
     /// The reason why the last attempt found no target.
-    in_vain: Option<Unresolvable>,
+    last_error: Option<Unresolvable>,
 }
 
 /// The progress of a scheduled fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Fate {
+enum ScheduleState {
     /// The trigger has not fired, or the main phase has not begun.
-    Waits,
+    Waiting,
     /// Due at `at`, and abandoned if there is still no target at `until`.
-    Comes { at: u64, until: u64 },
+    Due { at: u64, until: u64 },
     /// The fault was injected.
     Applied,
     /// The fault was abandoned.
-    GivenUp,
+    Abandoned,
 }
 
 /// A fault that is active, or being injected or healed.
 #[derive(Clone, Debug)]
-pub struct InForce {
+pub struct ActiveFault {
     /// The fault's number.
     pub number: u64,
     /// The effect and its targets.
-    pub resolved: Resolved,
+    pub resolved: ResolvedFault,
     /// The time of the heal; 0 until then.
-    pub undone_at: u64,
+    pub healed_at: u64,
     step: Step,
     /// The duration; `None` if the fault stays until it is explicitly healed.
     lasts: Option<u64>,
@@ -69,7 +73,7 @@ pub struct InForce {
     /// The problems found before injection.
     before: Vec<String>,
     /// Whether to heal the fault as soon as it is verified.
-    unwanted: bool,
+    heal_requested: bool,
     /// The nodes that must start before the heal is verified.
     awaiting: Vec<usize>,
 }
@@ -79,38 +83,39 @@ enum Step {
     Applying,
     /// Injected and being verified.
     Applied,
-    Standing,
-    Undoing,
+    Active,
+    Healing,
     /// Healed and waiting for nodes to start.
-    Undone,
+    Healed,
     /// Healed and being verified.
     Measuring,
 }
 
-impl InForce {
+impl ActiveFault {
     /// When the fault is due to be healed: its duration after it was applied, however long verification takes.
     pub fn due(&self) -> Option<u64> {
         self.due
     }
 
     /// Whether the fault has been injected and not yet healed.
-    pub fn is_standing(&self) -> bool {
-        (Step::Applied..=Step::Undoing).contains(&self.step)
+    pub fn is_active(&self) -> bool {
+        (Step::Applied..=Step::Healing).contains(&self.step)
     }
 
     /// Whether the fault keeps this host killed, paused or in a crash loop.
     fn holds_down(&self, host: &str) -> bool {
-        let Effect::Hosts(harm) = self.resolved.effect else { return false };
-        let down = harm.takes_down() || matches!(harm, HostHarm::Stop | HostHarm::Suspend | HostHarm::CrashLoop { .. });
-        down && self.step < Step::Undone && self.resolved.hosts.iter().any(|hit| hit == host)
+        let Effect::Hosts(effect) = self.resolved.effect else { return false };
+        let down =
+            effect.takes_down() || matches!(effect, HostFault::Stop | HostFault::Suspend | HostFault::CrashLoop { .. });
+        down && self.step < Step::Healed && self.resolved.hosts.iter().any(|hit| hit == host)
     }
 
-    fn event(&self, stage: Stage) -> Order {
-        Order::Fault(FaultEvent {
+    fn event(&self, stage: Stage) -> FaultCommand {
+        FaultCommand::Fault(FaultEvent {
             fault: self.number,
             stage,
             kind: SmolStr::new_static(self.resolved.kind),
-            what: self.resolved.what.clone(),
+            what: self.resolved.description.clone(),
             hosts: self.resolved.hosts.clone(),
             links: self.resolved.links.iter().cloned().collect(),
         })
@@ -119,248 +124,272 @@ impl InForce {
 
 /// A summary of the active faults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Standing {
+pub enum FaultActivity {
     /// Faults are active, or being injected or healed.
     Faults,
     /// Only the fault that holds nodes outside the quorum is active.
-    Rest,
+    HoldOnly,
     /// No fault is active.
-    Nothing,
+    Idle,
 }
 
-impl Default for Conductor {
+impl Default for FaultScheduler {
     /// A scheduler with an empty schedule.
-    fn default() -> Conductor {
-        Conductor::new(&Course::default())
+    fn default() -> FaultScheduler {
+        FaultScheduler::new(&RunConfig::default())
     }
 }
 
-impl Conductor {
+impl FaultScheduler {
     /// Creates a scheduler for one run.
-    pub fn new(course: &Course) -> Conductor {
-        let Course { nodes, clients, schedule, seed, heal_first, .. } = course;
-        Conductor {
-            lookout: Lookout::over(schedule),
+    pub fn new(config: &RunConfig) -> FaultScheduler {
+        let RunConfig { nodes, clients, schedule, seed, heal_first, .. } = config;
+        FaultScheduler {
+            triggers: TriggerWatcher::for_faults(schedule),
             planned: schedule
                 .iter()
-                .map(|timed| Planned { timed: timed.clone(), fate: Fate::Waits, in_vain: None })
+                .map(|timed| ScheduledFault { timed: timed.clone(), state: ScheduleState::Waiting, last_error: None })
                 .collect(),
             unscheduled: Unscheduled::new(nodes.len()),
             nodes: nodes.clone(),
             clients: clients.clone(),
             seed: *seed,
             heal_first: *heal_first,
-            in_force: Vec::new(),
+            active_faults: Vec::new(),
             held: None,
             main: false,
         }
     }
 
     /// The main phase begins: the schedule's times are counted from now.
-    pub fn begin(&mut self, now: u64) -> Vec<Order> {
+    pub fn begin(&mut self, now: u64) -> Vec<FaultCommand> {
         self.main = true;
-        self.lookout.begin();
-        let untriggered = (0..self.planned.len()).filter(|place| self.planned[*place].timed.when.is_none());
-        untriggered.collect::<Vec<_>>().into_iter().flat_map(|place| self.comes(place, now)).collect()
+        self.triggers.begin();
+        let untriggered = (0..self.planned.len()).filter(|index| self.planned[*index].timed.when.is_none());
+        untriggered.collect::<Vec<_>>().into_iter().flat_map(|index| self.schedule_injection(index, now)).collect()
     }
 
     /// Reports a node's role.
-    pub fn role(&mut self, node: usize, role: &str, leads: bool, term: u64, now: u64) -> Vec<Order> {
-        self.sees(now, |lookout, nodes| lookout.role(&nodes[node], role, leads, term))
+    pub fn role(&mut self, node: usize, role: &str, leads: bool, term: u64, now: u64) -> Vec<FaultCommand> {
+        self.fire_triggers(now, |triggers, nodes| triggers.role(&nodes[node], role, leads, term))
     }
 
     /// A node has no process any more.
-    pub fn down(&mut self, node: usize, now: u64) -> Vec<Order> {
-        self.sees(now, |lookout, nodes| lookout.down(&nodes[node]))
+    pub fn down(&mut self, node: usize, now: u64) -> Vec<FaultCommand> {
+        self.fire_triggers(now, |triggers, nodes| triggers.down(&nodes[node]))
     }
 
     /// An operation has ended.
-    pub fn operation(&mut self, now: u64) -> Vec<Order> {
-        self.sees(now, |lookout, _| lookout.operation())
+    pub fn operation(&mut self, now: u64) -> Vec<FaultCommand> {
+        self.fire_triggers(now, |triggers, _| triggers.operation())
     }
 
-    fn sees(&mut self, now: u64, what: impl FnOnce(&mut Lookout, &[Host]) -> Vec<u64>) -> Vec<Order> {
-        if self.lookout.is_idle() {
+    fn fire_triggers(
+        &mut self,
+        now: u64,
+        event: impl FnOnce(&mut TriggerWatcher, &[Host]) -> Vec<u64>,
+    ) -> Vec<FaultCommand> {
+        if self.triggers.is_idle() {
             return Vec::new();
         }
-        let fired = what(&mut self.lookout, &self.nodes);
-        let places: Vec<usize> = fired.into_iter().filter_map(|number| self.place(number)).collect();
-        places.into_iter().flat_map(|place| self.comes(place, now)).collect()
+        let fired = event(&mut self.triggers, &self.nodes);
+        let indices: Vec<usize> = fired.into_iter().filter_map(|number| self.index(number)).collect();
+        indices.into_iter().flat_map(|index| self.schedule_injection(index, now)).collect()
     }
 
-    fn turns(&mut self, number: u64, turn: Turn, now: u64) -> Vec<Order> {
-        self.sees(now, |lookout, _| lookout.fault(number, turn))
+    fn on_transition(&mut self, number: u64, transition: FaultTransition, now: u64) -> Vec<FaultCommand> {
+        self.fire_triggers(now, |triggers, _| triggers.fault(number, transition))
     }
 
-    fn place(&self, number: u64) -> Option<usize> {
+    fn index(&self, number: u64) -> Option<usize> {
         self.planned.iter().position(|planned| planned.timed.number == number)
     }
 
     /// Schedules a fault for its delay after `since`, or as soon afterwards as it has a target.
-    fn comes(&mut self, place: usize, since: u64) -> Option<Order> {
-        let Planned { timed, fate, .. } = &mut self.planned[place];
-        if *fate != Fate::Waits {
+    fn schedule_injection(&mut self, index: usize, since: u64) -> Option<FaultCommand> {
+        let ScheduledFault { timed, state, .. } = &mut self.planned[index];
+        if *state != ScheduleState::Waiting {
             return None;
         }
         let at = since.saturating_add(nanos(timed.at));
-        *fate = Fate::Comes { at, until: at.saturating_add(nanos(timed.lasts.max(PATIENCE))) };
+        *state = ScheduleState::Due { at, until: at.saturating_add(nanos(timed.lasts.max(MIN_TARGET_WAIT))) };
         // After the main phase, only record that the trigger fired.
-        self.main.then_some(Order::Wait { at, wake: Wake::Comes { number: timed.number } })
+        self.main.then_some(FaultCommand::Wait { at, timer: FaultTimer::Inject { number: timed.number } })
     }
 
     /// Handles an expired timer.
-    pub fn wake(&mut self, wake: Wake) -> Vec<Order> {
+    pub fn wake(&mut self, wake: FaultTimer) -> Vec<FaultCommand> {
         match wake {
-            Wake::Comes { number } if self.coming(number).is_some() => vec![Order::Look { number }],
-            Wake::Comes { .. } => Vec::new(),
-            Wake::Ends { number } => self.heal(number),
-            Wake::Strikes { number, node } => match self.strikes(number) {
-                Some(_) => vec![Order::Strike { number, node }],
+            FaultTimer::Inject { number } if self.pending(number).is_some() => vec![FaultCommand::Observe { number }],
+            FaultTimer::Inject { .. } => Vec::new(),
+            FaultTimer::Heal { number } => self.heal(number),
+            FaultTimer::Repeat { number, node } => match self.repeat_interval(number) {
+                Some(_) => vec![FaultCommand::Repeat { number, node }],
                 None => Vec::new(),
             },
-            Wake::Operator => self.operator(),
+            FaultTimer::Repair => self.repair(),
         }
     }
 
     /// The index of a pending fault and the time at which it is abandoned.
-    fn coming(&self, number: u64) -> Option<(usize, u64)> {
-        let place = self.place(number)?;
-        match self.planned[place].fate {
-            Fate::Comes { until, .. } if self.main => Some((place, until)),
+    fn pending(&self, number: u64) -> Option<(usize, u64)> {
+        let index = self.index(number)?;
+        match self.planned[index].state {
+            ScheduleState::Due { until, .. } if self.main => Some((index, until)),
             _ => None,
         }
     }
 
     /// Resolves a due fault against a snapshot of the cluster.
-    pub fn choose(&mut self, number: u64, sight: &Sight, now: u64) -> Vec<Order> {
-        let Some((place, until)) = self.coming(number) else { return Vec::new() };
+    pub fn choose(&mut self, number: u64, snapshot: &ClusterSnapshot, now: u64) -> Vec<FaultCommand> {
+        let Some((index, until)) = self.pending(number) else { return Vec::new() };
         let hosts = self.nodes.iter().chain(&self.clients);
-        let held = hosts.filter(|host| self.in_force.iter().any(|one| one.holds_down(host)));
+        let held = hosts.filter(|host| self.active_faults.iter().any(|active| active.holds_down(host)));
         let down: BTreeSet<Host> = held.cloned().collect();
-        let view = sight.view(&self.nodes, &self.clients, down);
-        let timed = &self.planned[place].timed;
+        let view = snapshot.view(&self.nodes, &self.clients, down);
+        let timed = &self.planned[index].timed;
         let resolve = |fault: &Fault| fault.resolve(&view, self.seed.derive("nemesis"), number);
         let resolved = match resolve(&timed.fault) {
-            Err(Unresolvable::NoPrimary) if timed.leeway == Leeway::TimeAndAim && now >= until => {
-                resolve(&timed.fault.at_anybody())
+            Err(Unresolvable::NoPrimary) if timed.leeway == Leeway::TimeAndTarget && now >= until => {
+                resolve(&timed.fault.on_any_node())
             }
             resolved => resolved,
         };
-        let waits_for_heal = timed.leeway != Leeway::None && resolved == Err(Unresolvable::NobodyLeft);
+        let waits_for_heal = timed.leeway != Leeway::None && resolved == Err(Unresolvable::AllDown);
         match resolved {
             Ok(resolved) => {
                 let lasts = Some(nanos(timed.lasts));
-                self.planned[place].fate = Fate::Applied;
+                self.planned[index].state = ScheduleState::Applied;
                 vec![self.apply(number, resolved, lasts)]
             }
             // A primary or a lock holder may appear shortly.
-            Err(why) if waits_for_heal || (why.may_pass() && now < until) => {
-                self.planned[place].in_vain = Some(why);
-                vec![Order::Wait { at: now.saturating_add(nanos(AGAIN)), wake: Wake::Comes { number } }]
+            Err(why) if waits_for_heal || (why.is_transient() && now < until) => {
+                self.planned[index].last_error = Some(why);
+                vec![FaultCommand::Wait {
+                    at: now.saturating_add(nanos(RETRY_INTERVAL)),
+                    timer: FaultTimer::Inject { number },
+                }]
             }
-            Err(why) => self.give_up(place, &why.to_string(), now),
+            Err(why) => self.abandon(index, &why.to_string(), now),
         }
     }
 
-    fn apply(&mut self, number: u64, resolved: Resolved, lasts: Option<u64>) -> Order {
-        self.in_force.push(InForce {
+    fn apply(&mut self, number: u64, resolved: ResolvedFault, lasts: Option<u64>) -> FaultCommand {
+        self.active_faults.push(ActiveFault {
             number,
             resolved: resolved.clone(),
-            undone_at: 0,
+            healed_at: 0,
             step: Step::Applying,
             lasts,
             due: None,
             before: Vec::new(),
-            unwanted: false,
+            heal_requested: false,
             awaiting: Vec::new(),
         });
-        Order::Apply { number, resolved }
+        FaultCommand::Inject { number, resolved }
     }
 
     /// Abandons a fault that can't be injected, and records it as unverified.
-    fn give_up(&mut self, place: usize, why: &str, now: u64) -> Vec<Order> {
-        let Planned { timed, fate, .. } = &mut self.planned[place];
-        *fate = Fate::GivenUp;
+    fn abandon(&mut self, index: usize, why: &str, now: u64) -> Vec<FaultCommand> {
+        let ScheduledFault { timed, state, .. } = &mut self.planned[index];
+        *state = ScheduleState::Abandoned;
         let (fault, kind) = (timed.number, timed.fault.kind().name());
-        let what = format!("{kind}: not injected: {why}");
-        let mut orders = Vec::new();
-        for (stage, turn) in [(Stage::Start, Turn::Starts), (Stage::End, Turn::Ends)] {
-            orders.extend(self.turns(fault, turn, now));
-            let (what, hosts, links) = (what.clone(), Vec::new(), Vec::new());
-            orders.push(Order::Fault(FaultEvent { fault, stage, kind: kind.into(), what, hosts, links }));
+        let description = format!("{kind}: not injected: {why}");
+        let mut commands = Vec::new();
+        for (stage, transition) in [(Stage::Start, FaultTransition::Starts), (Stage::End, FaultTransition::Ends)] {
+            commands.extend(self.on_transition(fault, transition, now));
+            let (description, hosts, links) = (description.clone(), Vec::new(), Vec::new());
+            commands.push(FaultCommand::Fault(FaultEvent {
+                fault,
+                stage,
+                kind: kind.into(),
+                what: description,
+                hosts,
+                links,
+            }));
         }
         let measured = Default::default();
-        orders.push(Order::Evidence(Evidence { fault, stage: Stage::Start, proven: false, what, measured }));
-        orders.push(Order::GaveUp { kind });
-        orders
+        commands.push(FaultCommand::Evidence(Evidence {
+            fault,
+            stage: Stage::Start,
+            proven: false,
+            what: description,
+            measured,
+        }));
+        commands.push(FaultCommand::Abandoned { kind });
+        commands
     }
 
     /// Records a fault whose time the main phase never reached. It gets evidence but no fault events: nothing
     /// happened at any time, and fault events are part of a simulated run's trace hash.
-    fn never_due(&mut self, place: usize) -> [Order; 2] {
-        let Planned { timed, fate, .. } = &mut self.planned[place];
-        *fate = Fate::GivenUp;
+    fn never_due(&mut self, index: usize) -> [FaultCommand; 2] {
+        let ScheduledFault { timed, state, .. } = &mut self.planned[index];
+        *state = ScheduleState::Abandoned;
         let (fault, kind) = (timed.number, timed.fault.kind().name());
-        let what = format!("{kind}: not injected: it was due at {:?}, but the main phase ended earlier", timed.at);
-        let evidence = Evidence { fault, stage: Stage::Start, proven: false, what, measured: Default::default() };
-        [Order::Evidence(evidence), Order::GaveUp { kind }]
+        let description =
+            format!("{kind}: not injected: it was due at {:?}, but the main phase ended earlier", timed.at);
+        let evidence =
+            Evidence { fault, stage: Stage::Start, proven: false, what: description, measured: Default::default() };
+        [FaultCommand::Evidence(evidence), FaultCommand::Abandoned { kind }]
     }
 
     /// Reports that the driver can't inject a fault and has changed nothing.
-    pub fn refused(&mut self, number: u64, why: &str, now: u64) -> Vec<Order> {
-        self.in_force.retain(|one| one.number != number || one.step != Step::Applying);
-        match self.place(number) {
-            Some(place) => self.give_up(place, why, now),
+    pub fn refused(&mut self, number: u64, why: &str, now: u64) -> Vec<FaultCommand> {
+        self.active_faults.retain(|active| active.number != number || active.step != Step::Applying);
+        match self.index(number) {
+            Some(index) => self.abandon(index, why, now),
             None => Vec::new(),
         }
     }
 
     /// Reports an injection. `before` lists the problems that its targets already had.
-    pub fn applied(&mut self, number: u64, before: Vec<String>, now: u64) -> Vec<Order> {
-        let Some(one) = self.at(number, Step::Applying) else { return Vec::new() };
-        one.before = before;
-        one.step = Step::Applied;
-        one.due = one.lasts.map(|lasts| now.saturating_add(lasts));
-        let event = one.event(Stage::Start);
-        let mut orders = self.turns(number, Turn::Starts, now);
-        orders.extend([event, Order::Measure { number, stage: Stage::Start }]);
-        orders
+    pub fn applied(&mut self, number: u64, before: Vec<String>, now: u64) -> Vec<FaultCommand> {
+        let Some(active) = self.at(number, Step::Applying) else { return Vec::new() };
+        active.before = before;
+        active.step = Step::Applied;
+        active.due = active.lasts.map(|lasts| now.saturating_add(lasts));
+        let event = active.event(Stage::Start);
+        let mut commands = self.on_transition(number, FaultTransition::Starts, now);
+        commands.extend([event, FaultCommand::Measure { number, stage: Stage::Start }]);
+        commands
     }
 
     /// Reports the measurement of a fault.
-    pub fn measured(&mut self, number: u64, stage: Stage, found: Found, now: u64) -> Vec<Order> {
-        let (step, words) = (if stage == Stage::Start { Step::Applied } else { Step::Measuring }, found.words());
-        let Some(one) = self.at(number, step) else { return Vec::new() };
-        let (proven, what) = match (stage, &one.before[..]) {
-            (Stage::End, _) => (found.holds(), words),
-            (Stage::Start, []) => (found.holds(), format!("before: as it should be; {words}")),
-            (Stage::Start, before) => (false, format!("before: {}; {words}", before.join(", "))),
+    pub fn measured(&mut self, number: u64, stage: Stage, findings: FaultFindings, now: u64) -> Vec<FaultCommand> {
+        let (step, summary) =
+            (if stage == Stage::Start { Step::Applied } else { Step::Measuring }, findings.description());
+        let Some(active) = self.at(number, step) else { return Vec::new() };
+        let (verified, description) = match (stage, &active.before[..]) {
+            (Stage::End, _) => (findings.is_verified(), summary),
+            (Stage::Start, []) => (findings.is_verified(), format!("before: as it should be; {summary}")),
+            (Stage::Start, before) => (false, format!("before: {}; {summary}", before.join(", "))),
         };
-        let evidence = Evidence { fault: number, stage, proven, what, measured: found.figures };
-        let mut orders = vec![Order::Evidence(evidence)];
+        let evidence =
+            Evidence { fault: number, stage, proven: verified, what: description, measured: findings.metrics };
+        let mut commands = vec![FaultCommand::Evidence(evidence)];
         if stage == Stage::Start {
-            one.step = Step::Standing;
-            let wait = |due: u64| Order::Wait { at: due.max(now), wake: Wake::Ends { number } };
-            let (unwanted, wait) = (one.unwanted, one.due.map(wait));
-            if unwanted { orders.extend(self.heal(number)) } else { orders.extend(wait) }
+            active.step = Step::Active;
+            let wait = |due: u64| FaultCommand::Wait { at: due.max(now), timer: FaultTimer::Heal { number } };
+            let (heal_requested, wait) = (active.heal_requested, active.due.map(wait));
+            if heal_requested { commands.extend(self.heal(number)) } else { commands.extend(wait) }
         } else {
-            self.in_force.retain(|one| one.number != number);
+            self.active_faults.retain(|active| active.number != number);
             // Restart the nodes that were fenced or have exited.
-            orders.extend(self.operator());
+            commands.extend(self.repair());
         }
-        orders
+        commands
     }
 
     /// The due time and number of the next verified fault to heal. A driver with slow probes interrupts them at that
     /// time and calls [`heal`](Self::heal).
     pub fn next_heal(&self) -> Option<(u64, u64)> {
-        let verified = self.in_force.iter().filter(|one| one.step == Step::Standing);
-        verified.filter_map(|one| Some((one.due?, one.number))).min()
+        let verified = self.active_faults.iter().filter(|active| active.step == Step::Active);
+        verified.filter_map(|active| Some((active.due?, active.number))).min()
     }
 
     /// The fault with this number, if it is at this step.
-    fn at(&mut self, number: u64, step: Step) -> Option<&mut InForce> {
-        self.in_force.iter_mut().find(|one| one.number == number && one.step == step)
+    fn at(&mut self, number: u64, step: Step) -> Option<&mut ActiveFault> {
+        self.active_faults.iter_mut().find(|active| active.number == number && active.step == step)
     }
 
     /// The number of the next fault that is [added](Self::add).
@@ -369,135 +398,143 @@ impl Conductor {
     }
 
     /// Adds a fault that is injected now and healed after `lasts`.
-    pub fn add(&mut self, number: u64, fault: Fault, lasts: Duration, now: u64) -> Vec<Order> {
-        let timed = Timed::new(number, Duration::ZERO, lasts, fault);
-        let fate = Fate::Comes { at: now, until: now.saturating_add(nanos(PATIENCE)) };
-        self.planned.push(Planned { timed, fate, in_vain: None });
-        vec![Order::Look { number }]
+    pub fn add(&mut self, number: u64, fault: Fault, lasts: Duration, now: u64) -> Vec<FaultCommand> {
+        let timed = TimedFault::new(number, Duration::ZERO, lasts, fault);
+        let state = ScheduleState::Due { at: now, until: now.saturating_add(nanos(MIN_TARGET_WAIT)) };
+        self.planned.push(ScheduledFault { timed, state, last_error: None });
+        vec![FaultCommand::Observe { number }]
     }
 
     /// Heals a fault. A fault that is still being injected is measured first, because it could not be verified
     /// otherwise.
-    pub fn heal(&mut self, number: u64) -> Vec<Order> {
-        let Some(one) = self.in_force.iter_mut().find(|one| one.number == number) else { return Vec::new() };
-        match one.step {
-            Step::Applying | Step::Applied => one.unwanted = true,
-            Step::Standing => {
-                one.step = Step::Undoing;
-                return vec![Order::Undo { number }];
+    pub fn heal(&mut self, number: u64) -> Vec<FaultCommand> {
+        let Some(active) = self.active_faults.iter_mut().find(|active| active.number == number) else {
+            return Vec::new();
+        };
+        match active.step {
+            Step::Applying | Step::Applied => active.heal_requested = true,
+            Step::Active => {
+                active.step = Step::Healing;
+                return vec![FaultCommand::Heal { number }];
             }
-            Step::Undoing | Step::Undone | Step::Measuring => {}
+            Step::Healing | Step::Healed | Step::Measuring => {}
         }
         Vec::new()
     }
 
     /// Reports a heal. It is verified once all nodes in `awaiting` have [started](Self::settled).
-    pub fn undone(&mut self, number: u64, awaiting: Vec<usize>, now: u64) -> Vec<Order> {
-        let Some(one) = self.at(number, Step::Undoing) else { return Vec::new() };
-        one.step = Step::Undone;
-        one.undone_at = now;
-        one.awaiting = awaiting;
-        let event = one.event(Stage::End);
-        let mut orders = self.turns(number, Turn::Ends, now);
-        orders.push(event);
-        orders.extend(self.all_back());
-        orders
+    pub fn healed(&mut self, number: u64, awaiting: Vec<usize>, now: u64) -> Vec<FaultCommand> {
+        let Some(active) = self.at(number, Step::Healing) else { return Vec::new() };
+        active.step = Step::Healed;
+        active.healed_at = now;
+        active.awaiting = awaiting;
+        let event = active.event(Stage::End);
+        let mut commands = self.on_transition(number, FaultTransition::Ends, now);
+        commands.push(event);
+        commands.extend(self.verify_ready_heals());
+        commands
     }
 
     /// Reports that a node has started or will not start for now, releasing the heals that wait for it.
-    pub fn settled(&mut self, node: usize) -> Vec<Order> {
-        self.in_force.iter_mut().for_each(|one| one.awaiting.retain(|awaited| *awaited != node));
-        self.all_back()
+    pub fn settled(&mut self, node: usize) -> Vec<FaultCommand> {
+        self.active_faults.iter_mut().for_each(|active| active.awaiting.retain(|awaited| *awaited != node));
+        self.verify_ready_heals()
     }
 
-    fn all_back(&mut self) -> Vec<Order> {
-        let mut orders = Vec::new();
-        for one in &mut self.in_force {
-            if one.step == Step::Undone && one.awaiting.is_empty() {
-                one.step = Step::Measuring;
-                orders.push(Order::Measure { number: one.number, stage: Stage::End });
+    fn verify_ready_heals(&mut self) -> Vec<FaultCommand> {
+        let mut commands = Vec::new();
+        for active in &mut self.active_faults {
+            if active.step == Step::Healed && active.awaiting.is_empty() {
+                active.step = Step::Measuring;
+                commands.push(FaultCommand::Measure { number: active.number, stage: Stage::End });
             }
         }
-        orders
+        commands
     }
 
     /// The interval of an active recurring fault.
-    fn strikes(&self, number: u64) -> Option<Duration> {
-        let one = self.in_force.iter().find(|one| one.number == number && one.step < Step::Undoing)?;
-        match one.resolved.effect {
-            Effect::Hosts(HostHarm::CrashLoop { every }) => Some(every),
+    fn repeat_interval(&self, number: u64) -> Option<Duration> {
+        let active = self.active_faults.iter().find(|active| active.number == number && active.step < Step::Healing)?;
+        match active.resolved.effect {
+            Effect::Hosts(HostFault::CrashLoop { every }) => Some(every),
             _ => None,
         }
     }
 
     /// Reports that a recurring fault has acted on a node.
-    pub fn struck(&mut self, number: u64, node: usize, now: u64) -> Vec<Order> {
-        let wait = |every| Order::Wait { at: now.saturating_add(nanos(every)), wake: Wake::Strikes { number, node } };
-        self.strikes(number).map(wait).into_iter().collect()
+    pub fn repeated(&mut self, number: u64, node: usize, now: u64) -> Vec<FaultCommand> {
+        let wait = |every| FaultCommand::Wait {
+            at: now.saturating_add(nanos(every)),
+            timer: FaultTimer::Repeat { number, node },
+        };
+        self.repeat_interval(number).map(wait).into_iter().collect()
     }
 
     /// Ends the main phase. Pending faults are recorded as not injected, except those that a plan could equally have
     /// left out. With `hold`, the nodes outside the quorum are made unavailable before anything is
     /// [healed](Self::heal_all), so that they are never reachable in between.
-    pub fn main_over(&mut self, hold: bool, now: u64) -> Vec<Order> {
+    pub fn end_main_phase(&mut self, hold: bool, now: u64) -> Vec<FaultCommand> {
         if !std::mem::take(&mut self.main) {
             return Vec::new();
         }
-        let mut orders = Vec::new();
-        for place in 0..self.planned.len() {
-            let Planned { timed, fate, in_vain } = &self.planned[place];
-            let why = match (fate, &timed.when, in_vain) {
-                (Fate::Waits, Some(trigger), _) => format!("it waited in vain for its trigger ({trigger})"),
-                (Fate::Comes { .. }, ..) if self.can_spare(&self.planned[place]) => continue,
-                (Fate::Comes { .. }, _, Some(why)) => why.to_string(),
-                (Fate::Comes { at, .. }, ..) if *at < now => {
+        let mut commands = Vec::new();
+        for index in 0..self.planned.len() {
+            let ScheduledFault { timed, state, last_error } = &self.planned[index];
+            let why = match (state, &timed.when, last_error) {
+                (ScheduleState::Waiting, Some(trigger), _) => format!("it waited in vain for its trigger ({trigger})"),
+                (ScheduleState::Due { .. }, ..) if self.is_optional(&self.planned[index]) => continue,
+                (ScheduleState::Due { .. }, _, Some(why)) => why.to_string(),
+                (ScheduleState::Due { at, .. }, ..) if *at < now => {
                     "the nemesis was busy until the main phase was over".into()
                 }
-                (Fate::Comes { .. }, Some(_), _) => "the main phase was over before its time came".into(),
-                (Fate::Comes { .. }, None, None) => {
-                    orders.extend(self.never_due(place));
+                (ScheduleState::Due { .. }, Some(_), _) => "the main phase was over before its time came".into(),
+                (ScheduleState::Due { .. }, None, None) => {
+                    commands.extend(self.never_due(index));
                     continue;
                 }
                 _ => continue,
             };
-            orders.extend(self.give_up(place, &why, now));
+            commands.extend(self.abandon(index, &why, now));
         }
-        self.lookout = Lookout::default();
+        self.triggers = TriggerWatcher::default();
         let first = self.heal_first.filter(|_| hold);
-        let held = first.and_then(|first| HeldBack::draw(&self.nodes, &self.clients, first, self.seed.derive("heal")));
+        let held =
+            first.and_then(|first| QuorumSplit::draw(&self.nodes, &self.clients, first, self.seed.derive("heal")));
         if let Some(held) = held {
             let number = self.unscheduled.next();
-            orders.push(self.apply(number, held.fault.clone(), None));
+            commands.push(self.apply(number, held.fault.clone(), None));
             self.held = Some((number, held));
         }
-        orders
+        commands
     }
 
     /// Whether the run covers everything requested even without this pending fault.
-    fn can_spare(&self, Planned { timed, in_vain, .. }: &Planned) -> bool {
-        let is_alike = |other: &Planned| other.fate == Fate::Applied && other.timed.fault.kind() == timed.fault.kind();
-        match (timed.leeway, in_vain) {
+    fn is_optional(&self, ScheduledFault { timed, last_error, .. }: &ScheduledFault) -> bool {
+        let is_alike = |other: &ScheduledFault| {
+            other.state == ScheduleState::Applied && other.timed.fault.kind() == timed.fault.kind()
+        };
+        match (timed.leeway, last_error) {
             (Leeway::None, _) | (Leeway::Time, Some(Unresolvable::NoPrimary | Unresolvable::NoHolder)) => false,
-            (Leeway::TimeAndAim, Some(Unresolvable::NoPrimary)) => true,
+            (Leeway::TimeAndTarget, Some(Unresolvable::NoPrimary)) => true,
             _ => self.planned.iter().any(is_alike),
         }
     }
 
     /// Heals all faults except the one that holds nodes outside the quorum.
-    pub fn heal_all(&mut self) -> Vec<Order> {
+    pub fn heal_all(&mut self) -> Vec<FaultCommand> {
         let numbers: Vec<u64> = self.planned.iter().map(|planned| planned.timed.number).collect();
         numbers.into_iter().flat_map(|number| self.heal(number)).collect()
     }
 
     /// Restarts the fenced or exited members of the quorum that must serve alone.
-    pub fn quorum(&self) -> Vec<Order> {
+    pub fn repair_quorum(&self) -> Vec<FaultCommand> {
         let healed = self.held.iter().flat_map(|(_, held)| &held.healed);
         let nodes = healed.filter_map(|name| self.nodes.iter().position(|node| node == name));
-        nodes.filter(|node| self.unscheduled.is_down(*node)).map(|node| Order::Start { node }).collect()
+        nodes.filter(|node| self.unscheduled.is_down(*node)).map(|node| FaultCommand::Start { node }).collect()
     }
 
     /// Heals the nodes outside the quorum.
-    pub fn end_hold(&mut self) -> Vec<Order> {
+    pub fn end_hold(&mut self) -> Vec<FaultCommand> {
         match self.held.take() {
             Some((number, _)) => self.heal(number),
             None => Vec::new(),
@@ -505,28 +542,28 @@ impl Conductor {
     }
 
     /// The quorum split, from the end of the main phase until [all nodes are healed](Self::end_hold).
-    pub fn held(&self) -> Option<&HeldBack> {
+    pub fn held(&self) -> Option<&QuorumSplit> {
         self.held.as_ref().map(|(_, held)| held)
     }
 
     /// Summarizes the active faults.
-    pub fn standing(&self) -> Standing {
+    pub fn activity(&self) -> FaultActivity {
         let held = self.held.as_ref().map(|(number, _)| *number);
-        match &self.in_force[..] {
-            [] => Standing::Nothing,
-            [one] if Some(one.number) == held && one.step == Step::Standing => Standing::Rest,
-            _ => Standing::Faults,
+        match &self.active_faults[..] {
+            [] => FaultActivity::Idle,
+            [active] if Some(active.number) == held && active.step == Step::Active => FaultActivity::HoldOnly,
+            _ => FaultActivity::Faults,
         }
     }
 
     /// The faults that are active, or being injected or healed, in order of injection.
-    pub fn in_force(&self) -> &[InForce] {
-        &self.in_force
+    pub fn active_faults(&self) -> &[ActiveFault] {
+        &self.active_faults
     }
 
     /// The active fault with this number.
-    pub fn fault(&self, number: u64) -> Option<&InForce> {
-        self.in_force.iter().find(|one| one.number == number)
+    pub fn fault(&self, number: u64) -> Option<&ActiveFault> {
+        self.active_faults.iter().find(|active| active.number == number)
     }
 }
 

@@ -34,7 +34,7 @@ pub trait Answer {
 
 /// A client's timeout and retry policy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Policy {
+pub struct RetryPolicy {
     /// The timeout for the whole call, including retries.
     pub timeout: Duration,
     /// The timeout after which a single attempt becomes indeterminate.
@@ -103,20 +103,20 @@ pub enum Outcome<A> {
 /// One call in progress.
 #[derive(Clone, Debug)]
 pub struct Call {
-    policy: Policy,
+    policy: RetryPolicy,
     nodes: u16,
     /// The destination of the next attempt.
     at: NodeId,
     started: Duration,
     attempts: u32,
     /// Some attempt may have taken effect.
-    tainted: bool,
+    indeterminate: bool,
 }
 
 impl Call {
     /// Starts a call at `now` on the client's monotonic clock. The first attempt goes to `first`, in `0..nodes`.
-    pub fn start<A>(policy: Policy, nodes: u16, first: NodeId, now: Duration) -> (Call, Action<A>) {
-        let mut call = Call { policy, nodes: nodes.max(1), at: first, started: now, attempts: 0, tainted: false };
+    pub fn start<A>(policy: RetryPolicy, nodes: u16, first: NodeId, now: Duration) -> (Call, Action<A>) {
+        let mut call = Call { policy, nodes: nodes.max(1), at: first, started: now, attempts: 0, indeterminate: false };
         let action = call.attempt(now, None);
         (call, action)
     }
@@ -135,30 +135,30 @@ impl Call {
     pub fn on<A: Answer>(&mut self, event: Event<A>, now: Duration) -> Action<A> {
         match event {
             Event::Paused => self.attempt(now, None),
-            Event::NotSent => self.again(None, now),
+            Event::NotSent => self.retry(None, now),
             Event::Lost => self.unknown(None, now),
             Event::Answered(answer) => match answer.disposition() {
                 Disposition::Ok => Action::Done(Outcome::Ok { answer, node: self.at }),
                 // An earlier attempt may have taken effect even though this one failed.
-                Disposition::Fail if self.tainted => Action::Done(Outcome::Unknown { answer: Some(answer) }),
+                Disposition::Fail if self.indeterminate => Action::Done(Outcome::Unknown { answer: Some(answer) }),
                 Disposition::Fail => Action::Done(Outcome::Failed { answer: Some(answer) }),
                 Disposition::Redirect(to) if to.0 < self.nodes && to != self.at => {
                     self.at = to;
                     self.attempt(now, Some(answer))
                 }
-                Disposition::Redirect(_) | Disposition::Retry => self.again(Some(answer), now),
+                Disposition::Redirect(_) | Disposition::Retry => self.retry(Some(answer), now),
                 Disposition::Unknown => self.unknown(Some(answer), now),
             },
         }
     }
 
     fn unknown<A>(&mut self, answer: Option<A>, now: Duration) -> Action<A> {
-        self.tainted = true;
-        if self.policy.exactly_once { self.again(answer, now) } else { self.give_up(answer) }
+        self.indeterminate = true;
+        if self.policy.exactly_once { self.retry(answer, now) } else { self.give_up(answer) }
     }
 
-    fn again<A>(&mut self, answer: Option<A>, now: Duration) -> Action<A> {
-        if self.exhausted(now + self.policy.backoff) {
+    fn retry<A>(&mut self, answer: Option<A>, now: Duration) -> Action<A> {
+        if self.is_exhausted(now + self.policy.backoff) {
             return self.give_up(answer);
         }
         if self.policy.roam {
@@ -168,20 +168,20 @@ impl Call {
     }
 
     fn attempt<A>(&mut self, now: Duration, answer: Option<A>) -> Action<A> {
-        if self.exhausted(now) {
+        if self.is_exhausted(now) {
             return self.give_up(answer);
         }
         self.attempts += 1;
-        let left = (self.started + self.policy.timeout).saturating_sub(now);
-        Action::Send { to: self.at, within: left.min(self.policy.attempt_timeout) }
+        let remaining = (self.started + self.policy.timeout).saturating_sub(now);
+        Action::Send { to: self.at, within: remaining.min(self.policy.attempt_timeout) }
     }
 
-    fn exhausted(&self, at: Duration) -> bool {
+    fn is_exhausted(&self, at: Duration) -> bool {
         self.attempts >= self.policy.max_attempts || at >= self.started + self.policy.timeout
     }
 
     fn give_up<A>(&self, answer: Option<A>) -> Action<A> {
-        Action::Done(if self.tainted { Outcome::Unknown { answer } } else { Outcome::Failed { answer } })
+        Action::Done(if self.indeterminate { Outcome::Unknown { answer } } else { Outcome::Failed { answer } })
     }
 }
 
@@ -191,15 +191,15 @@ mod tests {
     use proptest::prelude::*;
 
     #[derive(Clone, Debug, PartialEq, Eq)]
-    struct Said(Disposition);
-    impl Answer for Said {
+    struct TestResponse(Disposition);
+    impl Answer for TestResponse {
         fn disposition(&self) -> Disposition {
             self.0
         }
     }
 
-    fn policy() -> Policy {
-        Policy {
+    fn policy() -> RetryPolicy {
+        RetryPolicy {
             timeout: Duration::from_secs(1),
             attempt_timeout: Duration::from_millis(400),
             max_attempts: 6,
@@ -211,33 +211,33 @@ mod tests {
 
     #[test]
     fn a_redirect_is_followed_at_once() {
-        let (mut call, first) = Call::start::<Said>(policy(), 3, NodeId(2), Duration::ZERO);
+        let (mut call, first) = Call::start::<TestResponse>(policy(), 3, NodeId(2), Duration::ZERO);
         assert_eq!(first, Action::Send { to: NodeId(2), within: Duration::from_millis(400) });
-        let next = call.on(Event::Answered(Said(Disposition::Redirect(NodeId(0)))), Duration::from_millis(700));
+        let next = call.on(Event::Answered(TestResponse(Disposition::Redirect(NodeId(0)))), Duration::from_millis(700));
         assert_eq!(next, Action::Send { to: NodeId(0), within: Duration::from_millis(300) });
     }
 
     #[test]
     fn lost_then_refused_is_unknown() {
         let (mut call, _) =
-            Call::start::<Said>(Policy { exactly_once: true, ..policy() }, 3, NodeId(0), Duration::ZERO);
-        assert!(matches!(call.on(Event::<Said>::Lost, Duration::from_millis(1)), Action::Pause(_)));
+            Call::start::<TestResponse>(RetryPolicy { exactly_once: true, ..policy() }, 3, NodeId(0), Duration::ZERO);
+        assert!(matches!(call.on(Event::<TestResponse>::Lost, Duration::from_millis(1)), Action::Pause(_)));
         assert!(matches!(
-            call.on(Event::<Said>::Paused, Duration::from_millis(11)),
+            call.on(Event::<TestResponse>::Paused, Duration::from_millis(11)),
             Action::Send { to: NodeId(1), .. }
         ));
-        let end = call.on(Event::Answered(Said(Disposition::Fail)), Duration::from_millis(12));
-        assert_eq!(end, Action::Done(Outcome::Unknown { answer: Some(Said(Disposition::Fail)) }));
+        let end = call.on(Event::Answered(TestResponse(Disposition::Fail)), Duration::from_millis(12));
+        assert_eq!(end, Action::Done(Outcome::Unknown { answer: Some(TestResponse(Disposition::Fail)) }));
     }
 
-    fn dispositions() -> impl Strategy<Value = Event<Said>> {
+    fn dispositions() -> impl Strategy<Value = Event<TestResponse>> {
         prop_oneof![
             Just(Event::NotSent),
             Just(Event::Lost),
-            Just(Event::Answered(Said(Disposition::Retry))),
-            Just(Event::Answered(Said(Disposition::Unknown))),
-            Just(Event::Answered(Said(Disposition::Fail))),
-            (0u16..4).prop_map(|n| Event::Answered(Said(Disposition::Redirect(NodeId(n))))),
+            Just(Event::Answered(TestResponse(Disposition::Retry))),
+            Just(Event::Answered(TestResponse(Disposition::Unknown))),
+            Just(Event::Answered(TestResponse(Disposition::Fail))),
+            (0u16..4).prop_map(|n| Event::Answered(TestResponse(Disposition::Redirect(NodeId(n))))),
         ]
     }
 
@@ -248,9 +248,9 @@ mod tests {
             exactly_once: bool,
             roam: bool,
         ) {
-            let policy = Policy { exactly_once, roam, ..policy() };
+            let policy = RetryPolicy { exactly_once, roam, ..policy() };
             let mut now = Duration::ZERO;
-            let (mut call, mut action) = Call::start::<Said>(policy, 3, NodeId(1), now);
+            let (mut call, mut action) = Call::start::<TestResponse>(policy, 3, NodeId(1), now);
             let mut unknown = false;
             for (event, millis) in script {
                 match action {
@@ -260,7 +260,7 @@ mod tests {
                     Action::Send { to, within } => {
                         prop_assert!(to.0 < 3);
                         now += Duration::from_millis(millis).min(within);
-                        unknown |= matches!(event, Event::Lost | Event::Answered(Said(Disposition::Unknown)));
+                        unknown |= matches!(event, Event::Lost | Event::Answered(TestResponse(Disposition::Unknown)));
                         action = call.on(event, now);
                     }
                 }

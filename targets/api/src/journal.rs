@@ -110,14 +110,14 @@ impl<M: Machine> Journal<M> {
 
 /// A [`Journal`] that compacts the log automatically, for machines whose whole state fits in a few records.
 #[derive(Clone, Debug)]
-pub struct ShortJournal<M: Machine> {
+pub struct CompactingJournal<M: Machine> {
     journal: Journal<M>,
     /// The number of records in the log.
     records: usize,
 }
 
 // Derived impls would lack the bounds on the machine's associated types.
-impl<M: Machine> PartialEq for ShortJournal<M>
+impl<M: Machine> PartialEq for CompactingJournal<M>
 where
     Effect<M>: PartialEq,
 {
@@ -126,9 +126,9 @@ where
     }
 }
 
-impl<M: Machine> Eq for ShortJournal<M> where Effect<M>: Eq {}
+impl<M: Machine> Eq for CompactingJournal<M> where Effect<M>: Eq {}
 
-impl<M: Machine> Hash for ShortJournal<M>
+impl<M: Machine> Hash for CompactingJournal<M>
 where
     Effect<M>: Hash,
 {
@@ -138,15 +138,15 @@ where
     }
 }
 
-impl<M: Machine> Default for ShortJournal<M> {
+impl<M: Machine> Default for CompactingJournal<M> {
     fn default() -> Self {
-        ShortJournal { journal: Journal::default(), records: 0 }
+        CompactingJournal { journal: Journal::default(), records: 0 }
     }
 }
 
-impl<M: Machine> ShortJournal<M> {
+impl<M: Machine> CompactingJournal<M> {
     /// The log length that triggers compaction.
-    const LONGEST: usize = 4_096;
+    const MAX_RECORDS: usize = 4_096;
 
     /// Sets the number of records recovered at startup.
     pub fn recovered(&mut self, records: usize) {
@@ -154,18 +154,29 @@ impl<M: Machine> ShortJournal<M> {
     }
 
     /// Appends a record or, if the log is full, replaces the log with `state()`, which must already reflect the record.
-    pub fn note(&mut self, record: M::Record, state: impl FnOnce() -> Vec<M::Record>, effects: &mut Effects<M>) {
+    pub fn append_or_compact(
+        &mut self,
+        record: M::Record,
+        state: impl FnOnce() -> Vec<M::Record>,
+        effects: &mut Effects<M>,
+    ) {
         self.records += 1;
-        if self.records < ShortJournal::<M>::LONGEST {
+        if self.records < CompactingJournal::<M>::MAX_RECORDS {
             return self.journal.append(record, effects);
         }
         let state = state();
         self.records = state.len();
         self.journal.rewrite(state, effects);
     }
+
+    /// The released name of [`Self::append_or_compact`].
+    #[doc(hidden)]
+    pub fn note(&mut self, record: M::Record, state: impl FnOnce() -> Vec<M::Record>, effects: &mut Effects<M>) {
+        self.append_or_compact(record, state, effects)
+    }
 }
 
-impl<M: Machine> Deref for ShortJournal<M> {
+impl<M: Machine> Deref for CompactingJournal<M> {
     type Target = Journal<M>;
 
     fn deref(&self) -> &Journal<M> {
@@ -173,7 +184,7 @@ impl<M: Machine> Deref for ShortJournal<M> {
     }
 }
 
-impl<M: Machine> DerefMut for ShortJournal<M> {
+impl<M: Machine> DerefMut for CompactingJournal<M> {
     fn deref_mut(&mut self) -> &mut Journal<M> {
         &mut self.journal
     }

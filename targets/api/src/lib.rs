@@ -6,10 +6,10 @@
 //!
 //! - [`Machine`] is the contract: it consumes [`Input`]s and emits [`Effect`]s.
 //! - [`Journal`] defers effects until the writes that they depend on are durable.
-//! - [`Network`] connects machines in tests.
+//! - [`TestNetwork`] connects machines in tests.
 //! - [`wal`] is the log format. All drivers share it, and so use the same recovery code.
 //! - [`Protocol`] makes a machine a target by mapping history operations to requests.
-//! - [`Explored`] holds optional hints for the model checker.
+//! - [`ModelHints`] holds optional hints for the model checker.
 //! - [`Tampering`] injects Byzantine messages and adversarial delivery order.
 //! - [`client`] implements client redirects, timeouts and retries as a pure state machine.
 
@@ -27,10 +27,10 @@ mod test_network;
 pub mod wal;
 
 pub use ids::{NodeId, RequestId};
-pub use journal::{Journal, ShortJournal};
-pub use machine::{Effect, Effects, Input, Machine, Reading};
-pub use model_hints::{Explored, Pace};
-pub use protocol::{Asker, Ended, ModelCheckable, Protocol, Reply};
+pub use journal::{CompactingJournal, Journal};
+pub use machine::{ClockReading, Effect, Effects, Input, Machine};
+pub use model_hints::{ModelHints, TimerDelay};
+pub use protocol::{CallCompletion, ModelCheckable, Protocol, Reply, RequestOrigin};
 pub use status::{Observation, Role, RoleName, Status};
 pub use tamper::{CloneFn, Tamper, Tampering};
-pub use test_network::Network;
+pub use test_network::TestNetwork;

@@ -11,7 +11,7 @@ use crate::{NodeId, Observation, RequestId, Role, Status, wal};
 
 /// The node's two clocks at the time of an input. Either may be skewed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct Reading {
+pub struct ClockReading {
     /// Wall clock: time since the Unix epoch. May jump either way.
     pub wall: Duration,
     /// Monotonic clock: time since an arbitrary origin. Never decreases within an incarnation, and is not comparable
@@ -45,12 +45,12 @@ pub trait Machine: Send + Sized + 'static {
     fn new(config: &Self::Config, me: NodeId) -> Self;
 
     /// Handles one input. Must not panic on any message, request or recovered log that decodes.
-    fn step(&mut self, input: Input<Self>, now: Reading, effects: &mut Effects<Self>);
+    fn step(&mut self, input: Input<Self>, now: ClockReading, effects: &mut Effects<Self>);
 
     /// The node's current status. Defaults to [`Role::Replica`].
-    fn status(&self, now: Reading) -> Status {
+    fn status(&self, now: ClockReading) -> Status {
         let _ = now;
-        Status::of(Role::Replica)
+        Status::from_role(Role::Replica)
     }
 
     /// Whether this node could forge `message` if it were Byzantine. Return false if that requires another node's
@@ -71,7 +71,7 @@ pub trait Machine: Send + Sized + 'static {
     ///
     /// # Errors
     /// If the log has corruption that a crash cannot explain.
-    fn read_log(config: &Self::Config, bytes: &[u8]) -> Result<wal::Recovered<Self::Record>, wal::Damage> {
+    fn read_log(config: &Self::Config, bytes: &[u8]) -> Result<wal::Recovered<Self::Record>, wal::LogCorruption> {
         let _ = config;
         wal::recover(bytes)
     }

@@ -13,11 +13,11 @@ use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
 use crate::client::{Answer, Disposition, Outcome};
-use crate::{Explored, Machine, NodeId};
+use crate::{Machine, ModelHints, NodeId};
 
 /// The client and sequence number of a request. Retries carry the same pair, so a service can deduplicate them.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct Asker {
+pub struct RequestOrigin {
     /// The client. Each has at most one request in progress.
     pub client: u64,
     /// Strictly increasing from one request of a client to its next.
@@ -25,7 +25,7 @@ pub struct Asker {
 }
 
 // Traces print messages with `Debug`, so the output keeps the type's released name.
-impl Debug for Asker {
+impl Debug for RequestOrigin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Asker").field("client", &self.client).field("sequence", &self.sequence).finish()
     }
@@ -40,14 +40,14 @@ pub trait Protocol: Machine<Config: Serialize + DeserializeOwned, Response: Answ
     fn config(options: &Opts, seed: u64) -> Self::Config;
 
     /// Converts an operation to a request, or returns `None` if the operation is unsupported.
-    fn request(who: Asker, op: &Op) -> Option<Self::Request>;
+    fn request(origin: RequestOrigin, op: &Op) -> Option<Self::Request>;
 
     /// Interprets the response to `op`. Return [`Reply::wrong`] if the response does not match the operation.
     fn reply(op: &Op, response: &Self::Response) -> Reply;
 
     /// Hints for the model checker.
-    fn explored() -> Explored<Self> {
-        Explored::default()
+    fn explored() -> ModelHints<Self> {
+        ModelHints::default()
     }
 }
 
@@ -110,7 +110,7 @@ impl Answer for Reply {
 
 /// The completion of a call, as recorded in a history.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Ended {
+pub struct CallCompletion {
     /// `ok`, `fail` or `info`.
     pub outcome: duress_core::history::Outcome,
     /// The operation's result.
@@ -123,28 +123,28 @@ pub struct Ended {
     pub term: Option<u64>,
 }
 
-impl From<Outcome<Reply>> for Ended {
-    fn from(outcome: Outcome<Reply>) -> Ended {
+impl From<Outcome<Reply>> for CallCompletion {
+    fn from(outcome: Outcome<Reply>) -> CallCompletion {
         use duress_core::history::Outcome::{Fail, Info, Ok};
-        let (outcome, reply, silence) = match outcome {
+        let (outcome, reply, default_error) = match outcome {
             Outcome::Ok { answer, .. } => (Ok, Some(answer), ""),
             Outcome::Failed { answer } => (Fail, answer, "unreachable"),
             Outcome::Unknown { answer } => (Info, answer, "timeout"),
         };
         let Some(Reply { result, error, node, term, .. }) = reply else {
-            return Ended {
+            return CallCompletion {
                 outcome,
                 result: Value::Nil,
-                error: Some(SmolStr::new_static(silence)),
+                error: Some(SmolStr::new_static(default_error)),
                 node: None,
                 term: None,
             };
         };
         match outcome {
-            Ok => Ended { outcome, result, error: None, node, term },
+            Ok => CallCompletion { outcome, result, error: None, node, term },
             _ => {
-                let error = error.or(Some(SmolStr::new_static(silence)));
-                Ended { outcome, result: Value::Nil, error, node, term }
+                let error = error.or(Some(SmolStr::new_static(default_error)));
+                CallCompletion { outcome, result: Value::Nil, error, node, term }
             }
         }
     }

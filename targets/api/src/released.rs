@@ -12,7 +12,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::client::Answer;
-use crate::{Asker, Effects, Explored, Input, NodeId, Reading, Reply, Role, Status, wal};
+use crate::{ClockReading, Effects, Input, ModelHints, NodeId, Reply, RequestOrigin, Role, Status, wal};
 
 /// [`crate::Machine`] with the bounds that model checking needs.
 pub trait Machine: Clone + Eq + Hash + Debug + Send + Sized + 'static {
@@ -33,12 +33,12 @@ pub trait Machine: Clone + Eq + Hash + Debug + Send + Sized + 'static {
     fn new(config: &Self::Config, me: NodeId) -> Self;
 
     /// See [`crate::Machine::step`].
-    fn step(&mut self, input: Input<Self>, now: Reading, effects: &mut Effects<Self>);
+    fn step(&mut self, input: Input<Self>, now: ClockReading, effects: &mut Effects<Self>);
 
     /// See [`crate::Machine::status`].
-    fn status(&self, now: Reading) -> Status {
+    fn status(&self, now: ClockReading) -> Status {
         let _ = now;
-        Status::of(Role::Replica)
+        Status::from_role(Role::Replica)
     }
 
     /// See [`crate::Machine::could_say`].
@@ -54,7 +54,7 @@ pub trait Machine: Clone + Eq + Hash + Debug + Send + Sized + 'static {
     }
 
     /// See [`crate::Machine::read_log`].
-    fn read_log(config: &Self::Config, bytes: &[u8]) -> Result<wal::Recovered<Self::Record>, wal::Damage> {
+    fn read_log(config: &Self::Config, bytes: &[u8]) -> Result<wal::Recovered<Self::Record>, wal::LogCorruption> {
         let _ = config;
         wal::recover(bytes)
     }
@@ -73,11 +73,11 @@ impl<M: Machine> crate::Machine for M {
         <M as Machine>::new(config, me)
     }
 
-    fn step(&mut self, input: Input<Self>, now: Reading, effects: &mut Effects<Self>) {
+    fn step(&mut self, input: Input<Self>, now: ClockReading, effects: &mut Effects<Self>) {
         <M as Machine>::step(self, input, now, effects)
     }
 
-    fn status(&self, now: Reading) -> Status {
+    fn status(&self, now: ClockReading) -> Status {
         <M as Machine>::status(self, now)
     }
 
@@ -89,7 +89,7 @@ impl<M: Machine> crate::Machine for M {
         <M as Machine>::decides(message)
     }
 
-    fn read_log(config: &Self::Config, bytes: &[u8]) -> Result<wal::Recovered<Self::Record>, wal::Damage> {
+    fn read_log(config: &Self::Config, bytes: &[u8]) -> Result<wal::Recovered<Self::Record>, wal::LogCorruption> {
         <M as Machine>::read_log(config, bytes)
     }
 }
@@ -103,14 +103,14 @@ pub trait Protocol: Machine<Config: Serialize + DeserializeOwned, Response: Answ
     fn config(options: &Opts, seed: u64) -> Self::Config;
 
     /// See [`crate::Protocol::request`].
-    fn request(who: Asker, op: &Op) -> Option<Self::Request>;
+    fn request(who: RequestOrigin, op: &Op) -> Option<Self::Request>;
 
     /// See [`crate::Protocol::reply`].
     fn reply(op: &Op, response: &Self::Response) -> Reply;
 
     /// See [`crate::Protocol::explored`].
-    fn explored() -> Explored<Self> {
-        Explored::default()
+    fn explored() -> ModelHints<Self> {
+        ModelHints::default()
     }
 }
 
@@ -124,7 +124,7 @@ impl<P: Protocol> crate::Protocol for P {
         <P as Protocol>::config(options, seed)
     }
 
-    fn request(who: Asker, op: &Op) -> Option<Self::Request> {
+    fn request(who: RequestOrigin, op: &Op) -> Option<Self::Request> {
         <P as Protocol>::request(who, op)
     }
 
@@ -132,7 +132,7 @@ impl<P: Protocol> crate::Protocol for P {
         <P as Protocol>::reply(op, response)
     }
 
-    fn explored() -> Explored<Self> {
+    fn explored() -> ModelHints<Self> {
         <P as Protocol>::explored()
     }
 }

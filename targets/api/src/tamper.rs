@@ -10,12 +10,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::client::{Answer, Disposition};
 use crate::wal::Encode;
-use crate::{Effect, Effects, Input, Machine, NodeId, Reading};
+use crate::{ClockReading, Effect, Effects, Input, Machine, NodeId};
 
 /// The number of sent messages retained for replay.
-const REMEMBERED: usize = 32;
+const MAX_RETAINED_MESSAGES: usize = 32;
 /// The number of mutations tried in search of one that is still a valid message.
-const TRIES: u64 = 16;
+const MAX_MUTATION_ATTEMPTS: u64 = 16;
 
 /// `Some(M::clone)` if the machine is `Clone`. The `adversary` fault tries each message on a copy of its receiver.
 pub type CloneFn<M> = Option<fn(&M) -> M>;
@@ -34,9 +34,9 @@ pub struct Tamper {
 pub struct Tampering {
     tamper: Tamper,
     seed: Seed,
-    said: VecDeque<Vec<u8>>,
+    sent: VecDeque<Vec<u8>>,
     /// The time of the last delivery, on the node's monotonic clock.
-    shown: Duration,
+    last_delivery: Duration,
     /// The number of forged messages, including suppressed ones.
     pub forged: u64,
     /// The number of delayed messages.
@@ -49,8 +49,8 @@ impl Default for Tampering {
         Tampering {
             tamper: Tamper::default(),
             seed: Seed(0),
-            said: VecDeque::new(),
-            shown: Duration::ZERO,
+            sent: VecDeque::new(),
+            last_delivery: Duration::ZERO,
             forged: 0,
             stalled: 0,
         }
@@ -70,14 +70,14 @@ impl Tampering {
     }
 
     /// Whether any fault is active.
-    pub fn is_on(&self) -> bool {
+    pub fn is_active(&self) -> bool {
         self.tamper != Tamper::default()
     }
 
     /// Returns the message to send in place of `message`. A forgery drops the message, replays an earlier one (possibly
     /// sent to another node) or mutates one byte. Equal messages are treated alike, so retransmissions repeat the
     /// forgery.
-    pub fn say<M: Machine>(&mut self, machine: &M, to: NodeId, message: M::Message) -> Option<M::Message> {
+    pub fn filter_outgoing<M: Machine>(&mut self, machine: &M, to: NodeId, message: M::Message) -> Option<M::Message> {
         let mut forgery = None;
         let forged = self.forge(to, &message, &mut |bytes| {
             forgery = postcard::take_from_bytes::<M::Message>(bytes)
@@ -90,35 +90,37 @@ impl Tampering {
 
     /// Returns whether `message` is to be replaced. If so, offers encoded replacements until `accept` takes one.
     fn forge(&mut self, to: NodeId, message: &dyn Encode, accept: &mut dyn FnMut(&[u8]) -> bool) -> bool {
-        let mut truth = Vec::new();
-        if self.tamper.lies == 0 || message.encode(&mut truth).is_err() {
+        let mut original = Vec::new();
+        if self.tamper.lies == 0 || message.encode(&mut original).is_err() {
             return false;
         }
         let key = |sum, byte: &u8| self.seed.decide(&[sum, (*byte).into()]).bits();
-        let lots = Seed(truth.iter().fold(to.0.into(), key));
-        let forged = lots.decide(&[0]).chance(f64::from(self.tamper.lies) / 1e6);
+        let message_seed = Seed(original.iter().fold(to.0.into(), key));
+        let forged = message_seed.decide(&[0]).chance(f64::from(self.tamper.lies) / 1e6);
         if forged {
             self.forged += 1;
-            self.lie(&truth, lots, accept);
+            self.offer_forgeries(&original, message_seed, accept);
         }
-        self.said.push_back(truth);
-        if self.said.len() > REMEMBERED {
-            self.said.pop_front();
+        self.sent.push_back(original);
+        if self.sent.len() > MAX_RETAINED_MESSAGES {
+            self.sent.pop_front();
         }
         forged
     }
 
-    fn lie(&self, truth: &[u8], lots: Seed, accept: &mut dyn FnMut(&[u8]) -> bool) -> bool {
-        let earlier = |lot: u64| self.said.get(lots.decide(&[1, lot]).below(self.said.len().max(1) as u64) as usize);
-        match lots.decide(&[2]).below(3) {
+    fn offer_forgeries(&self, original: &[u8], message_seed: Seed, accept: &mut dyn FnMut(&[u8]) -> bool) -> bool {
+        let earlier = |attempt: u64| {
+            self.sent.get(message_seed.decide(&[1, attempt]).below(self.sent.len().max(1) as u64) as usize)
+        };
+        match message_seed.decide(&[2]).below(3) {
             0 => false,
             1 => earlier(0).is_some_and(|bytes| accept(bytes)),
-            _ => (0..TRIES).any(|lot| {
-                let at = lots.decide(&[3, lot]).below(truth.len().max(1) as u64) as usize;
-                let mut bytes = truth.to_vec();
-                let Some(byte) = bytes.get_mut(at) else { return false };
+            _ => (0..MAX_MUTATION_ATTEMPTS).any(|attempt| {
+                let offset = message_seed.decide(&[3, attempt]).below(original.len().max(1) as u64) as usize;
+                let mut bytes = original.to_vec();
+                let Some(byte) = bytes.get_mut(offset) else { return false };
                 // Prefer a different byte from the same offset of an earlier message, which is more plausible.
-                let other = earlier(lot).and_then(|bytes| bytes.get(at)).filter(|other| *other != byte);
+                let other = earlier(attempt).and_then(|bytes| bytes.get(offset)).filter(|other| *other != byte);
                 *byte = other.copied().unwrap_or(*byte ^ 1);
                 accept(&bytes)
             }),
@@ -127,43 +129,67 @@ impl Tampering {
 
     /// Whether to deliver a received message now. If not, call again after [`stalls`](Tamper::stalls) with `waited`
     /// set.
-    pub fn shows<M: Machine<Response: Answer> + Clone>(
+    pub fn should_deliver<M: Machine<Response: Answer> + Clone>(
         &mut self,
         machine: &M,
         message: (NodeId, &M::Message),
-        now: Reading,
+        now: ClockReading,
         waited: bool,
     ) -> bool {
-        self.shows_with(Some(M::clone), machine, message, now, waited)
+        self.should_deliver_with(Some(M::clone), machine, message, now, waited)
     }
 
-    /// Like [`Self::shows`], for a machine that may not be `Clone`. Without `clone`, no message is delayed.
-    pub fn shows_with<M: Machine<Response: Answer>>(
+    /// Like [`Self::should_deliver`], for a machine that may not be `Clone`. Without `clone`, no message is delayed.
+    pub fn should_deliver_with<M: Machine<Response: Answer>>(
         &mut self,
         clone: CloneFn<M>,
         machine: &M,
         (from, message): (NodeId, &M::Message),
-        now: Reading,
+        now: ClockReading,
         waited: bool,
     ) -> bool {
         self.admit(now, waited, &|| clone.is_some_and(|clone| decides(clone(machine), from, message, now)))
     }
 
-    fn admit(&mut self, now: Reading, waited: bool, is_decisive: &dyn Fn() -> bool) -> bool {
+    fn admit(&mut self, now: ClockReading, waited: bool, is_decisive: &dyn Fn() -> bool) -> bool {
         // The message is offered every `stalls`. The margin keeps a slightly fast clock from changing the result.
-        let silent = waited && now.monotonic.saturating_sub(self.shown) >= self.tamper.stalls.mul_f64(1.5);
+        let silent = waited && now.monotonic.saturating_sub(self.last_delivery) >= self.tamper.stalls.mul_f64(1.5);
         if !self.tamper.stalls.is_zero() && !silent && is_decisive() {
             self.stalled += u64::from(!waited);
             return false;
         }
-        self.shown = now.monotonic;
+        self.last_delivery = now.monotonic;
         true
+    }
+
+    /// The released name of [`Self::is_active`].
+    #[doc(hidden)]
+    pub fn is_on(&self) -> bool {
+        self.is_active()
+    }
+
+    /// The released name of [`Self::filter_outgoing`].
+    #[doc(hidden)]
+    pub fn say<M: Machine>(&mut self, machine: &M, to: NodeId, message: M::Message) -> Option<M::Message> {
+        self.filter_outgoing(machine, to, message)
+    }
+
+    /// The released name of [`Self::should_deliver`].
+    #[doc(hidden)]
+    pub fn shows<M: Machine<Response: Answer> + Clone>(
+        &mut self,
+        machine: &M,
+        message: (NodeId, &M::Message),
+        now: ClockReading,
+        waited: bool,
+    ) -> bool {
+        self.should_deliver(machine, message, now, waited)
     }
 }
 
 /// Whether delivering `message` would produce a decisive message or a successful response. Machines are pure, so
 /// stepping a copy predicts the result.
-fn decides<M: Machine<Response: Answer>>(mut copy: M, from: NodeId, message: &M::Message, now: Reading) -> bool {
+fn decides<M: Machine<Response: Answer>>(mut copy: M, from: NodeId, message: &M::Message, now: ClockReading) -> bool {
     let mut effects = Effects::default();
     copy.step(Input::Message { from, message: message.clone() }, now, &mut effects);
     // Assume that syncs complete instantly.

@@ -3,11 +3,11 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
-use crate::{Effect, Effects, Input, Machine, NodeId, Reading};
+use crate::{ClockReading, Effect, Effects, Input, Machine, NodeId};
 
 /// A test cluster with synchronized clocks and instant syncs.
 #[derive(Debug)]
-pub struct Network<M: Machine> {
+pub struct TestNetwork<M: Machine> {
     /// The nodes.
     pub nodes: Vec<M>,
     /// The current time on all nodes.
@@ -16,23 +16,23 @@ pub struct Network<M: Machine> {
     pub dead: BTreeSet<usize>,
 }
 
-impl<M: Machine> Network<M> {
+impl<M: Machine> TestNetwork<M> {
     /// Creates `nodes` nodes without starting them.
-    pub fn new(config: &M::Config, nodes: u16) -> Network<M> {
+    pub fn new(config: &M::Config, nodes: u16) -> TestNetwork<M> {
         let nodes = (0..nodes).map(|node| M::new(config, NodeId(node))).collect();
-        Network { nodes, at: Duration::ZERO, dead: BTreeSet::new() }
+        TestNetwork { nodes, at: Duration::ZERO, dead: BTreeSet::new() }
     }
 
     /// The current clock reading.
-    pub fn now(&self) -> Reading {
-        Reading { wall: self.at, monotonic: self.at }
+    pub fn now(&self) -> ClockReading {
+        ClockReading { wall: self.at, monotonic: self.at }
     }
 
     /// Processes `inputs` and all resulting inputs in FIFO order. Returns every effect, including sends and syncs.
     pub fn step(&mut self, inputs: impl IntoIterator<Item = (usize, Input<M>)>) -> Vec<(usize, Effect<M>)> {
-        let (mut todo, mut done): (VecDeque<_>, Vec<_>) = (inputs.into_iter().collect(), Vec::new());
+        let (mut queue, mut emitted): (VecDeque<_>, Vec<_>) = (inputs.into_iter().collect(), Vec::new());
         let now = self.now();
-        while let Some((node, input)) = todo.pop_front() {
+        while let Some((node, input)) = queue.pop_front() {
             if self.dead.contains(&node) {
                 continue;
             }
@@ -42,14 +42,14 @@ impl<M: Machine> Network<M> {
                 match &effect {
                     Effect::Send { to, message } => {
                         let message = Input::Message { from: NodeId(node as u16), message: message.clone() };
-                        todo.push_back((to.0.into(), message));
+                        queue.push_back((to.0.into(), message));
                     }
-                    Effect::Sync => todo.push_back((node, Input::Durable { through: u64::MAX })),
+                    Effect::Sync => queue.push_back((node, Input::Durable { through: u64::MAX })),
                     _ => {}
                 }
-                done.push((node, effect));
+                emitted.push((node, effect));
             }
         }
-        done
+        emitted
     }
 }

@@ -114,7 +114,7 @@ pub enum Tail {
 
 /// Log corruption that a crash cannot explain.
 #[derive(Debug, Error, PartialEq, Eq)]
-pub enum Damage {
+pub enum LogCorruption {
     /// A record is corrupt although another record marks it as synced, so durable data is lost.
     #[error(
         "log record {record} at byte {offset} was durable once and is damaged now: the record at byte {next} says so"
@@ -141,32 +141,36 @@ pub enum Damage {
 
 /// Reads a log's bytes. Time is linear, except behind a bad record, where the rest (at most one
 /// torn batch, normally) is searched for a good record at every byte.
-pub fn recover<R: DeserializeOwned>(bytes: &[u8]) -> Result<Recovered<R>, Damage> {
+pub fn recover<R: DeserializeOwned>(bytes: &[u8]) -> Result<Recovered<R>, LogCorruption> {
     let mut records = Vec::new();
     let (length, tail) = scan(bytes, &mut |payload| postcard::from_bytes(payload).map(|record| records.push(record)))?;
     Ok(Recovered { records, length, tail })
 }
 
 /// Passes each intact payload to `decode`. Returns the length of the intact prefix and the state of the rest.
-fn scan(bytes: &[u8], decode: &mut dyn FnMut(&[u8]) -> postcard::Result<()>) -> Result<(usize, Tail), Damage> {
+fn scan(bytes: &[u8], decode: &mut dyn FnMut(&[u8]) -> postcard::Result<()>) -> Result<(usize, Tail), LogCorruption> {
     let mut records = 0;
     let mut offset = 0;
-    let mut vouched = Vouched::default();
+    let mut sync_mark = SyncMark::default();
     loop {
         match frame(bytes, offset) {
             Frame::Good { payload, synced, next } => {
-                if synced > vouched.bytes {
-                    vouched = Vouched { bytes: synced, by: offset };
+                if synced > sync_mark.bytes {
+                    sync_mark = SyncMark { bytes: synced, record_offset: offset };
                 }
-                decode(payload).map_err(|e| Damage::Undecodable { record: records, offset, reason: e.to_string() })?;
+                decode(payload).map_err(|e| LogCorruption::Undecodable {
+                    record: records,
+                    offset,
+                    reason: e.to_string(),
+                })?;
                 records += 1;
                 offset = next;
             }
             Frame::End => {
                 let tail = if bytes[offset..].iter().all(|b| *b == 0) { Tail::Clean } else { Tail::Torn };
-                return finish(bytes, records, offset, tail, vouched);
+                return finish(bytes, records, offset, tail, sync_mark);
             }
-            Frame::Bad => return finish(bytes, records, offset, Tail::Torn, vouched),
+            Frame::Bad => return finish(bytes, records, offset, Tail::Torn, sync_mark),
         }
     }
 }
@@ -191,19 +195,26 @@ pub fn recover_unchecked<R: DeserializeOwned>(bytes: &[u8]) -> Recovered<R> {
 
 /// The highest `synced` length seen, and the offset of the first record that carries it.
 #[derive(Clone, Copy, Default)]
-struct Vouched {
+struct SyncMark {
     bytes: u64,
-    by: usize,
+    record_offset: usize,
 }
 
-fn finish(bytes: &[u8], records: usize, offset: usize, tail: Tail, vouched: Vouched) -> Result<(usize, Tail), Damage> {
-    if vouched.bytes > offset as u64 {
-        return Err(Damage::Middle { record: records, offset, next: vouched.by });
+fn finish(
+    bytes: &[u8],
+    records: usize,
+    offset: usize,
+    tail: Tail,
+    sync_mark: SyncMark,
+) -> Result<(usize, Tail), LogCorruption> {
+    if sync_mark.bytes > offset as u64 {
+        return Err(LogCorruption::Middle { record: records, offset, next: sync_mark.record_offset });
     }
     if tail == Tail::Torn {
-        let outlived = |at: &usize| matches!(frame(bytes, *at), Frame::Good { synced, .. } if synced > offset as u64);
-        if let Some(next) = (offset + 1..bytes.len().saturating_sub(HEADER)).find(outlived) {
-            return Err(Damage::Middle { record: records, offset, next });
+        let marks_synced =
+            |at: &usize| matches!(frame(bytes, *at), Frame::Good { synced, .. } if synced > offset as u64);
+        if let Some(next) = (offset + 1..bytes.len().saturating_sub(HEADER)).find(marks_synced) {
+            return Err(LogCorruption::Middle { record: records, offset, next });
         }
     }
     Ok((offset, tail))
@@ -262,12 +273,12 @@ mod tests {
 
     proptest! {
         #[test]
-        fn whole_logs_come_back(records in prop::collection::vec(prop::collection::vec(any::<u8>(), 0..50), 0..20), zeros in 0usize..100) {
+        fn intact_logs_round_trip(records in prop::collection::vec(prop::collection::vec(any::<u8>(), 0..50), 0..20), zeros in 0usize..100) {
             let mut bytes = log(&records);
             let length = bytes.len();
             bytes.resize(length + zeros, 0);
-            let found = recover::<Vec<u8>>(&bytes).unwrap();
-            prop_assert_eq!(found, Recovered { records, length, tail: Tail::Clean });
+            let recovered = recover::<Vec<u8>>(&bytes).unwrap();
+            prop_assert_eq!(recovered, Recovered { records, length, tail: Tail::Clean });
         }
 
         #[test]
@@ -277,21 +288,21 @@ mod tests {
             for cut in 0..bytes.len() {
                 let mut torn = bytes[..cut].to_vec();
                 torn.resize(cut + zeros, 0);
-                let found = recover::<Vec<u8>>(&torn).unwrap();
+                let recovered = recover::<Vec<u8>>(&torn).unwrap();
                 // The zero padding may happen to equal the truncated bytes.
-                prop_assert!(found.records.len() >= ends.iter().filter(|end| **end <= cut).count());
-                prop_assert_eq!(&found.records[..], &records[..found.records.len()]);
+                prop_assert!(recovered.records.len() >= ends.iter().filter(|end| **end <= cut).count());
+                prop_assert_eq!(&recovered.records[..], &records[..recovered.records.len()]);
             }
         }
 
         #[test]
-        fn rubbish_never_panics(bytes in prop::collection::vec(any::<u8>(), 0..300)) {
+        fn arbitrary_bytes_never_panic(bytes in prop::collection::vec(any::<u8>(), 0..300)) {
             let _ = recover::<Vec<u8>>(&bytes);
             let _ = recover_unchecked::<Vec<u8>>(&bytes);
         }
 
         #[test]
-        fn without_a_look_at_checksums_whole_logs_come_back_and_a_cut_record_is_filled_with_zeros(records in prop::collection::vec(prop::collection::vec(1u8.., 1..30), 1..8), lost in 1usize..30) {
+        fn unchecked_recovery_zero_pads_truncated_record(records in prop::collection::vec(prop::collection::vec(1u8.., 1..30), 1..8), lost in 1usize..30) {
             let bytes = log(&records);
             let whole = recover_unchecked::<Vec<u8>>(&bytes);
             prop_assert_eq!(&whole, &recover(&bytes).unwrap());
@@ -306,24 +317,27 @@ mod tests {
     }
 
     #[test]
-    fn a_flipped_bit_under_a_durable_mark_is_damage() {
+    fn detects_bit_flip_in_synced_prefix() {
         let mut bytes = log(&[b"one".to_vec(), b"two".to_vec(), b"three".to_vec()]);
         let second = HEADER + 4;
         bytes[second + HEADER + 1] ^= 1;
         let damage = recover::<Vec<u8>>(&bytes).unwrap_err();
-        assert_eq!(damage, Damage::Middle { record: 1, offset: second, next: second + HEADER + 4 });
+        assert_eq!(damage, LogCorruption::Middle { record: 1, offset: second, next: second + HEADER + 4 });
     }
 
     #[test]
-    fn a_flipped_bit_or_a_cut_anywhere_in_a_log_that_was_written_whole_is_damage() {
+    fn detects_bit_flip_or_truncation_in_rewritten_log() {
         let records = [b"one".to_vec(), Vec::new(), b"three".to_vec()];
         let whole = encode_whole(&records.each_ref().map(|record| record as &dyn Encode)).unwrap();
         assert_eq!(whole.len(), log(&records).len());
         for more in [0, 40] {
             let mut bytes = whole.clone();
             bytes.resize(whole.len() + more, 0);
-            let found = recover::<Vec<u8>>(&bytes).unwrap();
-            assert_eq!((&found.records[..], found.length, found.tail), (&records[..], whole.len(), Tail::Clean));
+            let recovered = recover::<Vec<u8>>(&bytes).unwrap();
+            assert_eq!(
+                (&recovered.records[..], recovered.length, recovered.tail),
+                (&records[..], whole.len(), Tail::Clean)
+            );
             for bit in 0..whole.len() * 8 {
                 let mut flipped = bytes.clone();
                 flipped[bit / 8] ^= 1 << (bit % 8);
@@ -340,8 +354,8 @@ mod tests {
         let mut bytes = whole.clone();
         encode(&b"four".to_vec(), whole.len() as u64, &mut bytes).unwrap();
         bytes.pop();
-        let found = recover::<Vec<u8>>(&bytes).unwrap();
-        assert_eq!((found.records.len(), found.length, found.tail), (3, whole.len(), Tail::Torn));
+        let recovered = recover::<Vec<u8>>(&bytes).unwrap();
+        assert_eq!((recovered.records.len(), recovered.length, recovered.tail), (3, whole.len(), Tail::Torn));
     }
 
     #[test]
@@ -352,7 +366,7 @@ mod tests {
             encode(&word, synced as u64, &mut bytes).unwrap();
         }
         bytes[synced + HEADER + 1] = 0;
-        let found = recover::<Vec<u8>>(&bytes).unwrap();
-        assert_eq!(found, Recovered { records: vec![b"one".to_vec()], length: synced, tail: Tail::Torn });
+        let recovered = recover::<Vec<u8>>(&bytes).unwrap();
+        assert_eq!(recovered, Recovered { records: vec![b"one".to_vec()], length: synced, tail: Tail::Torn });
     }
 }

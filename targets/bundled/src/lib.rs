@@ -3,10 +3,10 @@
 //! The protocol crates depend only on the machine contract. This crate connects them to the simulator and, depending
 //! on the features of `duress-adapter`, to the runtime and the model checker.
 
-use duress_adapter::{Kit, Machines};
+use duress_adapter::{Machines, TargetAdapter};
 
 /// The bundled targets, in the order of `duress list`. The first is the default target.
-pub static TARGETS: &[&'static dyn Kit] = &[
+pub static TARGETS: &[&'static dyn TargetAdapter] = &[
     &Machines::<duress_kv::paxos::Paxos>::new(),
     &Machines::<duress_kv::quorum::Quorum>::new(),
     &Machines::<duress_kv::primary_backup::PrimaryBackup>::new(),
@@ -23,6 +23,6 @@ pub static TARGETS: &[&'static dyn Kit] = &[
     &Machines::<duress_consensus::pbft::Pbft>::new(),
     &Machines::<duress_consensus::two_generals::TwoGenerals>::new(),
     &Machines::<duress_broadcast::Broadcast>::new(),
-    &Machines::<duress_rpc::Calls>::new(),
+    &Machines::<duress_rpc::RpcServer>::new(),
     &Machines::<duress_failure_detector::Detector>::new(),
 ];

@@ -8,7 +8,7 @@ mod catalogue;
 
 use std::fmt;
 
-use duress_target_api::wal::{self, Damage, Recovered, Tail};
+use duress_target_api::wal::{self, LogCorruption, Recovered, Tail};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -156,7 +156,7 @@ impl Workload {
 
 /// The conditions that expose a bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Needs {
+pub struct BugConditions {
     /// The workload.
     pub workload: Workload,
     /// The required faults, normally all together. Empty if load alone suffices.
@@ -177,7 +177,7 @@ impl Bug {
     }
 
     /// Looks up a bug by name.
-    pub fn named(name: &str) -> Option<Bug> {
+    pub fn from_name(name: &str) -> Option<Bug> {
         Bug::ALL.iter().copied().find(|bug| bug.name() == name)
     }
 
@@ -197,7 +197,7 @@ impl Bug {
     }
 
     /// The conditions that expose the bug.
-    pub fn needs(self) -> &'static Needs {
+    pub fn needs(self) -> &'static BugConditions {
         &self.entry().needs
     }
 
@@ -207,7 +207,7 @@ impl Bug {
 }
 
 /// Reads a node's log.
-pub(crate) fn read_log<R: DeserializeOwned>(bug: Option<Bug>, bytes: &[u8]) -> Result<Recovered<R>, Damage> {
+pub(crate) fn read_log<R: DeserializeOwned>(bug: Option<Bug>, bytes: &[u8]) -> Result<Recovered<R>, LogCorruption> {
     if bug == Some(Bug::TornRecordTakenAsValid) {
         return Ok(wal::recover_unchecked(bytes));
     }
@@ -231,12 +231,12 @@ mod tests {
 
     #[test]
     fn the_catalogue_is_in_the_order_of_the_bugs() {
-        for (place, bug) in Bug::ALL.iter().enumerate() {
-            assert_eq!(*bug as usize, place);
-            assert_eq!(catalogue::ENTRIES[place].bug, *bug);
-            assert_eq!(Bug::named(bug.name()), Some(*bug));
+        for (index, bug) in Bug::ALL.iter().enumerate() {
+            assert_eq!(*bug as usize, index);
+            assert_eq!(catalogue::ENTRIES[index].bug, *bug);
+            assert_eq!(Bug::from_name(bug.name()), Some(*bug));
             // Postcard encodes a unit variant as its index, so this checks that every variant has an entry.
-            assert_eq!(postcard::from_bytes::<Bug>(&[place as u8]).ok(), Some(*bug));
+            assert_eq!(postcard::from_bytes::<Bug>(&[index as u8]).ok(), Some(*bug));
             // The name is that of the variant.
             let kebab: String = format!("{bug:?}")
                 .chars()
@@ -249,6 +249,6 @@ mod tests {
             assert!(bug.needs().options.iter().all(|(mode, ..)| bug.modes().contains(mode)));
         }
         assert!(postcard::from_bytes::<Bug>(&[Bug::ALL.len() as u8]).is_err());
-        assert_eq!(Bug::named("no-such-bug"), None);
+        assert_eq!(Bug::from_name("no-such-bug"), None);
     }
 }

@@ -12,4 +12,4 @@ pub mod store;
 pub mod target;
 
 /// The maximum cluster size.
-pub const MOST_NODES: usize = 9;
+pub const MAX_NODES: usize = 9;

@@ -31,8 +31,8 @@ mod snapshot;
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use duress_target_api::wal::{Damage, Recovered};
-use duress_target_api::{Effects, Input, Journal, Machine, NodeId, Observation, Reading, Role, Status};
+use duress_target_api::wal::{LogCorruption, Recovered};
+use duress_target_api::{ClockReading, Effects, Input, Journal, Machine, NodeId, Observation, Role, Status};
 
 use crate::api::{Request, Response};
 use crate::bugs::{self, Bug};
@@ -42,12 +42,12 @@ use election::Candidate;
 use leader::Leader;
 use log::Log;
 pub use message::{Ballot, Message, Record, Round, Timer};
-use requests::Desk;
-use snapshot::Incoming;
+use requests::RequestQueue;
+use snapshot::IncomingSnapshot;
 
 /// Messages carry at most about this many bytes of commands or snapshot (one command may exceed
 /// it).
-const CHUNK: usize = 1 << 20;
+const MAX_CHUNK_BYTES: usize = 1 << 20;
 
 /// A Multi-Paxos node.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -68,14 +68,14 @@ pub struct Paxos {
     synced: u64,
     /// Acceptances awaiting a sync, as (journal position, last slot).
     syncing: VecDeque<(u64, u64)>,
-    part: Part,
+    state: RoleState,
     leader: Option<NodeId>,
     /// The election deadline on the monotonic clock. Messages from a leader postpone it.
     deadline: Duration,
     /// The time of the last message from a leader, or from a candidate that received a promise.
-    heard: Option<Duration>,
+    last_heard: Option<Duration>,
     /// The lease that restricts this node's promises (lease reads only).
-    grant: Grant,
+    grant: LeaseGrant,
     /// Counts campaigns: each has its own random timeout.
     attempt: u64,
     /// The election timeout of the current campaign.
@@ -87,11 +87,11 @@ pub struct Paxos {
     /// The latest round received from the current leader.
     last_round: Round,
     /// The log has a gap, so the leader must resend from `accepted`.
-    missing: bool,
+    has_gap: bool,
     /// An acknowledgement to the leader is waiting for a sync.
-    owes_answer: bool,
-    desk: Desk,
-    incoming: Option<Incoming>,
+    ack_pending: bool,
+    requests: RequestQueue,
+    incoming: Option<IncomingSnapshot>,
     /// The index of the snapshot on disk.
     snapshot_index: u64,
     /// The number of records in the log on disk.
@@ -102,7 +102,7 @@ pub struct Paxos {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-enum Part {
+enum RoleState {
     /// `returning`: restarted, and not yet in touch with a leader.
     Follower {
         returning: bool,
@@ -113,7 +113,7 @@ enum Part {
 
 /// A granted lease: this node makes no promise to any other node before `until` on its monotonic clock.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-struct Grant {
+struct LeaseGrant {
     /// The lease holder. `None` after a restart, which blocks all promises because the previous holder is unknown.
     to: Option<NodeId>,
     until: Duration,
@@ -145,16 +145,16 @@ impl Paxos {
     }
 
     fn role(&self) -> Role {
-        match self.part {
-            Part::Follower { returning: true } => Role::Recovering,
-            Part::Follower { returning: false } => Role::Follower,
-            Part::Candidate(_) => Role::Candidate,
-            Part::Leader(_) => Role::Leader,
+        match self.state {
+            RoleState::Follower { returning: true } => Role::Recovering,
+            RoleState::Follower { returning: false } => Role::Follower,
+            RoleState::Candidate(_) => Role::Candidate,
+            RoleState::Leader(_) => Role::Leader,
         }
     }
 
     /// Reports the status if the role, term or leader has changed.
-    fn observe(&mut self, now: Reading, effects: &mut Effects<Self>) {
+    fn observe(&mut self, now: ClockReading, effects: &mut Effects<Self>) {
         let seen = Some((self.role(), self.term(), self.leader));
         if self.observed != seen {
             self.observed = seen;
@@ -162,7 +162,7 @@ impl Paxos {
         }
     }
 
-    fn message(&mut self, from: NodeId, message: Message, now: Reading, effects: &mut Effects<Self>) {
+    fn message(&mut self, from: NodeId, message: Message, now: ClockReading, effects: &mut Effects<Self>) {
         match message {
             Message::PreVote { ballot, commit } => self.on_pre_vote(from, ballot, commit, now, effects),
             Message::PreVoted { ballot, highest_round, granted } => {
@@ -170,7 +170,7 @@ impl Paxos {
             }
             Message::Prepare { ballot, commit } => self.on_prepare(from, ballot, commit, now, effects),
             Message::Promise { ballot, first, commit, entries } => {
-                self.on_promise(from, ballot, election::Promised { first, commit, entries }, now, effects);
+                self.on_promise(from, ballot, election::PromisePayload { first, commit, entries }, now, effects);
             }
             Message::Reject { ballot, promised } => self.on_reject(ballot, promised, now, effects),
             Message::Accept { ballot, round, commit, first, commands } => {
@@ -197,7 +197,7 @@ impl Paxos {
         }
     }
 
-    fn durable(&mut self, through: u64, now: Reading, effects: &mut Effects<Self>) {
+    fn durable(&mut self, through: u64, now: ClockReading, effects: &mut Effects<Self>) {
         self.journal.durable(through, effects);
         let durable = self.journal.durable_position();
         let mut moved = false;
@@ -208,13 +208,13 @@ impl Paxos {
             self.synced = self.synced.max(slot);
             moved = true;
         }
-        match self.part {
-            Part::Leader(_) if moved => self.advance(now, effects),
-            Part::Leader(_) => {}
-            Part::Candidate(_) => self.check_promises(now, effects),
-            Part::Follower { .. } => {
-                if moved || self.owes_answer {
-                    self.answer_leader(effects);
+        match self.state {
+            RoleState::Leader(_) if moved => self.advance(now, effects),
+            RoleState::Leader(_) => {}
+            RoleState::Candidate(_) => self.check_promises(now, effects),
+            RoleState::Follower { .. } => {
+                if moved || self.ack_pending {
+                    self.ack_leader(effects);
                 }
             }
         }
@@ -239,24 +239,24 @@ impl Machine for Paxos {
             log: Log::default(),
             store: match config.isolation {
                 Isolation::Serializable if config.bug != Some(Bug::WriteSkewLetThrough) => Store::default(),
-                _ => Store::with_changes(),
+                _ => Store::with_write_tracking(),
             },
             accepted: 0,
             synced: 0,
             syncing: VecDeque::new(),
-            part: Part::Follower { returning: true },
+            state: RoleState::Follower { returning: true },
             leader: None,
             deadline: Duration::ZERO,
-            heard: None,
-            grant: Grant::default(),
+            last_heard: None,
+            grant: LeaseGrant::default(),
             attempt: 0,
             timeout: Duration::ZERO,
             highest_round: 0,
             round: 0,
             last_round: Round::default(),
-            missing: false,
-            owes_answer: false,
-            desk: Desk::default(),
+            has_gap: false,
+            ack_pending: false,
+            requests: RequestQueue::default(),
             incoming: None,
             snapshot_index: 0,
             records: 0,
@@ -267,7 +267,7 @@ impl Machine for Paxos {
         node
     }
 
-    fn step(&mut self, input: Input<Self>, now: Reading, effects: &mut Effects<Self>) {
+    fn step(&mut self, input: Input<Self>, now: ClockReading, effects: &mut Effects<Self>) {
         match input {
             Input::Started { recovered } => self.start(recovered, now, effects),
             Input::Request { id, request } => self.request(id, request, now, effects),
@@ -278,10 +278,10 @@ impl Machine for Paxos {
                 }
             }
             Input::Timer(Timer::Election) => self.election_timer(now, effects),
-            Input::Timer(Timer::Tick) => match self.part {
-                Part::Leader(_) => self.leader_tick(now, effects),
-                Part::Candidate(_) => self.candidate_tick(effects),
-                Part::Follower { .. } => {}
+            Input::Timer(Timer::Tick) => match self.state {
+                RoleState::Leader(_) => self.leader_tick(now, effects),
+                RoleState::Candidate(_) => self.candidate_tick(effects),
+                RoleState::Follower { .. } => {}
             },
             Input::Durable { through } => self.durable(through, now, effects),
             // Paxos does not use fencing.
@@ -290,7 +290,7 @@ impl Machine for Paxos {
         self.observe(now, effects);
     }
 
-    fn status(&self, _: Reading) -> Status {
+    fn status(&self, _: ClockReading) -> Status {
         Status {
             role: self.role(),
             term: self.term(),
@@ -300,18 +300,18 @@ impl Machine for Paxos {
         }
     }
 
-    fn read_log(config: &Config, bytes: &[u8]) -> Result<Recovered<Record>, Damage> {
+    fn read_log(config: &Config, bytes: &[u8]) -> Result<Recovered<Record>, LogCorruption> {
         bugs::read_log(config.bug, bytes)
     }
 }
 
 /// The number of leading `commands` that fit in one message. At least one, unless `commands` is empty.
-fn fitting<'a>(commands: impl Iterator<Item = &'a Command>) -> usize {
+fn count_fitting<'a>(commands: impl Iterator<Item = &'a Command>) -> usize {
     let mut bytes = 0;
     let mut count = 0;
     for command in commands {
         bytes += command.size();
-        if count > 0 && bytes > CHUNK {
+        if count > 0 && bytes > MAX_CHUNK_BYTES {
             break;
         }
         count += 1;

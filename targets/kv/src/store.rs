@@ -105,7 +105,7 @@ impl Store {
     /// As [`apply`](Store::apply), with a planted bug.
     pub(crate) fn apply_with(&mut self, command: &Command, bug: Option<Bug>) -> Outcome {
         self.index += 1;
-        self.digest = chain(self.digest, command);
+        self.digest = chain_digest(self.digest, command);
         let (request, at, begun) = match command {
             Command::Noop => return Ok(Reply::Done),
             Command::Request { request, at } => (request, at, None),
@@ -116,17 +116,17 @@ impl Store {
         if let Some(reply) = self.read(&request.op) {
             return Ok(reply);
         }
-        if let Some(seen) = self.seen(request).filter(|_| bug != Some(Bug::RetryAppliedTwice)) {
-            return seen;
+        if let Some(cached) = self.cached_outcome(request).filter(|_| bug != Some(Bug::RetryAppliedTwice)) {
+            return cached;
         }
         let outcome = match (&request.op, begun) {
             (Op::Txn { steps }, Some(begun)) => self.commit(steps, begun, bug),
-            _ => self.change(request, bug),
+            _ => self.apply_write(request, bug),
         };
         if outcome.is_ok() {
-            self.note(&request.op);
+            self.record_writes(&request.op);
         }
-        self.sessions.remember(request.client, request.sequence, self.index, outcome.clone());
+        self.sessions.record(request.client, request.sequence, self.index, outcome.clone());
         outcome
     }
 
@@ -151,8 +151,8 @@ impl Store {
 
     /// The cached result of a duplicate request, or [`Refusal::Superseded`] if the client has a later applied request.
     /// `None` if the request is new.
-    pub fn seen(&self, request: &Request) -> Option<Outcome> {
-        self.sessions.seen(request.client, request.sequence)
+    pub fn cached_outcome(&self, request: &Request) -> Option<Outcome> {
+        self.sessions.cached_outcome(request.client, request.sequence)
     }
 
     /// The number of applied commands, which is also the one-based index of the last.
@@ -205,7 +205,7 @@ impl Store {
         postcard::from_bytes(&[bytes, &[0, 0]].concat()).ok()
     }
 
-    fn change(&mut self, request: &Request, bug: Option<Bug>) -> Outcome {
+    fn apply_write(&mut self, request: &Request, bug: Option<Bug>) -> Outcome {
         match &request.op {
             Op::Write { key, value } => {
                 self.lists.remove(key);
@@ -222,10 +222,10 @@ impl Store {
             }
             Op::Acquire { lock, lease } => self.locks.acquire(lock, request.client, *lease, self.time),
             Op::Renew { lock, lease, .. } if bug == Some(Bug::LeaseRenewedAfterExpiry) => {
-                self.locks.renew_whosever(lock, *lease, self.time)
+                self.locks.renew_unchecked(lock, *lease, self.time)
             }
             Op::Release { lock, .. } if bug == Some(Bug::LockReleasedByStaleHolder) => {
-                self.locks.release_whosever(lock)
+                self.locks.release_unchecked(lock)
             }
             Op::Renew { lock, token, lease } => self.locks.renew(lock, request.client, *token, *lease, self.time),
             Op::Release { lock, token } => self.locks.release(lock, request.client, *token, self.time),
@@ -235,7 +235,7 @@ impl Store {
     }
 }
 
-fn chain(digest: u64, command: &Command) -> u64 {
+fn chain_digest(digest: u64, command: &Command) -> u64 {
     // Most commands are short enough to encode without allocating.
     let mut short = [0; 128];
     if let Ok(bytes) = postcard::to_slice(command, &mut short) {

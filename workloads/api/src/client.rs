@@ -20,11 +20,11 @@ use smol_str::SmolStr;
 const MAX_LEASES: usize = 16 << 10;
 
 /// The minimum time into an access before the client counts as an active holder.
-const AT_WORK: Duration = Duration::from_millis(20);
+const MIN_WORK_ELAPSED: Duration = Duration::from_millis(20);
 
 /// The way in which a client host executes an operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Begin {
+pub enum ClientAction {
     /// Send it to the target.
     Ask,
     /// Work for this long by the host's own clock, and then use the resource.
@@ -39,18 +39,18 @@ pub trait ClientMachine: fmt::Debug + Send {
     fn reset(&mut self);
 
     /// Decides how to execute an operation.
-    fn begin(&mut self, op: &Op, now: Duration) -> Begin;
+    fn begin(&mut self, op: &Op, now: Duration) -> ClientAction;
 
     /// The write to apply when the operation's local work ends. `None` if it has no local work.
-    fn worked(&self, op: &Op) -> Option<Write>;
+    fn worked(&self, op: &Op) -> Option<ResourceWrite>;
 
     /// Records the completion of a request that was sent at `sent`.
     fn learn(&mut self, op: &Op, outcome: Outcome, result: &Value, sent: Duration);
 }
 
 /// The duration of an operation's local work, or `None` if it goes to the target.
-pub fn work(op: &Op) -> Option<Duration> {
-    match LockOp::of(op) {
+pub fn work_duration(op: &Op) -> Option<Duration> {
+    match LockOp::from_op(op) {
         Some(LockOp::Access { work_ms, .. }) => Some(Duration::from_millis(work_ms)),
         _ => None,
     }
@@ -58,15 +58,15 @@ pub fn work(op: &Op) -> Option<Duration> {
 
 /// The remaining local work at `since` after the invocation, if the client is well past its lease check and still well
 /// before its write.
-pub fn at_work(op: &Op, since: Duration) -> Option<Duration> {
-    let work = work(op)?;
-    let left = work.saturating_sub(since);
-    (since >= AT_WORK && left >= work / 3).then_some(left)
+pub fn remaining_work(op: &Op, since: Duration) -> Option<Duration> {
+    let work_duration = work_duration(op)?;
+    let left = work_duration.saturating_sub(since);
+    (since >= MIN_WORK_ELAPSED && left >= work_duration / 3).then_some(left)
 }
 
 /// A write to the protected resource.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Write {
+pub struct ResourceWrite {
     /// The lock that protects the resource.
     pub lock: SmolStr,
     /// The client's fencing token.
@@ -91,7 +91,7 @@ impl Resource {
     ///
     /// # Errors
     /// `fenced`, if the token is stale.
-    pub fn write(&mut self, Write { lock, token }: Write) -> Result<(), &'static str> {
+    pub fn write(&mut self, ResourceWrite { lock, token }: ResourceWrite) -> Result<(), &'static str> {
         let newest = self.newest.entry(lock).or_default();
         if self.fencing && token < *newest {
             return Err("fenced");
@@ -108,22 +108,22 @@ pub struct Leases {
 }
 
 /// The effect of an operation on leases.
-enum About<'a> {
+enum LeaseOp<'a> {
     Acquire { lock: &'a SmolStr, lease: Duration },
     Renew { lock: &'a SmolStr, token: u64, lease: Duration },
     Release { lock: &'a SmolStr, token: u64 },
     Access { lock: &'a SmolStr, token: u64 },
-    Else,
+    Other,
 }
 
-fn about(op: &Op) -> About<'_> {
+fn lease_op(op: &Op) -> LeaseOp<'_> {
     let lease = Duration::from_millis;
-    let (Some(lock), Some(asked)) = (op.key_text(), LockOp::of(op)) else { return About::Else };
-    match asked {
-        LockOp::Acquire { lease_ms } => About::Acquire { lock, lease: lease(lease_ms) },
-        LockOp::Renew { token, lease_ms } => About::Renew { lock, token, lease: lease(lease_ms) },
-        LockOp::Release { token } => About::Release { lock, token },
-        LockOp::Access { token, .. } => About::Access { lock, token },
+    let (Some(lock), Some(request)) = (op.key_text(), LockOp::from_op(op)) else { return LeaseOp::Other };
+    match request {
+        LockOp::Acquire { lease_ms } => LeaseOp::Acquire { lock, lease: lease(lease_ms) },
+        LockOp::Renew { token, lease_ms } => LeaseOp::Renew { lock, token, lease: lease(lease_ms) },
+        LockOp::Release { token } => LeaseOp::Release { lock, token },
+        LockOp::Access { token, .. } => LeaseOp::Access { lock, token },
     }
 }
 
@@ -132,40 +132,40 @@ impl ClientMachine for Leases {
         self.expiries.clear();
     }
 
-    fn begin(&mut self, op: &Op, now: Duration) -> Begin {
-        let About::Access { lock, token } = about(op) else { return Begin::Ask };
+    fn begin(&mut self, op: &Op, now: Duration) -> ClientAction {
+        let LeaseOp::Access { lock, token } = lease_op(op) else { return ClientAction::Ask };
         match self.expiries.get(&(lock.clone(), token)) {
-            Some(expiry) if *expiry > now => Begin::Work(work(op).unwrap_or_default()),
-            _ => Begin::Refuse("lease-expired"),
+            Some(expiry) if *expiry > now => ClientAction::Work(work_duration(op).unwrap_or_default()),
+            _ => ClientAction::Refuse("lease-expired"),
         }
     }
 
-    fn worked(&self, op: &Op) -> Option<Write> {
-        match about(op) {
-            About::Access { lock, token } => Some(Write { lock: lock.clone(), token }),
+    fn worked(&self, op: &Op) -> Option<ResourceWrite> {
+        match lease_op(op) {
+            LeaseOp::Access { lock, token } => Some(ResourceWrite { lock: lock.clone(), token }),
             _ => None,
         }
     }
 
     /// A lease is timed from the request. The service starts it later, so the client's estimate is conservative.
     fn learn(&mut self, op: &Op, outcome: Outcome, result: &Value, sent: Duration) {
-        match (about(op), outcome) {
-            (About::Acquire { lock, lease }, Outcome::Ok) => {
+        match (lease_op(op), outcome) {
+            (LeaseOp::Acquire { lock, lease }, Outcome::Ok) => {
                 if let Some(token) = result.as_u64() {
-                    self.runs_until(lock, token, sent.saturating_add(lease));
+                    self.set_expiry(lock, token, sent.saturating_add(lease));
                 }
             }
-            (About::Renew { lock, token, lease }, Outcome::Ok) => {
-                self.runs_until(lock, token, sent.saturating_add(lease));
+            (LeaseOp::Renew { lock, token, lease }, Outcome::Ok) => {
+                self.set_expiry(lock, token, sent.saturating_add(lease));
             }
             // The renewal may have shortened the lease.
-            (About::Renew { lock, token, lease }, Outcome::Info) => {
+            (LeaseOp::Renew { lock, token, lease }, Outcome::Info) => {
                 if let Some(expiry) = self.expiries.get_mut(&(lock.clone(), token)) {
                     *expiry = (*expiry).min(sent.saturating_add(lease));
                 }
             }
             // Whatever the outcome, the lease may have ended.
-            (About::Release { lock, token }, _) => {
+            (LeaseOp::Release { lock, token }, _) => {
                 self.expiries.remove(&(lock.clone(), token));
             }
             _ => {}
@@ -174,7 +174,7 @@ impl ClientMachine for Leases {
 }
 
 impl Leases {
-    fn runs_until(&mut self, lock: &SmolStr, token: u64, expiry: Duration) {
+    fn set_expiry(&mut self, lock: &SmolStr, token: u64, expiry: Duration) {
         self.expiries.insert((lock.clone(), token), expiry);
         if self.expiries.len() > MAX_LEASES
             && let Some(first) = self.expiries.iter().min_by_key(|(_, expiry)| **expiry).map(|(key, _)| key.clone())
@@ -209,18 +209,18 @@ mod tests {
     }
 
     #[test]
-    fn a_lease_runs_from_when_it_was_asked_for() {
+    fn a_lease_is_timed_from_its_request() {
         let mut leases = acquired(7, 50 * MS);
-        assert_eq!(leases.begin(&access(7), 149 * MS), Begin::Work(60 * MS));
-        assert_eq!(leases.begin(&access(7), 150 * MS), Begin::Refuse("lease-expired"));
-        assert_eq!(leases.begin(&access(8), 60 * MS), Begin::Refuse("lease-expired"), "another's token");
-        assert_eq!(leases.begin(&elements(), 60 * MS), Begin::Ask);
-        assert_eq!(leases.worked(&access(7)), Some(Write { lock: lock(), token: 7 }));
+        assert_eq!(leases.begin(&access(7), 149 * MS), ClientAction::Work(60 * MS));
+        assert_eq!(leases.begin(&access(7), 150 * MS), ClientAction::Refuse("lease-expired"));
+        assert_eq!(leases.begin(&access(8), 60 * MS), ClientAction::Refuse("lease-expired"), "another's token");
+        assert_eq!(leases.begin(&elements(), 60 * MS), ClientAction::Ask);
+        assert_eq!(leases.worked(&access(7)), Some(ResourceWrite { lock: lock(), token: 7 }));
         assert_eq!(leases.worked(&elements()), None);
     }
 
     #[test]
-    fn what_is_not_known_to_have_been_granted_is_not_believed_in() {
+    fn only_acknowledged_renewals_extend_a_lease() {
         let renew = |lease_ms| LockOp::Renew { token: 7, lease_ms }.on(lock());
         let release = LockOp::Release { token: 7 }.on(lock());
         for (op, outcome, runs_at, ends_at) in [
@@ -237,28 +237,36 @@ mod tests {
             let mut leases = acquired(7, Duration::ZERO);
             leases.learn(&op, outcome, &Value::Nil, 50 * MS);
             let runs = runs_at > 0;
-            assert_eq!(leases.begin(&access(7), runs_at * MS) == Begin::Work(60 * MS), runs, "{op:?} {outcome:?}");
-            assert_eq!(leases.begin(&access(7), ends_at * MS), Begin::Refuse("lease-expired"), "{op:?} {outcome:?}");
+            assert_eq!(
+                leases.begin(&access(7), runs_at * MS) == ClientAction::Work(60 * MS),
+                runs,
+                "{op:?} {outcome:?}"
+            );
+            assert_eq!(
+                leases.begin(&access(7), ends_at * MS),
+                ClientAction::Refuse("lease-expired"),
+                "{op:?} {outcome:?}"
+            );
         }
     }
 
     #[test]
-    fn no_more_leases_are_remembered_than_is_said() {
+    fn the_lease_table_is_bounded() {
         let mut leases = Leases::default();
         for token in 0..=MAX_LEASES as u64 {
             let acquire = LockOp::Acquire { lease_ms: 1000 + token }.on(lock());
             leases.learn(&acquire, Outcome::Ok, &token.into(), Duration::ZERO);
         }
         assert_eq!(leases.expiries.len(), MAX_LEASES);
-        assert_eq!(leases.begin(&access(0), MS), Begin::Refuse("lease-expired"));
-        assert_eq!(leases.begin(&access(1), MS), Begin::Work(60 * MS));
+        assert_eq!(leases.begin(&access(0), MS), ClientAction::Refuse("lease-expired"));
+        assert_eq!(leases.begin(&access(1), MS), ClientAction::Work(60 * MS));
     }
 
     #[test]
     fn only_a_fencing_resource_refuses_old_tokens() {
         for (fencing, old) in [(true, Err("fenced")), (false, Ok(()))] {
             let mut resource = Resource::new(fencing);
-            let mut write = |lock: &str, token| resource.write(Write { lock: lock.into(), token });
+            let mut write = |lock: &str, token| resource.write(ResourceWrite { lock: lock.into(), token });
             assert_eq!([write("a", 3), write("b", 2), write("a", 3), write("a", 4)], [Ok(()); 4]);
             assert_eq!(write("a", 3), old);
             assert_eq!(write("b", 2), Ok(()));
@@ -267,8 +275,8 @@ mod tests {
 
     #[test]
     fn a_holder_counts_from_soon_after_its_start_to_long_before_its_end() {
-        let left = |since: u32| at_work(&access(1), since * MS);
+        let left = |since: u32| remaining_work(&access(1), since * MS);
         assert_eq!([19, 20, 40, 41].map(left), [None, Some(40 * MS), Some(20 * MS), None]);
-        assert_eq!(at_work(&elements(), 30 * MS), None);
+        assert_eq!(remaining_work(&elements(), 30 * MS), None);
     }
 }

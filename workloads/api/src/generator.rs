@@ -40,10 +40,10 @@ pub struct FinalOp {
 /// others. State shared between slots, such as the active keys, follows the order of calls.
 pub trait Generator: Send {
     /// The next action of `slot`. `now` is the time since the start of the main phase.
-    fn next(&mut self, who: Slot, now: Duration) -> Next;
+    fn next(&mut self, slot: Slot, now: Duration) -> Next;
 
     /// Records a completion. `slot` has the process that invoked the operation.
-    fn completed(&mut self, who: Slot, completion: &Completion, now: Duration);
+    fn completed(&mut self, slot: Slot, completion: &Completion, now: Duration);
 
     /// The operations of the final phase, which run after healing and recovery, each in its own process.
     fn finale(&self) -> Vec<FinalOp> {
@@ -58,12 +58,12 @@ pub trait Generator: Send {
 }
 
 impl<G: Generator + ?Sized> Generator for Box<G> {
-    fn next(&mut self, who: Slot, now: Duration) -> Next {
-        (**self).next(who, now)
+    fn next(&mut self, slot: Slot, now: Duration) -> Next {
+        (**self).next(slot, now)
     }
 
-    fn completed(&mut self, who: Slot, completion: &Completion, now: Duration) {
-        (**self).completed(who, completion, now);
+    fn completed(&mut self, slot: Slot, completion: &Completion, now: Duration) {
+        (**self).completed(slot, completion, now);
     }
 
     fn finale(&self) -> Vec<FinalOp> {

@@ -2,7 +2,7 @@
 //!
 //! A [`Generator`] is a pure function of a seed, the time and the completions that it has seen. The simulator or a real
 //! run requests the [`Next`] operation of each [`Slot`], executes it and reports the completion. A [`Workload`] is a
-//! plugin that declares options, a generator and default checkers; [`Chosen`] pairs it with option values. [`limit`]
+//! plugin that declares options, a generator and default checkers; [`ConfiguredWorkload`] pairs it with option values. [`limit`]
 //! bounds the rate, count and duration of operations. [`client`] holds the client-side logic, such as leases.
 
 pub mod client;
@@ -11,7 +11,7 @@ pub mod limit;
 mod model_check;
 mod workload;
 
-pub use duress_core::history::PROBES;
+pub use duress_core::history::PROBE_KEY_PREFIX;
 pub use generator::{FinalOp, Generator, Next, Slot};
-pub use model_check::Small;
-pub use workload::{Chosen, Size, Workload, probe};
+pub use model_check::ModelWorkload;
+pub use workload::{ConfiguredWorkload, Workload, WorkloadSize, probe};

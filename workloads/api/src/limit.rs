@@ -41,25 +41,25 @@ impl<G: Generator> Stagger<G> {
 }
 
 impl<G: Generator> Generator for Stagger<G> {
-    fn next(&mut self, who: Slot, now: Duration) -> Next {
-        let Some(unused) = self.unused.get(who.index).copied() else { return Next::Done };
-        let shift = self.shift.saturating_mul(who.index as u32);
+    fn next(&mut self, slot: Slot, now: Duration) -> Next {
+        let Some(unused) = self.unused.get(slot.index).copied() else { return Next::Done };
+        let shift = self.shift.saturating_mul(slot.index as u32);
         let present = u64::try_from(now.saturating_sub(shift).as_nanos() / self.period.as_nanos()).unwrap_or(u64::MAX);
         // The operation of the period before may be due in this one.
         let number = unused.max(present.saturating_sub(1));
-        let due = self.due(who.index, number);
+        let due = self.due(slot.index, number);
         if due > now {
             return Next::Wait(due);
         }
-        let next = self.inner.next(who, now);
+        let next = self.inner.next(slot, now);
         if matches!(next, Next::Op(_)) {
-            self.unused[who.index] = number + 1;
+            self.unused[slot.index] = number + 1;
         }
         next
     }
 
-    fn completed(&mut self, who: Slot, completion: &Completion, now: Duration) {
-        self.inner.completed(who, completion, now);
+    fn completed(&mut self, slot: Slot, completion: &Completion, now: Duration) {
+        self.inner.completed(slot, completion, now);
     }
 
     fn finale(&self) -> Vec<FinalOp> {
@@ -85,18 +85,18 @@ impl<G: Generator> TimeLimit<G> {
 }
 
 impl<G: Generator> Generator for TimeLimit<G> {
-    fn next(&mut self, who: Slot, now: Duration) -> Next {
+    fn next(&mut self, slot: Slot, now: Duration) -> Next {
         if now >= self.end {
             return Next::Done;
         }
-        match self.inner.next(who, now) {
+        match self.inner.next(slot, now) {
             Next::Wait(until) if until >= self.end => Next::Done,
             next => next,
         }
     }
 
-    fn completed(&mut self, who: Slot, completion: &Completion, now: Duration) {
-        self.inner.completed(who, completion, now);
+    fn completed(&mut self, slot: Slot, completion: &Completion, now: Duration) {
+        self.inner.completed(slot, completion, now);
     }
 
     fn finale(&self) -> Vec<FinalOp> {
@@ -124,11 +124,11 @@ impl<G: Generator> OpLimit<G> {
 }
 
 impl<G: Generator> Generator for OpLimit<G> {
-    fn next(&mut self, who: Slot, now: Duration) -> Next {
-        match self.left.get_mut(who.index) {
+    fn next(&mut self, slot: Slot, now: Duration) -> Next {
+        match self.left.get_mut(slot.index) {
             None | Some(0) => Next::Done,
             Some(left) => {
-                let next = self.inner.next(who, now);
+                let next = self.inner.next(slot, now);
                 if matches!(next, Next::Op(_)) {
                     *left -= 1;
                 }
@@ -137,8 +137,8 @@ impl<G: Generator> Generator for OpLimit<G> {
         }
     }
 
-    fn completed(&mut self, who: Slot, completion: &Completion, now: Duration) {
-        self.inner.completed(who, completion, now);
+    fn completed(&mut self, slot: Slot, completion: &Completion, now: Duration) {
+        self.inner.completed(slot, completion, now);
     }
 
     fn finale(&self) -> Vec<FinalOp> {

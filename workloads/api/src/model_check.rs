@@ -1,11 +1,11 @@
 //! Minimal workloads for the model checker.
 
-use duress_checker_api::Judge;
+use duress_checker_api::Checker;
 use duress_core::history::{Op, Value};
 
 /// A workload that is small enough for model checking. It uses a single key.
 #[derive(Clone, Copy)]
-pub struct Small {
+pub struct ModelWorkload {
     /// The names of its operations.
     pub names: &'static [&'static str],
     /// The default operations of the first and the second client.
@@ -18,5 +18,5 @@ pub struct Small {
     /// The description of a violation. The clients' history is appended to it.
     pub broken: &'static str,
     /// The checker. Operations are timed hours apart, so every lease has expired by the next one.
-    pub judge: &'static dyn Judge,
+    pub judge: &'static dyn Checker,
 }

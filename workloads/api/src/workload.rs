@@ -2,42 +2,42 @@
 
 use std::time::Duration;
 
-use duress_checker_api::Judge;
+use duress_checker_api::Checker;
 use duress_core::history::{Function, Op};
-use duress_core::plugin::{Facts, OPS, Opts, RATE, Value};
+use duress_core::plugin::{OPS, Opts, RATE, TargetFacts, Value};
 use duress_core::seed::Seed;
 use smol_str::format_smolstr;
 
 use crate::limit::{OpLimit, Stagger, TimeLimit};
-use crate::{Generator, Small};
+use crate::{Generator, ModelWorkload};
 
 /// A readiness probe: the target's probe function on a key that is unique to `number`.
 pub fn probe(function: &str, number: u64) -> Op {
-    Op::on(Function::named(function), format_smolstr!("{}{number}", duress_core::history::PROBES), 1)
+    Op::on(Function::named(function), format_smolstr!("{}{number}", duress_core::history::PROBE_KEY_PREFIX), 1)
 }
 
 /// A workload plugin, which provides a generator and default checkers.
 pub trait Workload: duress_core::plugin::Workload {
     /// Creates the generator, without rate, count or time limits.
-    fn generator(&self, options: &Opts, size: &Size, seed: Seed) -> Box<dyn Generator>;
+    fn generator(&self, options: &Opts, size: &WorkloadSize, seed: Seed) -> Box<dyn Generator>;
 
     /// The default checkers.
-    fn judges(&self, options: &Opts) -> Vec<Box<dyn Judge>>;
+    fn judges(&self, options: &Opts) -> Vec<Box<dyn Checker>>;
 
     /// The default checkers for a target with these properties.
-    fn judges_of(&self, options: &Opts, _facts: &Facts) -> Vec<Box<dyn Judge>> {
+    fn judges_of(&self, options: &Opts, _facts: &TargetFacts) -> Vec<Box<dyn Checker>> {
         self.judges(options)
     }
 
     /// The workload's version for the model checker, if it has a meaningful one.
-    fn small(&self) -> Option<Small> {
+    fn small(&self) -> Option<ModelWorkload> {
         None
     }
 }
 
 /// The dimensions of a run that a generator needs.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Size {
+pub struct WorkloadSize {
     /// The number of serving nodes.
     pub nodes: usize,
     /// The number of client slots.
@@ -48,21 +48,21 @@ pub struct Size {
 
 /// A workload with its options.
 #[derive(Clone)]
-pub struct Chosen {
+pub struct ConfiguredWorkload {
     /// The plugin.
     pub workload: &'static dyn Workload,
     /// The values of its options.
     pub options: Opts,
 }
 
-impl Chosen {
+impl ConfiguredWorkload {
     /// A workload with these options, and defaults for the others.
-    pub fn new(workload: &'static dyn Workload, options: &[(&str, Value)]) -> Chosen {
-        Chosen { workload, options: Opts::with(workload.options(), options) }
+    pub fn new(workload: &'static dyn Workload, options: &[(&str, Value)]) -> ConfiguredWorkload {
+        ConfiguredWorkload { workload, options: Opts::with(workload.options(), options) }
     }
 
     /// Creates the generator, with its rate, count and time limits.
-    pub fn generator(&self, size: &Size, seed: Seed) -> Box<dyn Generator> {
+    pub fn generator(&self, size: &WorkloadSize, seed: Seed) -> Box<dyn Generator> {
         let (options, slots) = (&self.options, size.concurrency);
         let seed = seed.derive("workload");
         let mut generator = self.workload.generator(options, size, seed);
@@ -76,12 +76,24 @@ impl Chosen {
     }
 
     /// The default checkers.
-    pub fn judges(&self) -> Vec<Box<dyn Judge>> {
+    pub fn checkers(&self) -> Vec<Box<dyn Checker>> {
         self.workload.judges(&self.options)
     }
 
     /// The default checkers for a target with these properties.
-    pub fn judges_of(&self, facts: &Facts) -> Vec<Box<dyn Judge>> {
+    pub fn checkers_for(&self, facts: &TargetFacts) -> Vec<Box<dyn Checker>> {
         self.workload.judges_of(&self.options, facts)
+    }
+
+    /// The released name of [`Self::checkers`].
+    #[doc(hidden)]
+    pub fn judges(&self) -> Vec<Box<dyn Checker>> {
+        self.checkers()
+    }
+
+    /// The released name of [`Self::checkers_for`].
+    #[doc(hidden)]
+    pub fn judges_of(&self, facts: &TargetFacts) -> Vec<Box<dyn Checker>> {
+        self.checkers_for(facts)
     }
 }

@@ -11,7 +11,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use duress_checker_api::{Class, FaultSpan, Judge, Report, Run, Settings};
+use duress_checker_api::{Checker, Class, FaultSpan, Report, Run, Settings};
 use duress_core::history::{Outcome, Time, kills, takes_down};
 
 use crate::SUSPECTS;
@@ -40,7 +40,7 @@ fn dead(fault: &FaultSpan, host: &str, from: Time, to: Time) -> bool {
         && fault.end.is_none_or(|end| end >= to)
 }
 
-impl Judge for Detection {
+impl Checker for Detection {
     fn name(&self) -> &'static str {
         "detection"
     }
@@ -70,32 +70,35 @@ impl Judge for Detection {
                 continue;
             };
             let named = operation.result.as_ref().and_then(|names| names.as_sequence()).unwrap_or_default();
-            let (asked, told) = (operation.invoked.time(), completed.time());
-            let before = Time(asked.0.saturating_sub(self.within.as_nanos() as u64));
-            if hits(by, before, told) {
+            let (invoked_at, completed_at) = (operation.invoked.time(), completed.time());
+            let before = Time(invoked_at.0.saturating_sub(self.within.as_nanos() as u64));
+            if hits(by, before, completed_at) {
                 continue;
             }
             answers += 1;
             for node in nodes.iter().copied().filter(|node| *node != by.as_str()) {
                 let suspected = named.iter().any(|name| name.as_text().is_some_and(|name| name == node));
                 let opinion = opinions.entry((by, node)).or_default();
-                if suspected && !hits(node, before, told) {
+                if suspected && !hits(node, before, completed_at) {
                     // Replies can be reordered, so count a new mistake only after an intervening correct reply.
-                    if opinion.wrong.is_none() || opinion.right.is_some_and(|right| right < asked) {
-                        mistakes.push(format!("{by} suspected {node} at {:.3} s, which was there.", told.seconds()));
+                    if opinion.wrong.is_none() || opinion.right.is_some_and(|right| right < invoked_at) {
+                        mistakes.push(format!(
+                            "{by} suspected {node} at {:.3} s, which was there.",
+                            completed_at.seconds()
+                        ));
                     }
-                    (opinion.wrong, opinion.right) = (opinion.wrong.max(Some(told)), None);
+                    (opinion.wrong, opinion.right) = (opinion.wrong.max(Some(completed_at)), None);
                     continue;
                 }
-                if opinion.wrong.is_some_and(|wrong| wrong < asked) {
-                    opinion.right.get_or_insert(told);
+                if opinion.wrong.is_some_and(|wrong| wrong < invoked_at) {
+                    opinion.right.get_or_insert(completed_at);
                 }
-                let death = deaths.iter().find(|fault| dead(fault, node, asked, told));
+                let death = deaths.iter().find(|fault| dead(fault, node, invoked_at, completed_at));
                 let Some((fault, start)) = death.and_then(|fault| Some((fault.fault, fault.start?))) else { continue };
                 if suspected {
-                    noticed.entry((fault, by)).or_insert(Duration::from_nanos(told.0 - start.0));
+                    noticed.entry((fault, by)).or_insert(Duration::from_nanos(completed_at.0 - start.0));
                 } else if start <= before {
-                    let late = (asked.0 - start.0) as f64 / 1e9;
+                    let late = (invoked_at.0 - start.0) as f64 / 1e9;
                     misses.push(format!("{by} did not suspect {node}, which had been dead for {late:.3} s."));
                 }
             }
@@ -111,10 +114,10 @@ impl Judge for Detection {
             }
         };
         report.cover("replies checked", answers, answers);
-        report.figure("detections", noticed.len() as f64);
-        report.figure("detection-ms", average);
-        report.figure("mistakes", mistakes.len() as f64);
-        report.figure("misses", misses.len() as f64);
+        report.set_metric("detections", noticed.len() as f64);
+        report.set_metric("detection-ms", average);
+        report.set_metric("mistakes", mistakes.len() as f64);
+        report.set_metric("misses", misses.len() as f64);
         report.explanation = mistakes.into_iter().chain(misses).skip(1).take(20).collect();
         report
     }

@@ -5,11 +5,11 @@ mod checker;
 
 use std::time::Duration;
 
-use duress_checker_api::Judge;
+use duress_checker_api::Checker;
 use duress_core::history::{Completion, Function, Op, Value};
 use duress_core::plugin::{Opt, Opts};
 use duress_core::seed::Seed;
-use duress_workload_api::{Generator, Next, Size, Slot, Workload};
+use duress_workload_api::{Generator, Next, Slot, Workload, WorkloadSize};
 
 pub use checker::Detection;
 
@@ -47,22 +47,22 @@ impl duress_core::plugin::Workload for Suspicions {
 }
 
 impl Workload for Suspicions {
-    fn generator(&self, _options: &Opts, _size: &Size, _seed: Seed) -> Box<dyn Generator> {
-        Box::new(Questions)
+    fn generator(&self, _options: &Opts, _size: &WorkloadSize, _seed: Seed) -> Box<dyn Generator> {
+        Box::new(SuspectQueries)
     }
 
-    fn judges(&self, options: &Opts) -> Vec<Box<dyn Judge>> {
+    fn judges(&self, options: &Opts) -> Vec<Box<dyn Checker>> {
         vec![Box::new(Detection { within: options.duration("within") })]
     }
 }
 
 /// Repeats the one query.
-struct Questions;
+struct SuspectQueries;
 
-impl Generator for Questions {
-    fn next(&mut self, _who: Slot, _now: Duration) -> Next {
+impl Generator for SuspectQueries {
+    fn next(&mut self, _slot: Slot, _now: Duration) -> Next {
         Next::Op(Op::new(Function::named(SUSPECTS), Value::Nil))
     }
 
-    fn completed(&mut self, _who: Slot, _completion: &Completion, _now: Duration) {}
+    fn completed(&mut self, _slot: Slot, _completion: &Completion, _now: Duration) {}
 }

@@ -1,14 +1,14 @@
 //! Append-only logs, whose entries never change once read.
 
-use duress_checker_api::Judge;
+use duress_checker_api::Checker;
 use duress_core::history::{Function, Op, Value};
-use duress_core::plugin::{Facts, Opt, Opts, Problem, Shrink};
+use duress_core::plugin::{Opt, OptionError, Opts, Shrink, TargetFacts};
 use duress_core::seed::{Decision, Seed};
-use duress_workload_api::{Generator, Size, Workload};
+use duress_workload_api::{Generator, Workload, WorkloadSize};
 use smol_str::{SmolStr, format_smolstr};
 
-use crate::judged_by;
-use crate::keyed::{Keyed, MIX, OWN, Thing, check_mix, drawn};
+use crate::checkers_named;
+use crate::keyed::{FIRST_KEY, Keyed, MIX, ObjectKind, check_mix, pick_weighted};
 
 static OPTIONS: &[Opt] = &[
     Opt::concurrency(),
@@ -20,9 +20,9 @@ static OPTIONS: &[Opt] = &[
 ];
 
 /// The workload.
-pub struct Plug;
+pub struct AppendLogWorkload;
 
-impl duress_core::plugin::Workload for Plug {
+impl duress_core::plugin::Workload for AppendLogWorkload {
     fn name(&self) -> &'static str {
         "append-log"
     }
@@ -35,7 +35,7 @@ impl duress_core::plugin::Workload for Plug {
         OPTIONS
     }
 
-    fn check(&self, options: &Opts, _target: &str, _facts: &Facts) -> Result<(), Problem> {
+    fn check(&self, options: &Opts, _target: &str, _facts: &TargetFacts) -> Result<(), OptionError> {
         check_mix(options)
     }
 
@@ -44,15 +44,15 @@ impl duress_core::plugin::Workload for Plug {
     }
 }
 
-impl Workload for Plug {
-    fn generator(&self, options: &Opts, size: &Size, seed: Seed) -> Box<dyn Generator> {
+impl Workload for AppendLogWorkload {
+    fn generator(&self, options: &Opts, size: &WorkloadSize, seed: Seed) -> Box<dyn Generator> {
         let [keys, ops_per_key] = ["keys", "ops_per_key"].map(|name| options.integer(name));
         let logs = Logs { mix: options.weights(MIX).to_vec() };
         Box::new(Keyed::new(logs, keys as usize, ops_per_key as u32, size, seed))
     }
 
-    fn judges(&self, _options: &Opts) -> Vec<Box<dyn Judge>> {
-        judged_by(&["append-log"])
+    fn judges(&self, _options: &Opts) -> Vec<Box<dyn Checker>> {
+        checkers_named(&["append-log"])
     }
 }
 
@@ -63,25 +63,25 @@ struct Logs {
 struct Log {
     name: SmolStr,
     /// The last element generated. Elements are unique.
-    given: i64,
+    last_value: i64,
 }
 
-impl Thing for Logs {
-    type One = Log;
+impl ObjectKind for Logs {
+    type Object = Log;
 
     fn fresh(&self, number: u64) -> Log {
-        Log { name: format_smolstr!("l{number}"), given: 0 }
+        Log { name: format_smolstr!("l{number}"), last_value: 0 }
     }
 
     fn next(&self, log: &mut Log, decide: impl Fn(u64) -> Decision) -> Op {
-        if drawn(&self.mix, decide(OWN)) == 1 {
+        if pick_weighted(&self.mix, decide(FIRST_KEY)) == 1 {
             return Op::on(Function::Read, &log.name, Value::Nil);
         }
-        log.given += 1;
-        Op::on(Function::Append, &log.name, log.given)
+        log.last_value += 1;
+        Op::on(Function::Append, &log.name, log.last_value)
     }
 
-    fn last(&self, log: &Log) -> Vec<Op> {
+    fn final_ops(&self, log: &Log) -> Vec<Op> {
         vec![Op::on(Function::Read, &log.name, Value::Nil)]
     }
 }

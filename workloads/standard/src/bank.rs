@@ -5,14 +5,14 @@
 
 use std::time::Duration;
 
-use duress_checker_api::Judge;
+use duress_checker_api::Checker;
 use duress_core::history::{Completion, Function, Op, Value};
-use duress_core::plugin::{Facts, Opt, Opts, Problem};
+use duress_core::plugin::{Opt, OptionError, Opts, TargetFacts};
 use duress_core::seed::Seed;
-use duress_workload_api::{FinalOp, Generator, Next, Size, Slot, Workload};
+use duress_workload_api::{FinalOp, Generator, Next, Slot, Workload, WorkloadSize};
 
-use crate::judged_by;
-use crate::keyed::{MIX, check_mix, drawn};
+use crate::checkers_named;
+use crate::keyed::{MIX, check_mix, pick_weighted};
 
 static OPTIONS: &[Opt] = &[
     Opt::concurrency(),
@@ -24,9 +24,9 @@ static OPTIONS: &[Opt] = &[
 ];
 
 /// The workload.
-pub struct Plug;
+pub struct BankWorkload;
 
-impl duress_core::plugin::Workload for Plug {
+impl duress_core::plugin::Workload for BankWorkload {
     fn name(&self) -> &'static str {
         "bank"
     }
@@ -39,7 +39,7 @@ impl duress_core::plugin::Workload for Plug {
         OPTIONS
     }
 
-    fn check(&self, options: &Opts, _target: &str, _facts: &Facts) -> Result<(), Problem> {
+    fn check(&self, options: &Opts, _target: &str, _facts: &TargetFacts) -> Result<(), OptionError> {
         check_mix(options)
     }
 
@@ -48,21 +48,21 @@ impl duress_core::plugin::Workload for Plug {
     }
 }
 
-impl Workload for Plug {
-    fn generator(&self, options: &Opts, size: &Size, seed: Seed) -> Box<dyn Generator> {
-        let [accounts, most] = ["accounts", "most"].map(|name| options.integer(name));
+impl Workload for BankWorkload {
+    fn generator(&self, options: &Opts, size: &WorkloadSize, seed: Seed) -> Box<dyn Generator> {
+        let [accounts, max_amount] = ["accounts", "most"].map(|name| options.integer(name));
         let mix = options.weights(MIX).to_vec();
-        Box::new(Bank { accounts, most, mix, seed, nodes: size.nodes, begun: vec![0; size.concurrency] })
+        Box::new(Bank { accounts, max_amount, mix, seed, nodes: size.nodes, begun: vec![0; size.concurrency] })
     }
 
-    fn judges(&self, _options: &Opts) -> Vec<Box<dyn Judge>> {
-        judged_by(&["bank-overdraft", "bank-bounds"])
+    fn judges(&self, _options: &Opts) -> Vec<Box<dyn Checker>> {
+        checkers_named(&["bank-overdraft", "bank-bounds"])
     }
 }
 
 struct Bank {
     accounts: u64,
-    most: u64,
+    max_amount: u64,
     mix: Vec<u64>,
     seed: Seed,
     nodes: usize,
@@ -83,23 +83,23 @@ impl Bank {
 }
 
 impl Generator for Bank {
-    fn next(&mut self, who: Slot, _now: Duration) -> Next {
-        let Some(begun) = self.begun.get_mut(who.index) else { return Next::Done };
+    fn next(&mut self, slot: Slot, _now: Duration) -> Next {
+        let Some(begun) = self.begun.get_mut(slot.index) else { return Next::Done };
         let number = *begun;
         *begun += 1;
-        let decide = |about| self.seed.decide(&[who.index as u64, number, about]);
-        if drawn(&self.mix, decide(KIND)) == 1 {
+        let decide = |topic| self.seed.decide(&[slot.index as u64, number, topic]);
+        if pick_weighted(&self.mix, decide(KIND)) == 1 {
             return Next::Op(self.read());
         }
         let from = decide(FROM).below(self.accounts);
         // Any account except `from`.
         let to = (from + 1 + decide(TO).below(self.accounts - 1)) % self.accounts;
-        let amount = 1 + decide(AMOUNT).below(self.most);
+        let amount = 1 + decide(AMOUNT).below(self.max_amount);
         let transfer = Value::record([("amount", amount.into()), ("from", from.into()), ("to", to.into())]);
         Next::Op(Op::new(Function::Transfer, transfer))
     }
 
-    fn completed(&mut self, _who: Slot, _completion: &Completion, _now: Duration) {}
+    fn completed(&mut self, _slot: Slot, _completion: &Completion, _now: Duration) {}
 
     fn finale(&self) -> Vec<FinalOp> {
         (0..self.nodes).map(|node| FinalOp { node, op: self.read() }).collect()

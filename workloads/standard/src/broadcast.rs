@@ -2,21 +2,21 @@
 
 use std::time::Duration;
 
-use duress_checker_api::Judge;
+use duress_checker_api::Checker;
 use duress_core::history::{Completion, Function, Op, Value};
-use duress_core::plugin::{Facts, Opt, Opts, Usual};
+use duress_core::plugin::{Opt, OptionDefault, Opts, TargetFacts};
 use duress_core::seed::Seed;
-use duress_workload_api::{FinalOp, Generator, Next, Size, Slot, Workload};
+use duress_workload_api::{FinalOp, Generator, Next, Slot, Workload, WorkloadSize};
 
-use crate::{judged_by, set};
+use crate::{checkers_named, set};
 
 // Every read returns every element, so the history grows with the square of the rate.
-static OPTIONS: &[Opt] = &[Opt::concurrency(), Opt { usual: Usual::Number(100.0), ..Opt::rate() }, Opt::ops()];
+static OPTIONS: &[Opt] = &[Opt::concurrency(), Opt { usual: OptionDefault::Number(100.0), ..Opt::rate() }, Opt::ops()];
 
 /// The workload.
-pub struct Plug;
+pub struct BroadcastWorkload;
 
-impl duress_core::plugin::Workload for Plug {
+impl duress_core::plugin::Workload for BroadcastWorkload {
     fn name(&self) -> &'static str {
         "broadcast"
     }
@@ -34,19 +34,19 @@ impl duress_core::plugin::Workload for Plug {
     }
 }
 
-impl Workload for Plug {
-    fn generator(&self, _options: &Opts, size: &Size, seed: Seed) -> Box<dyn Generator> {
+impl Workload for BroadcastWorkload {
+    fn generator(&self, _options: &Opts, size: &WorkloadSize, seed: Seed) -> Box<dyn Generator> {
         Box::new(Broadcast { seed, nodes: size.nodes, invoked: vec![0; size.concurrency], next_element: 0 })
     }
 
-    fn judges(&self, options: &Opts) -> Vec<Box<dyn Judge>> {
-        self.judges_of(options, &Facts::default())
+    fn judges(&self, options: &Opts) -> Vec<Box<dyn Checker>> {
+        self.judges_of(options, &TargetFacts::default())
     }
 
     /// `set-full` looks at the order of reads, not at the node that served them. The checkers of `set` add that every
     /// node has every element in the end.
-    fn judges_of(&self, options: &Opts, facts: &Facts) -> Vec<Box<dyn Judge>> {
-        set::Plug.judges_of(options, facts).into_iter().chain(judged_by(&["set-full"])).collect()
+    fn judges_of(&self, options: &Opts, facts: &TargetFacts) -> Vec<Box<dyn Checker>> {
+        set::SetWorkload.judges_of(options, facts).into_iter().chain(checkers_named(&["set-full"])).collect()
     }
 }
 
@@ -59,17 +59,17 @@ struct Broadcast {
 }
 
 impl Generator for Broadcast {
-    fn next(&mut self, who: Slot, _now: Duration) -> Next {
-        let Some(invoked) = self.invoked.get_mut(who.index) else { return Next::Done };
+    fn next(&mut self, slot: Slot, _now: Duration) -> Next {
+        let Some(invoked) = self.invoked.get_mut(slot.index) else { return Next::Done };
         *invoked += 1;
-        if self.seed.decide(&[who.index as u64, *invoked]).below(2) == 0 {
+        if self.seed.decide(&[slot.index as u64, *invoked]).below(2) == 0 {
             return Next::Op(Op::new(Function::Read, Value::Nil));
         }
         self.next_element += 1;
         Next::Op(Op::new(Function::Add, self.next_element - 1))
     }
 
-    fn completed(&mut self, _who: Slot, _completion: &Completion, _now: Duration) {}
+    fn completed(&mut self, _slot: Slot, _completion: &Completion, _now: Duration) {}
 
     fn finale(&self) -> Vec<FinalOp> {
         (0..self.nodes).map(|node| FinalOp { node, op: Op::new(Function::Read, Value::Nil) }).collect()

@@ -1,9 +1,9 @@
 //! Looks up a workload's default checkers by name.
 
-use duress_checker_api::Judge;
+use duress_checker_api::Checker;
 
 /// The checkers with these names. Panics if a name is not in [`duress_catalog::all`].
-pub fn judged_by(names: &[&str]) -> Vec<Box<dyn Judge>> {
-    let judge = |name: &&str| duress_catalog::named(name).unwrap_or_else(|| panic!("there is no checker {name}"));
-    names.iter().map(|name| Box::new(judge(name)) as Box<dyn Judge>).collect()
+pub fn checkers_named(names: &[&str]) -> Vec<Box<dyn Checker>> {
+    let lookup = |name: &&str| duress_catalog::named(name).unwrap_or_else(|| panic!("there is no checker {name}"));
+    names.iter().map(|name| Box::new(lookup(name)) as Box<dyn Checker>).collect()
 }

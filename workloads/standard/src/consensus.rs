@@ -1,14 +1,14 @@
 //! Proposals for consensus instances. All clients of an instance must learn the same value.
 
-use duress_checker_api::Judge;
+use duress_checker_api::Checker;
 use duress_core::history::{Function, Op};
 use duress_core::plugin::{Opt, Opts, Shrink};
 use duress_core::seed::{Decision, Seed};
-use duress_workload_api::{Generator, Size, Workload};
+use duress_workload_api::{Generator, Workload, WorkloadSize};
 use smol_str::{SmolStr, format_smolstr};
 
-use crate::judged_by;
-use crate::keyed::{Keyed, OWN, Thing};
+use crate::checkers_named;
+use crate::keyed::{FIRST_KEY, Keyed, ObjectKind};
 
 static OPTIONS: &[Opt] = &[
     Opt::concurrency(),
@@ -20,9 +20,9 @@ static OPTIONS: &[Opt] = &[
 ];
 
 /// The workload.
-pub struct Plug;
+pub struct ConsensusWorkload;
 
-impl duress_core::plugin::Workload for Plug {
+impl duress_core::plugin::Workload for ConsensusWorkload {
     fn name(&self) -> &'static str {
         "consensus"
     }
@@ -40,14 +40,14 @@ impl duress_core::plugin::Workload for Plug {
     }
 }
 
-impl Workload for Plug {
-    fn generator(&self, options: &Opts, size: &Size, seed: Seed) -> Box<dyn Generator> {
+impl Workload for ConsensusWorkload {
+    fn generator(&self, options: &Opts, size: &WorkloadSize, seed: Seed) -> Box<dyn Generator> {
         let [keys, ops_per_key, values] = ["keys", "ops_per_key", "values"].map(|name| options.integer(name));
         Box::new(Keyed::new(Proposals { values }, keys as usize, ops_per_key as u32, size, seed))
     }
 
-    fn judges(&self, _options: &Opts) -> Vec<Box<dyn Judge>> {
-        judged_by(&["consensus"])
+    fn judges(&self, _options: &Opts) -> Vec<Box<dyn Checker>> {
+        checkers_named(&["consensus"])
     }
 }
 
@@ -56,29 +56,29 @@ struct Proposals {
 }
 
 /// A consensus instance and its latest proposal.
-struct Matter {
+struct Instance {
     name: SmolStr,
     last: u64,
 }
 
-impl Thing for Proposals {
-    type One = Matter;
+impl ObjectKind for Proposals {
+    type Object = Instance;
 
-    fn fresh(&self, number: u64) -> Matter {
-        Matter { name: format_smolstr!("d{number}"), last: 0 }
+    fn fresh(&self, number: u64) -> Instance {
+        Instance { name: format_smolstr!("d{number}"), last: 0 }
     }
 
-    fn next(&self, matter: &mut Matter, decide: impl Fn(u64) -> Decision) -> Op {
-        matter.last = decide(OWN).below(self.values);
-        propose(matter)
+    fn next(&self, instance: &mut Instance, decide: impl Fn(u64) -> Decision) -> Op {
+        instance.last = decide(FIRST_KEY).below(self.values);
+        propose(instance)
     }
 
     /// Reads the decision from up to three nodes.
-    fn last(&self, matter: &Matter) -> Vec<Op> {
-        vec![propose(matter); 3]
+    fn final_ops(&self, instance: &Instance) -> Vec<Op> {
+        vec![propose(instance); 3]
     }
 }
 
-fn propose(matter: &Matter) -> Op {
-    Op::on(Function::named("propose"), &matter.name, matter.last as i64)
+fn propose(instance: &Instance) -> Op {
+    Op::on(Function::named("propose"), &instance.name, instance.last as i64)
 }

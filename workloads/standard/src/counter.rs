@@ -1,14 +1,14 @@
 //! Increments and reads of many counters: lost and repeated increments show in every later read.
 
-use duress_checker_api::Judge;
+use duress_checker_api::Checker;
 use duress_core::history::{Function, Op, Value};
-use duress_core::plugin::{Facts, Opt, Opts, Problem, Shrink};
+use duress_core::plugin::{Opt, OptionError, Opts, Shrink, TargetFacts};
 use duress_core::seed::{Decision, Seed};
-use duress_workload_api::{Generator, Size, Workload};
+use duress_workload_api::{Generator, Workload, WorkloadSize};
 use smol_str::{SmolStr, format_smolstr};
 
-use crate::judged_by;
-use crate::keyed::{Keyed, MIX, OWN, Thing, check_mix, drawn};
+use crate::checkers_named;
+use crate::keyed::{FIRST_KEY, Keyed, MIX, ObjectKind, check_mix, pick_weighted};
 
 static OPTIONS: &[Opt] = &[
     Opt::concurrency(),
@@ -21,9 +21,9 @@ static OPTIONS: &[Opt] = &[
 ];
 
 /// The workload.
-pub struct Plug;
+pub struct CounterWorkload;
 
-impl duress_core::plugin::Workload for Plug {
+impl duress_core::plugin::Workload for CounterWorkload {
     fn name(&self) -> &'static str {
         "counter"
     }
@@ -36,7 +36,7 @@ impl duress_core::plugin::Workload for Plug {
         OPTIONS
     }
 
-    fn check(&self, options: &Opts, _target: &str, _facts: &Facts) -> Result<(), Problem> {
+    fn check(&self, options: &Opts, _target: &str, _facts: &TargetFacts) -> Result<(), OptionError> {
         check_mix(options)
     }
 
@@ -45,38 +45,38 @@ impl duress_core::plugin::Workload for Plug {
     }
 }
 
-impl Workload for Plug {
-    fn generator(&self, options: &Opts, size: &Size, seed: Seed) -> Box<dyn Generator> {
-        let [keys, ops_per_key, most] = ["keys", "ops_per_key", "most"].map(|name| options.integer(name));
-        let counters = Counters { most, mix: options.weights(MIX).to_vec() };
+impl Workload for CounterWorkload {
+    fn generator(&self, options: &Opts, size: &WorkloadSize, seed: Seed) -> Box<dyn Generator> {
+        let [keys, ops_per_key, max_increment] = ["keys", "ops_per_key", "most"].map(|name| options.integer(name));
+        let counters = Counters { max_increment, mix: options.weights(MIX).to_vec() };
         Box::new(Keyed::new(counters, keys as usize, ops_per_key as u32, size, seed))
     }
 
-    fn judges(&self, _options: &Opts) -> Vec<Box<dyn Judge>> {
-        judged_by(&["counter"])
+    fn judges(&self, _options: &Opts) -> Vec<Box<dyn Checker>> {
+        checkers_named(&["counter"])
     }
 }
 
 struct Counters {
-    most: u64,
+    max_increment: u64,
     mix: Vec<u64>,
 }
 
-impl Thing for Counters {
-    type One = SmolStr;
+impl ObjectKind for Counters {
+    type Object = SmolStr;
 
     fn fresh(&self, number: u64) -> SmolStr {
         format_smolstr!("c{number}")
     }
 
     fn next(&self, counter: &mut SmolStr, decide: impl Fn(u64) -> Decision) -> Op {
-        match drawn(&self.mix, decide(OWN)) {
-            0 => Op::on(Function::other("increment"), &*counter, 1 + decide(OWN + 1).below(self.most)),
+        match pick_weighted(&self.mix, decide(FIRST_KEY)) {
+            0 => Op::on(Function::other("increment"), &*counter, 1 + decide(FIRST_KEY + 1).below(self.max_increment)),
             _ => Op::on(Function::Read, &*counter, Value::Nil),
         }
     }
 
-    fn last(&self, counter: &SmolStr) -> Vec<Op> {
+    fn final_ops(&self, counter: &SmolStr) -> Vec<Op> {
         vec![Op::on(Function::Read, counter, Value::Nil)]
     }
 }

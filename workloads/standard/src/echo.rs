@@ -2,21 +2,21 @@
 
 use std::time::Duration;
 
-use duress_checker_api::Judge;
+use duress_checker_api::Checker;
 use duress_core::history::{Completion, Function, Op};
 use duress_core::plugin::{Opt, Opts};
 use duress_core::seed::Seed;
-use duress_workload_api::{Generator, Next, Size, Slot, Workload};
+use duress_workload_api::{Generator, Next, Slot, Workload, WorkloadSize};
 use smol_str::format_smolstr;
 
-use crate::judged_by;
+use crate::checkers_named;
 
 static OPTIONS: &[Opt] = &[Opt::concurrency(), Opt::rate(), Opt::ops()];
 
 /// The workload.
-pub struct Plug;
+pub struct EchoWorkload;
 
-impl duress_core::plugin::Workload for Plug {
+impl duress_core::plugin::Workload for EchoWorkload {
     fn name(&self) -> &'static str {
         "echo"
     }
@@ -34,13 +34,13 @@ impl duress_core::plugin::Workload for Plug {
     }
 }
 
-impl Workload for Plug {
-    fn generator(&self, _options: &Opts, size: &Size, _seed: Seed) -> Box<dyn Generator> {
+impl Workload for EchoWorkload {
+    fn generator(&self, _options: &Opts, size: &WorkloadSize, _seed: Seed) -> Box<dyn Generator> {
         Box::new(Messages(vec![0; size.concurrency]))
     }
 
-    fn judges(&self, _options: &Opts) -> Vec<Box<dyn Judge>> {
-        judged_by(&["echo"])
+    fn judges(&self, _options: &Opts) -> Vec<Box<dyn Checker>> {
+        checkers_named(&["echo"])
     }
 }
 
@@ -48,11 +48,11 @@ impl Workload for Plug {
 struct Messages(Vec<u64>);
 
 impl Generator for Messages {
-    fn next(&mut self, who: Slot, _now: Duration) -> Next {
-        let Some(sent) = self.0.get_mut(who.index) else { return Next::Done };
+    fn next(&mut self, slot: Slot, _now: Duration) -> Next {
+        let Some(sent) = self.0.get_mut(slot.index) else { return Next::Done };
         *sent += 1;
-        Next::Op(Op::new(Function::other("echo"), format_smolstr!("message {sent} of {}", who.index)))
+        Next::Op(Op::new(Function::other("echo"), format_smolstr!("message {sent} of {}", slot.index)))
     }
 
-    fn completed(&mut self, _who: Slot, _completion: &Completion, _now: Duration) {}
+    fn completed(&mut self, _slot: Slot, _completion: &Completion, _now: Duration) {}
 }

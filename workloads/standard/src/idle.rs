@@ -2,18 +2,18 @@
 
 use std::time::Duration;
 
-use duress_checker_api::Judge;
+use duress_checker_api::Checker;
 use duress_core::history::Completion;
-use duress_core::plugin::{Facts, Opt, Opts, Problem};
+use duress_core::plugin::{Opt, OptionError, Opts, TargetFacts};
 use duress_core::seed::Seed;
-use duress_workload_api::{Generator, Next, Size, Slot, Workload};
+use duress_workload_api::{Generator, Next, Slot, Workload, WorkloadSize};
 
 static OPTIONS: &[Opt] = &[Opt::concurrency()];
 
 /// The workload.
-pub struct Plug;
+pub struct IdleWorkload;
 
-impl duress_core::plugin::Workload for Plug {
+impl duress_core::plugin::Workload for IdleWorkload {
     fn name(&self) -> &'static str {
         "idle"
     }
@@ -27,10 +27,12 @@ impl duress_core::plugin::Workload for Plug {
     }
 
     /// Every target supports zero operations. Without this check, `idle` could become a target's default workload.
-    fn check(&self, _options: &Opts, target: &str, _facts: &Facts) -> Result<(), Problem> {
+    fn check(&self, _options: &Opts, target: &str, _facts: &TargetFacts) -> Result<(), OptionError> {
         match target {
             "maelstrom" => Ok(()),
-            _ => Err(Problem::new(&["kind"], format!("the idle workload would check nothing of a {target} target"))),
+            _ => {
+                Err(OptionError::new(&["kind"], format!("the idle workload would check nothing of a {target} target")))
+            }
         }
     }
 
@@ -39,12 +41,12 @@ impl duress_core::plugin::Workload for Plug {
     }
 }
 
-impl Workload for Plug {
-    fn generator(&self, _options: &Opts, size: &Size, _seed: Seed) -> Box<dyn Generator> {
+impl Workload for IdleWorkload {
+    fn generator(&self, _options: &Opts, size: &WorkloadSize, _seed: Seed) -> Box<dyn Generator> {
         Box::new(Idle { end: size.time })
     }
 
-    fn judges(&self, _options: &Opts) -> Vec<Box<dyn Judge>> {
+    fn judges(&self, _options: &Opts) -> Vec<Box<dyn Checker>> {
         Vec::new()
     }
 }
@@ -55,10 +57,10 @@ struct Idle {
 
 impl Generator for Idle {
     /// Waits until just before the end, because the time limit finishes a slot at once if it waits any longer.
-    fn next(&mut self, _who: Slot, now: Duration) -> Next {
+    fn next(&mut self, _slot: Slot, now: Duration) -> Next {
         let last = self.end.saturating_sub(Duration::from_nanos(1));
         if now < last { Next::Wait(last) } else { Next::Done }
     }
 
-    fn completed(&mut self, _who: Slot, _completion: &Completion, _now: Duration) {}
+    fn completed(&mut self, _slot: Slot, _completion: &Completion, _now: Duration) {}
 }

@@ -7,14 +7,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use duress_checker_api::Judge;
+use duress_checker_api::Checker;
 use duress_core::history::{Completion, Function, Op, Outcome, Process, Value};
 use duress_core::plugin::{Opt, Opts, Shrink};
 use duress_core::seed::Seed;
 use duress_invariants::kafka::KafkaReadBack;
-use duress_workload_api::{FinalOp, Generator, Next, Size, Slot, Workload};
+use duress_workload_api::{FinalOp, Generator, Next, Slot, Workload, WorkloadSize};
 
-use crate::judged_by;
+use crate::checkers_named;
 
 static OPTIONS: &[Opt] = &[
     Opt::concurrency(),
@@ -40,9 +40,9 @@ const MAX_EMPTY_POLLS: u32 = 50;
 const MAX_FAILED_POLLS: u32 = 3;
 
 /// The workload.
-pub struct Plug;
+pub struct KafkaWorkload;
 
-impl duress_core::plugin::Workload for Plug {
+impl duress_core::plugin::Workload for KafkaWorkload {
     fn name(&self) -> &'static str {
         "kafka"
     }
@@ -60,8 +60,8 @@ impl duress_core::plugin::Workload for Plug {
     }
 }
 
-impl Workload for Plug {
-    fn generator(&self, options: &Opts, size: &Size, seed: Seed) -> Box<dyn Generator> {
+impl Workload for KafkaWorkload {
+    fn generator(&self, options: &Opts, size: &WorkloadSize, seed: Seed) -> Box<dyn Generator> {
         let keys = options.integer("keys") as usize;
         Box::new(Kafka {
             seed,
@@ -75,10 +75,10 @@ impl Workload for Plug {
         })
     }
 
-    fn judges(&self, options: &Opts) -> Vec<Box<dyn Judge>> {
-        let mut judges = judged_by(&["kafka"]);
-        judges.push(Box::new(KafkaReadBack { retain: options.flag("retain") }));
-        judges
+    fn judges(&self, options: &Opts) -> Vec<Box<dyn Checker>> {
+        let mut checkers = checkers_named(&["kafka"]);
+        checkers.push(Box::new(KafkaReadBack { retain: options.flag("retain") }));
+        checkers
     }
 }
 
@@ -165,11 +165,11 @@ fn is_behind(logs: &[Log], key: i64, next: i64) -> bool {
 
 impl Kafka {
     /// Counts a send to the log at `position` in `active`, replaces the log if it is full, and returns its key.
-    fn key_for_send(&mut self, place: usize) -> i64 {
-        let key = self.active[place];
+    fn key_for_send(&mut self, position: usize) -> i64 {
+        let key = self.active[position];
         self.logs[key].sends += 1;
         if self.logs[key].sends >= self.writes_per_key {
-            self.active[place] = self.logs.len();
+            self.active[position] = self.logs.len();
             self.logs.push(Log::default());
         }
         key as i64
@@ -177,14 +177,14 @@ impl Kafka {
 }
 
 impl Generator for Kafka {
-    fn next(&mut self, who: Slot, _now: Duration) -> Next {
+    fn next(&mut self, slot: Slot, _now: Duration) -> Next {
         let slots = self.consumers.len() as i64;
-        let Some(consumer) = self.consumers.get_mut(who.index) else { return Next::Done };
+        let Some(consumer) = self.consumers.get_mut(slot.index) else { return Next::Done };
         consumer.invoked += 1;
         let (seed, number) = (self.seed, consumer.invoked);
-        let decide = |about| seed.decide(&[who.index as u64, number as u64, about]);
-        if consumer.process != Some(who.process) || decide(2).unit() < self.reassign {
-            (consumer.process, consumer.offsets) = (Some(who.process), None);
+        let decide = |topic| seed.decide(&[slot.index as u64, number as u64, topic]);
+        if consumer.process != Some(slot.process) || decide(2).unit() < self.reassign {
+            (consumer.process, consumer.offsets) = (Some(slot.process), None);
         }
         let Some(offsets) = &mut consumer.offsets else {
             let keys: Vec<Value> = self.active.iter().map(|key| Value::Int(*key as i64)).collect();
@@ -199,13 +199,13 @@ impl Generator for Kafka {
             return Next::Op(poll(offsets));
         }
         let key = self.key_for_send(decide(1).below(self.active.len() as u64) as usize);
-        let send = vec![Value::keyword("send"), key.into(), (number * slots + who.index as i64).into()];
+        let send = vec![Value::keyword("send"), key.into(), (number * slots + slot.index as i64).into()];
         Next::Op(Op::new(Function::other("send"), vec![Value::Vector(send)]))
     }
 
-    fn completed(&mut self, who: Slot, completion: &Completion, _now: Duration) {
+    fn completed(&mut self, slot: Slot, completion: &Completion, _now: Duration) {
         let Completion { op, outcome: Outcome::Ok, result, .. } = completion else { return };
-        let Some(consumer) = self.consumers.get_mut(who.index) else { return };
+        let Some(consumer) = self.consumers.get_mut(slot.index) else { return };
         match (op.name(), &mut consumer.offsets) {
             ("assign", offsets) => {
                 let committed = if let Value::Map(committed) = result { &committed[..] } else { &[] };

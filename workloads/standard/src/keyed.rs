@@ -7,26 +7,26 @@
 use std::time::Duration;
 
 use duress_core::history::{Completion, Op, Outcome};
-use duress_core::plugin::{Kind, Opts, Problem};
+use duress_core::plugin::{OptionError, OptionKind, Opts};
 use duress_core::seed::{Decision, Seed};
-use duress_workload_api::{FinalOp, Generator, Next, Size, Slot};
+use duress_workload_api::{FinalOp, Generator, Next, Slot, WorkloadSize};
 
 /// The operations on one kind of object.
-pub(crate) trait Thing: Send {
+pub(crate) trait ObjectKind: Send {
     /// The generator's state for one object.
-    type One: Send;
+    type Object: Send;
 
     /// A new object with this number.
-    fn fresh(&self, number: u64) -> Self::One;
+    fn fresh(&self, number: u64) -> Self::Object;
 
-    /// The next operation on an object. `decide` gives an independent decision for each key from [`OWN`] on.
-    fn next(&self, one: &mut Self::One, decide: impl Fn(u64) -> Decision) -> Op;
+    /// The next operation on an object. `decide` gives an independent decision for each key from [`FIRST_KEY`] on.
+    fn next(&self, state: &mut Self::Object, decide: impl Fn(u64) -> Decision) -> Op;
 
     /// Records a completion.
-    fn learn(&self, _one: &mut Self::One, _completion: &Completion) {}
+    fn on_completion(&self, _state: &mut Self::Object, _completion: &Completion) {}
 
     /// The object's operations in the final phase. Each read is sent to two nodes.
-    fn last(&self, one: &Self::One) -> Vec<Op>;
+    fn final_ops(&self, state: &Self::Object) -> Vec<Op>;
 
     /// Whether a final operation that completed like this has to be repeated to see the rest of the object.
     fn has_more(&self, _completion: &Completion) -> bool {
@@ -35,9 +35,9 @@ pub(crate) trait Thing: Send {
 }
 
 /// The decision key that selects the object.
-const WHICH: u64 = 1;
-/// The first decision key that a [`Thing`] may use.
-pub(crate) const OWN: u64 = 2;
+const OBJECT: u64 = 1;
+/// The first decision key that a [`ObjectKind`] may use.
+pub(crate) const FIRST_KEY: u64 = 2;
 
 /// An object is retired early after this many indeterminate operations. Each stays concurrent with all later ones,
 /// which makes checking expensive.
@@ -47,7 +47,7 @@ const MAX_INDETERMINATE: u32 = 12;
 const NEWEST: usize = 100;
 
 struct InUse<T> {
-    one: T,
+    state: T,
     number: u64,
     used: u32,
     indeterminate: u32,
@@ -55,57 +55,57 @@ struct InUse<T> {
 
 /// The state of one slot.
 #[derive(Clone, Copy, Default)]
-struct Standing {
+struct SlotState {
     /// The number of operations invoked.
     begun: u64,
     /// The index in `active` and the number of the object that the last operation used.
-    about: (usize, u64),
+    last_object: (usize, u64),
 }
 
 /// The generator for one kind of object.
-pub(crate) struct Keyed<T: Thing> {
-    thing: T,
+pub(crate) struct Keyed<T: ObjectKind> {
+    kind: T,
     ops_per_key: u32,
     seed: Seed,
     nodes: usize,
-    active: Vec<InUse<T::One>>,
+    active: Vec<InUse<T::Object>>,
     /// Every retired object, oldest first. All of them are read back in the final phase.
-    retired: Vec<InUse<T::One>>,
-    slots: Vec<Standing>,
+    retired: Vec<InUse<T::Object>>,
+    slots: Vec<SlotState>,
     /// How many final operations have been repeated. Invariant: at most as many as the slots have begun.
     repeated: u64,
 }
 
-impl<T: Thing> Keyed<T> {
+impl<T: ObjectKind> Keyed<T> {
     /// A generator with `keys` active objects, at least one.
-    pub(crate) fn new(thing: T, keys: usize, ops_per_key: u32, size: &Size, seed: Seed) -> Keyed<T> {
-        let active = (0..keys.max(1) as u64).map(|number| fresh(&thing, number)).collect();
-        let slots = vec![Standing::default(); size.concurrency];
-        Keyed { thing, ops_per_key, seed, nodes: size.nodes, active, retired: Vec::new(), slots, repeated: 0 }
+    pub(crate) fn new(kind: T, keys: usize, ops_per_key: u32, size: &WorkloadSize, seed: Seed) -> Keyed<T> {
+        let active = (0..keys.max(1) as u64).map(|number| fresh(&kind, number)).collect();
+        let slots = vec![SlotState::default(); size.concurrency];
+        Keyed { kind, ops_per_key, seed, nodes: size.nodes, active, retired: Vec::new(), slots, repeated: 0 }
     }
 
     /// Replaces an object. The new number depends only on the index and generation, so one index's pace does not rename
     /// the objects of another.
     fn retire(&mut self, index: usize) {
         let number = self.active[index].number.saturating_add(self.active.len() as u64);
-        let next = fresh(&self.thing, number);
+        let next = fresh(&self.kind, number);
         self.retired.push(std::mem::replace(&mut self.active[index], next));
     }
 }
 
-fn fresh<T: Thing>(thing: &T, number: u64) -> InUse<T::One> {
-    InUse { one: thing.fresh(number), number, used: 0, indeterminate: 0 }
+fn fresh<T: ObjectKind>(kind: &T, number: u64) -> InUse<T::Object> {
+    InUse { state: kind.fresh(number), number, used: 0, indeterminate: 0 }
 }
 
-impl<T: Thing> Generator for Keyed<T> {
-    fn next(&mut self, who: Slot, _now: Duration) -> Next {
-        let Some(slot) = self.slots.get_mut(who.index) else { return Next::Done };
+impl<T: ObjectKind> Generator for Keyed<T> {
+    fn next(&mut self, client: Slot, _now: Duration) -> Next {
+        let Some(slot) = self.slots.get_mut(client.index) else { return Next::Done };
         let number = slot.begun;
-        let decide = |about| self.seed.decide(&[who.index as u64, number, about]);
-        let index = decide(WHICH).below(self.active.len() as u64) as usize;
+        let decide = |topic| self.seed.decide(&[client.index as u64, number, topic]);
+        let index = decide(OBJECT).below(self.active.len() as u64) as usize;
         let used = &mut self.active[index];
-        *slot = Standing { begun: number + 1, about: (index, used.number) };
-        let op = self.thing.next(&mut used.one, decide);
+        *slot = SlotState { begun: number + 1, last_object: (index, used.number) };
+        let op = self.kind.next(&mut used.state, decide);
         used.used += 1;
         if used.used >= self.ops_per_key {
             self.retire(index);
@@ -113,18 +113,18 @@ impl<T: Thing> Generator for Keyed<T> {
         Next::Op(op)
     }
 
-    fn completed(&mut self, who: Slot, completion: &Completion, _now: Duration) {
-        let Some((index, number)) = self.slots.get(who.index).map(|slot| slot.about) else { return };
+    fn completed(&mut self, client: Slot, completion: &Completion, _now: Duration) {
+        let Some((index, number)) = self.slots.get(client.index).map(|slot| slot.last_object) else { return };
         let used = &mut self.active[index];
         if used.number != number {
             if let Some(old) = self.retired.iter_mut().rev().find(|old| old.number == number) {
-                self.thing.learn(&mut old.one, completion);
+                self.kind.on_completion(&mut old.state, completion);
             }
             return;
         }
-        self.thing.learn(&mut used.one, completion);
+        self.kind.on_completion(&mut used.state, completion);
         // An indeterminate read has no effect, so it adds no checking cost.
-        if completion.outcome == Outcome::Info && !completion.op.f.reads() {
+        if completion.outcome == Outcome::Info && !completion.op.f.is_read() {
             used.indeterminate += 1;
             if used.indeterminate >= MAX_INDETERMINATE {
                 self.retire(index);
@@ -141,8 +141,8 @@ impl<T: Thing> Generator for Keyed<T> {
         let older: Vec<_> = by_age.filter(|object| object.used > 0).collect();
         let objects = newest.into_iter().chain(spread(older.len()).map(|index| older[index]));
         let mut operations = Vec::new();
-        for op in objects.flat_map(|object| self.thing.last(&object.one)) {
-            let times = if op.f.reads() { nodes.min(2) } else { 1 };
+        for op in objects.flat_map(|object| self.kind.final_ops(&object.state)) {
+            let times = if op.f.is_read() { nodes.min(2) } else { 1 };
             for _ in 0..times {
                 operations.push(FinalOp { node: operations.len() % nodes, op: op.clone() });
             }
@@ -151,7 +151,7 @@ impl<T: Thing> Generator for Keyed<T> {
     }
 
     fn follow_up(&mut self, _node: usize, completion: &Completion) -> Option<Op> {
-        let repeat = self.thing.has_more(completion) && self.repeated < self.slots.iter().map(|slot| slot.begun).sum();
+        let repeat = self.kind.has_more(completion) && self.repeated < self.slots.iter().map(|slot| slot.begun).sum();
         self.repeated += u64::from(repeat);
         repeat.then(|| completion.op.clone())
     }
@@ -165,7 +165,7 @@ fn spread(count: usize) -> impl Iterator<Item = usize> {
 }
 
 /// Picks an index by weight, or 0 if all weights are zero.
-pub(crate) fn drawn(weights: &[u64], decision: Decision) -> usize {
+pub(crate) fn pick_weighted(weights: &[u64], decision: Decision) -> usize {
     let mut left = decision.below(weights.iter().sum());
     for (at, weight) in weights.iter().enumerate() {
         match left.checked_sub(*weight) {
@@ -180,13 +180,13 @@ pub(crate) fn drawn(weights: &[u64], decision: Decision) -> usize {
 pub(crate) const MIX: &str = "mix";
 
 /// Refuses a mix whose weights are all zero.
-pub(crate) fn check_mix(options: &Opts) -> Result<(), Problem> {
+pub(crate) fn check_mix(options: &Opts) -> Result<(), OptionError> {
     if options.weights(MIX).iter().any(|weight| *weight > 0) {
         return Ok(());
     }
-    let problem = Problem::new(&[MIX], "workload.mix has no weight above zero, so nothing would be done");
+    let problem = OptionError::new(&[MIX], "workload.mix has no weight above zero, so nothing would be done");
     let option = options.iter().find(|(option, _)| option.name == MIX);
-    let Some(Kind::Weights { names: [first @ .., last], .. }) = option.map(|(option, _)| option.kind) else {
+    let Some(OptionKind::Weights { names: [first @ .., last], .. }) = option.map(|(option, _)| option.kind) else {
         return Err(problem);
     };
     Err(problem.suggest(format!("give one of {} and {last} a weight", first.join(", "))))

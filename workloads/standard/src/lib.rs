@@ -22,5 +22,5 @@ pub mod set_removes;
 pub mod transactions;
 pub mod unique_ids;
 
-pub use checkers::judged_by;
-pub use registry::{ALL, named, plugs};
+pub use checkers::checkers_named;
+pub use registry::{ALL, definitions, named};

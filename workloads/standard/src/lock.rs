@@ -9,19 +9,19 @@
 
 use std::time::Duration;
 
-use duress_checker_api::{Judge, LockOp};
+use duress_checker_api::{Checker, LockOp};
 use duress_core::history::{Completion, Outcome, Process};
-use duress_core::plugin::{Facts, Opt, Opts, Problem, Shrink};
+use duress_core::plugin::{Opt, OptionError, Opts, Shrink, TargetFacts};
 use duress_core::seed::Seed;
 use duress_invariants::locks::MutualExclusion;
-use duress_workload_api::{Generator, Next, Size, Slot, Small, Workload};
+use duress_workload_api::{Generator, ModelWorkload, Next, Slot, Workload, WorkloadSize};
 use smol_str::{SmolStr, format_smolstr};
 
 use crate::model_check;
 
 /// The options of the lock workload.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Options {
+pub struct LockOptions {
     /// The number of locks, at least one.
     pub locks: usize,
     /// The lease duration of a grant.
@@ -62,9 +62,9 @@ fn lease(draft: &duress_core::plugin::Draft<'_>) -> Duration {
 
 const PACE: &str = "its pace is set by workload.work, workload.hold and workload.concurrency";
 
-impl Options {
-    fn of(options: &Opts) -> Options {
-        Options {
+impl LockOptions {
+    fn from_opts(options: &Opts) -> LockOptions {
+        LockOptions {
             locks: options.integer("locks") as usize,
             lease: options.duration("lease"),
             renewal: options.duration("renewal"),
@@ -75,9 +75,9 @@ impl Options {
 }
 
 /// The workload.
-pub struct Plug;
+pub struct LockWorkload;
 
-impl duress_core::plugin::Workload for Plug {
+impl duress_core::plugin::Workload for LockWorkload {
     fn name(&self) -> &'static str {
         "lock"
     }
@@ -90,13 +90,15 @@ impl duress_core::plugin::Workload for Plug {
         OPTIONS
     }
 
-    fn check(&self, options: &Opts, _target: &str, _facts: &Facts) -> Result<(), Problem> {
-        let Options { work, lease, .. } = Options::of(options);
+    fn check(&self, options: &Opts, _target: &str, _facts: &TargetFacts) -> Result<(), OptionError> {
+        let LockOptions { work, lease, .. } = LockOptions::from_opts(options);
         if work * 2 >= lease {
             let message = format!(
                 "workload.work ({work:?}) must be less than half of workload.lease ({lease:?}), or accesses overrun leases without any fault"
             );
-            return Err(Problem::new(&["work", "lease"], message).suggest("make the work shorter or the lease longer"));
+            return Err(
+                OptionError::new(&["work", "lease"], message).suggest("make the work shorter or the lease longer")
+            );
         }
         Ok(())
     }
@@ -118,21 +120,21 @@ impl duress_core::plugin::Workload for Plug {
     }
 }
 
-impl Workload for Plug {
-    fn generator(&self, options: &Opts, size: &Size, seed: Seed) -> Box<dyn Generator> {
-        Box::new(Lock::new(Options::of(options), size.concurrency, seed))
+impl Workload for LockWorkload {
+    fn generator(&self, options: &Opts, size: &WorkloadSize, seed: Seed) -> Box<dyn Generator> {
+        Box::new(Lock::new(LockOptions::from_opts(options), size.concurrency, seed))
     }
 
-    fn judges(&self, options: &Opts) -> Vec<Box<dyn Judge>> {
-        self.judges_of(options, &Facts::default())
+    fn judges(&self, options: &Opts) -> Vec<Box<dyn Checker>> {
+        self.judges_of(options, &TargetFacts::default())
     }
 
-    fn judges_of(&self, options: &Opts, facts: &Facts) -> Vec<Box<dyn Judge>> {
+    fn judges_of(&self, options: &Opts, facts: &TargetFacts) -> Vec<Box<dyn Checker>> {
         vec![Box::new(MutualExclusion { fencing: options.flag("fencing"), regrants: facts.regrants })]
     }
 
-    fn small(&self) -> Option<Small> {
-        Some(Small {
+    fn small(&self) -> Option<ModelWorkload> {
+        Some(ModelWorkload {
             names: &["acquire", "release"],
             usual: ["acquire", "acquire"],
             op: |name, _, last| {
@@ -140,7 +142,7 @@ impl Workload for Plug {
                     "release" => LockOp::Release { token: last.as_u64().unwrap_or_default() },
                     _ => LockOp::Acquire { lease_ms: 1_000 },
                 };
-                op.on(model_check::THING)
+                op.on(model_check::KEY)
             },
             promise: "each grant's token is greater than those before it",
             broken: "The tokens don't grow",
@@ -150,7 +152,7 @@ impl Workload for Plug {
 }
 
 /// The backoff is the lease divided by this, times a random factor from 1 to 2.
-const RETRY_PART: u32 = 40;
+const BACKOFF_DIVISOR: u32 = 40;
 
 /// The lock state of a slot.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -177,7 +179,7 @@ struct Client {
 
 /// The generator.
 pub struct Lock {
-    options: Options,
+    options: LockOptions,
     seed: Seed,
     clients: Vec<Client>,
 }
@@ -188,7 +190,7 @@ const PAUSE: u64 = 2;
 
 impl Lock {
     /// A generator for `slots` slots.
-    pub fn new(options: Options, slots: usize, seed: Seed) -> Lock {
+    pub fn new(options: LockOptions, slots: usize, seed: Seed) -> Lock {
         let idle = State::Idle { from: Duration::ZERO };
         let client = Client { process: None, state: idle, begun: 0, invoked: Duration::ZERO };
         Lock { options, seed, clients: vec![client; slots] }
@@ -196,9 +198,9 @@ impl Lock {
 
     /// The idle state with a random backoff.
     fn pause(&self, slot: usize, now: Duration) -> State {
-        let least = (self.options.lease / RETRY_PART).max(Duration::from_millis(1));
+        let min_backoff = (self.options.lease / BACKOFF_DIVISOR).max(Duration::from_millis(1));
         let decision = self.seed.decide(&[slot as u64, self.clients[slot].begun, PAUSE]);
-        State::Idle { from: now.saturating_add(decision.between(least, least * 2)) }
+        State::Idle { from: now.saturating_add(decision.between(min_backoff, min_backoff * 2)) }
     }
 }
 
@@ -207,19 +209,19 @@ fn milliseconds(duration: Duration) -> u64 {
 }
 
 impl Generator for Lock {
-    fn next(&mut self, who: Slot, now: Duration) -> Next {
+    fn next(&mut self, slot: Slot, now: Duration) -> Next {
         let options = &self.options;
-        let Some(client) = self.clients.get_mut(who.index) else { return Next::Done };
-        if client.process.is_some_and(|process| process != who.process) {
+        let Some(client) = self.clients.get_mut(slot.index) else { return Next::Done };
+        if client.process.is_some_and(|process| process != slot.process) {
             // A new process must not use its predecessor's token.
             client.state = State::Idle { from: now };
         }
-        client.process = Some(who.process);
+        client.process = Some(slot.process);
         let lease_ms = milliseconds(options.lease);
         let op = match &client.state {
             State::Idle { from } if *from > now => return Next::Wait(*from),
             State::Idle { .. } | State::Releasing => {
-                let decision = self.seed.decide(&[who.index as u64, client.begun, WHICH]);
+                let decision = self.seed.decide(&[slot.index as u64, client.begun, WHICH]);
                 let lock = format_smolstr!("l{}", decision.below(options.locks.max(1) as u64));
                 LockOp::Acquire { lease_ms }.on(lock)
             }
@@ -240,16 +242,16 @@ impl Generator for Lock {
         Next::Op(op)
     }
 
-    fn completed(&mut self, who: Slot, completion: &Completion, now: Duration) {
-        if who.index >= self.clients.len() {
+    fn completed(&mut self, slot: Slot, completion: &Completion, now: Duration) {
+        if slot.index >= self.clients.len() {
             return;
         }
-        let lost = self.pause(who.index, now);
-        let client = &mut self.clients[who.index];
+        let lost = self.pause(slot.index, now);
+        let client = &mut self.clients[slot.index];
         // Timing the lease from the invocation is conservative.
         let renew_at = client.invoked.saturating_add(self.options.lease / 2);
-        let asked = LockOp::of(&completion.op);
-        client.state = match (asked, completion.outcome, completion.result.as_u64(), completion.op.key_text()) {
+        let request = LockOp::from_op(&completion.op);
+        client.state = match (request, completion.outcome, completion.result.as_u64(), completion.op.key_text()) {
             (Some(LockOp::Acquire { .. }), Outcome::Ok, Some(token), Some(lock)) => State::Holding {
                 lock: lock.clone(),
                 token,

@@ -3,7 +3,7 @@
 use smol_str::{SmolStr, format_smolstr};
 
 /// The single key.
-pub(crate) const THING: &str = "x";
+pub(crate) const KEY: &str = "x";
 
 /// A unique value for an operation: a letter, with a number after the first 26.
 pub(crate) fn letter(number: usize) -> SmolStr {

@@ -3,14 +3,14 @@
 //! Registers come in groups, and a transaction stays within one: so the history of a group is short
 //! enough to be searched, as that of a single register is.
 
-use duress_checker_api::Judge;
+use duress_checker_api::Checker;
 use duress_core::history::{Function, Op, Value};
-use duress_core::plugin::{Facts, Opt, Opts, Problem, Shrink};
+use duress_core::plugin::{Opt, OptionError, Opts, Shrink, TargetFacts};
 use duress_core::seed::{Decision, Seed};
-use duress_workload_api::{Generator, Size, Workload};
+use duress_workload_api::{Generator, Workload, WorkloadSize};
 
-use crate::judged_by;
-use crate::keyed::{Keyed, MIX, OWN, Thing, check_mix, drawn};
+use crate::checkers_named;
+use crate::keyed::{FIRST_KEY, Keyed, MIX, ObjectKind, check_mix, pick_weighted};
 
 static OPTIONS: &[Opt] = &[
     Opt::concurrency(),
@@ -24,9 +24,9 @@ static OPTIONS: &[Opt] = &[
 ];
 
 /// The workload.
-pub struct Plug;
+pub struct MultiRegisterWorkload;
 
-impl duress_core::plugin::Workload for Plug {
+impl duress_core::plugin::Workload for MultiRegisterWorkload {
     fn name(&self) -> &'static str {
         "multi-register"
     }
@@ -39,7 +39,7 @@ impl duress_core::plugin::Workload for Plug {
         OPTIONS
     }
 
-    fn check(&self, options: &Opts, _target: &str, _facts: &Facts) -> Result<(), Problem> {
+    fn check(&self, options: &Opts, _target: &str, _facts: &TargetFacts) -> Result<(), OptionError> {
         check_mix(options)
     }
 
@@ -48,16 +48,16 @@ impl duress_core::plugin::Workload for Plug {
     }
 }
 
-impl Workload for Plug {
-    fn generator(&self, options: &Opts, size: &Size, seed: Seed) -> Box<dyn Generator> {
+impl Workload for MultiRegisterWorkload {
+    fn generator(&self, options: &Opts, size: &WorkloadSize, seed: Seed) -> Box<dyn Generator> {
         let [keys, ops_per_key] = ["keys", "ops_per_key"].map(|name| options.integer(name));
         let [registers, steps] = ["registers", "steps"].map(|name| options.integer(name));
         let groups = Groups { registers, steps, mix: options.weights(MIX).to_vec(), write: "w", writes_per_key: None };
         Box::new(Keyed::new(groups, keys as usize, ops_per_key as u32, size, seed))
     }
 
-    fn judges(&self, _options: &Opts) -> Vec<Box<dyn Judge>> {
-        judged_by(&["multi-register"])
+    fn judges(&self, _options: &Opts) -> Vec<Box<dyn Checker>> {
+        checkers_named(&["multi-register"])
     }
 }
 
@@ -79,41 +79,41 @@ pub(crate) struct Group {
     /// The first of the group's consecutive registers.
     first: u64,
     /// The last value generated. Values are unique.
-    given: i64,
+    last_value: i64,
     /// The number of writes to each register.
     writes: Vec<u64>,
 }
 
 /// One step of a transaction.
-pub(crate) fn step(what: &'static str, register: u64, value: Value) -> Value {
-    Value::Vector(vec![Value::keyword(what), register.into(), value])
+pub(crate) fn step(function: &'static str, register: u64, value: Value) -> Value {
+    Value::Vector(vec![Value::keyword(function), register.into(), value])
 }
 
-impl Thing for Groups {
-    type One = Group;
+impl ObjectKind for Groups {
+    type Object = Group;
 
     fn fresh(&self, number: u64) -> Group {
-        Group { first: number.saturating_mul(self.registers), given: 0, writes: vec![0; self.registers as usize] }
+        Group { first: number.saturating_mul(self.registers), last_value: 0, writes: vec![0; self.registers as usize] }
     }
 
     fn next(&self, group: &mut Group, decide: impl Fn(u64) -> Decision) -> Op {
-        let count = 1 + decide(OWN).below(self.steps);
+        let count = 1 + decide(FIRST_KEY).below(self.steps);
         let steps = (0..count).map(|number| {
-            let [which, kind] = [1, 2].map(|about| decide(OWN + 2 * number + about));
+            let [which, kind] = [1, 2].map(|topic| decide(FIRST_KEY + 2 * number + topic));
             let register = group.first + which.below(self.registers);
             let writes = &mut group.writes[(register - group.first) as usize];
-            if drawn(&self.mix, kind) == 0 || Some(*writes) == self.writes_per_key {
+            if pick_weighted(&self.mix, kind) == 0 || Some(*writes) == self.writes_per_key {
                 return step("r", register, Value::Nil);
             }
             *writes += 1;
-            group.given += 1;
-            step(self.write, register, group.given.into())
+            group.last_value += 1;
+            step(self.write, register, group.last_value.into())
         });
         Op::new(Function::Txn, steps.collect::<Vec<_>>())
     }
 
     /// One read of the whole group.
-    fn last(&self, group: &Group) -> Vec<Op> {
+    fn final_ops(&self, group: &Group) -> Vec<Op> {
         let reads = (0..self.registers).map(|register| step("r", group.first + register, Value::Nil));
         vec![Op::new(Function::Txn, reads.collect::<Vec<_>>())]
     }

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use duress_checker_api::Judge;
+use duress_checker_api::Checker;
 use duress_core::history::{Completion, Function, Op, Value};
-use duress_core::plugin::{Facts, Opt, Opts, Problem};
+use duress_core::plugin::{Opt, OptionError, Opts, TargetFacts};
 use duress_core::seed::Seed;
-use duress_workload_api::{FinalOp, Generator, Next, Size, Slot, Workload};
+use duress_workload_api::{FinalOp, Generator, Next, Slot, Workload, WorkloadSize};
 
-use crate::judged_by;
+use crate::checkers_named;
 
 static OPTIONS: &[Opt] = &[
     Opt::concurrency(),
@@ -19,9 +19,9 @@ static OPTIONS: &[Opt] = &[
 ];
 
 /// The workload.
-pub struct Plug;
+pub struct PnCounterWorkload;
 
-impl duress_core::plugin::Workload for Plug {
+impl duress_core::plugin::Workload for PnCounterWorkload {
     fn name(&self) -> &'static str {
         "pn-counter"
     }
@@ -34,10 +34,10 @@ impl duress_core::plugin::Workload for Plug {
         OPTIONS
     }
 
-    fn check(&self, _options: &Opts, target: &str, facts: &Facts) -> Result<(), Problem> {
+    fn check(&self, _options: &Opts, target: &str, facts: &TargetFacts) -> Result<(), OptionError> {
         if facts.serves("contains") && !facts.open {
             let message = format!("the pn-counter workload adds to a sum, and a {target} target adds to a set");
-            return Err(Problem::new(&["kind"], message).suggest("try the workload set, or counter"));
+            return Err(OptionError::new(&["kind"], message).suggest("try the workload set, or counter"));
         }
         Ok(())
     }
@@ -47,19 +47,19 @@ impl duress_core::plugin::Workload for Plug {
     }
 }
 
-impl Workload for Plug {
-    fn generator(&self, options: &Opts, size: &Size, seed: Seed) -> Box<dyn Generator> {
-        let (most, negative) = (options.integer("most") as i64, options.flag("negative"));
-        Box::new(Sum { most, negative, seed, nodes: size.nodes, begun: vec![0; size.concurrency] })
+impl Workload for PnCounterWorkload {
+    fn generator(&self, options: &Opts, size: &WorkloadSize, seed: Seed) -> Box<dyn Generator> {
+        let (max_amount, negative) = (options.integer("most") as i64, options.flag("negative"));
+        Box::new(Sum { max_amount, negative, seed, nodes: size.nodes, begun: vec![0; size.concurrency] })
     }
 
-    fn judges(&self, _options: &Opts) -> Vec<Box<dyn Judge>> {
-        judged_by(&["pn-counter"])
+    fn judges(&self, _options: &Opts) -> Vec<Box<dyn Checker>> {
+        checkers_named(&["pn-counter"])
     }
 }
 
 struct Sum {
-    most: i64,
+    max_amount: i64,
     negative: bool,
     seed: Seed,
     nodes: usize,
@@ -68,19 +68,19 @@ struct Sum {
 }
 
 impl Generator for Sum {
-    fn next(&mut self, who: Slot, _now: Duration) -> Next {
-        let Some(begun) = self.begun.get_mut(who.index) else { return Next::Done };
+    fn next(&mut self, slot: Slot, _now: Duration) -> Next {
+        let Some(begun) = self.begun.get_mut(slot.index) else { return Next::Done };
         *begun += 1;
-        let decide = |about| self.seed.decide(&[who.index as u64, *begun, about]);
+        let decide = |topic| self.seed.decide(&[slot.index as u64, *begun, topic]);
         if decide(0).below(2) == 0 {
             return Next::Op(Op::new(Function::Read, Value::Nil));
         }
-        let amount = 1 + decide(1).below(self.most as u64) as i64;
+        let amount = 1 + decide(1).below(self.max_amount as u64) as i64;
         let sign = if self.negative && decide(2).below(2) == 0 { -1 } else { 1 };
         Next::Op(Op::new(Function::Add, sign * amount))
     }
 
-    fn completed(&mut self, _who: Slot, _completion: &Completion, _now: Duration) {}
+    fn completed(&mut self, _slot: Slot, _completion: &Completion, _now: Duration) {}
 
     /// Reads the counter on every node.
     fn finale(&self) -> Vec<FinalOp> {

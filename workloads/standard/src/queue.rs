@@ -3,15 +3,15 @@
 //! The final phase drains each queue one element at a time, because a lost reply to a bulk removal would leave nothing
 //! to check.
 
-use duress_checker_api::Judge;
+use duress_checker_api::Checker;
 use duress_core::history::{Completion, Function, Op, Outcome, Value};
-use duress_core::plugin::{Facts, Opt, Opts, Problem, Shrink};
+use duress_core::plugin::{Opt, OptionError, Opts, Shrink, TargetFacts};
 use duress_core::seed::{Decision, Seed};
-use duress_workload_api::{Generator, Size, Workload};
+use duress_workload_api::{Generator, Workload, WorkloadSize};
 use smol_str::{SmolStr, format_smolstr};
 
-use crate::judged_by;
-use crate::keyed::{Keyed, MIX, OWN, Thing, check_mix, drawn};
+use crate::checkers_named;
+use crate::keyed::{FIRST_KEY, Keyed, MIX, ObjectKind, check_mix, pick_weighted};
 
 static OPTIONS: &[Opt] = &[
     Opt::concurrency(),
@@ -24,9 +24,9 @@ static OPTIONS: &[Opt] = &[
 ];
 
 /// The workload.
-pub struct Plug;
+pub struct QueueWorkload;
 
-impl duress_core::plugin::Workload for Plug {
+impl duress_core::plugin::Workload for QueueWorkload {
     fn name(&self) -> &'static str {
         "queue"
     }
@@ -39,7 +39,7 @@ impl duress_core::plugin::Workload for Plug {
         OPTIONS
     }
 
-    fn check(&self, options: &Opts, _target: &str, _facts: &Facts) -> Result<(), Problem> {
+    fn check(&self, options: &Opts, _target: &str, _facts: &TargetFacts) -> Result<(), OptionError> {
         check_mix(options)
     }
 
@@ -48,15 +48,15 @@ impl duress_core::plugin::Workload for Plug {
     }
 }
 
-impl Workload for Plug {
-    fn generator(&self, options: &Opts, size: &Size, seed: Seed) -> Box<dyn Generator> {
+impl Workload for QueueWorkload {
+    fn generator(&self, options: &Opts, size: &WorkloadSize, seed: Seed) -> Box<dyn Generator> {
         let [keys, ops_per_key, depth] = ["keys", "ops_per_key", "depth"].map(|name| options.integer(name));
         let queues = Queues { depth, mix: options.weights(MIX).to_vec() };
         Box::new(Keyed::new(queues, keys as usize, ops_per_key as u32, size, seed))
     }
 
-    fn judges(&self, _options: &Opts) -> Vec<Box<dyn Judge>> {
-        judged_by(&["queue"])
+    fn judges(&self, _options: &Opts) -> Vec<Box<dyn Checker>> {
+        checkers_named(&["queue"])
     }
 }
 
@@ -68,28 +68,28 @@ struct Queues {
 struct Queue {
     name: SmolStr,
     /// The last element generated.
-    given: i64,
+    last_value: i64,
     /// An upper bound on the queue's length.
     left: u64,
 }
 
-impl Thing for Queues {
-    type One = Queue;
+impl ObjectKind for Queues {
+    type Object = Queue;
 
     fn fresh(&self, number: u64) -> Queue {
-        Queue { name: format_smolstr!("q{number}"), given: 0, left: 0 }
+        Queue { name: format_smolstr!("q{number}"), last_value: 0, left: 0 }
     }
 
     fn next(&self, queue: &mut Queue, decide: impl Fn(u64) -> Decision) -> Op {
-        if queue.left >= self.depth || drawn(&self.mix, decide(OWN)) == 1 {
+        if queue.left >= self.depth || pick_weighted(&self.mix, decide(FIRST_KEY)) == 1 {
             return Op::on(Function::Dequeue, &queue.name, Value::Nil);
         }
-        queue.given += 1;
+        queue.last_value += 1;
         queue.left += 1;
-        Op::on(Function::Enqueue, &queue.name, queue.given)
+        Op::on(Function::Enqueue, &queue.name, queue.last_value)
     }
 
-    fn learn(&self, queue: &mut Queue, completion: &Completion) {
+    fn on_completion(&self, queue: &mut Queue, completion: &Completion) {
         let gone = match (&completion.op.f, completion.outcome) {
             (Function::Dequeue, Outcome::Ok) => !completion.result.is_nil(),
             (Function::Enqueue, Outcome::Fail) => true,
@@ -99,7 +99,7 @@ impl Thing for Queues {
     }
 
     /// As many removals as there may be elements, and one that finds nothing.
-    fn last(&self, queue: &Queue) -> Vec<Op> {
+    fn final_ops(&self, queue: &Queue) -> Vec<Op> {
         vec![Op::on(Function::Dequeue, &queue.name, Value::Nil); queue.left as usize + 1]
     }
 

@@ -1,15 +1,15 @@
 //! Reads, writes and compare-and-sets of many registers.
 
-use duress_checker_api::{Judge, RegisterOp};
+use duress_checker_api::{Checker, RegisterOp};
 use duress_core::history::{Completion, Op, Outcome, Value};
-use duress_core::plugin::{Facts, Opt, Opts, Problem, Shrink, Value as Setting};
+use duress_core::plugin::{Opt, OptionError, Opts, Shrink, TargetFacts, Value as Setting};
 use duress_core::seed::{Decision, Seed};
 use duress_linearizability::models::register;
 use duress_linearizability::registers::Linearizable;
-use duress_workload_api::{Generator, PROBES, Size, Small, Workload};
+use duress_workload_api::{Generator, ModelWorkload, PROBE_KEY_PREFIX, Workload, WorkloadSize};
 use smol_str::{SmolStr, format_smolstr};
 
-use crate::keyed::{Keyed, OWN, Thing, check_mix, drawn};
+use crate::keyed::{FIRST_KEY, Keyed, ObjectKind, check_mix, pick_weighted};
 use crate::model_check;
 
 /// How often each kind of operation is chosen, relative to the others.
@@ -25,7 +25,7 @@ pub struct Mix {
 
 /// The options of the register workload.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Options {
+pub struct RegisterWorkloadOptions {
     /// The number of active keys, at least one.
     pub keys: usize,
     /// Operations on a key before it is retired.
@@ -49,7 +49,7 @@ static OPTIONS: &[Opt] = &[
         "r",
         "What keys are called: this and a number.",
     )
-    .reserving(&[PROBES]),
+    .reserving(&[PROBE_KEY_PREFIX]),
     Opt::weights(
         "mix",
         &["read", "write", "cas"],
@@ -68,10 +68,10 @@ fn is_prefix(text: &str) -> bool {
     !text.is_empty() && text.len() <= 16 && text.chars().all(fits)
 }
 
-impl Options {
-    fn of(options: &Opts) -> Options {
+impl RegisterWorkloadOptions {
+    fn from_opts(options: &Opts) -> RegisterWorkloadOptions {
         let weight = |at: usize| options.weights("mix").get(at).map_or(0, |weight| *weight as u32);
-        Options {
+        RegisterWorkloadOptions {
             keys: options.integer("keys") as usize,
             ops_per_key: options.integer("ops_per_key") as u32,
             prefix: options.text("prefix").clone(),
@@ -80,16 +80,16 @@ impl Options {
     }
 }
 
-impl Default for Options {
-    fn default() -> Options {
-        Options::of(&Opts::usual(OPTIONS))
+impl Default for RegisterWorkloadOptions {
+    fn default() -> RegisterWorkloadOptions {
+        RegisterWorkloadOptions::from_opts(&Opts::defaults(OPTIONS))
     }
 }
 
 /// The workload.
-pub struct Plug;
+pub struct RegisterWorkload;
 
-impl duress_core::plugin::Workload for Plug {
+impl duress_core::plugin::Workload for RegisterWorkload {
     fn name(&self) -> &'static str {
         "register"
     }
@@ -102,35 +102,35 @@ impl duress_core::plugin::Workload for Plug {
         OPTIONS
     }
 
-    fn check(&self, options: &Opts, target: &str, facts: &Facts) -> Result<(), Problem> {
-        let cas = Options::of(options).mix.cas;
+    fn check(&self, options: &Opts, target: &str, facts: &TargetFacts) -> Result<(), OptionError> {
+        let cas = RegisterWorkloadOptions::from_opts(options).mix.cas;
         if cas > 0 && !facts.serves("cas") {
             let message = format!("workload.mix.cas is {cas}, but a {target} target has no compare-and-set");
-            return Err(Problem::new(&["mix.cas"], message).suggest("set it to 0, or leave it out"));
+            return Err(OptionError::new(&["mix.cas"], message).suggest("set it to 0, or leave it out"));
         }
         check_mix(options)
     }
 
     fn functions(&self, options: &Opts) -> Vec<&'static str> {
-        let Mix { write, cas, .. } = Options::of(options).mix;
+        let Mix { write, cas, .. } = RegisterWorkloadOptions::from_opts(options).mix;
         // The final phase always reads.
         [("read", 1), ("write", write), ("cas", cas)].iter().filter(|(_, w)| *w > 0).map(|(name, _)| *name).collect()
     }
 }
 
-impl Workload for Plug {
-    fn generator(&self, options: &Opts, size: &Size, seed: Seed) -> Box<dyn Generator> {
-        let options = Options::of(options);
+impl Workload for RegisterWorkload {
+    fn generator(&self, options: &Opts, size: &WorkloadSize, seed: Seed) -> Box<dyn Generator> {
+        let options = RegisterWorkloadOptions::from_opts(options);
         let (keys, ops_per_key) = (options.keys, options.ops_per_key);
         Box::new(Keyed::new(Registers(options), keys, ops_per_key, size, seed))
     }
 
-    fn judges(&self, _options: &Opts) -> Vec<Box<dyn Judge>> {
+    fn judges(&self, _options: &Opts) -> Vec<Box<dyn Checker>> {
         vec![Box::new(Linearizable::default())]
     }
 
-    fn small(&self) -> Option<Small> {
-        Some(Small {
+    fn small(&self) -> Option<ModelWorkload> {
+        Some(ModelWorkload {
             names: &["read", "write", "cas"],
             usual: ["write", "read"],
             op: |name, number, _| {
@@ -141,7 +141,7 @@ impl Workload for Plug {
                     "cas" => RegisterOp::Cas { from: Value::Nil, to: value },
                     _ => RegisterOp::Read,
                 };
-                op.on(model_check::THING)
+                op.on(model_check::KEY)
             },
             promise: "what clients are told is linearizable",
             broken: "No order of the operations explains what clients saw",
@@ -151,7 +151,7 @@ impl Workload for Plug {
 }
 
 /// Generates operations on registers.
-struct Registers(Options);
+struct Registers(RegisterWorkloadOptions);
 
 /// A register in use.
 struct Register {
@@ -162,8 +162,8 @@ struct Register {
     last: Value,
 }
 
-impl Thing for Registers {
-    type One = Register;
+impl ObjectKind for Registers {
+    type Object = Register;
 
     fn fresh(&self, number: u64) -> Register {
         Register { name: format_smolstr!("{}{number}", self.0.prefix), values: 0, last: Value::Nil }
@@ -172,7 +172,7 @@ impl Thing for Registers {
     fn next(&self, register: &mut Register, decide: impl Fn(u64) -> Decision) -> Op {
         let Mix { read, write, cas } = self.0.mix;
         let name = register.name.clone();
-        let kind = drawn(&[read, write, cas].map(u64::from), decide(OWN));
+        let kind = pick_weighted(&[read, write, cas].map(u64::from), decide(FIRST_KEY));
         if kind == 0 {
             return RegisterOp::Read.on(name);
         }
@@ -184,15 +184,15 @@ impl Thing for Registers {
         }
     }
 
-    fn learn(&self, register: &mut Register, completion: &Completion) {
+    fn on_completion(&self, register: &mut Register, completion: &Completion) {
         if completion.outcome == Outcome::Ok
-            && let Some(op) = RegisterOp::of(&completion.op)
+            && let Some(op) = RegisterOp::from_op(&completion.op)
         {
-            register.last = op.sets().unwrap_or(&completion.result).clone();
+            register.last = op.written_value().unwrap_or(&completion.result).clone();
         }
     }
 
-    fn last(&self, register: &Register) -> Vec<Op> {
+    fn final_ops(&self, register: &Register) -> Vec<Op> {
         vec![RegisterOp::Read.on(&register.name)]
     }
 }

@@ -11,25 +11,25 @@ use crate::{
 
 /// All standard workloads. The first is the default.
 pub static ALL: &[&'static dyn Workload] = &[
-    &register::Plug,
-    &lock::Plug,
-    &set::Plug,
-    &counter::Plug,
-    &queue::Plug,
-    &append_log::Plug,
-    &set_removes::Plug,
-    &bank::Plug,
-    &unique_ids::Plug,
-    &multi_register::Plug,
-    &transactions::Plug::Lists,
-    &transactions::Plug::Registers,
-    &transactions::Plug::Skewed,
-    &pn_counter::Plug,
-    &kafka::Plug,
-    &echo::Plug,
-    &consensus::Plug,
-    &broadcast::Plug,
-    &idle::Plug,
+    &register::RegisterWorkload,
+    &lock::LockWorkload,
+    &set::SetWorkload,
+    &counter::CounterWorkload,
+    &queue::QueueWorkload,
+    &append_log::AppendLogWorkload,
+    &set_removes::SetRemovesWorkload,
+    &bank::BankWorkload,
+    &unique_ids::UniqueIdsWorkload,
+    &multi_register::MultiRegisterWorkload,
+    &transactions::TransactionWorkload::Lists,
+    &transactions::TransactionWorkload::Registers,
+    &transactions::TransactionWorkload::Skewed,
+    &pn_counter::PnCounterWorkload,
+    &kafka::KafkaWorkload,
+    &echo::EchoWorkload,
+    &consensus::ConsensusWorkload,
+    &broadcast::BroadcastWorkload,
+    &idle::IdleWorkload,
 ];
 
 /// The workload of this name.
@@ -38,8 +38,8 @@ pub fn named(name: &str) -> Option<&'static dyn Workload> {
 }
 
 /// The names and options of all workloads, for parsing scenarios.
-pub fn plugs() -> &'static [&'static dyn duress_core::plugin::Workload] {
-    static PLUGS: LazyLock<Vec<&'static dyn duress_core::plugin::Workload>> =
+pub fn definitions() -> &'static [&'static dyn duress_core::plugin::Workload] {
+    static DEFINITIONS: LazyLock<Vec<&'static dyn duress_core::plugin::Workload>> =
         LazyLock::new(|| ALL.iter().map(|workload| *workload as &dyn duress_core::plugin::Workload).collect());
-    &PLUGS
+    &DEFINITIONS
 }

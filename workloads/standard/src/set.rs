@@ -2,18 +2,18 @@
 
 use std::time::Duration;
 
-use duress_checker_api::Judge;
+use duress_checker_api::Checker;
 use duress_core::history::{Completion, Function, Op, Value};
-use duress_core::plugin::{Facts, Opt, Opts, Usual};
+use duress_core::plugin::{Opt, OptionDefault, Opts, TargetFacts};
 use duress_core::seed::Seed;
-use duress_workload_api::{FinalOp, Generator, Next, Size, Slot, Workload};
+use duress_workload_api::{FinalOp, Generator, Next, Slot, Workload, WorkloadSize};
 
-static OPTIONS: &[Opt] = &[Opt::concurrency(), Opt { usual: Usual::Number(300.0), ..Opt::rate() }, Opt::ops()];
+static OPTIONS: &[Opt] = &[Opt::concurrency(), Opt { usual: OptionDefault::Number(300.0), ..Opt::rate() }, Opt::ops()];
 
 /// The workload.
-pub struct Plug;
+pub struct SetWorkload;
 
-impl duress_core::plugin::Workload for Plug {
+impl duress_core::plugin::Workload for SetWorkload {
     fn name(&self) -> &'static str {
         "set"
     }
@@ -31,18 +31,18 @@ impl duress_core::plugin::Workload for Plug {
     }
 }
 
-impl Workload for Plug {
-    fn generator(&self, _options: &Opts, size: &Size, _seed: Seed) -> Box<dyn Generator> {
+impl Workload for SetWorkload {
+    fn generator(&self, _options: &Opts, size: &WorkloadSize, _seed: Seed) -> Box<dyn Generator> {
         Box::new(Set::new(size.nodes, size.concurrency))
     }
 
-    fn judges(&self, options: &Opts) -> Vec<Box<dyn Judge>> {
-        self.judges_of(options, &Facts::default())
+    fn judges(&self, options: &Opts) -> Vec<Box<dyn Checker>> {
+        self.judges_of(options, &TargetFacts::default())
     }
 
     /// All replicas must converge on the same elements.
-    fn judges_of(&self, _options: &Opts, facts: &Facts) -> Vec<Box<dyn Judge>> {
-        let witnesses = usize::from(facts.nodes() - facts.asked());
+    fn judges_of(&self, _options: &Opts, facts: &TargetFacts) -> Vec<Box<dyn Checker>> {
+        let witnesses = usize::from(facts.nodes() - facts.serving_nodes());
         vec![Box::new(duress_invariants::sets::Set { require_convergence: true, witnesses })]
     }
 }
@@ -62,15 +62,15 @@ impl Set {
 }
 
 impl Generator for Set {
-    fn next(&mut self, who: Slot, _now: Duration) -> Next {
+    fn next(&mut self, slot: Slot, _now: Duration) -> Next {
         let slots = self.begun.len() as i64;
-        let Some(begun) = self.begun.get_mut(who.index) else { return Next::Done };
-        let element = *begun * slots + who.index as i64;
+        let Some(begun) = self.begun.get_mut(slot.index) else { return Next::Done };
+        let element = *begun * slots + slot.index as i64;
         *begun += 1;
         Next::Op(Op::new(Function::Add, element))
     }
 
-    fn completed(&mut self, _who: Slot, _completion: &Completion, _now: Duration) {}
+    fn completed(&mut self, _slot: Slot, _completion: &Completion, _now: Duration) {}
 
     /// All elements, from every node.
     fn finale(&self) -> Vec<FinalOp> {

@@ -1,14 +1,14 @@
 //! Sets whose elements come and go. The workload [`set`](crate::set) only adds.
 
-use duress_checker_api::Judge;
+use duress_checker_api::Checker;
 use duress_core::history::{Function, Op};
-use duress_core::plugin::{Facts, Opt, Opts, Problem, Shrink};
+use duress_core::plugin::{Opt, OptionError, Opts, Shrink, TargetFacts};
 use duress_core::seed::{Decision, Seed};
-use duress_workload_api::{Generator, Size, Workload};
+use duress_workload_api::{Generator, Workload, WorkloadSize};
 use smol_str::{SmolStr, format_smolstr};
 
-use crate::judged_by;
-use crate::keyed::{Keyed, MIX, OWN, Thing, check_mix, drawn};
+use crate::checkers_named;
+use crate::keyed::{FIRST_KEY, Keyed, MIX, ObjectKind, check_mix, pick_weighted};
 
 const FUNCTIONS: &[&str] = &["add", "remove", "contains"];
 
@@ -23,9 +23,9 @@ static OPTIONS: &[Opt] = &[
 ];
 
 /// The workload.
-pub struct Plug;
+pub struct SetRemovesWorkload;
 
-impl duress_core::plugin::Workload for Plug {
+impl duress_core::plugin::Workload for SetRemovesWorkload {
     fn name(&self) -> &'static str {
         "set-removes"
     }
@@ -38,7 +38,7 @@ impl duress_core::plugin::Workload for Plug {
         OPTIONS
     }
 
-    fn check(&self, options: &Opts, _target: &str, _facts: &Facts) -> Result<(), Problem> {
+    fn check(&self, options: &Opts, _target: &str, _facts: &TargetFacts) -> Result<(), OptionError> {
         check_mix(options)
     }
 
@@ -47,15 +47,15 @@ impl duress_core::plugin::Workload for Plug {
     }
 }
 
-impl Workload for Plug {
-    fn generator(&self, options: &Opts, size: &Size, seed: Seed) -> Box<dyn Generator> {
+impl Workload for SetRemovesWorkload {
+    fn generator(&self, options: &Opts, size: &WorkloadSize, seed: Seed) -> Box<dyn Generator> {
         let [keys, elements, ops_per_key] = ["keys", "elements", "ops_per_key"].map(|name| options.integer(name));
         let sets = Sets { elements, mix: options.weights(MIX).to_vec() };
         Box::new(Keyed::new(sets, keys as usize, ops_per_key as u32, size, seed))
     }
 
-    fn judges(&self, _options: &Opts) -> Vec<Box<dyn Judge>> {
-        judged_by(&["set"])
+    fn judges(&self, _options: &Opts) -> Vec<Box<dyn Checker>> {
+        checkers_named(&["set"])
     }
 }
 
@@ -64,19 +64,19 @@ struct Sets {
     mix: Vec<u64>,
 }
 
-impl Thing for Sets {
-    type One = SmolStr;
+impl ObjectKind for Sets {
+    type Object = SmolStr;
 
     fn fresh(&self, number: u64) -> SmolStr {
         format_smolstr!("s{number}")
     }
 
     fn next(&self, set: &mut SmolStr, decide: impl Fn(u64) -> Decision) -> Op {
-        let function = Function::named(FUNCTIONS[drawn(&self.mix, decide(OWN))]);
-        Op::on(function, &*set, decide(OWN + 1).below(self.elements))
+        let function = Function::named(FUNCTIONS[pick_weighted(&self.mix, decide(FIRST_KEY))]);
+        Op::on(function, &*set, decide(FIRST_KEY + 1).below(self.elements))
     }
 
-    fn last(&self, set: &SmolStr) -> Vec<Op> {
+    fn final_ops(&self, set: &SmolStr) -> Vec<Op> {
         (0..self.elements).map(|element| Op::on(Function::other("contains"), set, element)).collect()
     }
 }

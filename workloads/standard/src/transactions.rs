@@ -4,20 +4,20 @@
 //! Unlike with `multi-register`, the checker names the anomaly and the level is configurable. It needs no search, so
 //! groups can be large and long-lived.
 
-use duress_checker_api::Judge;
+use duress_checker_api::Checker;
 use duress_checker_api::isolation::{ISOLATION, Level};
 use duress_core::history::{Function, Op, Value};
-use duress_core::plugin::{Facts, Opt, Opts, Problem, Shrink, Value as Chosen};
+use duress_core::plugin::{Opt, OptionError, Opts, Shrink, TargetFacts, Value as Chosen};
 use duress_core::seed::{Decision, Seed};
-use duress_isolation::Kind;
-use duress_isolation::checker::Transactions;
-use duress_workload_api::{Generator, Size, Workload};
+use duress_isolation::TransactionKind;
+use duress_isolation::checker::TransactionChecker;
+use duress_workload_api::{Generator, Workload, WorkloadSize};
 
-use crate::keyed::{Keyed, MIX, OWN, Thing, check_mix};
+use crate::keyed::{FIRST_KEY, Keyed, MIX, ObjectKind, check_mix};
 use crate::multi_register::{Groups, step};
 
 /// The level to check, which defaults to the target's guarantee.
-const PROMISED: Opt = ISOLATION.or("what the target promises; strict-serializable if it doesn't say", |draft| {
+const LEVEL: Opt = ISOLATION.or("what the target promises; strict-serializable if it doesn't say", |draft| {
     Chosen::Name(draft.isolation().unwrap_or("strict-serializable"))
 });
 
@@ -39,7 +39,7 @@ static MIXED: &[Opt] = &[
     .unset(),
     Opt::integer("steps", 1..=16, 4, "A transaction has from 1 to so many steps."),
     Opt::weights(MIX, &["read", "write"], 1_000, &[50, 50], "How often each kind of step is chosen."),
-    PROMISED,
+    LEVEL,
     Opt::words(ALSO_CHECK, "Further isolation levels that transactions must keep."),
 ];
 
@@ -50,11 +50,11 @@ static SKEWED: &[Opt] = &[
     Opt::integer("keys", 1..=10_000, 3, "Groups in use at a time.").shrunk(Shrink::Few),
     Opt::integer("registers", 2..=16, 2, "Registers of a group: each transaction reads all and writes one."),
     Opt::integer("ops_per_key", 1..=100_000, 100, "Transactions on a group before it is replaced by a fresh one."),
-    PROMISED,
+    LEVEL,
 ];
 
 /// The transactional workloads.
-pub enum Plug {
+pub enum TransactionWorkload {
     /// Reads of lists and appends.
     Lists,
     /// Reads and writes of registers.
@@ -63,35 +63,37 @@ pub enum Plug {
     Skewed,
 }
 
-impl duress_core::plugin::Workload for Plug {
+impl duress_core::plugin::Workload for TransactionWorkload {
     fn name(&self) -> &'static str {
         match self {
-            Plug::Lists => "list-append",
-            Plug::Registers => "rw-register",
-            Plug::Skewed => "write-skew",
+            TransactionWorkload::Lists => "list-append",
+            TransactionWorkload::Registers => "rw-register",
+            TransactionWorkload::Skewed => "write-skew",
         }
     }
 
     fn about(&self) -> &'static str {
         match self {
-            Plug::Lists => {
+            TransactionWorkload::Lists => {
                 "transactions that append to lists and read them; must keep the isolation level that is promised"
             }
-            Plug::Registers => {
+            TransactionWorkload::Registers => {
                 "transactions that write and read registers; must keep the isolation level that is promised"
             }
-            Plug::Skewed => "transactions that read a group of registers and write one of it; no write skew may show",
+            TransactionWorkload::Skewed => {
+                "transactions that read a group of registers and write one of it; no write skew may show"
+            }
         }
     }
 
     fn options(&self) -> &'static [Opt] {
         match self {
-            Plug::Lists | Plug::Registers => MIXED,
-            Plug::Skewed => SKEWED,
+            TransactionWorkload::Lists | TransactionWorkload::Registers => MIXED,
+            TransactionWorkload::Skewed => SKEWED,
         }
     }
 
-    fn check(&self, options: &Opts, _target: &str, _facts: &Facts) -> Result<(), Problem> {
+    fn check(&self, options: &Opts, _target: &str, _facts: &TargetFacts) -> Result<(), OptionError> {
         further_levels(options)?;
         if options.has(MIX) { check_mix(options) } else { Ok(()) }
     }
@@ -101,13 +103,13 @@ impl duress_core::plugin::Workload for Plug {
     }
 }
 
-impl Workload for Plug {
-    fn generator(&self, options: &Opts, size: &Size, seed: Seed) -> Box<dyn Generator> {
+impl Workload for TransactionWorkload {
+    fn generator(&self, options: &Opts, size: &WorkloadSize, seed: Seed) -> Box<dyn Generator> {
         let [keys, ops_per_key] = ["keys", "ops_per_key"].map(|name| options.integer(name));
         let (keys, ops_per_key, registers) = (keys as usize, ops_per_key as u32, options.integer("registers"));
         match self {
-            Plug::Lists | Plug::Registers => {
-                let write = if matches!(self, Plug::Lists) { "append" } else { "w" };
+            TransactionWorkload::Lists | TransactionWorkload::Registers => {
+                let write = if matches!(self, TransactionWorkload::Lists) { "append" } else { "w" };
                 let (steps, mix) = (options.integer("steps"), options.weights(MIX).to_vec());
                 let writes_per_key = options.maybe_integer("writes_per_key");
                 Box::new(Keyed::new(
@@ -118,23 +120,27 @@ impl Workload for Plug {
                     seed,
                 ))
             }
-            Plug::Skewed => Box::new(Keyed::new(Skews { registers }, keys, ops_per_key, size, seed)),
+            TransactionWorkload::Skewed => Box::new(Keyed::new(Skews { registers }, keys, ops_per_key, size, seed)),
         }
     }
 
-    fn judges(&self, options: &Opts) -> Vec<Box<dyn Judge>> {
-        let kind = if matches!(self, Plug::Lists) { Kind::ListAppend } else { Kind::Register };
+    fn judges(&self, options: &Opts) -> Vec<Box<dyn Checker>> {
+        let kind = if matches!(self, TransactionWorkload::Lists) {
+            TransactionKind::ListAppend
+        } else {
+            TransactionKind::Register
+        };
         let further = further_levels(options).unwrap_or_default().into_iter();
-        let further = further.map(|level| Transactions { kind, level: Some(level) });
-        let all = std::iter::once(Transactions::chosen(kind, options)).chain(further);
-        all.map(|judge| Box::new(judge) as Box<dyn Judge>).collect()
+        let further = further.map(|level| TransactionChecker { kind, level: Some(level) });
+        let all = std::iter::once(TransactionChecker::from_options(kind, options)).chain(further);
+        all.map(|checker| Box::new(checker) as Box<dyn Checker>).collect()
     }
 }
 
 /// The levels of the option `also_check`.
-fn further_levels(options: &Opts) -> Result<Vec<Level>, Problem> {
+fn further_levels(options: &Opts) -> Result<Vec<Level>, OptionError> {
     let names = if options.has(ALSO_CHECK) { options.words(ALSO_CHECK) } else { &[] };
-    let unknown = |name| Problem::new(&[ALSO_CHECK], format!("there is no isolation level named {name:?}"));
+    let unknown = |name| OptionError::new(&[ALSO_CHECK], format!("there is no isolation level named {name:?}"));
     names.iter().map(|name| Level::named(name).ok_or_else(|| unknown(name))).collect()
 }
 
@@ -144,25 +150,25 @@ struct Skews {
 
 pub(crate) struct Pair {
     first: u64,
-    given: i64,
+    last_value: i64,
 }
 
-impl Thing for Skews {
-    type One = Pair;
+impl ObjectKind for Skews {
+    type Object = Pair;
 
     fn fresh(&self, number: u64) -> Pair {
-        Pair { first: number.saturating_mul(self.registers), given: 0 }
+        Pair { first: number.saturating_mul(self.registers), last_value: 0 }
     }
 
     fn next(&self, pair: &mut Pair, decide: impl Fn(u64) -> Decision) -> Op {
-        pair.given += 1;
-        let written = pair.first + decide(OWN).below(self.registers);
+        pair.last_value += 1;
+        let written = pair.first + decide(FIRST_KEY).below(self.registers);
         let mut steps = self.all(pair);
-        steps.push(step("w", written, pair.given.into()));
+        steps.push(step("w", written, pair.last_value.into()));
         Op::new(Function::Txn, steps)
     }
 
-    fn last(&self, pair: &Pair) -> Vec<Op> {
+    fn final_ops(&self, pair: &Pair) -> Vec<Op> {
         vec![Op::new(Function::Txn, self.all(pair))]
     }
 }

@@ -2,20 +2,20 @@
 
 use std::time::Duration;
 
-use duress_checker_api::Judge;
+use duress_checker_api::Checker;
 use duress_core::history::{Completion, Function, Op, Value};
 use duress_core::plugin::{Opt, Opts};
 use duress_core::seed::Seed;
-use duress_workload_api::{Generator, Next, Size, Slot, Workload};
+use duress_workload_api::{Generator, Next, Slot, Workload, WorkloadSize};
 
-use crate::judged_by;
+use crate::checkers_named;
 
 static OPTIONS: &[Opt] = &[Opt::concurrency(), Opt::rate(), Opt::ops()];
 
 /// The workload.
-pub struct Plug;
+pub struct UniqueIdsWorkload;
 
-impl duress_core::plugin::Workload for Plug {
+impl duress_core::plugin::Workload for UniqueIdsWorkload {
     fn name(&self) -> &'static str {
         "unique-ids"
     }
@@ -33,13 +33,13 @@ impl duress_core::plugin::Workload for Plug {
     }
 }
 
-impl Workload for Plug {
-    fn generator(&self, _options: &Opts, _size: &Size, _seed: Seed) -> Box<dyn Generator> {
+impl Workload for UniqueIdsWorkload {
+    fn generator(&self, _options: &Opts, _size: &WorkloadSize, _seed: Seed) -> Box<dyn Generator> {
         Box::new(Ids)
     }
 
-    fn judges(&self, _options: &Opts) -> Vec<Box<dyn Judge>> {
-        judged_by(&["unique-ids"])
+    fn judges(&self, _options: &Opts) -> Vec<Box<dyn Checker>> {
+        checkers_named(&["unique-ids"])
     }
 }
 
@@ -47,9 +47,9 @@ impl Workload for Plug {
 struct Ids;
 
 impl Generator for Ids {
-    fn next(&mut self, _who: Slot, _now: Duration) -> Next {
+    fn next(&mut self, _slot: Slot, _now: Duration) -> Next {
         Next::Op(Op::new(Function::Generate, Value::Nil))
     }
 
-    fn completed(&mut self, _who: Slot, _completion: &Completion, _now: Duration) {}
+    fn completed(&mut self, _slot: Slot, _completion: &Completion, _now: Duration) {}
 }

@@ -16,7 +16,7 @@ const PURE: &[&str] = &[
     "targets",
     "workloads",
 ];
-const IMPURE: &[&str] = &["targets/external"];
+const IMPURE: &[&str] = &["checkers/fixtures", "targets/external"];
 
 const FORBIDDEN: &[&[&str]] = &[
     &["Instant"],
@@ -39,6 +39,13 @@ const ITERATORS: &[&str] =
 const EXCEPTIONS: &[(&str, &str)] = &[
     // The budget's deadline. Reaching it yields `unknown`, never a violation.
     ("checkers/api/src/budget.rs", "Instant"),
+    ("checkers/isolation", "Instant"),
+    // Keys a lookup table that is never iterated.
+    ("checkers/isolation/src/read.rs", "RandomState"),
+    // The entries are sorted before use.
+    ("checkers/invariants/src/comments.rs", "hash order"),
+    // Options that name a file are resolved before a run starts.
+    ("harness/core/src/plugin/options/values.rs", "std::fs"),
     // Distributions over a stream that is itself a pure function of the seed and a key.
     ("harness/core/src/seed", "rand::"),
 ];

@@ -139,7 +139,7 @@ impl Level {
     }
 
     /// A one-line description of the guarantee.
-    pub const fn about(self) -> &'static str {
+    pub const fn description(self) -> &'static str {
         match self {
             ReadUncommitted => "writes of different transactions are not interleaved",
             ReadCommitted => "only committed, final values are read",
@@ -178,12 +178,18 @@ impl Level {
     pub fn rank(self) -> usize {
         Level::ALL.into_iter().position(|level| level == self).unwrap_or(0)
     }
+
+    /// The released name of [`Self::description`].
+    #[doc(hidden)]
+    pub const fn about(self) -> &'static str {
+        self.description()
+    }
 }
 
 /// A name in lower case, with hyphens and without a leading colon.
 pub(crate) fn normalize(name: &str) -> String {
-    let plain = |letter: char| if matches!(letter, ' ' | '_') { '-' } else { letter.to_ascii_lowercase() };
-    name.trim().trim_start_matches(':').chars().map(plain).collect()
+    let normalize_char = |letter: char| if matches!(letter, ' ' | '_') { '-' } else { letter.to_ascii_lowercase() };
+    name.trim().trim_start_matches(':').chars().map(normalize_char).collect()
 }
 
 impl fmt::Display for Level {

@@ -29,13 +29,13 @@ impl Level {
     /// All levels that this level implies, including itself.
     pub fn implied(self) -> Levels {
         let below = self.implies_directly().iter().map(|level| level.implied());
-        below.fold(Levels::of(self), Levels::or)
+        below.fold(Levels::single(self), Levels::union)
     }
 
     /// All levels that imply this level, including itself. Violating this level violates all of them.
     pub fn implying(self) -> Levels {
-        let above = Level::ALL.into_iter().filter(|level| level.implied().has(self));
-        above.fold(Levels::default(), |all, level| all.or(Levels::of(level)))
+        let above = Level::ALL.into_iter().filter(|level| level.implied().contains(self));
+        above.fold(Levels::default(), |all, level| all.union(Levels::single(level)))
     }
 }
 
@@ -49,7 +49,7 @@ pub struct Levels {
 
 impl FromIterator<Level> for Levels {
     fn from_iter<I: IntoIterator<Item = Level>>(levels: I) -> Levels {
-        levels.into_iter().map(Levels::of).fold(Levels::default(), Levels::or)
+        levels.into_iter().map(Levels::single).fold(Levels::default(), Levels::union)
     }
 }
 
@@ -58,12 +58,12 @@ impl Levels {
     pub const ALL: Levels = Levels { bits: (1 << Level::ALL.len()) - 1, rules: Rules::NONE };
 
     /// The set containing only `level`.
-    pub const fn of(level: Level) -> Levels {
+    pub const fn single(level: Level) -> Levels {
         Levels { bits: 1 << level as u8, rules: Rules::NONE }
     }
 
     /// A request with rules but no levels.
-    pub(crate) const fn only(rules: Rules) -> Levels {
+    pub(crate) const fn from_rules(rules: Rules) -> Levels {
         Levels { bits: 0, rules }
     }
 
@@ -78,28 +78,50 @@ impl Levels {
     }
 
     /// Whether the set contains `level`.
-    pub const fn has(self, level: Level) -> bool {
+    pub const fn contains(self, level: Level) -> bool {
         self.bits & (1 << level as u8) != 0
     }
 
     /// The union.
-    pub const fn or(self, other: Levels) -> Levels {
-        Levels { bits: self.bits | other.bits, rules: self.rules.or(other.rules) }
+    pub const fn union(self, other: Levels) -> Levels {
+        Levels { bits: self.bits | other.bits, rules: self.rules.union(other.rules) }
     }
 
     /// Iterates over the levels.
     pub fn iter(self) -> impl Iterator<Item = Level> {
-        Level::ALL.into_iter().filter(move |level| self.has(*level))
+        Level::ALL.into_iter().filter(move |level| self.contains(*level))
     }
 
     /// The members that no other member implies.
     pub fn strongest(self) -> Vec<Level> {
-        self.iter().filter(|level| !self.iter().any(|other| other != *level && other.implied().has(*level))).collect()
+        self.iter()
+            .filter(|level| !self.iter().any(|other| other != *level && other.implied().contains(*level)))
+            .collect()
     }
 
     /// The members that imply no other member.
     pub fn weakest(self) -> Vec<Level> {
-        self.iter().filter(|level| !self.iter().any(|other| other != *level && level.implied().has(other))).collect()
+        self.iter()
+            .filter(|level| !self.iter().any(|other| other != *level && level.implied().contains(other)))
+            .collect()
+    }
+
+    /// The released name of [`Self::single`].
+    #[doc(hidden)]
+    pub const fn of(level: Level) -> Levels {
+        Self::single(level)
+    }
+
+    /// The released name of [`Self::contains`].
+    #[doc(hidden)]
+    pub const fn has(self, level: Level) -> bool {
+        self.contains(level)
+    }
+
+    /// The released name of [`Self::union`].
+    #[doc(hidden)]
+    pub const fn or(self, other: Levels) -> Levels {
+        self.union(other)
     }
 }
 
@@ -107,37 +129,37 @@ impl Levels {
     /// The request for a level, or for any consistency model of Elle. `none` requests no level.
     pub fn named(name: &str) -> Option<Levels> {
         match MODELS.iter().position(|model| model.names.contains(&normalize(name).as_str())) {
-            Some(at) => Some(Levels::only(Rules { models: 1 << at, ..Rules::NONE })),
-            None => Level::named(name).map(Levels::of),
+            Some(at) => Some(Levels::from_rules(Rules { models: 1 << at, ..Rules::NONE })),
+            None => Level::named(name).map(Levels::single),
         }
     }
 
     /// This request, with `level` added if it names no level or model.
     pub fn or_default(self, level: Level) -> Levels {
-        if self.iter().next().is_none() && self.rules.models == 0 { self.or(Levels::of(level)) } else { self }
+        if self.iter().next().is_none() && self.rules.models == 0 { self.union(Levels::single(level)) } else { self }
     }
 
     /// Also prohibits an anomaly and its special cases, like Elle's `:anomalies`.
     pub fn prohibiting(self, name: AnomalyName) -> Levels {
-        let prohibited = with_special_cases(name.named, name.order.unwrap_or(Order::Free));
-        self.or(Levels::only(Rules { prohibited, ..Rules::NONE }))
+        let prohibited = with_special_cases(name.phenomena, name.order.unwrap_or(Order::Free));
+        self.union(Levels::from_rules(Rules { prohibited, ..Rules::NONE }))
     }
 
     /// Waives an anomaly. A name without a suffix also waives its `-process` and `-realtime` variants.
     pub fn allowing(self, name: AnomalyName) -> Levels {
         let allowed =
-            Anomalies::of(name.named, name.order.unwrap_or(Order::Free), name.order.unwrap_or(Order::RealTime));
-        self.or(Levels::only(Rules { allowed, ..Rules::NONE }))
+            Anomalies::new(name.phenomena, name.order.unwrap_or(Order::Free), name.order.unwrap_or(Order::RealTime));
+        self.union(Levels::from_rules(Rules { allowed, ..Rules::NONE }))
     }
 
     /// Assumes an order of each register's versions. Lists show their order, so this has no effect on them.
     pub fn assuming(self, keys: KeyOrder) -> Levels {
-        self.or(Levels::only(Rules { keys, ..Rules::NONE }))
+        self.union(Levels::from_rules(Rules { keys, ..Rules::NONE }))
     }
 
     /// Whether the request prohibits or allows any anomaly by name.
     pub fn names_anomalies(self) -> bool {
-        self.rules.prohibited.or(self.rules.allowed) != Anomalies::NONE
+        self.rules.prohibited.union(self.rules.allowed) != Anomalies::NONE
     }
 
     /// The assumption made by [`Levels::assuming`].

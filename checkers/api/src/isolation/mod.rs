@@ -18,7 +18,7 @@ const LEVELS: [(&str, &str); Level::ALL.len() + 1] = {
     let mut at = 0;
     while at < Level::ALL.len() {
         let level = Level::ALL[Level::ALL.len() - 1 - at];
-        levels[at] = (level.name(), level.about());
+        levels[at] = (level.name(), level.description());
         at += 1;
     }
     levels

@@ -101,7 +101,7 @@ impl Phenomenon {
     }
 
     /// A one-line description.
-    pub const fn about(self) -> &'static str {
+    pub const fn description(self) -> &'static str {
         match self {
             GarbageRead => "a value was read that nobody wrote",
             DuplicateElements => "an element that was appended once is there twice",
@@ -127,7 +127,7 @@ impl Phenomenon {
     }
 
     /// The weakest level that prohibits the phenomenon without an ordering constraint.
-    const fn rules_out(self) -> Level {
+    const fn prohibited_by(self) -> Level {
         match self {
             GarbageRead | DuplicateElements | G0 => Level::ReadUncommitted,
             IncompatibleOrder | Internal | G1a | DirtyUpdate | G1b | G1c => Level::ReadCommitted,
@@ -143,7 +143,7 @@ impl Phenomenon {
 
     /// The weakest level that prohibits the phenomenon when it depends on `order`.
     pub const fn level(self, order: Order) -> Level {
-        match (order, self.rules_out()) {
+        match (order, self.prohibited_by()) {
             (Order::Free, level) => level,
             (Order::Session, Level::Serializable) => Level::SessionSerializable,
             (Order::Session, Level::SnapshotIsolation) => Level::SessionSnapshotIsolation,
@@ -154,5 +154,11 @@ impl Phenomenon {
             (Order::RealTime, Level::Serializable) => Level::StrictSerializable,
             (Order::RealTime, _) => Level::StrongSnapshotIsolation,
         }
+    }
+
+    /// The released name of [`Self::description`].
+    #[doc(hidden)]
+    pub const fn about(self) -> &'static str {
+        self.description()
     }
 }

@@ -17,7 +17,7 @@ impl Anomalies {
     pub(super) const NONE: Anomalies = Anomalies(0);
 
     /// The phenomena with every order from `weakest` to `strongest`.
-    pub const fn of(phenomena: &[Phenomenon], weakest: Order, strongest: Order) -> Anomalies {
+    pub const fn new(phenomena: &[Phenomenon], weakest: Order, strongest: Order) -> Anomalies {
         let orders: u64 = (2 << strongest as u8) - (1 << weakest as u8);
         let (mut bits, mut at) = (0, 0);
         while at < phenomena.len() {
@@ -29,17 +29,17 @@ impl Anomalies {
 
     /// The phenomena with every order up to `order`.
     pub const fn up_to(phenomena: &[Phenomenon], order: Order) -> Anomalies {
-        Anomalies::of(phenomena, Order::Free, order)
+        Anomalies::new(phenomena, Order::Free, order)
     }
 
     /// The union.
-    pub const fn or(self, other: Anomalies) -> Anomalies {
+    pub const fn union(self, other: Anomalies) -> Anomalies {
         Anomalies(self.0 | other.0)
     }
 
     /// Whether the set contains a phenomenon with this order.
-    pub const fn has(self, phenomenon: Phenomenon, order: Order) -> bool {
-        self.0 & Anomalies::of(&[phenomenon], order, order).0 != 0
+    pub const fn contains(self, phenomenon: Phenomenon, order: Order) -> bool {
+        self.0 & Anomalies::new(&[phenomenon], order, order).0 != 0
     }
 }
 
@@ -47,7 +47,7 @@ impl Anomalies {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AnomalyName {
     /// The phenomena that the name stands for.
-    pub(crate) named: &'static [Phenomenon],
+    pub(crate) phenomena: &'static [Phenomenon],
     /// From the suffix `-process` or `-realtime`.
     pub(crate) order: Option<Order>,
 }
@@ -63,7 +63,7 @@ impl FromStr for AnomalyName {
             Some((base, "realtime")) => (base, Some(Order::RealTime)),
             _ => (name.as_str(), None),
         };
-        let named: &[Phenomenon] = match base {
+        let phenomena: &[Phenomenon] = match base {
             "g1" => &[G1a, G1b, G1c],
             "g-single" | "g-single-item" | "gsib" | "g-sib" => {
                 &[GSingle, NoVersionOrder, NonMonotonicView, FracturedRead, CausalityViolation]
@@ -81,7 +81,7 @@ impl FromStr for AnomalyName {
                 }
             },
         };
-        Ok(AnomalyName { named, order })
+        Ok(AnomalyName { phenomena, order })
     }
 }
 
@@ -101,12 +101,12 @@ fn special_cases(phenomenon: Phenomenon) -> &'static [Phenomenon] {
 
 pub(super) fn with_special_cases(phenomena: &[Phenomenon], order: Order) -> Anomalies {
     let cases = phenomena.iter().map(|phenomenon| with_special_cases(special_cases(*phenomenon), order));
-    cases.fold(Anomalies::up_to(phenomena, order), Anomalies::or)
+    cases.fold(Anomalies::up_to(phenomena, order), Anomalies::union)
 }
 
 /// A consistency model of Elle that is not a [`Level`] of the same name.
 #[derive(Debug)]
-pub struct Model {
+pub struct ElleModel {
     /// The canonical name, followed by aliases.
     pub names: &'static [&'static str],
     /// The levels that are checked for the model.
@@ -114,12 +114,12 @@ pub struct Model {
     /// Anomalies that are prohibited in addition to those of the levels.
     pub prohibited: Anomalies,
     /// How closely the checks match the definition.
-    pub fit: Fit,
+    pub fit: ModelFit,
 }
 
-/// How a [`Model`] relates to the checks that stand for it.
+/// How a [`ElleModel`] relates to the checks that stand for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fit {
+pub enum ModelFit {
     /// The checks decide the model.
     Exact,
     /// The checks cover all that Elle checks, but not this phenomenon of the model's definition.
@@ -128,13 +128,18 @@ pub enum Fit {
     Sufficient,
 }
 
-const fn model(names: &'static [&'static str], levels: &'static [Level], prohibited: Anomalies, fit: Fit) -> Model {
-    Model { names, levels, prohibited, fit }
+const fn model(
+    names: &'static [&'static str],
+    levels: &'static [Level],
+    prohibited: Anomalies,
+    fit: ModelFit,
+) -> ElleModel {
+    ElleModel { names, levels, prohibited, fit }
 }
 
-pub(super) const MODELS: &[Model] = {
-    use Fit::{Exact, Sufficient, Without};
+pub(super) const MODELS: &[ElleModel] = {
     use Level::*;
+    use ModelFit::{Exact, Sufficient, Without};
     use Order::{Free, RealTime, Session};
     const NONE: Anomalies = Anomalies::NONE;
     const TRANSITIVE: Anomalies = Anomalies::up_to(&[CausalityViolation], Free);
@@ -193,17 +198,17 @@ impl Rules {
         self.models == 0 && self.prohibited.0 == 0 && self.allowed.0 == 0 && matches!(self.keys, KeyOrder::Unknown)
     }
 
-    pub(crate) const fn or(self, other: Rules) -> Rules {
+    pub(crate) const fn union(self, other: Rules) -> Rules {
         Rules {
             models: self.models | other.models,
-            prohibited: self.prohibited.or(other.prohibited),
-            allowed: self.allowed.or(other.allowed),
+            prohibited: self.prohibited.union(other.prohibited),
+            allowed: self.allowed.union(other.allowed),
             keys: if self.keys as u8 > other.keys as u8 { self.keys } else { other.keys },
         }
     }
 
     /// The requested models.
-    pub fn models(self) -> impl Iterator<Item = &'static Model> {
+    pub fn models(self) -> impl Iterator<Item = &'static ElleModel> {
         MODELS.iter().enumerate().filter(move |(at, _)| self.models & (1 << at) != 0).map(|(_, model)| model)
     }
 }

@@ -1,6 +1,6 @@
 //! Every checker returns a verdict for any well-formed history.
 
-use duress_checker_api::{Budget, Class, Judge, LockOp, RegisterOp, Run, Settings, Verdict, check_all};
+use duress_checker_api::{Budget, Checker, Class, LockOp, RegisterOp, Run, Settings, Verdict, check_all};
 use duress_core::history::{
     Completion, Event, EventKind, Evidence, FaultEvent, Function, Invocation, NodeReport, Op, Outcome, Phase, Process,
     Stage, Time, Value,
@@ -122,7 +122,7 @@ proptest! {
     ) {
         let events = events(steps);
         let run = Run::new(&events, truncated).expect("well formed");
-        let checkers: Vec<Box<dyn Judge>> = vec![
+        let checkers: Vec<Box<dyn Checker>> = vec![
             Box::new(Linearizable::default()),
             Box::new(MutualExclusion { fencing: false, regrants: false }),
             Box::new(MutualExclusion { fencing: true, regrants: false }),
@@ -130,7 +130,7 @@ proptest! {
             Box::new(Set { require_convergence: true, witnesses: 0 }),
             Box::new(Set { require_convergence: false, witnesses: 0 }),
             Box::new(stats::Stats { min_ok: 2 }),
-            Box::new(faults::FaultsProven),
+            Box::new(faults::FaultsVerified),
         ];
         let settings = Settings { certify: true, ..Budget::default().into() };
         let results = check_all(&run, &checkers, &settings);

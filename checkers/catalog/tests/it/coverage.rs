@@ -1,6 +1,6 @@
 //! Every checker reports its coverage.
 
-use duress_checker_api::{Report, Run, Settings, Verdict, judge};
+use duress_checker_api::{Report, Run, Settings, Verdict, run_checker};
 use duress_checker_fixtures::parse;
 
 #[test]
@@ -15,7 +15,7 @@ fn every_checker_that_says_valid_says_how_much_it_examined() {
         let events = parse(&format!("nodes n1\nphase main : 0\n{history}"));
         let run = Run::new(&events, false).unwrap();
         for checker in duress_catalog::all() {
-            let report = judge(checker, &run, &Settings::default());
+            let report = run_checker(checker, &run, &Settings::default());
             if report.verdict == Verdict::Valid {
                 assert!(!report.coverage().is_empty(), "{} reports no coverage", checker.name());
                 valid += 1;

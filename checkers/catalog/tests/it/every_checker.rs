@@ -3,23 +3,25 @@
 use std::collections::BTreeSet;
 
 use duress_catalog::{all, models, named};
-use duress_checker_api::{Judge, Report, Run, Settings, Verdict};
+use duress_checker_api::{Checker, Report, Run, Settings, Verdict};
 use duress_core::history::{
     Client, Completion, Event, EventKind, Function, Invocation, Op, Outcome, Phase, Process, Time, Value,
 };
 use duress_core::seed::Seed;
 use duress_formats::{Format, Imported, Options, read, write};
-use duress_synth::Request;
+use duress_synth::HistoryRequest;
 
 /// Checkers that accept any operation.
 const ANY: [&str; 6] = ["split-brain", "stats", "service-level", "faults-proven", "node-ends", "exceptions"];
 
 #[test]
 fn names_are_unique_and_found() {
-    let names: BTreeSet<&str> = all().map(|judge| judge.name()).collect();
+    let names: BTreeSet<&str> = all().map(|checker| checker.name()).collect();
     assert_eq!(names.len(), all().count());
     assert!(
-        names.iter().all(|name| named(name).is_some_and(|judge| judge.name() == *name && !judge.about().is_empty()))
+        names
+            .iter()
+            .all(|name| named(name).is_some_and(|checker| checker.name() == *name && !checker.about().is_empty()))
     );
 }
 
@@ -41,37 +43,37 @@ fn live(operations: &[(Op, Value)]) -> Vec<Event> {
     events
 }
 
-fn judge(judge: &dyn Judge, events: &[Event]) -> Report {
-    judge.judge(&Run::new(events, false).expect("it is well-formed"), &Settings::default())
+fn check(check: &dyn Checker, events: &[Event]) -> Report {
+    check.judge(&Run::new(events, false).expect("it is well-formed"), &Settings::default())
 }
 
 #[test]
-fn what_has_no_meaning_is_told_by_every_judge() {
+fn unknown_operations_are_reported() {
     let events = live(&[(Op::new(Function::other("frobnicate"), Value::Int(1)), Value::Int(1))]);
-    for one in all().filter(|judge| !ANY.contains(&judge.name())) {
-        let report = judge(one, &events);
+    for one in all().filter(|check| !ANY.contains(&check.name())) {
+        let report = check(one, &events);
         assert_eq!(report.verdict, Verdict::Unknown, "{}: {}", one.name(), report.summary);
-        let told = report.summary.contains("no meaning");
-        assert!(told, "{}: {}", one.name(), report.summary);
+        let text = report.summary.contains("no meaning");
+        assert!(text, "{}: {}", one.name(), report.summary);
     }
 }
 
 #[test]
-fn live_runs_are_told_by_host_node_and_time() {
+fn reports_on_runs_name_hosts_instead_of_lines() {
     let add = |n| (Op::new(Function::Enqueue, n), Value::Int(n));
     let take = |n: i64| (Op::new(Function::Dequeue, Value::Nil), Value::Int(n));
     let events = live(&[add(1_i64), add(2_i64), take(2), take(1)]);
     for name in ["queue", "session", "exactly-once-queue"] {
-        let report = judge(named(name).unwrap(), &events);
-        let told = format!("{}\n{}", report.summary, report.explanation.join("\n"));
-        assert!(name == "session" || report.verdict != Verdict::Unknown, "{told}");
-        assert!(report.verdict != Verdict::Invalid || told.contains("c1 to n1") && !told.contains("lines"), "{told}");
+        let report = check(named(name).unwrap(), &events);
+        let text = format!("{}\n{}", report.summary, report.explanation.join("\n"));
+        assert!(name == "session" || report.verdict != Verdict::Unknown, "{text}");
+        assert!(report.verdict != Verdict::Invalid || text.contains("c1 to n1") && !text.contains("lines"), "{text}");
     }
     let x = |n: i64| (Op::on(Function::Write, "x", n), Value::Nil);
     let read = |n: i64| (Op::on(Function::Read, "x", Value::Nil), Value::Int(n));
     let stale = live(&[x(1), x(2), read(1)]);
-    let rich = judge(named("linearizable").unwrap(), &stale);
-    let model = judge(named("register").unwrap(), &stale);
+    let rich = check(named("linearizable").unwrap(), &stale);
+    let model = check(named("register").unwrap(), &stale);
     assert_eq!((&rich.summary, &rich.explanation, &rich.core), (&model.summary, &model.explanation, &model.core));
     assert_eq!(rich.core, [0, 1, 2]);
 }
@@ -84,14 +86,14 @@ fn a_run_and_its_file_get_the_same_verdict() {
         let anomalies = duress_synth::anomalies(model).unwrap_or_default();
         let kinds = std::iter::once(None).chain(anomalies.iter().map(|(name, _)| Some((*name).to_string())));
         for (seed, anomaly) in kinds.enumerate() {
-            let request = Request { operations: 30, clients: 3, anomaly, ..Request::default() };
-            let Ok(made) = duress_synth::imported(model, Seed(seed as u64), &request) else { continue };
-            let events = made.history.events().events;
+            let request = HistoryRequest { operations: 30, clients: 3, anomaly, ..HistoryRequest::default() };
+            let Ok(generated) = duress_synth::imported(model, Seed(seed as u64), &request) else { continue };
+            let events = generated.history.events().events;
             let run = Run::new(&events, false).expect("it is well-formed");
             let again = |format| {
                 let mut text = Vec::new();
-                write(&made.history, format, &mut text).expect("memory can be written to");
-                let conventions = duress_core::history::Conventions::OWN;
+                write(&generated.history, format, &mut text).expect("memory can be written to");
+                let conventions = duress_core::history::Conventions::NATIVE;
                 let (nil_read, failed) = (Some(conventions.nil_read), Some(conventions.failed));
                 let options = Options { format: Some(format), nil_read, failed, ..Options::default() };
                 read(&text, &options).expect("what was written can be read")

@@ -8,7 +8,7 @@ use duress_checker_api::{Budget, Report, Run, Settings};
 use duress_core::history::NilRead;
 use duress_core::seed::Seed;
 use duress_formats::{Options, read};
-use duress_synth::Request;
+use duress_synth::HistoryRequest;
 
 /// Checks consecutive successful operations such as `write 1; read -> 1`, each by a process of its own.
 fn check_with(model: &str, operations: &str, nil_read: NilRead, settings: &Settings) -> Report {
@@ -101,7 +101,7 @@ fn decimal_balances_are_summed_exactly() {
     }
     let overdrawn = check("bank", "read -> {0 -0.05M, 1 10M}");
     assert!(overdrawn.verdict == Invalid && overdrawn.summary.contains("has -0.05 "), "{}", overdrawn.summary);
-    assert!(check("bank", "read -> {0 1e400, 1 0}").is_unfit());
+    assert!(check("bank", "read -> {0 1e400, 1 0}").is_unsupported());
 }
 
 #[test]
@@ -127,7 +127,7 @@ fn linearizability_models_certify_both_verdicts() {
         assert!(certifies(model), "{model}");
         for anomaly in [None, Some(duress_synth::anomalies(model).unwrap()[0].0.to_string())] {
             let verdict = if anomaly.is_some() { Invalid } else { Valid };
-            let request = Request { operations: 30, clients: 3, anomaly, ..Request::default() };
+            let request = HistoryRequest { operations: 30, clients: 3, anomaly, ..HistoryRequest::default() };
             let made = duress_synth::imported(model, Seed(1), &request).unwrap();
             let report = named(model).unwrap().judge(&Run::imported(&made.history), &settings);
             assert_eq!((report.verdict, report.figures.get("certified")), (verdict, Some(&1.0)), "{model}");

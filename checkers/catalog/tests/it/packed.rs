@@ -67,7 +67,7 @@ fn packed_rows_give_the_reports_of_the_ordinary_checkers() {
         for model in [container, "total-queue", "bag"] {
             let Some(report) = check_packed(model, &packed, &settings) else { continue };
             let ordinary =
-                duress_checker_api::judge(named(model).unwrap(), &Run::imported(packed.expanded()), &settings);
+                duress_checker_api::run_checker(named(model).unwrap(), &Run::imported(packed.expanded()), &settings);
             assert_eq!(report, ordinary, "seed {seed}\n{text}");
             compared.insert((model, report.verdict));
         }

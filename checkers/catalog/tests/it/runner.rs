@@ -1,6 +1,6 @@
 //! The combination of reports into one verdict.
 
-use duress_checker_api::{Class, Judge, Report, Results, Run, Settings, Verdict, check_all};
+use duress_checker_api::{Checker, Class, Report, Results, Run, Settings, Verdict, check_all};
 use duress_checker_fixtures::parse;
 use duress_core::history::Event;
 use duress_health::stats;
@@ -8,7 +8,7 @@ use duress_invariants::sets::Set;
 
 struct Fixed(Report);
 
-impl Judge for Fixed {
+impl Checker for Fixed {
     fn name(&self) -> &'static str {
         "fixed"
     }
@@ -22,7 +22,7 @@ impl Judge for Fixed {
 
 struct Panics;
 
-impl Judge for Panics {
+impl Checker for Panics {
     fn name(&self) -> &'static str {
         "panics"
     }
@@ -34,7 +34,7 @@ impl Judge for Panics {
     }
 }
 
-fn results(checkers: Vec<Box<dyn Judge>>) -> Results {
+fn results(checkers: Vec<Box<dyn Checker>>) -> Results {
     let events = parse("1 c1/n1 read x : 1 2 ok 1");
     let run = Run::new(&events, false).unwrap();
     check_all(&run, &checkers, &Settings::default())
@@ -53,7 +53,7 @@ fn invalid_beats_unknown_beats_valid() {
     let (valid, invalid) = (Report::valid("a", ""), Report::invalid("b", ""));
     let unknown = Report::unknown("c", Class::Unavailable, "");
     let all = |reports: &[&Report]| {
-        let found = results(reports.iter().map(|r| Box::new(Fixed((*r).clone())) as Box<dyn Judge>).collect());
+        let found = results(reports.iter().map(|r| Box::new(Fixed((*r).clone())) as Box<dyn Checker>).collect());
         (found.verdict, found.class)
     };
     assert_eq!(all(&[&valid, &valid]), (Verdict::Valid, None));
@@ -78,9 +78,9 @@ fn results_survive_being_stored() {
 fn a_run_that_was_cut_short_is_never_valid() {
     let events = parse("1 c1/n1 read x : 1 2 ok 1");
     let interrupted = parse("1 c1/n1 read x : 1 2 ok 1\ncut short");
-    let found = |events: &[Event], last_line_cut_off: bool, said: &Report| {
-        let judges: Vec<Box<dyn Judge>> = vec![Box::new(Fixed(said.clone()))];
-        let results = check_all(&Run::new(events, last_line_cut_off).unwrap(), &judges, &Settings::default());
+    let found = |events: &[Event], last_line_cut_off: bool, report: &Report| {
+        let checkers: Vec<Box<dyn Checker>> = vec![Box::new(Fixed(report.clone()))];
+        let results = check_all(&Run::new(events, last_line_cut_off).unwrap(), &checkers, &Settings::default());
         (results.verdict, results.class)
     };
     let (valid, invalid) = (Report::valid("fixed", ""), Report::invalid("fixed", ""));
@@ -94,15 +94,15 @@ fn a_run_that_was_cut_short_is_never_valid() {
 #[test]
 fn a_run_whose_target_did_not_come_back_is_never_valid() {
     let found = |text: &str| {
-        let judges: Vec<Box<dyn Judge>> = vec![Box::new(Fixed(Report::valid("fixed", "")))];
-        let results = check_all(&Run::new(&parse(text), false).unwrap(), &judges, &Settings::default());
+        let checkers: Vec<Box<dyn Checker>> = vec![Box::new(Fixed(Report::valid("fixed", "")))];
+        let results = check_all(&Run::new(&parse(text), false).unwrap(), &checkers, &Settings::default());
         (results.verdict, results.class)
     };
-    let away = (Verdict::Unknown, Some(Class::Unavailable));
+    let unavailable = (Verdict::Unknown, Some(Class::Unavailable));
     let main = "phase main : 0\n1 c1/n1 read x : 1 2 ok 1\nphase recovery : 10\n";
-    assert_eq!(found(main), away, "not every node answered again");
+    assert_eq!(found(main), unavailable, "not every node answered again");
     assert_eq!(found(&format!("{main}phase final : 20")), (Verdict::Valid, None), "there was nothing to ask");
     let last = "phase final : 20\n2 c1/n1 read x : 21 22 info timeout\n3 c1/n2 read x : 21 25";
-    assert_eq!(found(&format!("{main}{last} info timeout")), away, "no final read succeeded");
+    assert_eq!(found(&format!("{main}{last} info timeout")), unavailable, "no final read succeeded");
     assert_eq!(found(&format!("{main}{last} ok 1")), (Verdict::Valid, None));
 }

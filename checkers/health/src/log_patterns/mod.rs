@@ -165,7 +165,7 @@ impl Tally {
         for (name, count) in
             [("lines", self.lines), ("failures", failures), ("expected", expected), ("ignored", self.ignored)]
         {
-            report.figure(name, count as f64);
+            report.set_metric(name, count as f64);
         }
         report.cover("log bytes searched", self.searched, self.size);
         report

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use duress_checker_api::{Class, Judge, Report, Run, Settings, text};
+use duress_checker_api::{Checker, Class, Report, Run, Settings, text};
 use duress_core::history::{Operation, Outcome, Phase, Value};
 
 use super::requests;
@@ -30,7 +30,7 @@ fn never_succeeded(attempts: &[&Operation]) -> bool {
     !unlucky && attempts.iter().all(|operation| operation.outcome != Outcome::Ok)
 }
 
-impl Judge for Availability {
+impl Checker for Availability {
     fn name(&self) -> &'static str {
         "availability"
     }
@@ -52,8 +52,9 @@ impl Judge for Availability {
         // Rounded down, so that one failure in many never prints as 100 %.
         let percent = |fraction: f64| (fraction * 1e4 + 1e-6).floor() / 1e2;
         let mut summary = format!("{ok} of {} succeeded ({} %)", text::count(invoked, "operation"), percent(fraction));
-        summary += &self.min_ok_fraction.map_or(".".into(), |least| format!("; {} % are required.", percent(least)));
-        let mut violated = self.min_ok_fraction.is_some_and(|least| fraction < least);
+        summary +=
+            &self.min_ok_fraction.map_or(".".into(), |minimum| format!("; {} % are required.", percent(minimum)));
+        let mut violated = self.min_ok_fraction.is_some_and(|minimum| fraction < minimum);
         for (function, attempts) in by_function.iter().filter(|(_, all)| self.every_function && never_succeeded(all)) {
             let (tried, error) = (text::count(attempts.len(), "attempt"), attempts[0].error_name().unwrap_or("none"));
             summary += &format!(" No `{function}` succeeded in {tried} (first error: {error}).");
@@ -66,7 +67,7 @@ impl Judge for Availability {
             (true, true) => Report { class: Some(Class::Unavailable), ..Report::invalid(self.name(), summary) },
             (true, false) => Report::valid(self.name(), summary),
         };
-        report.figure("ok_fraction", fraction);
+        report.set_metric("ok_fraction", fraction);
         report.cover("operations counted", invoked, invoked);
         report
     }

@@ -10,7 +10,7 @@ mod tests;
 
 use std::collections::BTreeMap;
 
-use duress_checker_api::{Judge, Run};
+use duress_checker_api::{Checker, Run};
 use duress_core::history::{EventKind, Fact, Host, Operation};
 use duress_core::plugin::Opts;
 
@@ -23,13 +23,13 @@ pub fn has_final_reads(workload: &str) -> bool {
 }
 
 /// The checkers that a run gets in addition to its workload's, given the options of its `maelstrom` target.
-pub fn checkers(target: &Opts) -> Vec<Box<dyn Judge>> {
+pub fn checkers(target: &Opts) -> Vec<Box<dyn Checker>> {
     let availability = Availability {
         min_ok_fraction: target.maybe_number("availability"),
         every_function: target.flag("strict"),
         final_reads: has_final_reads(target.choice("serves")),
     };
-    let mut checkers: Vec<Box<dyn Judge>> = vec![Box::new(Protocol)];
+    let mut checkers: Vec<Box<dyn Checker>> = vec![Box::new(Protocol)];
     if availability.min_ok_fraction.is_some() || availability.every_function {
         checkers.push(Box::new(availability));
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use duress_checker_api::{Class, Judge, Report, Run, Settings, text};
+use duress_checker_api::{Checker, Class, Report, Run, Settings, text};
 use duress_core::history::Outcome;
 
 use super::{facts, requests};
@@ -14,7 +14,7 @@ const MAX_LISTED: usize = 10;
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Protocol;
 
-impl Judge for Protocol {
+impl Checker for Protocol {
     fn name(&self) -> &'static str {
         "maelstrom-protocol"
     }
@@ -53,9 +53,9 @@ impl Judge for Protocol {
         };
         report.explanation = violations.into_iter().skip(1).take(MAX_LISTED).collect();
         report.core = malformed.values().map(|(_, first)| *first).min().into_iter().collect();
-        report.figure("malformed_messages", bad_lines as f64);
-        report.figure("malformed_replies", bad_replies as f64);
-        report.figure("dropped_messages", dropped as f64);
+        report.set_metric("malformed_messages", bad_lines as f64);
+        report.set_metric("malformed_replies", bad_replies as f64);
+        report.set_metric("dropped_messages", dropped as f64);
         report.cover("replies checked", replies, replies);
         report
     }

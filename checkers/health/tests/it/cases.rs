@@ -1,13 +1,13 @@
 //! Every history in `histories/` gets its expected verdict, and a snapshot pins its report.
 
-use duress_checker_api::Judge;
+use duress_checker_api::Checker;
 use duress_checker_fixtures::check_cases;
 use duress_health::{faults, stats};
 
-fn checker(name: &str) -> Box<dyn Judge> {
+fn checker(name: &str) -> Box<dyn Checker> {
     match name {
         "stats" => Box::new(stats::Stats { min_ok: 3 }),
-        "faults" => Box::new(faults::FaultsProven),
+        "faults" => Box::new(faults::FaultsVerified),
         other => panic!("there is no checker {other}"),
     }
 }

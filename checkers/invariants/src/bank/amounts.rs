@@ -34,7 +34,7 @@ fn decimal(value: &Value) -> Option<(i128, u32)> {
 
 impl Unit {
     /// The unit for these amounts, or maps and vectors of amounts.
-    pub(super) fn of<'v>(values: impl Iterator<Item = &'v Value>) -> Unit {
+    pub(super) fn for_amounts<'v>(values: impl Iterator<Item = &'v Value>) -> Unit {
         let places = |value: &Value| decimal(value).map_or(0, |(_, places)| places);
         let finest = values.filter_map(|value| match value {
             Value::Map(entries) => entries.iter().map(|(_, amount)| places(amount)).max(),

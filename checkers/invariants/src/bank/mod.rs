@@ -20,27 +20,27 @@ use duress_core::history::{Function, Outcome, Value};
 
 use self::amounts::Unit;
 use crate::counters::bounds::Additions;
-use crate::describe::{of_key, told};
+use crate::describe::{describe_op, of_key};
 use crate::findings::Findings;
-use crate::invariant::{Judgement, Unfit};
-use crate::operations::{by_key, shown};
+use crate::invariant::{InvariantChecker, UnsupportedInput};
+use crate::operations::{by_key, read_result};
 
-pub(crate) const BANK: Judgement = Judgement {
+pub(crate) const BANK: InvariantChecker = InvariantChecker {
     name: "bank",
-    about: "accounts of a constant total, none below zero: transfer {:from a :to b :amount n}, read -> {account balance}",
-    judge: |history, settings| judge(history, settings, false),
+    description: "accounts of a constant total, none below zero: transfer {:from a :to b :amount n}, read -> {account balance}",
+    check: |history, settings| check(history, settings, false),
 };
 
-pub(crate) const BANK_OVERDRAFT: Judgement = Judgement {
+pub(crate) const BANK_OVERDRAFT: InvariantChecker = InvariantChecker {
     name: "bank-overdraft",
-    about: "the same, where balances may be negative",
-    judge: |history, settings| judge(history, settings, true),
+    description: "the same, where balances may be negative",
+    check: |history, settings| check(history, settings, true),
 };
 
-pub(crate) const BANK_BOUNDS: Judgement = Judgement {
+pub(crate) const BANK_BOUNDS: InvariantChecker = InvariantChecker {
     name: "bank-bounds",
-    about: "balances within what surely and possibly was transferred: no transfer is lost or counts twice",
-    judge: bounds,
+    description: "balances within what surely and possibly was transferred: no transfer is lost or counts twice",
+    check: bounds,
 };
 
 /// The transfers and reads of one account.
@@ -54,13 +54,13 @@ struct Account {
 /// The unit in which all amounts of a history are whole.
 fn unit(history: &Run<'_>, settings: &Settings) -> Unit {
     let amounts = history.operations.iter().flat_map(|operation| {
-        let initial = settings.initial.of(operation.op.key.as_ref());
+        let initial = settings.initial.value_for(operation.op.key.as_ref());
         operation.result.iter().chain(operation.op.value.get("amount")).chain(initial)
     });
-    Unit::of(amounts)
+    Unit::for_amounts(amounts)
 }
 
-fn bounds(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unfit> {
+fn bounds(history: &Run<'_>, settings: &Settings) -> Result<Findings, UnsupportedInput> {
     let unit = unit(history, settings);
     let mut findings = Findings::default();
     let (mut reads, mut transfers) = (0, 0);
@@ -73,9 +73,9 @@ fn bounds(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unfit> {
                 (Function::Transfer, ..) => {
                     let field = |name| operation.op.value.get(name);
                     let (Some(from), Some(to), Some(amount)) = (field("from"), field("to"), field("amount")) else {
-                        return Err(Unfit::new(operation, "it is a transfer without from, to and amount"));
+                        return Err(UnsupportedInput::new(operation, "it is a transfer without from, to and amount"));
                     };
-                    let amount = unit.count(amount).map_err(|why| Unfit::new(operation, why))?;
+                    let amount = unit.count(amount).map_err(|reason| UnsupportedInput::new(operation, reason))?;
                     transfers += 1;
                     if from == to {
                         // Nothing has moved.
@@ -87,69 +87,70 @@ fn bounds(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unfit> {
                 (Function::Read, Outcome::Ok, Some(Value::Map(balances))) => {
                     reads += 1;
                     for (account, balance) in balances {
-                        let balance = unit.count(balance).map_err(|why| Unfit::new(operation, why))?;
+                        let balance = unit.count(balance).map_err(|reason| UnsupportedInput::new(operation, reason))?;
                         accounts.entry(account).or_default().shown.push((at, balance));
                     }
                 }
-                (Function::Read, Outcome::Ok, _) if shown(history, operation).is_some() => {
-                    return Err(Unfit::new(operation, "it is a read that gave no map"));
+                (Function::Read, Outcome::Ok, _) if read_result(history, operation).is_some() => {
+                    return Err(UnsupportedInput::new(operation, "it is a read that gave no map"));
                 }
                 (Function::Read, ..) => {}
-                _ => return Err(Unfit::function(operation, "transfer and read")),
+                _ => return Err(UnsupportedInput::function(operation, "transfer and read")),
             }
         }
-        if settings.initial.of(key).is_some_and(|given| !matches!(given, Value::Map(_))) {
+        if settings.initial.value_for(key).is_some_and(|given| !matches!(given, Value::Map(_))) {
             findings.remarks.push("--initial names no account, so only the model bank can use it.".into());
         }
-        let held = |account: &Value| match settings.initial.of(key) {
+        let held = |account: &Value| match settings.initial.value_for(key) {
             Some(Value::Map(held)) => unit.count(&held.iter().find(|(name, _)| is_same(name, account))?.1).ok(),
             _ => None,
         };
         for (account, Account { moved, shown }) in accounts {
             let name = format!("{account}{}", of_key(key));
-            contradiction(history, &name, &moved.ready(), held(account), &shown, &mut findings);
+            check_account(history, &name, &moved.finish(), held(account), &shown, &mut findings);
         }
     }
     if reads == 0 {
-        findings.doubts.push("The accounts were never read.".into());
+        findings.unknown_reasons.push("The accounts were never read.".into());
     }
-    findings.figure("reads", reads);
-    findings.figure("transfers", transfers);
-    findings.wrong.sort_by_key(|wrong| wrong.core.iter().max().copied());
-    findings.fine = format!("{} show what {} made.", text::count(reads, "read"), text::count(transfers, "transfer"));
+    findings.metric("reads", reads);
+    findings.metric("transfers", transfers);
+    findings.violations.sort_by_key(|wrong| wrong.core.iter().max().copied());
+    findings.valid_summary =
+        format!("{} show what {} made.", text::count(reads, "read"), text::count(transfers, "transfer"));
     Ok(findings)
 }
 
 /// Reports the first read whose bounds on the initial balance conflict with `initial` or with an earlier read.
-fn contradiction(
+fn check_account(
     history: &Run<'_>,
     account: &str,
     moved: &Additions,
-    first: Option<i128>,
+    initial: Option<i128>,
     shown: &[(usize, i128)],
     findings: &mut Findings,
 ) {
     // The narrowest bounds so far, each with the read that it is from.
-    let (mut least, mut most) = ((first.unwrap_or(i128::MIN), None), (first.unwrap_or(i128::MAX), None));
+    let (mut lower, mut upper) = ((initial.unwrap_or(i128::MIN), None), (initial.unwrap_or(i128::MAX), None));
     for (at, balance) in shown {
         let (low, high) = moved.bounds(&history.operations[*at]);
         let (from, to) = (balance - high, balance - low);
         let other = match () {
-            () if from > most.0 => most.1,
-            () if to < least.0 => least.1,
+            () if from > upper.0 => upper.1,
+            () if to < lower.0 => lower.1,
             () => {
-                least = least.max((from, Some(*at)));
-                most = most.min((to, Some(*at)));
+                lower = lower.max((from, Some(*at)));
+                upper = upper.min((to, Some(*at)));
                 continue;
             }
         };
-        let one =
-            other.map_or("it had at first".into(), |other| format!("has in {}", told(&history.operations[other])));
-        let sentence = format!(
-            "No transfers explain what account {account} {one} and then in {}.",
-            told(&history.operations[*at])
+        let baseline = other
+            .map_or("it had at first".into(), |other| format!("has in {}", describe_op(&history.operations[other])));
+        let message = format!(
+            "No transfers explain what account {account} {baseline} and then in {}.",
+            describe_op(&history.operations[*at])
         );
-        findings.wrong(sentence, other.into_iter().chain([*at]).collect());
+        findings.add_violation(message, other.into_iter().chain([*at]).collect());
         return;
     }
 }
@@ -173,7 +174,7 @@ fn balances(value: &Value, unit: Unit) -> Result<Option<BTreeMap<Value, i128>>, 
     }))
 }
 
-fn judge(history: &Run<'_>, settings: &Settings, overdraft: bool) -> Result<Findings, Unfit> {
+fn check(history: &Run<'_>, settings: &Settings, overdraft: bool) -> Result<Findings, UnsupportedInput> {
     let unit = unit(history, settings);
     let mut findings = Findings::default();
     let mut count = 0;
@@ -183,38 +184,42 @@ fn judge(history: &Run<'_>, settings: &Settings, overdraft: bool) -> Result<Find
             let operation = &history.operations[at];
             match (&operation.op.f, operation.outcome, &operation.result) {
                 (Function::Transfer, ..) => {}
-                (Function::Read, Outcome::Ok, _) if shown(history, operation).is_none() => {}
+                (Function::Read, Outcome::Ok, _) if read_result(history, operation).is_none() => {}
                 (Function::Read, Outcome::Ok, Some(read)) => {
-                    let read = balances(read, unit).map_err(|why| Unfit::new(operation, why))?;
-                    reads.push((at, read.ok_or_else(|| Unfit::new(operation, "it is a read that gave no balances"))?));
+                    let read = balances(read, unit).map_err(|reason| UnsupportedInput::new(operation, reason))?;
+                    reads.push((
+                        at,
+                        read.ok_or_else(|| UnsupportedInput::new(operation, "it is a read that gave no balances"))?,
+                    ));
                 }
                 (Function::Read, ..) => {}
-                _ => return Err(Unfit::function(operation, "transfer and read")),
+                _ => return Err(UnsupportedInput::function(operation, "transfer and read")),
             }
         }
         count += reads.len();
         // Reads without any account would agree with each other.
         if !reads.is_empty() && reads.iter().all(|(_, balances)| balances.is_empty()) {
-            findings.doubts.push(format!("No read{} shows an account.", of_key(key)));
+            findings.unknown_reasons.push(format!("No read{} shows an account.", of_key(key)));
         }
-        let given = settings.initial.of(key).filter(|value| !value.is_nil()).map(|value| match unit.count(value) {
-            Ok(total) => Ok((total, None)),
-            Err(_) => match balances(value, unit) {
-                Ok(Some(held)) => Ok((total(&held), Some(held.into_keys().collect()))),
-                _ => Err(Unfit {
-                    place: "the initial state".into(),
-                    why: format!("{value} is neither a total nor balances"),
-                }),
-            },
-        });
-        one(history, key, &reads, given.transpose()?, unit, overdraft, &mut findings);
+        let given =
+            settings.initial.value_for(key).filter(|value| !value.is_nil()).map(|value| match unit.count(value) {
+                Ok(total) => Ok((total, None)),
+                Err(_) => match balances(value, unit) {
+                    Ok(Some(held)) => Ok((total(&held), Some(held.into_keys().collect()))),
+                    _ => Err(UnsupportedInput {
+                        location: "the initial state".into(),
+                        reason: format!("{value} is neither a total nor balances"),
+                    }),
+                },
+            });
+        check_key(history, key, &reads, given.transpose()?, unit, overdraft, &mut findings);
     }
     if count == 0 {
-        findings.doubts.push("The accounts were never read.".into());
+        findings.unknown_reasons.push("The accounts were never read.".into());
     }
-    findings.figure("reads", count);
-    findings.wrong.sort_by_key(|wrong| wrong.core.iter().max().copied());
-    findings.fine = format!("{} show the same total.", text::count(count, "read"));
+    findings.metric("reads", count);
+    findings.violations.sort_by_key(|wrong| wrong.core.iter().max().copied());
+    findings.valid_summary = format!("{} show the same total.", text::count(count, "read"));
     Ok(findings)
 }
 
@@ -223,7 +228,7 @@ fn total(balances: &BTreeMap<Value, i128>) -> i128 {
 }
 
 /// Checks the reads of one key. `given` holds the initial total, and the accounts if known.
-fn one(
+fn check_key(
     history: &Run<'_>,
     key: Option<&Value>,
     reads: &[Read],
@@ -234,9 +239,9 @@ fn one(
 ) {
     let totals: Vec<i128> = reads.iter().map(|(_, balances)| total(balances)).collect();
     let accounts: Vec<BTreeSet<&Value>> = reads.iter().map(|(_, balances)| balances.keys().collect()).collect();
-    let (Some(expected), Some(known)) = (usual(&totals), usual(&accounts)) else { return };
-    let (usual_total, of) = (totals[expected], of_key(key));
-    let right = given.as_ref().map_or(usual_total, |(total, _)| *total);
+    let (Some(expected), Some(known)) = (most_common(&totals), most_common(&accounts)) else { return };
+    let (common_total, key_suffix) = (totals[expected], of_key(key));
+    let right = given.as_ref().map_or(common_total, |(total, _)| *total);
     let right_accounts: BTreeSet<&Value> = match &given {
         // Use the history's spelling of each account name.
         Some((_, Some(given))) => {
@@ -247,44 +252,51 @@ fn one(
         _ => accounts[known].clone(),
     };
     for (number, (at, balances)) in reads.iter().enumerate() {
-        let said = told(&history.operations[*at]);
+        let description = describe_op(&history.operations[*at]);
         if accounts[number] != right_accounts {
             let than = if accounts[known] == right_accounts {
-                like(history, reads, known)
+                describe_majority(history, reads, known)
             } else {
                 "there were at first".into()
             };
-            findings.wrong(format!("A read{of} shows other accounts than {than}: {said}."), vec![*at, reads[known].0]);
+            findings.add_violation(
+                format!("A read{key_suffix} shows other accounts than {than}: {description}."),
+                vec![*at, reads[known].0],
+            );
         } else if totals[number] != right && given.is_some() {
-            findings.wrong(
+            findings.add_violation(
                 format!(
-                    "The total{of} is {} in {said}, and was {} at first.",
+                    "The total{key_suffix} is {} in {description}, and was {} at first.",
                     unit.show(totals[number]),
                     unit.show(right)
                 ),
                 vec![*at],
             );
         } else if totals[number] != right {
-            let (sum, right, most) = (unit.show(totals[number]), unit.show(right), like(history, reads, expected));
-            let sentence = format!("The total{of} is {sum} in {said}, and {right} in {most}.");
-            findings.wrong(sentence, vec![*at, reads[expected].0]);
+            let (sum, right, majority) =
+                (unit.show(totals[number]), unit.show(right), describe_majority(history, reads, expected));
+            let message = format!("The total{key_suffix} is {sum} in {description}, and {right} in {majority}.");
+            findings.add_violation(message, vec![*at, reads[expected].0]);
         }
         let negative = balances.iter().find(|(_, balance)| **balance < 0);
         if let (false, Some((account, balance))) = (overdraft, negative) {
-            findings.wrong(format!("Account {account}{of} has {} in {said}.", unit.show(*balance)), vec![*at]);
+            findings.add_violation(
+                format!("Account {account}{key_suffix} has {} in {description}.", unit.show(*balance)),
+                vec![*at],
+            );
         }
     }
 }
 
 /// The index of the most frequent item, the earliest on a tie.
-fn usual<T: Ord>(all: &[T]) -> Option<usize> {
-    let mut often: BTreeMap<&T, (usize, usize)> = BTreeMap::new();
-    for (at, one) in all.iter().enumerate() {
-        often.entry(one).or_insert((0, at)).0 += 1;
+fn most_common<T: Ord>(all: &[T]) -> Option<usize> {
+    let mut counts: BTreeMap<&T, (usize, usize)> = BTreeMap::new();
+    for (at, item) in all.iter().enumerate() {
+        counts.entry(item).or_insert((0, at)).0 += 1;
     }
-    often.into_values().max_by_key(|(times, first)| (*times, std::cmp::Reverse(*first))).map(|(_, first)| first)
+    counts.into_values().max_by_key(|(times, first)| (*times, std::cmp::Reverse(*first))).map(|(_, first)| first)
 }
 
-fn like(history: &Run<'_>, reads: &[Read], first: usize) -> String {
-    format!("most others, first in {}", told(&history.operations[reads[first].0]))
+fn describe_majority(history: &Run<'_>, reads: &[Read], first: usize) -> String {
+    format!("most others, first in {}", describe_op(&history.operations[reads[first].0]))
 }

@@ -15,52 +15,52 @@
 use duress_checker_api::{Deadline, Limit, Run, Settings};
 
 use super::order::Order;
-use super::versions::Versions;
+use super::versions::RegisterHistory;
 use crate::describe::of_key;
 use crate::findings::Findings;
-use crate::invariant::{Judgement, Unfit};
+use crate::invariant::{InvariantChecker, UnsupportedInput};
 
-pub(crate) const CAUSAL: Judgement = Judgement {
+pub(crate) const CAUSAL: InvariantChecker = InvariantChecker {
     name: "causal",
-    about: "registers together are causally consistent (CC): read, write v, cas [from to], each value written once",
-    judge: |history, settings| judge(history, settings, false),
+    description: "registers together are causally consistent (CC): read, write v, cas [from to], each value written once",
+    check: |history, settings| check(history, settings, false),
 };
 
-pub(crate) const CAUSAL_PER_KEY: Judgement = Judgement {
+pub(crate) const CAUSAL_PER_KEY: InvariantChecker = InvariantChecker {
     name: "causal-per-key",
-    about: "the same, each register by itself",
-    judge: |history, settings| judge(history, settings, true),
+    description: "the same, each register by itself",
+    check: |history, settings| check(history, settings, true),
 };
 
 /// Maximum number of violations reported with a causal path.
-const FOLLOWED: usize = 20;
+const MAX_EXPLAINED: usize = 20;
 
-fn judge(history: &Run<'_>, settings: &Settings, per_key: bool) -> Result<Findings, Unfit> {
+fn check(history: &Run<'_>, settings: &Settings, per_key: bool) -> Result<Findings, UnsupportedInput> {
     let deadline = Deadline::after(settings.budget.time);
-    let versions = Versions::read(history, &settings.initial)?;
+    let versions = RegisterHistory::read(history, &settings.initial)?;
     let mut findings = Findings::default();
-    versions.tell_thin_air(&mut findings);
+    versions.report_thin_air(&mut findings);
     if per_key {
         for versions in versions.split() {
-            one(&versions, settings, deadline, &mut findings);
+            check_versions(&versions, settings, deadline, &mut findings);
         }
     } else {
-        one(&versions, settings, deadline, &mut findings);
+        check_versions(&versions, settings, deadline, &mut findings);
     }
     Ok(versions.finish(findings, "causally consistent"))
 }
 
-fn one(versions: &Versions<'_>, settings: &Settings, deadline: Deadline, findings: &mut Findings) {
+fn check_versions(versions: &RegisterHistory<'_>, settings: &Settings, deadline: Deadline, findings: &mut Findings) {
     if Order::bytes(versions) > settings.budget.memory_bytes {
         findings
             .give_up(Limit::Memory, &format!("the causal order of {} sessions is too large", versions.sessions.len()));
         return;
     }
     let mut order = Order::new(versions, deadline);
-    if let Err(circle) = order.tick() {
-        let sentence = "Effects come before their causes: the causal order is a circle.";
-        let (lines, core) = order.story(circle, true);
-        findings.wrong_because(sentence, lines, core);
+    if let Err(cycle) = order.compute_clocks() {
+        let message = "Effects come before their causes: the causal order is a circle.";
+        let (lines, core) = order.explain(cycle, true);
+        findings.add_explained_violation(message, lines, core);
         return;
     }
     if findings.out_of_time(deadline) {
@@ -72,11 +72,11 @@ fn one(versions: &Versions<'_>, settings: &Settings, deadline: Deadline, finding
         if findings.out_of_time(deadline) {
             break;
         }
-        for (session, places) in &writes[read.key] {
+        for (session, positions) in &writes[read.key] {
             // Find the session's last write before the read, excluding the access's own write.
-            let known = if *session == read.session { read.place } else { order.known(at, *session) };
-            let Some(last) = places.partition_point(|place| *place < known).checked_sub(1) else { continue };
-            let between = versions.sessions[*session][places[last]];
+            let known = if *session == read.session { read.position } else { order.clock_entry(at, *session) };
+            let Some(last) = positions.partition_point(|position| *position < known).checked_sub(1) else { continue };
+            let between = versions.sessions[*session][positions[last]];
             let stale = match read.source {
                 Some(source) => source != between && order.precedes(source, between),
                 None => true,
@@ -85,26 +85,26 @@ fn one(versions: &Versions<'_>, settings: &Settings, deadline: Deadline, finding
                 continue;
             }
             found += 1;
-            if found <= FOLLOWED {
-                tell(&order, at, between, findings);
+            if found <= MAX_EXPLAINED {
+                report_stale_read(&order, at, between, findings);
             }
             break;
         }
     }
-    if found > FOLLOWED {
+    if found > MAX_EXPLAINED {
         findings.remarks.push(format!("{} reads are stale causally.", found));
     }
 }
 
 /// Reports a read of a value older than a causally preceding write.
-fn tell(order: &Order<'_, '_>, read: usize, between: usize, findings: &mut Findings) {
+fn report_stale_read(order: &Order<'_, '_>, read: usize, between: usize, findings: &mut Findings) {
     let versions = order.versions;
     let access = &versions.accesses[read];
     let mut lines = Vec::new();
     let mut core = Vec::new();
     let mut follow = |from, to| {
         let path = order.path(from, to).unwrap_or_default();
-        let (steps, operations) = order.story(path, false);
+        let (steps, operations) = order.explain(path, false);
         lines.extend(steps);
         core.extend(operations);
     };
@@ -112,10 +112,10 @@ fn tell(order: &Order<'_, '_>, read: usize, between: usize, findings: &mut Findi
         follow(source, between);
     }
     follow(between, read);
-    let (key, said) = (of_key(versions.keys[access.key]), versions.told(read));
-    let sentence = match access.source {
-        Some(_) => format!("A read{key} shows a value that was causally overwritten before it: {said}."),
-        None => format!("A read{key} shows nothing, though a write is causally before it: {said}."),
+    let (key, description) = (of_key(versions.keys[access.key]), versions.describe(read));
+    let message = match access.source {
+        Some(_) => format!("A read{key} shows a value that was causally overwritten before it: {description}."),
+        None => format!("A read{key} shows nothing, though a write is causally before it: {description}."),
     };
-    findings.wrong_because(sentence, lines, core);
+    findings.add_explained_violation(message, lines, core);
 }

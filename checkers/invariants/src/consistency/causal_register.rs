@@ -8,74 +8,81 @@
 use duress_checker_api::{Run, Settings};
 use duress_core::history::{Function, NilRead, Outcome, Value};
 
-use crate::describe::{of_key, told};
+use crate::describe::{describe_op, of_key};
 use crate::findings::Findings;
-use crate::invariant::{Judgement, Unfit};
+use crate::invariant::{InvariantChecker, UnsupportedInput};
 use crate::operations::{by_key, end};
 
-pub(crate) const CAUSAL_REGISTER: Judgement = Judgement {
+pub(crate) const CAUSAL_REGISTER: InvariantChecker = InvariantChecker {
     name: "causal-register",
-    about: "Jepsen's causal register, 0 at first: read-init, then write 1, read, write 2, read, each after the last",
-    judge,
+    description: "Jepsen's causal register, 0 at first: read-init, then write 1, read, write 2, read, each after the last",
+    check,
 };
 
-fn judge(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unfit> {
+fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, UnsupportedInput> {
     let mut findings = Findings::default();
     let mut reads = 0;
     for (key, mut operations) in by_key(history) {
         operations.sort_by_key(|at| end(&history.operations[*at]));
-        let first = settings.initial.of(key).map_or(Some(0), Value::as_int);
-        let first =
-            first.ok_or_else(|| Unfit { place: "the initial state".into(), why: "it is no whole number".into() })?;
-        let (mut held, mut last) = (first, None);
+        let initial = settings.initial.value_for(key).map_or(Some(0), Value::as_int);
+        let initial = initial.ok_or_else(|| UnsupportedInput {
+            location: "the initial state".into(),
+            reason: "it is no whole number".into(),
+        })?;
+        let (mut current, mut last) = (initial, None);
         for at in operations {
             let operation = &history.operations[at];
-            let reads_it = match &operation.op.f {
+            let is_read = match &operation.op.f {
                 Function::Write => false,
                 function if function.name() == "read-init" || *function == Function::Read => true,
-                _ => return Err(Unfit::function(operation, "read-init, read and write")),
+                _ => return Err(UnsupportedInput::function(operation, "read-init, read and write")),
             };
             if operation.outcome != Outcome::Ok {
                 continue;
             }
-            let value = if reads_it { operation.result.as_ref().unwrap_or(&Value::Nil) } else { &operation.op.value };
+            let value = if is_read { operation.result.as_ref().unwrap_or(&Value::Nil) } else { &operation.op.value };
             let core = || last.into_iter().chain([at]).collect();
-            match (reads_it, value.as_int()) {
+            match (is_read, value.as_int()) {
                 // Before the first write, the register may not exist yet.
                 (true, _) if value.is_nil() && (last.is_none() || history.conventions.nil_read == NilRead::Unknown) => {
                 }
                 (true, _) if value.is_nil() => {
-                    let sentence =
-                        format!("A read{} gave nil where {held} was held: {}.", of_key(key), told(operation));
-                    findings.wrong(sentence, core());
+                    let message =
+                        format!("A read{} gave nil where {current} was held: {}.", of_key(key), describe_op(operation));
+                    findings.add_violation(message, core());
                 }
                 (true, Some(read)) => {
                     reads += 1;
-                    if read != held {
-                        let sentence =
-                            format!("A read{} gave {read} where {held} was held: {}.", of_key(key), told(operation));
-                        findings.wrong(sentence, core());
+                    if read != current {
+                        let message = format!(
+                            "A read{} gave {read} where {current} was held: {}.",
+                            of_key(key),
+                            describe_op(operation)
+                        );
+                        findings.add_violation(message, core());
                     }
                 }
-                (false, Some(written)) if Some(written) == held.checked_add(1) => (held, last) = (written, Some(at)),
+                (false, Some(written)) if Some(written) == current.checked_add(1) => {
+                    (current, last) = (written, Some(at))
+                }
                 (false, Some(written)) => {
-                    let sentence = format!(
+                    let message = format!(
                         "{written} was written{} where {} was due: {}.",
                         of_key(key),
-                        i128::from(held) + 1,
-                        told(operation)
+                        i128::from(current) + 1,
+                        describe_op(operation)
                     );
-                    findings.wrong(sentence, core());
+                    findings.add_violation(message, core());
                 }
-                (_, None) => return Err(Unfit::new(operation, format!("{value} is no whole number"))),
+                (_, None) => return Err(UnsupportedInput::new(operation, format!("{value} is no whole number"))),
             }
         }
     }
     if reads == 0 {
-        findings.doubts.push("Nothing was read.".into());
+        findings.unknown_reasons.push("Nothing was read.".into());
     }
-    findings.figure("reads", reads);
-    findings.fine = format!(
+    findings.metric("reads", reads);
+    findings.valid_summary = format!(
         "{} what was written before.",
         if reads == 1 { "1 read saw".into() } else { format!("{reads} reads saw") }
     );

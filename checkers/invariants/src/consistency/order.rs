@@ -4,36 +4,36 @@ use std::collections::{BTreeSet, HashSet, VecDeque};
 
 use duress_checker_api::Deadline;
 
-use super::versions::Versions;
+use super::versions::RegisterHistory;
 
 /// Maximum number of steps shown in a counterexample.
-const MOST_LINES: usize = 40;
+const MAX_LINES: usize = 40;
 
 /// The reason for an edge that is neither session order nor reads-from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Why {
+pub(super) enum EdgeReason {
     /// Both accesses write, and the first precedes this read of the second's value.
     SeenBy(usize),
     /// The first access read from this write, which precedes the second access's write.
-    Overtaken(usize),
+    Overwritten(usize),
     /// The first access read the initial value, and the second writes.
     Unset,
 }
 
 /// An inferred edge and the saturation round that added it.
 #[derive(Clone, Copy)]
-struct Added {
+struct InferredEdge {
     to: usize,
-    why: Why,
+    reason: EdgeReason,
     round: u32,
 }
 
 /// A partial order of accesses, as a graph and as vector clocks. An access's clock counts its predecessors in each
 /// session, including itself.
 pub(super) struct Order<'v, 'h> {
-    pub(super) versions: &'v Versions<'h>,
+    pub(super) versions: &'v RegisterHistory<'h>,
     /// Inferred edges by source. `added_before` indexes them by target, as (source, round).
-    added: Vec<Vec<Added>>,
+    added: Vec<Vec<InferredEdge>>,
     added_before: Vec<Vec<(usize, u32)>>,
     round: u32,
     /// Row-major: one row per access, one column per session.
@@ -44,12 +44,12 @@ pub(super) struct Order<'v, 'h> {
 
 impl<'v, 'h> Order<'v, 'h> {
     /// Estimated memory use in bytes.
-    pub(super) fn bytes(versions: &Versions<'_>) -> usize {
+    pub(super) fn bytes(versions: &RegisterHistory<'_>) -> usize {
         versions.accesses.len().saturating_mul(versions.sessions.len() * 4 + 64)
     }
 
     /// Builds the order from session order and reads-from, without computing clocks.
-    pub(super) fn new(versions: &'v Versions<'h>, deadline: Deadline) -> Order<'v, 'h> {
+    pub(super) fn new(versions: &'v RegisterHistory<'h>, deadline: Deadline) -> Order<'v, 'h> {
         let (n, width) = (versions.accesses.len(), versions.sessions.len());
         Order {
             versions,
@@ -63,19 +63,19 @@ impl<'v, 'h> Order<'v, 'h> {
     }
 
     /// Adds an edge without updating the clocks.
-    pub(super) fn add(&mut self, before: usize, after: usize, why: Why) {
-        self.added[before].push(Added { to: after, why, round: self.round });
+    pub(super) fn add(&mut self, before: usize, after: usize, reason: EdgeReason) {
+        self.added[before].push(InferredEdge { to: after, reason, round: self.round });
         self.added_before[after].push((before, self.round));
     }
 
     /// Whether `before` precedes or equals `after`, according to the clocks.
     pub(super) fn precedes(&self, before: usize, after: usize) -> bool {
         let access = &self.versions.accesses[before];
-        self.known(after, access.session) > access.place
+        self.clock_entry(after, access.session) > access.position
     }
 
     /// The number of accesses in `session` that precede or equal `access`.
-    pub(super) fn known(&self, access: usize, session: usize) -> usize {
+    pub(super) fn clock_entry(&self, access: usize, session: usize) -> usize {
         self.clocks[access * self.width + session] as usize
     }
 
@@ -87,24 +87,25 @@ impl<'v, 'h> Order<'v, 'h> {
     /// The direct predecessors, using only edges added before `round`.
     fn before_in(&self, at: usize, round: u32) -> impl Iterator<Item = usize> {
         let access = &self.versions.accesses[at];
-        let previous = access.place.checked_sub(1).map(|place| self.versions.sessions[access.session][place]);
-        let added = self.added_before[at].iter().filter(move |(_, of)| *of < round).map(|(before, _)| *before);
+        let previous = access.position.checked_sub(1).map(|position| self.versions.sessions[access.session][position]);
+        let added =
+            self.added_before[at].iter().filter(move |(_, added_in)| *added_in < round).map(|(before, _)| *before);
         previous.into_iter().chain(access.source).chain(added)
     }
 
     /// Computes all clocks, or returns a cycle. O(edges × sessions). The clocks are incomplete if the deadline passes,
     /// so callers must check it afterwards.
-    pub(super) fn tick(&mut self) -> Result<(), Vec<usize>> {
+    pub(super) fn compute_clocks(&mut self) -> Result<(), Vec<usize>> {
         self.round += 1;
         let n = self.versions.accesses.len();
-        let mut waits: Vec<usize> = (0..n).map(|at| self.before(at).count()).collect();
+        let mut in_degree: Vec<usize> = (0..n).map(|at| self.before(at).count()).collect();
         let mut readers: Vec<Vec<usize>> = vec![Vec::new(); n];
         for (at, access) in self.versions.accesses.iter().enumerate() {
             if let Some(source) = access.source {
                 readers[source].push(at);
             }
         }
-        let mut ready: Vec<usize> = (0..n).filter(|at| waits[*at] == 0).collect();
+        let mut ready: Vec<usize> = (0..n).filter(|at| in_degree[*at] == 0).collect();
         let mut done = 0;
         while let Some(at) = ready.pop() {
             done += 1;
@@ -118,33 +119,33 @@ impl<'v, 'h> Order<'v, 'h> {
                     *mine = (*mine).max(*theirs);
                 }
             }
-            clock[access.session] = access.place as u32 + 1;
+            clock[access.session] = access.position as u32 + 1;
             self.clocks[at * self.width..][..self.width].copy_from_slice(&clock);
-            let next = self.versions.sessions[access.session].get(access.place + 1).copied();
+            let next = self.versions.sessions[access.session].get(access.position + 1).copied();
             for after in
                 next.into_iter().chain(readers[at].iter().copied()).chain(self.added[at].iter().map(|added| added.to))
             {
-                waits[after] -= 1;
-                if waits[after] == 0 {
+                in_degree[after] -= 1;
+                if in_degree[after] == 0 {
                     ready.push(after);
                 }
             }
         }
-        if done == n { Ok(()) } else { Err(self.circle(&waits)) }
+        if done == n { Ok(()) } else { Err(self.cycle(&in_degree)) }
     }
 
     /// Finds a cycle among the unsorted accesses by following predecessors until one repeats.
-    fn circle(&self, waits: &[usize]) -> Vec<usize> {
-        let mut seen = vec![usize::MAX; waits.len()];
-        let mut path: Vec<usize> = waits.iter().position(|waits| *waits > 0).into_iter().collect();
+    fn cycle(&self, in_degree: &[usize]) -> Vec<usize> {
+        let mut seen = vec![usize::MAX; in_degree.len()];
+        let mut path: Vec<usize> = in_degree.iter().position(|in_degree| *in_degree > 0).into_iter().collect();
         while let Some(at) = path.last().copied() {
             if seen[at] != usize::MAX {
-                let mut circle = path.split_off(seen[at] + 1);
-                circle.reverse();
-                return self.shortened(circle);
+                let mut cycle = path.split_off(seen[at] + 1);
+                cycle.reverse();
+                return self.shortened(cycle);
             }
             seen[at] = path.len() - 1;
-            match self.before(at).find(|before| waits[*before] > 0) {
+            match self.before(at).find(|before| in_degree[*before] > 0) {
                 Some(before) => path.push(before),
                 None => break,
             }
@@ -153,14 +154,14 @@ impl<'v, 'h> Order<'v, 'h> {
     }
 
     /// A shortest cycle through the first access of `cycle`.
-    fn shortened(&self, circle: Vec<usize>) -> Vec<usize> {
-        let Some(first) = circle.first().copied() else { return circle };
+    fn shortened(&self, cycle: Vec<usize>) -> Vec<usize> {
+        let Some(first) = cycle.first().copied() else { return cycle };
         let last = self
             .before(first)
             .take_while(|_| !self.deadline.passed())
             .filter_map(|last| self.path_in(first, last, u32::MAX))
             .min_by_key(Vec::len);
-        last.filter(|shorter| shorter.len() < circle.len()).unwrap_or(circle)
+        last.filter(|shorter| shorter.len() < cycle.len()).unwrap_or(cycle)
     }
 
     /// A shortest path between two accesses, including both ends.
@@ -194,7 +195,7 @@ impl<'v, 'h> Order<'v, 'h> {
 
     /// Explains a path, one line per edge, including the premises of inferred edges. `closed` marks a cycle. Also
     /// returns the operations mentioned.
-    pub(super) fn story(&self, path: Vec<usize>, closed: bool) -> (Vec<String>, Vec<usize>) {
+    pub(super) fn explain(&self, path: Vec<usize>, closed: bool) -> (Vec<String>, Vec<usize>) {
         let (mut lines, mut core) = (Vec::new(), BTreeSet::new());
         let mut explained = HashSet::new();
         let mut open = VecDeque::from([(path, closed)]);
@@ -203,36 +204,36 @@ impl<'v, 'h> Order<'v, 'h> {
             let steps = path.windows(2).map(|pair| (pair[0], pair[1]));
             let last = path.last().copied().zip(path.first().copied()).filter(|_| closed);
             for (from, to) in steps.chain(last) {
-                if self.deadline.passed() && lines.len() > MOST_LINES {
+                if self.deadline.passed() && lines.len() > MAX_LINES {
                     // The operations found so far may not show the violation by themselves.
-                    lines.truncate(MOST_LINES);
+                    lines.truncate(MAX_LINES);
                     lines.push("and more such steps, which there was no time to list".into());
                     return (lines, Vec::new());
                 }
                 if !explained.insert((from, to)) {
                     continue;
                 }
-                let (first, second) = (self.versions.told(from), self.versions.told(to));
+                let (first, second) = (self.versions.describe(from), self.versions.describe(to));
                 let (before, after) = (&self.versions.accesses[from], &self.versions.accesses[to]);
                 let added = self.added[from].iter().find(|added| added.to == to);
                 let line = match added {
                     _ if after.source == Some(from) => format!("{first} wrote what {second} read"),
-                    _ if before.session == after.session && before.place < after.place => {
+                    _ if before.session == after.session && before.position < after.position => {
                         format!("{first} was followed by {second} in its session")
                     }
-                    Some(Added { why: Why::SeenBy(read), round, .. }) => {
+                    Some(InferredEdge { reason: EdgeReason::SeenBy(read), round, .. }) => {
                         open.extend(self.path_in(from, *read, *round).map(|path| (path, false)));
                         core.insert(*read);
-                        let read = self.versions.told(*read);
+                        let read = self.versions.describe(*read);
                         format!("{first} must have been overwritten by {second}, as {read} came after both")
                     }
-                    Some(Added { why: Why::Overtaken(source), round, .. }) => {
+                    Some(InferredEdge { reason: EdgeReason::Overwritten(source), round, .. }) => {
                         open.extend(self.path_in(*source, to, *round).map(|path| (path, false)));
                         core.insert(*source);
-                        let source = self.versions.told(*source);
+                        let source = self.versions.describe(*source);
                         format!("{first} came before {second}, as it read what {source} wrote before that")
                     }
-                    Some(Added { why: Why::Unset, .. }) => {
+                    Some(InferredEdge { reason: EdgeReason::Unset, .. }) => {
                         format!("{first} came before {second}, as it read what was there at first")
                     }
                     None => format!("{first} came before {second}"),
@@ -240,9 +241,9 @@ impl<'v, 'h> Order<'v, 'h> {
                 lines.push(line);
             }
         }
-        if lines.len() > MOST_LINES {
-            let more = lines.len() - MOST_LINES;
-            lines.truncate(MOST_LINES);
+        if lines.len() > MAX_LINES {
+            let more = lines.len() - MAX_LINES;
+            lines.truncate(MAX_LINES);
             lines.push(format!("and {more} more such steps"));
         }
         (lines, core.into_iter().map(|at| self.versions.operation(at)).collect())

@@ -11,7 +11,7 @@ use super::order::Order;
 
 /// The result of a search.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Search {
+pub(super) enum OrderSearchResult {
     /// An order of all accesses.
     Order(Vec<usize>),
     /// No valid order exists.
@@ -20,31 +20,31 @@ pub(super) enum Search {
     Limit { limit: Limit, placed: usize },
 }
 
-struct State<'o, 'v, 'h> {
+struct OrderSearchState<'o, 'v, 'h> {
     order: &'o Order<'v, 'h>,
     /// How many accesses of each session are placed.
     placed: Vec<u32>,
     /// The last write to each register, if any.
-    holds: Vec<Option<usize>>,
+    last_write: Vec<Option<usize>>,
     /// Unplaced reads per write. `unread_initial` counts those of each register's initial value.
     unread: Vec<u32>,
-    unread_first: Vec<u32>,
+    unread_initial: Vec<u32>,
     /// The placed accesses, each with its register's previous write.
-    way: Vec<(usize, Option<usize>)>,
+    trail: Vec<(usize, Option<usize>)>,
 }
 
-impl<'o, 'v, 'h> State<'o, 'v, 'h> {
-    fn new(order: &'o Order<'v, 'h>) -> State<'o, 'v, 'h> {
+impl<'o, 'v, 'h> OrderSearchState<'o, 'v, 'h> {
+    fn new(order: &'o Order<'v, 'h>) -> OrderSearchState<'o, 'v, 'h> {
         let versions = order.versions;
-        let (mut unread, mut unread_first) = (vec![0; versions.accesses.len()], vec![0; versions.keys.len()]);
+        let (mut unread, mut unread_initial) = (vec![0; versions.accesses.len()], vec![0; versions.keys.len()]);
         for access in versions.accesses.iter().filter(|access| access.read.is_some()) {
             match access.source {
                 Some(source) => unread[source] += 1,
-                None => unread_first[access.key] += 1,
+                None => unread_initial[access.key] += 1,
             }
         }
-        let (placed, holds) = (vec![0; versions.sessions.len()], vec![None; versions.keys.len()]);
-        State { order, placed, holds, unread, unread_first, way: Vec::new() }
+        let (placed, last_write) = (vec![0; versions.sessions.len()], vec![None; versions.keys.len()]);
+        OrderSearchState { order, placed, last_write, unread, unread_initial, trail: Vec::new() }
     }
 
     fn next(&self, session: usize) -> Option<usize> {
@@ -52,20 +52,22 @@ impl<'o, 'v, 'h> State<'o, 'v, 'h> {
     }
 
     fn unread(&mut self, key: usize) -> &mut u32 {
-        match self.holds[key] {
+        match self.last_write[key] {
             Some(write) => &mut self.unread[write],
-            None => &mut self.unread_first[key],
+            None => &mut self.unread_initial[key],
         }
     }
 
     /// Whether an access can come next.
-    fn fits(&mut self, at: usize) -> bool {
+    fn can_place(&mut self, at: usize) -> bool {
         let access = self.order.versions.accesses[at];
         let is_placed = |before: usize| {
             let before = &self.order.versions.accesses[before];
-            (before.place as u32) < self.placed[before.session]
+            (before.position as u32) < self.placed[before.session]
         };
-        if !self.order.before(at).all(is_placed) || access.read.is_some() && access.source != self.holds[access.key] {
+        if !self.order.before(at).all(is_placed)
+            || access.read.is_some() && access.source != self.last_write[access.key]
+        {
             return false;
         }
         access.write.is_none() || *self.unread(access.key) == u32::from(access.read.is_some())
@@ -73,21 +75,21 @@ impl<'o, 'v, 'h> State<'o, 'v, 'h> {
 
     fn place(&mut self, at: usize) {
         let access = self.order.versions.accesses[at];
-        let held = self.holds[access.key];
+        let held = self.last_write[access.key];
         if access.read.is_some() {
             *self.unread(access.key) -= 1;
         }
         if access.write.is_some() {
-            self.holds[access.key] = Some(at);
+            self.last_write[access.key] = Some(at);
         }
         self.placed[access.session] += 1;
-        self.way.push((at, held));
+        self.trail.push((at, held));
     }
 
-    fn take_back(&mut self) {
-        let Some((at, held)) = self.way.pop() else { return };
+    fn undo(&mut self) {
+        let Some((at, held)) = self.trail.pop() else { return };
         let access = self.order.versions.accesses[at];
-        self.holds[access.key] = held;
+        self.last_write[access.key] = held;
         if access.read.is_some() {
             *self.unread(access.key) += 1;
         }
@@ -101,7 +103,7 @@ impl<'o, 'v, 'h> State<'o, 'v, 'h> {
         let mut session = 0;
         while idle < sessions {
             let next = self.next(session).filter(|at| self.order.versions.accesses[*at].write.is_none());
-            if let Some(at) = next.filter(|at| self.fits(*at)) {
+            if let Some(at) = next.filter(|at| self.can_place(*at)) {
                 self.place(at);
                 idle = 0;
             } else {
@@ -113,41 +115,41 @@ impl<'o, 'v, 'h> State<'o, 'v, 'h> {
 
     /// The memoization key: all state that the remaining search depends on.
     fn key(&self) -> (Box<[u32]>, Box<[Option<usize>]>) {
-        (self.placed.clone().into(), self.holds.clone().into())
+        (self.placed.clone().into(), self.last_write.clone().into())
     }
 }
 
 /// Looks for an order.
-pub(super) fn order(order: &Order<'_, '_>, deadline: Deadline, memory: usize) -> Search {
-    let mut state = State::new(order);
+pub(super) fn order(order: &Order<'_, '_>, deadline: Deadline, memory: usize) -> OrderSearchResult {
+    let mut state = OrderSearchState::new(order);
     let all = order.versions.accesses.len();
     let sessions = state.placed.len();
-    let entry = sessions * 4 + state.holds.len() * 16 + 64;
+    let entry = sessions * 4 + state.last_write.len() * 16 + 64;
     // States that cannot be completed.
     let mut dead = HashSet::new();
     // Choice points, as (prefix length, next session to try).
     let mut choices: Vec<(usize, usize)> = Vec::new();
     let (mut steps, mut best) = (0u64, 0);
     state.read_all();
-    choices.push((state.way.len(), 0));
+    choices.push((state.trail.len(), 0));
     while let Some((placed, first)) = choices.pop() {
-        while state.way.len() > placed {
-            state.take_back();
+        while state.trail.len() > placed {
+            state.undo();
         }
         best = best.max(placed);
         if placed == all {
-            return Search::Order(state.way.into_iter().map(|(at, _)| at).collect());
+            return OrderSearchResult::Order(state.trail.into_iter().map(|(at, _)| at).collect());
         }
         steps += 1;
         if dead.len().saturating_mul(entry) > memory {
-            return Search::Limit { limit: Limit::Memory, placed: best };
+            return OrderSearchResult::Limit { limit: Limit::Memory, placed: best };
         }
         if steps % 256 == 0 && deadline.passed() {
-            return Search::Limit { limit: Limit::Time, placed: best };
+            return OrderSearchResult::Limit { limit: Limit::Time, placed: best };
         }
         let next = (first..sessions).find_map(|session| {
             let at = state.next(session)?;
-            state.fits(at).then_some((session, at))
+            state.can_place(at).then_some((session, at))
         });
         match next {
             Some((session, at)) => {
@@ -155,11 +157,11 @@ pub(super) fn order(order: &Order<'_, '_>, deadline: Deadline, memory: usize) ->
                 state.place(at);
                 state.read_all();
                 if dead.is_empty() || !dead.contains(&state.key()) {
-                    choices.push((state.way.len(), 0));
+                    choices.push((state.trail.len(), 0));
                 }
             }
             None => drop(dead.insert(state.key())),
         }
     }
-    Search::None
+    OrderSearchResult::None
 }

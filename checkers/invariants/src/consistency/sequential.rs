@@ -12,63 +12,73 @@
 
 use duress_checker_api::{Deadline, Limit, Run, Settings};
 
-use super::order::{Order, Why};
-use super::search::{self, Search};
-use super::versions::Versions;
+use super::order::{EdgeReason, Order};
+use super::search::{self, OrderSearchResult};
+use super::versions::RegisterHistory;
 use crate::describe::of_key;
 use crate::findings::Findings;
-use crate::invariant::{Judgement, Unfit};
+use crate::invariant::{InvariantChecker, UnsupportedInput};
 
-pub(crate) const SEQUENTIAL: Judgement = Judgement {
+pub(crate) const SEQUENTIAL: InvariantChecker = InvariantChecker {
     name: "sequential",
-    about: "registers together are sequentially consistent: read, write v, cas [from to], each value written once",
-    judge: |history, settings| judge(history, settings, false),
+    description: "registers together are sequentially consistent: read, write v, cas [from to], each value written once",
+    check: |history, settings| check(history, settings, false),
 };
 
-pub(crate) const SEQUENTIAL_PER_KEY: Judgement = Judgement {
+pub(crate) const SEQUENTIAL_PER_KEY: InvariantChecker = InvariantChecker {
     name: "sequential-per-key",
-    about: "the same, each register by itself (coherence)",
-    judge: |history, settings| judge(history, settings, true),
+    description: "the same, each register by itself (coherence)",
+    check: |history, settings| check(history, settings, true),
 };
 
-fn judge(history: &Run<'_>, settings: &Settings, per_key: bool) -> Result<Findings, Unfit> {
+fn check(history: &Run<'_>, settings: &Settings, per_key: bool) -> Result<Findings, UnsupportedInput> {
     let deadline = Deadline::after(settings.budget.time);
     let memory = settings.budget.memory_bytes;
-    let versions = Versions::read(history, &settings.initial)?;
+    let versions = RegisterHistory::read(history, &settings.initial)?;
     let mut findings = Findings::default();
-    versions.tell_thin_air(&mut findings);
+    versions.report_thin_air(&mut findings);
     if per_key {
         for versions in versions.split() {
-            one(&versions, &of_key(versions.keys[0]), deadline, memory, &mut findings);
+            check_versions(&versions, &of_key(versions.keys[0]), deadline, memory, &mut findings);
         }
     } else {
-        one(&versions, "", deadline, memory, &mut findings);
+        check_versions(&versions, "", deadline, memory, &mut findings);
     }
     Ok(versions.finish(findings, "sequentially consistent"))
 }
 
-fn one(versions: &Versions<'_>, of: &str, deadline: Deadline, memory: usize, findings: &mut Findings) {
+fn check_versions(
+    versions: &RegisterHistory<'_>,
+    key_suffix: &str,
+    deadline: Deadline,
+    memory: usize,
+    findings: &mut Findings,
+) {
     if Order::bytes(versions) > memory {
-        findings.give_up(Limit::Memory, &format!("the order{of} of {} sessions is too large", versions.sessions.len()));
+        findings.give_up(
+            Limit::Memory,
+            &format!("the order{key_suffix} of {} sessions is too large", versions.sessions.len()),
+        );
         return;
     }
     let mut order = Order::new(versions, deadline);
     match saturate(&mut order, deadline) {
-        Saturated::Circle(circle) => {
-            let sentence = format!("No order of the operations{of} agrees with each process and each read.");
-            let (lines, core) = order.story(circle, true);
-            findings.wrong_because(sentence, lines, core);
+        Saturated::Cycle(cycle) => {
+            let message = format!("No order of the operations{key_suffix} agrees with each process and each read.");
+            let (lines, core) = order.explain(cycle, true);
+            findings.add_explained_violation(message, lines, core);
         }
-        Saturated::Late => findings.give_up(Limit::Time, &format!("the implied order{of} is incomplete")),
+        Saturated::TimedOut => findings.give_up(Limit::Time, &format!("the implied order{key_suffix} is incomplete")),
         Saturated::Done => match search::order(&order, deadline, memory) {
-            Search::Order(_) => {}
-            Search::None => {
-                let sentence = format!("No order of the operations{of} agrees with each process and each read.");
+            OrderSearchResult::Order(_) => {}
+            OrderSearchResult::None => {
+                let message = format!("No order of the operations{key_suffix} agrees with each process and each read.");
                 let lines = vec!["Every order was tried; no small part of them shows it.".into()];
-                findings.wrong_because(sentence, lines, Vec::new());
+                findings.add_explained_violation(message, lines, Vec::new());
             }
-            Search::Limit { limit, placed } => {
-                findings.give_up(limit, &format!("{placed} of {} operations{of} ordered", versions.accesses.len()));
+            OrderSearchResult::Limit { limit, placed } => {
+                findings
+                    .give_up(limit, &format!("{placed} of {} operations{key_suffix} ordered", versions.accesses.len()));
             }
         },
     }
@@ -76,8 +86,8 @@ fn one(versions: &Versions<'_>, of: &str, deadline: Deadline, memory: usize, fin
 
 enum Saturated {
     Done,
-    Circle(Vec<usize>),
-    Late,
+    Cycle(Vec<usize>),
+    TimedOut,
 }
 
 /// Adds implied edges until a fixed point.
@@ -86,53 +96,53 @@ fn saturate(order: &mut Order<'_, '_>, deadline: Deadline) -> Saturated {
     let writes = versions.writes();
     loop {
         if deadline.passed() {
-            return Saturated::Late;
+            return Saturated::TimedOut;
         }
-        if let Err(circle) = order.tick() {
-            return Saturated::Circle(circle);
+        if let Err(cycle) = order.compute_clocks() {
+            return Saturated::Cycle(cycle);
         }
         if deadline.passed() {
-            return Saturated::Late;
+            return Saturated::TimedOut;
         }
-        let mut follows: Vec<(usize, usize, Why)> = Vec::new();
+        let mut implied: Vec<(usize, usize, EdgeReason)> = Vec::new();
         for (at, read) in versions.accesses.iter().enumerate().filter(|(_, access)| access.read.is_some()) {
             if at % 1024 == 0 && deadline.passed() {
-                return Saturated::Late;
+                return Saturated::TimedOut;
             }
-            for (session, places) in &writes[read.key] {
-                let access = |n: usize| versions.sessions[*session][places[n]];
+            for (session, positions) in &writes[read.key] {
+                let access = |n: usize| versions.sessions[*session][positions[n]];
                 // The session's last write before the read precedes the read's source.
-                let known = if *session == read.session { read.place } else { order.known(at, *session) };
-                let last = places.partition_point(|place| *place < known).checked_sub(1).map(access);
+                let known = if *session == read.session { read.position } else { order.clock_entry(at, *session) };
+                let last = positions.partition_point(|position| *position < known).checked_sub(1).map(access);
                 match (last, read.source) {
                     (Some(last), Some(source)) if last != source && !order.precedes(last, source) => {
-                        follows.push((last, source, Why::SeenBy(at)));
+                        implied.push((last, source, EdgeReason::SeenBy(at)));
                     }
                     // No write may precede a read of the initial value, so this edge closes a cycle.
-                    (Some(last), None) => follows.push((at, last, Why::Unset)),
+                    (Some(last), None) => implied.push((at, last, EdgeReason::Unset)),
                     _ => {}
                 }
                 // The session's first write after the source follows the read.
                 let first = match read.source {
                     None => 0,
-                    Some(source) => places.partition_point(|place| {
-                        let write = versions.sessions[*session][*place];
+                    Some(source) => positions.partition_point(|position| {
+                        let write = versions.sessions[*session][*position];
                         write == source || !order.precedes(source, write)
                     }),
                 };
-                if let Some(first) = (first < places.len()).then(|| access(first))
+                if let Some(first) = (first < positions.len()).then(|| access(first))
                     && first != at
                     && !order.precedes(at, first)
                 {
-                    follows.push((at, first, read.source.map_or(Why::Unset, Why::Overtaken)));
+                    implied.push((at, first, read.source.map_or(EdgeReason::Unset, EdgeReason::Overwritten)));
                 }
             }
         }
-        if follows.is_empty() {
+        if implied.is_empty() {
             return Saturated::Done;
         }
-        for (before, after, why) in follows {
-            order.add(before, after, why);
+        for (before, after, reason) in implied {
+            order.add(before, after, reason);
         }
     }
 }

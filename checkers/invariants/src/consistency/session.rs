@@ -19,103 +19,114 @@ use std::collections::{HashMap, VecDeque};
 
 use duress_checker_api::{Run, Settings};
 
-use self::Guarantee::{MonotonicReads, MonotonicWrites, ReadYourWrites, WritesFollowReads};
-use super::versions::Versions;
+use self::SessionGuarantee::{MonotonicReads, MonotonicWrites, ReadYourWrites, WritesFollowReads};
+use super::versions::RegisterHistory;
 use crate::describe::of_key;
 use crate::findings::Findings;
-use crate::invariant::{Judgement, Unfit};
+use crate::invariant::{InvariantChecker, UnsupportedInput};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Guarantee {
+enum SessionGuarantee {
     ReadYourWrites,
     MonotonicReads,
     MonotonicWrites,
     WritesFollowReads,
 }
 
-pub(crate) const READ_YOUR_WRITES: Judgement = Judgement {
+pub(crate) const READ_YOUR_WRITES: InvariantChecker = InvariantChecker {
     name: "read-your-writes",
-    about: "who wrote reads that or later versions: read, write v, cas [from to], each value written once",
-    judge: |history, settings| judge(history, settings, &[ReadYourWrites], &[MonotonicWrites]),
+    description: "who wrote reads that or later versions: read, write v, cas [from to], each value written once",
+    check: |history, settings| check(history, settings, &[ReadYourWrites], &[MonotonicWrites]),
 };
 
-pub(crate) const MONOTONIC_READS: Judgement = Judgement {
+pub(crate) const MONOTONIC_READS: InvariantChecker = InvariantChecker {
     name: "monotonic-reads",
-    about: "who read a version never reads an older one; operations as above",
-    judge: |history, settings| judge(history, settings, &[MonotonicReads], &[MonotonicWrites]),
+    description: "who read a version never reads an older one; operations as above",
+    check: |history, settings| check(history, settings, &[MonotonicReads], &[MonotonicWrites]),
 };
 
-pub(crate) const MONOTONIC_WRITES: Judgement = Judgement {
+pub(crate) const MONOTONIC_WRITES: InvariantChecker = InvariantChecker {
     name: "monotonic-writes",
-    about: "a session's writes are seen in its order; operations as above",
-    judge: |history, settings| judge(history, settings, &[MonotonicWrites], &[MonotonicReads]),
+    description: "a session's writes are seen in its order; operations as above",
+    check: |history, settings| check(history, settings, &[MonotonicWrites], &[MonotonicReads]),
 };
 
-pub(crate) const WRITES_FOLLOW_READS: Judgement = Judgement {
+pub(crate) const WRITES_FOLLOW_READS: InvariantChecker = InvariantChecker {
     name: "writes-follow-reads",
-    about: "a write is seen after what its session had read; operations as above",
-    judge: |history, settings| judge(history, settings, &[WritesFollowReads], &[MonotonicReads]),
+    description: "a write is seen after what its session had read; operations as above",
+    check: |history, settings| check(history, settings, &[WritesFollowReads], &[MonotonicReads]),
 };
 
-pub(crate) const SESSION: Judgement = Judgement {
+pub(crate) const SESSION: InvariantChecker = InvariantChecker {
     name: "session",
-    about: "all four session guarantees at once; operations as above",
-    judge: |history, settings| {
-        judge(history, settings, &[ReadYourWrites, MonotonicReads, MonotonicWrites, WritesFollowReads], &[])
+    description: "all four session guarantees at once; operations as above",
+    check: |history, settings| {
+        check(history, settings, &[ReadYourWrites, MonotonicReads, MonotonicWrites, WritesFollowReads], &[])
     },
 };
 
 /// The index of a writing access. One extra index denotes the initial value.
 type Version = usize;
 
-struct Edge {
+struct VersionEdge {
     from: Version,
     to: Version,
     /// `None` for edges from the initial version.
-    of: Option<Guarantee>,
+    kind: Option<SessionGuarantee>,
     /// The two operations of a session that imply the edge.
     by: [usize; 2],
 }
 
-fn judge(history: &Run<'_>, settings: &Settings, judged: &[Guarantee], given: &[Guarantee]) -> Result<Findings, Unfit> {
-    let versions = Versions::read(history, &settings.initial)?;
+fn check(
+    history: &Run<'_>,
+    settings: &Settings,
+    checked: &[SessionGuarantee],
+    assumed: &[SessionGuarantee],
+) -> Result<Findings, UnsupportedInput> {
+    let versions = RegisterHistory::read(history, &settings.initial)?;
     let mut findings = Findings::default();
-    versions.tell_thin_air(&mut findings);
-    let mut circles = Vec::new();
-    for one in versions.split() {
-        let edges = edges(&one, judged, given);
-        if let Some((circle, of)) = circle(one.accesses.len() + 1, &edges, judged) {
-            circles.push((one, circle.iter().map(|at| edges[*at].by).collect::<Vec<_>>(), of));
+    versions.report_thin_air(&mut findings);
+    let mut cycles = Vec::new();
+    for register in versions.split() {
+        let edges = edges(&register, checked, assumed);
+        if let Some((cycle, kind)) = cycle(register.accesses.len() + 1, &edges, checked) {
+            cycles.push((register, cycle.iter().map(|at| edges[*at].by).collect::<Vec<_>>(), kind));
         }
     }
-    for (one, steps, of) in circles {
-        let name = match of {
+    for (register, steps, kind) in cycles {
+        let name = match kind {
             ReadYourWrites => "did not read what it had written",
             MonotonicReads => "read an older version than before",
             MonotonicWrites => "had its writes seen in another order",
             WritesFollowReads => "had its write seen before what it had read",
         };
         let mut lines = vec!["No order of the versions agrees with".to_string()];
-        lines.extend(steps.iter().map(|[a, b]| format!("  {} and then {}", one.told(*a), one.told(*b))));
-        let who = history.operations[one.operation(steps[0][1])].process.0;
-        let core = steps.iter().flatten().map(|at| one.operation(*at));
-        let sources = steps.iter().flatten().filter_map(|at| Some(one.operation(one.accesses[*at].source?)));
+        lines.extend(
+            steps.iter().map(|[a, b]| format!("  {} and then {}", register.describe(*a), register.describe(*b))),
+        );
+        let process = history.operations[register.operation(steps[0][1])].process.0;
+        let core = steps.iter().flatten().map(|at| register.operation(*at));
+        let sources = steps.iter().flatten().filter_map(|at| Some(register.operation(register.accesses[*at].source?)));
         let core = core.chain(sources).collect();
-        findings.wrong_because(format!("Process {who} {name}{}.", of_key(one.keys[0])), lines, core);
+        findings.add_explained_violation(format!("Process {process} {name}{}.", of_key(register.keys[0])), lines, core);
     }
     Ok(versions.finish(findings, "keep the guarantees"))
 }
 
 /// The version-order edges that the guarantees imply for one register.
-fn edges(versions: &Versions<'_>, judged: &[Guarantee], given: &[Guarantee]) -> Vec<Edge> {
+fn edges(
+    versions: &RegisterHistory<'_>,
+    checked: &[SessionGuarantee],
+    assumed: &[SessionGuarantee],
+) -> Vec<VersionEdge> {
     let first = versions.accesses.len();
-    let mut edges: Vec<Edge> = Vec::new();
+    let mut edges: Vec<VersionEdge> = Vec::new();
     for (at, access) in versions.accesses.iter().enumerate() {
         if access.write.is_some() {
-            edges.push(Edge { from: first, to: at, of: None, by: [at, at] });
+            edges.push(VersionEdge { from: first, to: at, kind: None, by: [at, at] });
         }
     }
-    let wanted = |guarantee| judged.contains(&guarantee) || given.contains(&guarantee);
+    let wanted = |guarantee| checked.contains(&guarantee) || assumed.contains(&guarantee);
     for session in &versions.sessions {
         // Track the last write, the last read with its version, and the latest reads of the last two distinct
         // non-initial versions.
@@ -123,18 +134,18 @@ fn edges(versions: &Versions<'_>, judged: &[Guarantee], given: &[Guarantee]) -> 
         let mut seen: [Option<(usize, Version)>; 2] = [None; 2];
         for &at in session {
             let access = &versions.accesses[at];
-            let mut say = |from: Option<(usize, Version)>, to: Version, of| {
-                if let (Some((by, from)), true) = (from, wanted(of))
+            let mut add_edge = |from: Option<(usize, Version)>, to: Version, kind| {
+                if let (Some((by, from)), true) = (from, wanted(kind))
                     && from != to
                     && from != first
                 {
-                    edges.push(Edge { from, to, of: Some(of), by: [by, at] });
+                    edges.push(VersionEdge { from, to, kind: Some(kind), by: [by, at] });
                 }
             };
             if access.read.is_some() {
                 let shown = access.source.unwrap_or(first);
-                say(wrote.map(|at| (at, at)), shown, ReadYourWrites);
-                say(read, shown, MonotonicReads);
+                add_edge(wrote.map(|at| (at, at)), shown, ReadYourWrites);
+                add_edge(read, shown, MonotonicReads);
                 read = Some((at, shown));
                 if shown != first {
                     let other = if seen[0].is_some_and(|(_, last)| last == shown) { seen[1] } else { seen[0] };
@@ -142,10 +153,10 @@ fn edges(versions: &Versions<'_>, judged: &[Guarantee], given: &[Guarantee]) -> 
                 }
             }
             if access.write.is_some() {
-                say(wrote.map(|at| (at, at)), at, MonotonicWrites);
+                add_edge(wrote.map(|at| (at, at)), at, MonotonicWrites);
                 // The written version may have been read earlier, even by this access.
                 let before = seen.into_iter().flatten().find(|(_, shown)| *shown != at);
-                say(before, at, WritesFollowReads);
+                add_edge(before, at, WritesFollowReads);
                 wrote = Some(at);
             }
         }
@@ -155,14 +166,18 @@ fn edges(versions: &Versions<'_>, judged: &[Guarantee], given: &[Guarantee]) -> 
 
 /// A shortest cycle that starts with an edge of a checked guarantee, and that guarantee. Picks the edge that a session
 /// completed first.
-fn circle(versions: usize, edges: &[Edge], judged: &[Guarantee]) -> Option<(Vec<usize>, Guarantee)> {
+fn cycle(
+    versions: usize,
+    edges: &[VersionEdge],
+    checked: &[SessionGuarantee],
+) -> Option<(Vec<usize>, SessionGuarantee)> {
     let mut after: HashMap<Version, Vec<usize>> = HashMap::new();
     for (at, edge) in edges.iter().enumerate() {
         after.entry(edge.from).or_default().push(at);
     }
     let component = components(versions, edges, &after);
-    let broken = |edge: &&(usize, &Edge)| {
-        edge.1.of.is_some_and(|of| judged.contains(&of)) && component[edge.1.from] == component[edge.1.to]
+    let broken = |edge: &&(usize, &VersionEdge)| {
+        edge.1.kind.is_some_and(|kind| checked.contains(&kind)) && component[edge.1.from] == component[edge.1.to]
     };
     let edges_in_order = edges.iter().enumerate().collect::<Vec<_>>();
     let (at, edge) = edges_in_order.iter().filter(broken).min_by_key(|(_, edge)| edge.by[1])?;
@@ -187,13 +202,13 @@ fn circle(versions: usize, edges: &[Edge], judged: &[Guarantee]) -> Option<(Vec<
     }
     path[1..].reverse();
     // Edges from the initial version need no explanation.
-    path.retain(|at| edges[*at].of.is_some());
-    Some((path, edge.of?))
+    path.retain(|at| edges[*at].kind.is_some());
+    Some((path, edge.kind?))
 }
 
 /// The strongly connected component of each version. Iterative form of Tarjan, *Depth-first search and linear graph
 /// algorithms*, 1972.
-fn components(versions: usize, edges: &[Edge], after: &HashMap<Version, Vec<usize>>) -> Vec<usize> {
+fn components(versions: usize, edges: &[VersionEdge], after: &HashMap<Version, Vec<usize>>) -> Vec<usize> {
     const NONE: usize = usize::MAX;
     let next = |version: Version, n: usize| after.get(&version).and_then(|edges| edges.get(n)).copied();
     let (mut number, mut low) = (vec![NONE; versions], vec![NONE; versions]);
@@ -203,8 +218,8 @@ fn components(versions: usize, edges: &[Edge], after: &HashMap<Version, Vec<usiz
         if number[root] != NONE {
             continue;
         }
-        let mut way: Vec<(Version, usize)> = vec![(root, 0)];
-        while let Some((version, n)) = way.pop() {
+        let mut dfs_stack: Vec<(Version, usize)> = vec![(root, 0)];
+        while let Some((version, n)) = dfs_stack.pop() {
             if n == 0 {
                 number[version] = count;
                 low[version] = count;
@@ -213,9 +228,9 @@ fn components(versions: usize, edges: &[Edge], after: &HashMap<Version, Vec<usiz
             }
             match next(version, n).map(|edge| edges[edge].to) {
                 Some(to) => {
-                    way.push((version, n + 1));
+                    dfs_stack.push((version, n + 1));
                     if number[to] == NONE {
-                        way.push((to, 0));
+                        dfs_stack.push((to, 0));
                     } else if component[to] == NONE {
                         low[version] = low[version].min(number[to]);
                     }
@@ -229,7 +244,7 @@ fn components(versions: usize, edges: &[Edge], after: &HashMap<Version, Vec<usiz
                             }
                         }
                     }
-                    if let Some((parent, _)) = way.last() {
+                    if let Some((parent, _)) = dfs_stack.last() {
                         low[*parent] = low[*parent].min(low[version]);
                     }
                 }

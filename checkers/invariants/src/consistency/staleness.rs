@@ -18,24 +18,24 @@
 
 use duress_checker_api::{Run, Settings, Table, text};
 
-use super::versions::Versions;
+use super::versions::RegisterHistory;
 use crate::describe::{self, of_key};
 use crate::findings::Findings;
-use crate::invariant::{Judgement, Unfit};
+use crate::invariant::{InvariantChecker, UnsupportedInput};
 use crate::operations::{end, nanos};
-use crate::prefix_sums::Counts;
+use crate::prefix_sums::FenwickTree;
 
-pub(crate) const STALENESS: Judgement = Judgement {
+pub(crate) const STALENESS: InvariantChecker = InvariantChecker {
     name: "staleness",
-    about: "how old stale reads were, in time and versions, and k-atomicity: read, write v, cas [from to], each value written once",
-    judge,
+    description: "how old stale reads were, in time and versions, and k-atomicity: read, write v, cas [from to], each value written once",
+    check,
 };
 
 /// Maximum number of stale reads listed.
-const SHOWN: usize = 10;
+const MAX_LISTED: usize = 10;
 
 /// A stale read.
-struct Stale {
+struct StaleRead {
     read: usize,
     versions: usize,
     nanos: Option<u64>,
@@ -43,41 +43,42 @@ struct Stale {
     by: usize,
 }
 
-fn judge(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unfit> {
-    let versions = Versions::read(history, &settings.initial)?;
+fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, UnsupportedInput> {
+    let versions = RegisterHistory::read(history, &settings.initial)?;
     let mut findings = Findings::default();
-    versions.tell_thin_air(&mut findings);
+    versions.report_thin_air(&mut findings);
     let mut stale = Vec::new();
     let mut at_most = Some(1);
-    for one in versions.split() {
-        tell_early(&one, &mut findings);
-        stale.extend(stale_reads(&one).into_iter().map(|s| Stale {
-            read: one.operation(s.read),
-            by: one.operation(s.by),
+    for register in versions.split() {
+        report_future_reads(&register, &mut findings);
+        stale.extend(stale_reads(&register).into_iter().map(|s| StaleRead {
+            read: register.operation(s.read),
+            by: register.operation(s.by),
             ..s
         }));
-        at_most = at_most.zip(k_at_most(&one)).map(|(most, k)| most.max(k));
+        at_most = at_most.zip(k_at_most(&register)).map(|(max_k, k)| max_k.max(k));
     }
     stale.sort_by_key(|stale| (std::cmp::Reverse((stale.versions, stale.nanos)), stale.read));
     let at_least = stale.first().map_or(1, |stale| stale.versions + 1);
-    let told = |at: usize| describe::told(&history.operations[at]);
-    for stale in stale.iter().take(SHOWN) {
+    let describe_at = |at: usize| describe::describe_op(&history.operations[at]);
+    for stale in stale.iter().take(MAX_LISTED) {
         let age = stale.nanos.map_or(String::new(), |n| format!(" {}", text::span(std::time::Duration::from_nanos(n))));
-        let by = told(stale.by);
+        let by = describe_at(stale.by);
         let versions = text::count(stale.versions, "version");
-        findings
-            .remarks
-            .push(format!("{} was stale by {versions}: overwritten{age} before it began, by {by}.", told(stale.read)));
+        findings.remarks.push(format!(
+            "{} was stale by {versions}: overwritten{age} before it began, by {by}.",
+            describe_at(stale.read)
+        ));
     }
     let mut by_versions: std::collections::BTreeMap<usize, usize> = Default::default();
     for stale in &stale {
         *by_versions.entry(stale.versions).or_default() += 1;
     }
-    findings.figure("stale_reads", stale.len());
-    findings.figure("most_versions", at_least - 1);
-    findings.figure("k_at_least", at_least);
-    if let Some(most) = at_most {
-        findings.figure("k_at_most", most);
+    findings.metric("stale_reads", stale.len());
+    findings.metric("most_versions", at_least - 1);
+    findings.metric("k_at_least", at_least);
+    if let Some(max_k) = at_most {
+        findings.metric("k_at_most", max_k);
     }
     findings.latencies(
         "age of stale reads",
@@ -92,38 +93,42 @@ fn judge(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unfit> {
         });
     }
     let k = match at_most {
-        Some(most) if most == at_least => format!("k = {most}"),
-        Some(most) => format!("k between {at_least} and {most}"),
+        Some(max_k) if max_k == at_least => format!("k = {max_k}"),
+        Some(max_k) => format!("k between {at_least} and {max_k}"),
         None => format!("k at least {at_least}"),
     };
     Ok(versions.finish(findings, &format!("measured, {} surely stale; {k}", stale.len())))
 }
 
 /// Reports reads that completed before their source write was invoked.
-fn tell_early(versions: &Versions<'_>, findings: &mut Findings) {
+fn report_future_reads(versions: &RegisterHistory<'_>, findings: &mut Findings) {
     for (at, access) in versions.accesses.iter().enumerate() {
         let Some(source) = access.source else { continue };
         let (read, write) = (op(versions, at), op(versions, source));
         if end(read) < write.invoked.index {
-            let (key, said, wrote) = (of_key(versions.keys[access.key]), versions.told(at), versions.told(source));
+            let (key, description, wrote) =
+                (of_key(versions.keys[access.key]), versions.describe(at), versions.describe(source));
             let core = vec![access.operation, versions.operation(source)];
-            findings.wrong(format!("A read{key} was over before its value was written: {said}, and {wrote}."), core);
+            findings.add_violation(
+                format!("A read{key} was over before its value was written: {description}, and {wrote}."),
+                core,
+            );
         }
     }
 }
 
-fn op<'v>(versions: &'v Versions<'_>, access: usize) -> &'v duress_core::history::Operation {
+fn op<'v>(versions: &'v RegisterHistory<'_>, access: usize) -> &'v duress_core::history::Operation {
     &versions.history.operations[versions.operation(access)]
 }
 
 /// The completion index of a successful access, otherwise `u64::MAX`.
-fn over(versions: &Versions<'_>, access: usize) -> u64 {
+fn completion(versions: &RegisterHistory<'_>, access: usize) -> u64 {
     let operation = op(versions, access);
     if operation.outcome == duress_core::history::Outcome::Ok { end(operation) } else { u64::MAX }
 }
 
 /// The stale reads of one register.
-fn stale_reads(versions: &Versions<'_>) -> Vec<Stale> {
+fn stale_reads(versions: &RegisterHistory<'_>) -> Vec<StaleRead> {
     // Successful writes in completion order. A read's staleness is the number of writes that completed before it began,
     // minus those that began before its source completed.
     let mut writes: Vec<(u64, u64, usize)> = versions
@@ -131,7 +136,7 @@ fn stale_reads(versions: &Versions<'_>) -> Vec<Stale> {
         .iter()
         .enumerate()
         .filter(|(_, access)| access.write.is_some())
-        .map(|(at, _)| (over(versions, at), op(versions, at).invoked.index, at))
+        .map(|(at, _)| (completion(versions, at), op(versions, at).invoked.index, at))
         .filter(|(end, ..)| *end != u64::MAX)
         .collect();
     writes.sort_unstable();
@@ -142,13 +147,13 @@ fn stale_reads(versions: &Versions<'_>) -> Vec<Stale> {
     for at in (1..earliest.len()).rev() {
         earliest[at - 1] = earliest[at - 1].min(earliest[at]);
     }
-    let mut stale: Vec<Stale> = Vec::new();
+    let mut stale: Vec<StaleRead> = Vec::new();
     // (source completion, read invocation, index into `stale`)
-    let mut asked: Vec<(u64, u64, usize)> = Vec::new();
+    let mut queries: Vec<(u64, u64, usize)> = Vec::new();
     for (at, access) in versions.accesses.iter().enumerate().filter(|(_, access)| access.read.is_some()) {
         let began = op(versions, at).invoked.index;
         // The initial value precedes every write.
-        let since = access.source.map_or(0, |source| over(versions, source));
+        let since = access.source.map_or(0, |source| completion(versions, source));
         let from = match access.source {
             Some(_) => by_start.partition_point(|(start, ..)| *start <= since),
             None => 0,
@@ -156,36 +161,36 @@ fn stale_reads(versions: &Versions<'_>) -> Vec<Stale> {
         let Some((end, by)) = earliest.get(from).copied().filter(|(end, _)| *end < began) else { continue };
         let overwritten = op(versions, by).completed.filter(|moment| moment.index == end).and_then(|m| m.time_ns);
         let nanos = nanos(overwritten, op(versions, at).invoked.time_ns);
-        asked.push((access.source.map_or(0, |_| since + 1), began, stale.len()));
-        stale.push(Stale { read: at, versions: 0, nanos, by });
+        queries.push((access.source.map_or(0, |_| since + 1), began, stale.len()));
+        stale.push(StaleRead { read: at, versions: 0, nanos, by });
     }
     // Count writes with start ≥ `since` and end < `began`: insert them in completion order into a prefix-sum tree
     // indexed by start.
-    asked.sort_unstable_by_key(|(_, began, _)| *began);
-    let mut counts = Counts::new(by_start.len());
-    let mut put_in = 0;
-    for (since, began, number) in asked {
-        while put_in < writes.len() && writes[put_in].0 < began {
-            let (end, start, at) = writes[put_in];
+    queries.sort_unstable_by_key(|(_, began, _)| *began);
+    let mut counts = FenwickTree::new(by_start.len());
+    let mut inserted = 0;
+    for (since, began, number) in queries {
+        while inserted < writes.len() && writes[inserted].0 < began {
+            let (end, start, at) = writes[inserted];
             counts.add(by_start.partition_point(|entry| *entry < (start, end, at)));
-            put_in += 1;
+            inserted += 1;
         }
-        stale[number].versions = put_in - counts.before(by_start.partition_point(|(start, ..)| *start < since));
+        stale[number].versions = inserted - counts.before(by_start.partition_point(|(start, ..)| *start < since));
     }
     stale
 }
 
 /// The k of the order with the latest possible writes and earliest possible reads. `None` if an access both reads and
 /// writes, since it must take effect at a single point.
-fn k_at_most(versions: &Versions<'_>) -> Option<usize> {
+fn k_at_most(versions: &RegisterHistory<'_>) -> Option<usize> {
     if versions.accesses.iter().any(|access| access.read.is_some() && access.write.is_some()) {
         return None;
     }
     // A write comes no later than its own end and the end of every read of it.
-    let mut point: Vec<u64> = (0..versions.accesses.len()).map(|at| over(versions, at)).collect();
+    let mut point: Vec<u64> = (0..versions.accesses.len()).map(|at| completion(versions, at)).collect();
     for (at, access) in versions.accesses.iter().enumerate() {
         if let Some(source) = access.source {
-            point[source] = point[source].min(over(versions, at));
+            point[source] = point[source].min(completion(versions, at));
         }
     }
     let mut writes: Vec<(u64, usize)> = versions
@@ -196,14 +201,14 @@ fn k_at_most(versions: &Versions<'_>) -> Option<usize> {
         .map(|(at, _)| (point[at], at))
         .collect();
     writes.sort_unstable();
-    let place: std::collections::HashMap<usize, usize> =
+    let position: std::collections::HashMap<usize, usize> =
         writes.iter().enumerate().map(|(n, (_, at))| (*at, n)).collect();
-    let mut most = 1;
+    let mut max_k = 1;
     for (at, access) in versions.accesses.iter().enumerate().filter(|(_, access)| access.read.is_some()) {
         let began = op(versions, at).invoked.index;
         let before = writes.partition_point(|(point, _)| *point < began);
-        let shown = access.source.and_then(|source| place.get(&source)).map_or(0, |n| n + 1);
-        most = most.max((before + 1).saturating_sub(shown));
+        let shown = access.source.and_then(|source| position.get(&source)).map_or(0, |n| n + 1);
+        max_k = max_k.max((before + 1).saturating_sub(shown));
     }
-    Some(most)
+    Some(max_k)
 }

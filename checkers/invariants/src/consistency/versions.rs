@@ -6,26 +6,26 @@
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
-use duress_checker_api::operation::{saw, sets};
-use duress_checker_api::values::{NIL, Values};
+use duress_checker_api::operation::{observed_value, written_value};
+use duress_checker_api::values::{NIL, ValueInterner};
 use duress_checker_api::{Initial, Run, text};
-use duress_core::history::{Function, Known, Operation, Outcome, Value};
+use duress_core::history::{Function, KnownEffect, Operation, Outcome, Value};
 
-use crate::describe::{of_key, told};
+use crate::describe::{describe_op, of_key};
 use crate::findings::Findings;
-use crate::invariant::Unfit;
+use crate::invariant::UnsupportedInput;
 
 /// The id of `nil` when the initial value is not `nil`.
-const NOTHING: u32 = u32::MAX;
+const NON_INITIAL_NIL: u32 = u32::MAX;
 
 /// The read and write of one operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Access {
+pub(super) struct RegisterAccess {
     /// Index of the operation in the history.
     pub(super) operation: usize,
     /// Index of the session; `position` is the index within it.
     pub(super) session: usize,
-    pub(super) place: usize,
+    pub(super) position: usize,
     /// Index of the register.
     pub(super) key: usize,
     /// The value read.
@@ -37,10 +37,10 @@ pub(super) struct Access {
 }
 
 /// A history as sessions.
-pub(super) struct Versions<'h> {
+pub(super) struct RegisterHistory<'h> {
     pub(super) history: &'h Run<'h>,
     /// All included accesses in invocation order.
-    pub(super) accesses: Vec<Access>,
+    pub(super) accesses: Vec<RegisterAccess>,
     /// The accesses of each process, in its order.
     pub(super) sessions: Vec<Vec<usize>>,
     /// The registers' names.
@@ -50,7 +50,7 @@ pub(super) struct Versions<'h> {
 }
 
 /// An access that may or may not have taken effect.
-struct Draft {
+struct CandidateAccess {
     operation: usize,
     key: usize,
     read: Option<u32>,
@@ -58,10 +58,10 @@ struct Draft {
     certain: bool,
 }
 
-impl<'h> Versions<'h> {
+impl<'h> RegisterHistory<'h> {
     /// Parses a register history in expected linear time.
-    pub(super) fn read(history: &'h Run<'h>, initial: &Initial) -> Result<Versions<'h>, Unfit> {
-        let mut values = Values::new(history.conventions);
+    pub(super) fn read(history: &'h Run<'h>, initial: &Initial) -> Result<RegisterHistory<'h>, UnsupportedInput> {
+        let mut values = ValueInterner::new(history.conventions);
         let mut known_keys: HashMap<Option<&Value>, usize> = HashMap::new();
         let mut keys: Vec<Option<&Value>> = Vec::new();
         let mut drafts = Vec::new();
@@ -70,60 +70,61 @@ impl<'h> Versions<'h> {
                 keys.push(operation.op.key.as_ref());
                 keys.len() - 1
             });
-            let first = initial.of(operation.op.key.as_ref()).map_or(NIL, |first| values.number(first));
+            let first = initial.value_for(operation.op.key.as_ref()).map_or(NIL, |first| values.intern(first));
             if let Some((read, write, certain)) = draft(operation, history, &mut values)? {
                 // Map the initial value to `NIL`, the version without a writer.
                 let version = |value| match value {
                     value if value == first => NIL,
-                    NIL => NOTHING,
+                    NIL => NON_INITIAL_NIL,
                     value => value,
                 };
                 let (read, write) = (read.map(version), write.map(version));
                 if write == Some(NIL) {
-                    let why = "it writes what was there at first, so that nobody can tell which of both was read";
-                    return Err(Unfit::new(operation, why));
+                    let reason = "it writes what was there at first, so that nobody can tell which of both was read";
+                    return Err(UnsupportedInput::new(operation, reason));
                 }
-                drafts.push(Draft { operation: at, key, read, write, certain });
+                drafts.push(CandidateAccess { operation: at, key, read, write, certain });
             }
         }
         let mut writers: HashMap<(usize, u32), usize> = HashMap::new();
         for (at, draft) in drafts.iter().enumerate() {
             let Some(value) = draft.write else { continue };
             if let Some(earlier) = writers.insert((draft.key, value), at) {
-                let place = history.operations[drafts[earlier].operation].invoked.place();
-                let why = format!(
-                    "it writes a value that {place} wrote{} before; each may be written once",
+                let position = history.operations[drafts[earlier].operation].invoked.location();
+                let reason = format!(
+                    "it writes a value that {position} wrote{} before; each may be written once",
                     of_key(keys[draft.key])
                 );
-                return Err(Unfit::new(&history.operations[draft.operation], why));
+                return Err(UnsupportedInput::new(&history.operations[draft.operation], reason));
             }
         }
         // Include definite operations and, transitively, the writes that they read.
-        let mut counts: Vec<bool> = drafts.iter().map(|draft| draft.certain).collect();
-        let mut unread: Vec<usize> = (0..drafts.len()).filter(|at| counts[*at]).collect();
+        let mut included: Vec<bool> = drafts.iter().map(|draft| draft.certain).collect();
+        let mut unread: Vec<usize> = (0..drafts.len()).filter(|at| included[*at]).collect();
         while let Some(at) = unread.pop() {
             let source = drafts[at].read.and_then(|value| writers.get(&(drafts[at].key, value)).copied());
-            if let Some(source) = source.filter(|source| !counts[*source]) {
-                counts[source] = true;
+            if let Some(source) = source.filter(|source| !included[*source]) {
+                included[source] = true;
                 unread.push(source);
             }
         }
-        Ok(Versions::new(history, keys, &drafts, &counts, &writers))
+        Ok(RegisterHistory::new(history, keys, &drafts, &included, &writers))
     }
 
     fn new(
         history: &'h Run<'h>,
         keys: Vec<Option<&'h Value>>,
-        drafts: &[Draft],
-        counts: &[bool],
+        drafts: &[CandidateAccess],
+        included: &[bool],
         writers: &HashMap<(usize, u32), usize>,
-    ) -> Versions<'h> {
-        let mut versions = Versions { history, accesses: Vec::new(), sessions: Vec::new(), keys, thin_air: Vec::new() };
+    ) -> RegisterHistory<'h> {
+        let mut versions =
+            RegisterHistory { history, accesses: Vec::new(), sessions: Vec::new(), keys, thin_air: Vec::new() };
         let mut by_process: HashMap<u64, usize> = HashMap::new();
         let mut last: HashMap<u64, usize> = HashMap::new();
         last.extend(history.operations.iter().enumerate().map(|(at, operation)| (operation.process.0, at)));
         let mut placed: Vec<Option<usize>> = vec![None; drafts.len()];
-        for (at, draft) in drafts.iter().enumerate().filter(|(at, _)| counts[*at]) {
+        for (at, draft) in drafts.iter().enumerate().filter(|(at, _)| included[*at]) {
             let mut read = draft.read;
             if read.is_some_and(|value| value != NIL && !writers.contains_key(&(draft.key, value))) {
                 versions.thin_air.push(draft.operation);
@@ -140,11 +141,11 @@ impl<'h> Versions<'h> {
                 versions.sessions.len() - 1
             };
             let session = if alone { fresh() } else { *by_process.entry(process).or_insert_with(fresh) };
-            let place = versions.sessions[session].len();
+            let position = versions.sessions[session].len();
             placed[at] = Some(versions.accesses.len());
             versions.sessions[session].push(versions.accesses.len());
             let (operation, key, write) = (draft.operation, draft.key, draft.write);
-            versions.accesses.push(Access { operation, session, place, key, read, write, source: None });
+            versions.accesses.push(RegisterAccess { operation, session, position, key, read, write, source: None });
         }
         for access in &mut versions.accesses {
             let writer = access.read.and_then(|value| writers.get(&(access.key, value)));
@@ -154,10 +155,10 @@ impl<'h> Versions<'h> {
     }
 
     /// Describes an access for a report.
-    pub(super) fn told(&self, access: usize) -> String {
+    pub(super) fn describe(&self, access: usize) -> String {
         let access = &self.accesses[access];
         let key = self.keys[access.key].map_or(String::new(), |key| format!(" on {key}"));
-        format!("{}{key}", told(&self.history.operations[access.operation]))
+        format!("{}{key}", describe_op(&self.history.operations[access.operation]))
     }
 
     /// The operation of an access.
@@ -166,34 +167,35 @@ impl<'h> Versions<'h> {
     }
 
     /// Adds reads from thin air to the violations.
-    pub(super) fn tell_thin_air(&self, findings: &mut Findings) {
+    pub(super) fn report_thin_air(&self, findings: &mut Findings) {
         if self.thin_air.is_empty() {
             return;
         }
         let failed = self.history.operations.iter().filter(|operation| operation.outcome == Outcome::Fail);
-        let failed: HashSet<_> = failed.map(|operation| (operation.op.key.as_ref(), sets(operation))).collect();
+        let failed: HashSet<_> =
+            failed.map(|operation| (operation.op.key.as_ref(), written_value(operation))).collect();
         for at in &self.thin_air {
             let operation = &self.history.operations[*at];
             let key = of_key(operation.op.key.as_ref());
-            let said = told(operation);
-            let sentence = match failed.contains(&(operation.op.key.as_ref(), saw(operation))) {
-                true => format!("The write of what was read{key} had failed: {said}."),
-                false => format!("Nobody wrote what was read{key}: {said}."),
+            let description = describe_op(operation);
+            let message = match failed.contains(&(operation.op.key.as_ref(), observed_value(operation))) {
+                true => format!("The write of what was read{key} had failed: {description}."),
+                false => format!("Nobody wrote what was read{key}: {description}."),
             };
-            findings.wrong(sentence, vec![*at]);
+            findings.add_violation(message, vec![*at]);
         }
     }
 
     /// Adds the metrics and the summary for a valid history.
-    pub(super) fn finish(&self, mut findings: Findings, fine: &str) -> Findings {
+    pub(super) fn finish(&self, mut findings: Findings, summary: &str) -> Findings {
         let reads = self.accesses.iter().filter(|access| access.read.is_some()).count();
-        findings.figure("reads", reads);
-        findings.figure("writes", self.accesses.iter().filter(|access| access.write.is_some()).count());
-        findings.figure("sessions", self.sessions.len());
+        findings.metric("reads", reads);
+        findings.metric("writes", self.accesses.iter().filter(|access| access.write.is_some()).count());
+        findings.metric("sessions", self.sessions.len());
         if reads + self.thin_air.len() == 0 {
-            findings.doubts.push("Nothing was read.".into());
+            findings.unknown_reasons.push("Nothing was read.".into());
         }
-        findings.fine = format!("{} {fine}.", text::count(reads, "read"));
+        findings.valid_summary = format!("{} {summary}.", text::count(reads, "read"));
         findings
     }
 
@@ -201,35 +203,35 @@ impl<'h> Versions<'h> {
     pub(super) fn writes(&self) -> Vec<BTreeMap<usize, Vec<usize>>> {
         let mut writes: Vec<BTreeMap<usize, Vec<usize>>> = vec![BTreeMap::new(); self.keys.len()];
         for access in self.accesses.iter().filter(|access| access.write.is_some()) {
-            writes[access.key].entry(access.session).or_default().push(access.place);
+            writes[access.key].entry(access.session).or_default().push(access.position);
         }
         writes
     }
 
     /// Splits the history by register. Each part has the single key index 0.
-    pub(super) fn split(&self) -> Vec<Versions<'h>> {
-        let alone = |key: &Option<&'h Value>| Versions {
+    pub(super) fn split(&self) -> Vec<RegisterHistory<'h>> {
+        let alone = |key: &Option<&'h Value>| RegisterHistory {
             history: self.history,
             accesses: Vec::new(),
             sessions: Vec::new(),
             keys: vec![*key],
             thin_air: Vec::new(),
         };
-        let mut split: Vec<Versions<'h>> = self.keys.iter().map(alone).collect();
+        let mut split: Vec<RegisterHistory<'h>> = self.keys.iter().map(alone).collect();
         let mut sessions: HashMap<(usize, usize), usize> = HashMap::new();
         let mut placed = Vec::with_capacity(self.accesses.len());
         for access in &self.accesses {
-            let one = &mut split[access.key];
+            let part = &mut split[access.key];
             let session = *sessions.entry((access.key, access.session)).or_insert_with(|| {
-                one.sessions.push(Vec::new());
-                one.sessions.len() - 1
+                part.sessions.push(Vec::new());
+                part.sessions.len() - 1
             });
-            placed.push(one.accesses.len());
-            let place = one.sessions[session].len();
-            one.sessions[session].push(one.accesses.len());
-            one.accesses.push(Access { session, place, key: 0, ..*access });
+            placed.push(part.accesses.len());
+            let position = part.sessions[session].len();
+            part.sessions[session].push(part.accesses.len());
+            part.accesses.push(RegisterAccess { session, position, key: 0, ..*access });
         }
-        for access in split.iter_mut().flat_map(|one| &mut one.accesses) {
+        for access in split.iter_mut().flat_map(|part| &mut part.accesses) {
             access.source = access.source.map(|source| placed[source]);
         }
         split
@@ -241,22 +243,29 @@ impl<'h> Versions<'h> {
 fn draft(
     operation: &Operation,
     history: &Run<'_>,
-    values: &mut Values,
-) -> Result<Option<(Option<u32>, Option<u32>, bool)>, Unfit> {
-    let known = operation.known(history.conventions);
+    values: &mut ValueInterner,
+) -> Result<Option<(Option<u32>, Option<u32>, bool)>, UnsupportedInput> {
+    let known = operation.effect(history.conventions);
     let certain = match known {
-        Known::Happened(_) => true,
-        Known::Maybe => false,
-        Known::NotHeld(_) | Known::Nothing => return Ok(None),
+        KnownEffect::Happened(_) => true,
+        KnownEffect::Maybe => false,
+        KnownEffect::NotHeld(_) | KnownEffect::Nothing => return Ok(None),
     };
     Ok(match (&operation.op.f, known) {
-        (Function::Read | Function::Get, Known::Happened(value)) => Some((Some(values.number(value)), None, true)),
+        (Function::Read | Function::Get, KnownEffect::Happened(value)) => {
+            Some((Some(values.intern(value)), None, true))
+        }
         (Function::Read | Function::Get, _) => None,
-        (Function::Write | Function::Put, _) => Some((None, Some(values.number(&operation.op.value)), certain)),
+        (Function::Write | Function::Put, _) => Some((None, Some(values.intern(&operation.op.value)), certain)),
         (Function::Cas, _) => match operation.op.value.as_sequence() {
-            Some([from, to]) => Some((Some(values.number(from)), Some(values.number(to)), certain)),
-            _ => return Err(Unfit::new(operation, format!("its value, {}, is not [from to]", operation.op.value))),
+            Some([from, to]) => Some((Some(values.intern(from)), Some(values.intern(to)), certain)),
+            _ => {
+                return Err(UnsupportedInput::new(
+                    operation,
+                    format!("its value, {}, is not [from to]", operation.op.value),
+                ));
+            }
         },
-        _ => return Err(Unfit::function(operation, "read, write and cas")),
+        _ => return Err(UnsupportedInput::function(operation, "read, write and cas")),
     })
 }

@@ -4,19 +4,19 @@
 //! invoked, and possible if it was invoked before the read completed and did not fail. The lower bound sums definite
 //! positive and possible negative amounts; the upper bound is symmetric. O(n log n).
 
-use duress_checker_api::operation::says_added;
+use duress_checker_api::operation::validate_add_result;
 use duress_checker_api::{Initial, Run, Settings, text};
 use duress_core::history::{Function, Operation, Outcome, Value};
 
-use crate::describe::{of_key, told};
+use crate::describe::{describe_op, of_key};
 use crate::findings::Findings;
-use crate::invariant::{Judgement, Unfit};
-use crate::operations::{by_key, end, shown};
+use crate::invariant::{InvariantChecker, UnsupportedInput};
+use crate::operations::{by_key, end, read_result};
 
-pub(crate) const COUNTER_BOUNDS: Judgement = Judgement {
+pub(crate) const COUNTER_BOUNDS: InvariantChecker = InvariantChecker {
     name: "counter-bounds",
-    about: "Jepsen's counter: reads within what surely and possibly was added: add n, increment, decrement, read",
-    judge,
+    description: "Jepsen's counter: reads within what surely and possibly was added: add n, increment, decrement, read",
+    check,
 };
 
 /// Prefix sums of amounts by history index.
@@ -39,8 +39,8 @@ impl Additions {
     }
 
     /// Computes the prefix sums. Call before `bounds`.
-    pub(crate) fn ready(self) -> Additions {
-        Additions(self.0.map(Sums::ready))
+    pub(crate) fn finish(self) -> Additions {
+        Additions(self.0.map(Sums::finish))
     }
 
     /// The lowest and highest values that a read may return.
@@ -57,7 +57,7 @@ impl Sums {
     }
 
     /// Sorts the entries and replaces amounts with running totals.
-    fn ready(mut self) -> Sums {
+    fn finish(mut self) -> Sums {
         self.0.sort_unstable_by_key(|(at, _)| *at);
         let mut sum = 0;
         for (_, amount) in &mut self.0 {
@@ -68,23 +68,25 @@ impl Sums {
     }
 
     /// The sum of the amounts before `position`.
-    fn before(&self, place: u64) -> i128 {
-        let n = self.0.partition_point(|(at, _)| *at < place);
+    fn before(&self, position: u64) -> i128 {
+        let n = self.0.partition_point(|(at, _)| *at < position);
         n.checked_sub(1).map_or(0, |last| self.0[last].1)
     }
 }
 
-fn judge(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unfit> {
+fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, UnsupportedInput> {
     let mut findings = Findings::default();
     let (mut reads, mut adds) = (0, 0);
     if settings.initial == Initial::Any {
-        let why = "a counter that may have begun anywhere has no bounds".to_string();
-        return Err(Unfit { place: "the initial state".into(), why });
+        let reason = "a counter that may have begun anywhere has no bounds".to_string();
+        return Err(UnsupportedInput { location: "the initial state".into(), reason });
     }
     for (key, operations) in by_key(history) {
-        let first = settings.initial.of(key).map_or(Some(0), Value::as_int).map(i128::from);
-        let first =
-            first.ok_or_else(|| Unfit { place: "the initial state".into(), why: "it is no whole number".into() })?;
+        let initial = settings.initial.value_for(key).map_or(Some(0), Value::as_int).map(i128::from);
+        let initial = initial.ok_or_else(|| UnsupportedInput {
+            location: "the initial state".into(),
+            reason: "it is no whole number".into(),
+        })?;
         let mut additions = Additions::default();
         let mut read = Vec::new();
         for at in operations {
@@ -92,15 +94,17 @@ fn judge(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unfit> {
             let amount = |sign: i128| match &operation.op.value {
                 Value::Nil if operation.op.f != Function::Add => Ok(sign),
                 Value::Int(n) => Ok(i128::from(*n) * sign),
-                other => Err(Unfit::new(operation, format!("{other} is no whole number"))),
+                other => Err(UnsupportedInput::new(operation, format!("{other} is no whole number"))),
             };
             let amount = match &operation.op.f {
                 Function::Read | Function::Get => {
-                    if let Some(result) = shown(history, operation) {
+                    if let Some(result) = read_result(history, operation) {
                         let count = if result.is_nil() { Some(0) } else { result.as_int() };
                         read.push((
                             at,
-                            count.ok_or_else(|| Unfit::new(operation, format!("it read {result}, no whole number")))?,
+                            count.ok_or_else(|| {
+                                UnsupportedInput::new(operation, format!("it read {result}, no whole number"))
+                            })?,
                         ));
                     }
                     continue;
@@ -108,36 +112,39 @@ fn judge(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unfit> {
                 Function::Add => amount(1)?,
                 Function::Other(name) if matches!(name.as_str(), "increment" | "inc") => amount(1)?,
                 Function::Other(name) if matches!(name.as_str(), "decrement" | "dec") => amount(-1)?,
-                _ => return Err(Unfit::function(operation, "add, increment, decrement and read")),
+                _ => return Err(UnsupportedInput::function(operation, "add, increment, decrement and read")),
             };
             if operation.outcome == Outcome::Fail {
                 continue;
             }
-            says_added(operation).map_err(|why| Unfit::new(operation, why))?;
+            validate_add_result(operation).map_err(|reason| UnsupportedInput::new(operation, reason))?;
             adds += 1;
             additions.add(operation, amount);
         }
-        let additions = additions.ready();
+        let additions = additions.finish();
         reads += read.len();
         for (at, count) in read {
             let operation = &history.operations[at];
             let (low, high) = additions.bounds(operation);
-            let (low, high) = (low + first, high + first);
+            let (low, high) = (low + initial, high + initial);
             if i128::from(count) < low || i128::from(count) > high {
                 let which = if i128::from(count) < low { "too low" } else { "too high" };
-                let said = told(operation);
-                findings.wrong(
-                    format!("A read{} is {which}: {said}, which must lie between {low} and {high}.", of_key(key)),
+                let description = describe_op(operation);
+                findings.add_violation(
+                    format!(
+                        "A read{} is {which}: {description}, which must lie between {low} and {high}.",
+                        of_key(key)
+                    ),
                     vec![at],
                 );
             }
         }
     }
     if reads == 0 {
-        findings.doubts.push("The counter was never read.".into());
+        findings.unknown_reasons.push("The counter was never read.".into());
     }
-    findings.figure("reads", reads);
-    findings.figure("adds", adds);
-    findings.fine = format!("{} within bounds.", text::count(reads, "read"));
+    findings.metric("reads", reads);
+    findings.metric("adds", adds);
+    findings.valid_summary = format!("{} within bounds.", text::count(reads, "read"));
     Ok(findings)
 }

@@ -7,30 +7,30 @@
 
 use std::collections::BTreeMap;
 
-use duress_checker_api::operation::says_added;
+use duress_checker_api::operation::validate_add_result;
 use duress_checker_api::{Deadline, Run, Settings, text};
 use duress_core::history::{Function, Outcome, Phase, Process, Value};
 
-use crate::describe::{of_key, told};
+use crate::describe::{describe_op, of_key};
 use crate::findings::Findings;
-use crate::invariant::{Judgement, Unfit};
-use crate::operations::{by_key, end, shown};
+use crate::invariant::{InvariantChecker, UnsupportedInput};
+use crate::operations::{by_key, end, read_result};
 
-pub(crate) const PN_COUNTER: Judgement = Judgement {
+pub(crate) const PN_COUNTER: InvariantChecker = InvariantChecker {
     name: "pn-counter",
-    about: "Maelstrom's g-counter and pn-counter: final reads give the sum of all adds: add n, read -> count",
-    judge,
+    description: "Maelstrom's g-counter and pn-counter: final reads give the sum of all adds: add n, read -> count",
+    check,
 };
 
 /// Above this many ranges, the possible sums are merged into one range.
-const MOST: usize = 10_000;
+const MAX_RANGES: usize = 10_000;
 
 /// The sums that are possible, as ranges in ascending order with gaps between them.
-struct Possible(Vec<(i128, i128)>);
+struct PossibleSums(Vec<(i128, i128)>);
 
-impl Possible {
+impl PossibleSums {
     /// Adds an amount that may or may not count. Returns false if the gaps between sums had to be forgotten.
-    fn perhaps(&mut self, amount: i128) -> bool {
+    fn add_indeterminate(&mut self, amount: i128) -> bool {
         let moved = self.0.iter().map(|(low, high)| (low + amount, high + amount));
         let mut all: Vec<(i128, i128)> = self.0.iter().copied().chain(moved).collect();
         all.sort_unstable();
@@ -41,7 +41,7 @@ impl Possible {
                 _ => joined.push((low, high)),
             }
         }
-        let exact = joined.len() <= MOST;
+        let exact = joined.len() <= MAX_RANGES;
         if !exact {
             joined = vec![(joined[0].0, joined[joined.len() - 1].1)];
         }
@@ -49,21 +49,23 @@ impl Possible {
         exact
     }
 
-    fn told(&self) -> String {
+    fn describe(&self) -> String {
         let range = |(low, high): &(i128, i128)| if low == high { low.to_string() } else { format!("{low} to {high}") };
         text::list(&self.0.iter().map(range).collect::<Vec<_>>(), 5).replace(" and ", " or ")
     }
 }
 
-fn judge(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unfit> {
+fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, UnsupportedInput> {
     let mut findings = Findings::default();
     let deadline = Deadline::after(settings.budget.time);
     let mut finals = 0;
     for (key, operations) in by_key(history) {
-        let first = settings.initial.of(key).map_or(Some(0), Value::as_int);
-        let first =
-            first.ok_or_else(|| Unfit { place: "the initial state".into(), why: "it is no whole number".into() })?;
-        let (mut sum, mut perhaps, mut last_add) = (i128::from(first), Vec::new(), None);
+        let first = settings.initial.value_for(key).map_or(Some(0), Value::as_int);
+        let first = first.ok_or_else(|| UnsupportedInput {
+            location: "the initial state".into(),
+            reason: "it is no whole number".into(),
+        })?;
+        let (mut sum, mut indeterminate, mut last_add) = (i128::from(first), Vec::new(), None);
         let mut reads: Vec<(usize, i64)> = Vec::new();
         for at in operations {
             let operation = &history.operations[at];
@@ -72,27 +74,28 @@ fn judge(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unfit> {
                 Function::Other(name) if matches!(name.as_str(), "increment" | "inc") => 1,
                 Function::Other(name) if matches!(name.as_str(), "decrement" | "dec") => -1,
                 Function::Read | Function::Get => {
-                    if let Some(result) = shown(history, operation) {
+                    if let Some(result) = read_result(history, operation) {
                         let count = if result.is_nil() { Some(0) } else { result.as_int() };
-                        let count =
-                            count.ok_or_else(|| Unfit::new(operation, format!("it read {result}, no whole number")))?;
+                        let count = count.ok_or_else(|| {
+                            UnsupportedInput::new(operation, format!("it read {result}, no whole number"))
+                        })?;
                         reads.push((at, count));
                     }
                     continue;
                 }
-                _ => return Err(Unfit::function(operation, "add, increment, decrement and read")),
+                _ => return Err(UnsupportedInput::function(operation, "add, increment, decrement and read")),
             };
             let amount = match &operation.op.value {
                 Value::Nil if operation.op.f != Function::Add => sign,
                 Value::Int(amount) => i128::from(*amount) * sign,
-                other => return Err(Unfit::new(operation, format!("{other} is no whole number"))),
+                other => return Err(UnsupportedInput::new(operation, format!("{other} is no whole number"))),
             };
             if operation.outcome == Outcome::Ok {
-                says_added(operation).map_err(|why| Unfit::new(operation, why))?;
+                validate_add_result(operation).map_err(|reason| UnsupportedInput::new(operation, reason))?;
             }
             match operation.outcome {
                 Outcome::Ok => sum += amount,
-                Outcome::Info => perhaps.push(amount),
+                Outcome::Info => indeterminate.push(amount),
                 Outcome::Fail => continue,
             }
             // Indeterminate additions may take effect at any time; the possible sums cover them.
@@ -114,37 +117,40 @@ fn judge(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unfit> {
             }
         };
         finals += last.len();
-        let mut possible = Possible(vec![(sum, sum)]);
+        let mut possible = PossibleSums(vec![(sum, sum)]);
         let mut exact = true;
-        for amount in perhaps {
+        for amount in indeterminate {
             if findings.out_of_time(deadline) {
                 return Ok(findings);
             }
-            exact &= possible.perhaps(amount);
+            exact &= possible.add_indeterminate(amount);
         }
         if !exact {
-            let limit = format!("The possible sums{} exceed the limit of {MOST} ranges", of_key(key));
-            findings.doubts.push(format!("{limit}, so only their bounds were checked."));
+            let limit = format!("The possible sums{} exceed the limit of {MAX_RANGES} ranges", of_key(key));
+            findings.unknown_reasons.push(format!("{limit}, so only their bounds were checked."));
         }
         for (at, count) in last {
             let count = i128::from(count);
             if possible.0.get(possible.0.partition_point(|(_, high)| *high < count)).is_none_or(|(low, _)| count < *low)
             {
-                let said = told(&history.operations[at]);
-                let sentence =
-                    format!("A final read{} is wrong: {said}, and all adds make {}.", of_key(key), possible.told());
-                findings.wrong(sentence, vec![at]);
+                let description = describe_op(&history.operations[at]);
+                let message = format!(
+                    "A final read{} is wrong: {description}, and all adds make {}.",
+                    of_key(key),
+                    possible.describe()
+                );
+                findings.add_violation(message, vec![at]);
             }
         }
     }
     if finals == 0 {
-        findings.doubts.push("The counter was not read after the last add.".into());
+        findings.unknown_reasons.push("The counter was not read after the last add.".into());
     }
     if !history.foreign {
         check_every_node_was_read(history, &mut findings);
     }
-    findings.figure("final_reads", finals);
-    findings.fine = format!(
+    findings.metric("final_reads", finals);
+    findings.valid_summary = format!(
         "{} the sum of all adds.",
         if finals == 1 { "1 final read gives".into() } else { format!("{finals} final reads give") }
     );
@@ -161,7 +167,7 @@ fn check_every_node_was_read(history: &Run<'_>, findings: &mut Findings) {
     }
     let unread: Vec<&str> = read.iter().filter(|(_, ok)| !**ok).map(|(node, _)| *node).collect();
     if !unread.is_empty() {
-        findings.doubts.push(format!("The final read failed on {}.", text::list(&unread, 9)));
+        findings.unknown_reasons.push(format!("The final read failed on {}.", text::list(&unread, 9)));
     }
     if !read.is_empty() {
         findings.coverage.push(("nodes read back", read.len() - unread.len(), read.len()));

@@ -8,22 +8,22 @@ use duress_core::history::Outcome;
 
 use super::Anomalies;
 use super::logs::Logs;
-use super::parse::Step;
-use crate::describe::told;
+use super::parse::KafkaOperation;
+use crate::describe::describe_op;
 use crate::operations::end;
 
 /// How many operations of a cycle are described.
 const MAX_SHOWN: usize = 6;
 
-pub(super) fn check(history: &Run<'_>, steps: &[Step<'_>], logs: &Logs<'_>, anomalies: &mut Anomalies) {
+pub(super) fn check(history: &Run<'_>, steps: &[KafkaOperation<'_>], logs: &Logs<'_>, anomalies: &mut Anomalies) {
     let operations = &history.operations;
-    let senders = |(at, step): (usize, &Step<'_>)| {
+    let senders = |(at, step): (usize, &KafkaOperation<'_>)| {
         step.polled.iter().filter_map(|message| logs.sender(message)).filter(|sender| *sender != at).collect()
     };
     let mut predecessors: Vec<Vec<usize>> = steps.iter().enumerate().map(senders).collect();
     let mut report = |name, summary: &str, cycle: Vec<usize>| {
         let cycle: Vec<usize> = cycle.into_iter().filter(|node| *node < operations.len()).collect();
-        let shown: Vec<String> = cycle.iter().map(|at| told(&operations[*at])).collect();
+        let shown: Vec<String> = cycle.iter().map(|at| describe_op(&operations[*at])).collect();
         anomalies.invalid(name, &cycle, || format!("{summary}: {}.", text::list(&shown, MAX_SHOWN)));
     };
     if let Some(cycle) = find_cycle(&predecessors) {

@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 use duress_checker_api::Run;
 use duress_core::history::{Outcome, Value};
 
-use super::parse::{Message, Step};
+use super::parse::{KafkaOperation, Message};
 use super::{Anomalies, Severity};
-use crate::describe::told;
+use crate::describe::describe_op;
 use crate::operations::end;
 
 /// The evidence about one message. Operations are indices into the history.
 #[derive(Default)]
-struct Record {
+struct MessageRecord {
     /// The operations that sent it.
     senders: Vec<usize>,
     /// The first successful operation that polled it.
@@ -25,13 +25,13 @@ struct Record {
 struct Log<'h> {
     /// The first message reported at each offset, and the operation that reported it.
     by_offset: BTreeMap<i64, (&'h Value, usize)>,
-    messages: BTreeMap<&'h Value, Record>,
+    messages: BTreeMap<&'h Value, MessageRecord>,
 }
 
 /// The logs of all keys.
 pub(super) struct Logs<'h> {
     history: &'h Run<'h>,
-    steps: &'h [Step<'h>],
+    steps: &'h [KafkaOperation<'h>],
     by_key: BTreeMap<&'h Value, Log<'h>>,
     /// Whether each operation's sends are known to have committed.
     committed: Vec<bool>,
@@ -39,7 +39,7 @@ pub(super) struct Logs<'h> {
 
 impl<'h> Logs<'h> {
     /// Merges all reported offsets. Finds `inconsistent-offsets` and `duplicate`.
-    pub(super) fn build(history: &'h Run<'h>, steps: &'h [Step<'h>], anomalies: &mut Anomalies) -> Logs<'h> {
+    pub(super) fn build(history: &'h Run<'h>, steps: &'h [KafkaOperation<'h>], anomalies: &mut Anomalies) -> Logs<'h> {
         let mut logs = Logs { history, steps, by_key: BTreeMap::new(), committed: Vec::new() };
         for (at, step) in steps.iter().enumerate() {
             for message in &step.sent {
@@ -61,7 +61,7 @@ impl<'h> Logs<'h> {
             };
             logs.committed.push(committed);
             for message in step.sent.iter().filter(|_| committed).chain(&step.polled) {
-                logs.place(message, at, anomalies);
+                logs.record_offset(message, at, anomalies);
             }
         }
         logs
@@ -72,18 +72,18 @@ impl<'h> Logs<'h> {
     }
 
     fn describe(&self, at: usize) -> String {
-        told(&self.history.operations[at])
+        describe_op(&self.history.operations[at])
     }
 
-    fn record(&self, message: &Message<'_>) -> Option<&Record> {
+    fn record(&self, message: &Message<'_>) -> Option<&MessageRecord> {
         self.by_key.get(message.key)?.messages.get(message.value)
     }
 
-    fn record_mut(&mut self, message: &Message<'h>) -> &mut Record {
+    fn record_mut(&mut self, message: &Message<'h>) -> &mut MessageRecord {
         self.by_key.entry(message.key).or_default().messages.entry(message.value).or_default()
     }
 
-    fn place(&mut self, message: &Message<'h>, at: usize, anomalies: &mut Anomalies) {
+    fn record_offset(&mut self, message: &Message<'h>, at: usize, anomalies: &mut Anomalies) {
         let Message { key, offset: Some(offset), value, .. } = *message else { return };
         let (held, by) = *self.by_key.entry(key).or_default().by_offset.entry(offset).or_insert((value, at));
         if held != value {
@@ -117,11 +117,11 @@ impl<'h> Logs<'h> {
         possible.next().copied().filter(|_| possible.next().is_none())
     }
 
-    fn records(&self) -> impl Iterator<Item = (&'h Value, &'h Value, &Record)> {
+    fn records(&self) -> impl Iterator<Item = (&'h Value, &'h Value, &MessageRecord)> {
         self.by_key.iter().flat_map(|(key, log)| log.messages.iter().map(|(value, record)| (*key, *value, record)))
     }
 
-    fn acknowledged_by(&self, record: &Record) -> Option<usize> {
+    fn acknowledged_by(&self, record: &MessageRecord) -> Option<usize> {
         record.senders.iter().copied().find(|at| self.outcome(*at) == Outcome::Ok)
     }
 
@@ -136,10 +136,10 @@ impl<'h> Logs<'h> {
         for (key, value, record) in self.records() {
             let Some(poller) = record.poller else { continue };
             if record.senders.iter().all(|at| self.outcome(*at) == Outcome::Fail) {
-                let why = if record.senders.is_empty() { "that nobody sent" } else { "whose send had failed" };
+                let reason = if record.senders.is_empty() { "that nobody sent" } else { "whose send had failed" };
                 let core: Vec<usize> = record.senders.iter().copied().take(1).chain([poller]).collect();
                 anomalies.invalid("aborted-read", &core, || {
-                    format!("{value} was polled from {key}, {why}: {}.", self.describe(poller))
+                    format!("{value} was polled from {key}, {reason}: {}.", self.describe(poller))
                 });
             }
         }

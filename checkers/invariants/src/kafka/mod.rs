@@ -19,14 +19,14 @@ use duress_checker_api::{Run, Settings, text};
 
 use self::logs::Logs;
 use crate::findings::Findings;
-use crate::invariant::{Judgement, Unfit};
+use crate::invariant::{InvariantChecker, UnsupportedInput};
 
 pub use self::read_back::KafkaReadBack;
 
-pub(crate) const KAFKA: Judgement = Judgement {
+pub(crate) const KAFKA: InvariantChecker = InvariantChecker {
     name: "kafka",
-    about: "Jepsen's and Maelstrom's kafka: nothing lost, doubled or out of order: send, poll, txn, assign, subscribe",
-    judge: check,
+    description: "Jepsen's and Maelstrom's kafka: nothing lost, doubled or out of order: send, poll, txn, assign, subscribe",
+    check,
 };
 
 /// The effect of an anomaly on the verdict.
@@ -61,7 +61,7 @@ impl Anomalies {
     }
 }
 
-fn check(history: &Run<'_>, _: &Settings) -> Result<Findings, Unfit> {
+fn check(history: &Run<'_>, _: &Settings) -> Result<Findings, UnsupportedInput> {
     let steps = history.operations.iter().map(parse::step).collect::<Result<Vec<_>, _>>()?;
     let mut anomalies = Anomalies::default();
     let logs = Logs::build(history, &steps, &mut anomalies);
@@ -71,12 +71,14 @@ fn check(history: &Run<'_>, _: &Settings) -> Result<Findings, Unfit> {
     cycles::check(history, &steps, &logs, &mut anomalies);
 
     let mut findings = Findings::default();
-    findings.figure("unseen", 0);
+    findings.metric("unseen", 0);
     for ((severity, name), Anomaly { count, example, core }) in anomalies.0 {
-        *findings.figures.entry(name).or_default() += count as f64;
+        *findings.metrics.entry(name).or_default() += count as f64;
         match severity {
-            Severity::Invalid => findings.wrong_because(example, vec![format!("{name}: {count} in all")], core),
-            Severity::Unknown => findings.doubts.push(format!("{example} ({name}: {count} in all)")),
+            Severity::Invalid => {
+                findings.add_explained_violation(example, vec![format!("{name}: {count} in all")], core)
+            }
+            Severity::Unknown => findings.unknown_reasons.push(format!("{example} ({name}: {count} in all)")),
             Severity::Allowed => {
                 findings
                     .remarks
@@ -85,11 +87,11 @@ fn check(history: &Run<'_>, _: &Settings) -> Result<Findings, Unfit> {
         }
     }
     let (acknowledged, polled) = logs.totals();
-    findings.figure("sent", acknowledged);
-    findings.figure("polled", polled);
+    findings.metric("sent", acknowledged);
+    findings.metric("polled", polled);
     if polled == 0 {
-        findings.doubts.insert(0, "Nothing was ever polled.".into());
+        findings.unknown_reasons.insert(0, "Nothing was ever polled.".into());
     }
-    findings.fine = format!("{}, none lost, doubled or out of order.", text::count(polled, "message"));
+    findings.valid_summary = format!("{}, none lost, doubled or out of order.", text::count(polled, "message"));
     Ok(findings)
 }

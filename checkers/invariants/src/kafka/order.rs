@@ -6,9 +6,9 @@ use duress_checker_api::Run;
 use duress_core::history::{Outcome, Process, Value};
 
 use super::logs::{EmptyPolls, Logs};
-use super::parse::{Message, Step};
+use super::parse::{KafkaOperation, Message};
 use super::{Anomalies, Severity};
-use crate::describe::told;
+use crate::describe::describe_op;
 
 /// The last message of a key that a process polled or sent.
 #[derive(Clone, Copy)]
@@ -47,7 +47,11 @@ impl Jump<'_> {
         into.add(severity, name, &[from.operation, to.operation], || {
             let (first, second) = (&history.operations[from.operation], &history.operations[to.operation]);
             let skipped = skipped.map_or(String::new(), |offset| format!(", and not {offset}"));
-            let shown = if self.is_internal() { told(first) } else { format!("{} and {}", told(first), told(second)) };
+            let shown = if self.is_internal() {
+                describe_op(first)
+            } else {
+                format!("{} and {}", describe_op(first), describe_op(second))
+            };
             let rebalance = if severity == Severity::Unknown { " A rebalance may explain that." } else { "" };
             let (process, from, to) = (first.process.0, from.offset, to.offset);
             format!("Process {process} {verb} {key} at offset {from} and then {to}{skipped}: {shown}.{rebalance}")
@@ -79,7 +83,7 @@ fn jumps<'h>(
 /// Finds the skips and the nonmonotonic polls and sends.
 pub(super) fn check<'h>(
     history: &Run<'_>,
-    steps: &'h [Step<'h>],
+    steps: &'h [KafkaOperation<'h>],
     logs: &Logs<'_>,
     anomalies: &mut Anomalies,
 ) -> EmptyPolls<'h> {

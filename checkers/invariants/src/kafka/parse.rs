@@ -2,7 +2,7 @@
 
 use duress_core::history::{Operation, Outcome, Value};
 
-use crate::invariant::Unfit;
+use crate::invariant::UnsupportedInput;
 
 /// A message that was sent or polled.
 #[derive(Clone, Copy)]
@@ -16,7 +16,7 @@ pub(super) struct Message<'h> {
 
 /// The content of one operation.
 #[derive(Default)]
-pub(super) struct Step<'h> {
+pub(super) struct KafkaOperation<'h> {
     pub(super) sent: Vec<Message<'h>>,
     pub(super) polled: Vec<Message<'h>>,
     /// Whether it polls, with or without a result.
@@ -41,18 +41,19 @@ fn is_transaction(value: &Value) -> bool {
     value.as_sequence().is_some_and(|steps| !steps.is_empty() && steps.iter().all(is_step))
 }
 
-pub(super) fn step(operation: &Operation) -> Result<Step<'_>, Unfit> {
+pub(super) fn step(operation: &Operation) -> Result<KafkaOperation<'_>, UnsupportedInput> {
     match operation.op.f.name() {
         "send" | "poll" | "txn" => transaction(operation),
-        "assign" | "subscribe" => {
-            Ok(Step { assigned: Some(operation.op.value.as_elements().unwrap_or_default()), ..Step::default() })
-        }
-        "crash" | "debug-topic-partitions" => Ok(Step::default()),
-        _ => Err(Unfit::function(operation, "send, poll, txn, assign, subscribe and crash")),
+        "assign" | "subscribe" => Ok(KafkaOperation {
+            assigned: Some(operation.op.value.as_elements().unwrap_or_default()),
+            ..KafkaOperation::default()
+        }),
+        "crash" | "debug-topic-partitions" => Ok(KafkaOperation::default()),
+        _ => Err(UnsupportedInput::function(operation, "send, poll, txn, assign, subscribe and crash")),
     }
 }
 
-fn transaction(operation: &Operation) -> Result<Step<'_>, Unfit> {
+fn transaction(operation: &Operation) -> Result<KafkaOperation<'_>, UnsupportedInput> {
     let is_ok = operation.outcome == Outcome::Ok;
     // A transaction that failed or crashed may still report offsets and polled messages.
     let completion = match is_ok {
@@ -60,12 +61,12 @@ fn transaction(operation: &Operation) -> Result<Step<'_>, Unfit> {
         false => operation.result.iter().chain(&operation.error).find(|value| is_transaction(value)),
     };
     let malformed = |value: &Value| {
-        let why = format!("{value} is neither [:send key message] nor [:poll {{key [[offset message] ...]}}]");
-        Unfit::new(operation, why)
+        let reason = format!("{value} is neither [:send key message] nor [:poll {{key [[offset message] ...]}}]");
+        UnsupportedInput::new(operation, reason)
     };
     let requests = operation.op.value.as_sequence().unwrap_or_default();
     let seeks = requests.iter().any(|request| matches!(micro_op(request), Some(("poll", [Value::Map(_)]))));
-    let mut step = Step { seeks, ..Step::default() };
+    let mut step = KafkaOperation { seeks, ..KafkaOperation::default() };
     let value = completion.unwrap_or(&operation.op.value);
     for (position, micro) in value.as_sequence().ok_or_else(|| malformed(value))?.iter().enumerate() {
         let message = |key, (offset, value)| Message { key, offset, value, micro_op: position };
@@ -74,7 +75,7 @@ fn transaction(operation: &Operation) -> Result<Step<'_>, Unfit> {
                 step.sent.push(message(key, completion.and_then(|_| entry(value)).unwrap_or((None, value))));
             }
             Some(("poll", [] | [Value::Nil])) if is_ok => {
-                return Err(Unfit::new(operation, "it polled, and doesn't say what it got; {} is nothing"));
+                return Err(UnsupportedInput::new(operation, "it polled, and doesn't say what it got; {} is nothing"));
             }
             Some(("poll", [] | [Value::Nil])) => {}
             Some(("poll", [Value::Map(_)])) if !is_ok && (completion.is_none() || seeks) => {}

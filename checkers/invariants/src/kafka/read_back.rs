@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use duress_checker_api::{Class, Judge, Report, Run, Settings, text};
+use duress_checker_api::{Checker, Class, Report, Run, Settings, text};
 use duress_core::history::{Host, Operation, Outcome, Phase, Value};
 
 /// Compares acknowledged sends with the final polls.
@@ -44,7 +44,7 @@ fn sent(operation: &Operation) -> Option<(&Value, i64, &Value)> {
     }
 }
 
-impl Judge for KafkaReadBack {
+impl Checker for KafkaReadBack {
     fn name(&self) -> &'static str {
         "kafka-read-back"
     }
@@ -98,7 +98,7 @@ impl Judge for KafkaReadBack {
             }
             None => Report::valid(self.name(), format!("Each of {all} was returned by a {polls}.")),
         };
-        report.figure("lost", lost.len() as f64);
+        report.set_metric("lost", lost.len() as f64);
         report.cover("messages read back", acknowledged - unexamined, acknowledged);
         report
     }

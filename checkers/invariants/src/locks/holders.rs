@@ -23,14 +23,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use duress_checker_api::{Run, operation};
 use duress_core::history::{Function, Operation, Outcome, Value};
 
-use crate::describe::{of_key, told};
+use crate::describe::{describe_op, of_key};
 use crate::findings::Findings;
-use crate::invariant::Unfit;
+use crate::invariant::UnsupportedInput;
 use crate::operations::end;
 
 /// The interval in which a successful acquire definitely held the lock.
 #[derive(Clone, Copy)]
-pub(super) struct Holding {
+pub(super) struct HoldInterval {
     pub(super) acquire: usize,
     pub(super) release: Option<usize>,
     process: u64,
@@ -56,16 +56,16 @@ pub(super) fn acquires(operation: &Operation) -> Option<bool> {
 
 /// Whether the mode is exclusive, if the function name or the value specifies a mode.
 fn exclusive(operation: &Operation) -> Option<bool> {
-    let says = |name: &str| match name {
+    let parse_mode = |name: &str| match name {
         "read" | "shared" | "r" | "s" => Some(false),
         "write" | "exclusive" | "w" | "x" => Some(true),
         _ => None,
     };
     let value = match &operation.op.value {
-        Value::Keyword(mode) | Value::Text(mode) | Value::Symbol(mode) => says(mode),
+        Value::Keyword(mode) | Value::Text(mode) | Value::Symbol(mode) => parse_mode(mode),
         _ => None,
     };
-    operation.op.f.name().split('-').find_map(says).or(value)
+    operation.op.f.name().split('-').find_map(parse_mode).or(value)
 }
 
 fn permits(operation: &Operation) -> u64 {
@@ -78,18 +78,19 @@ pub(super) fn holdings(
     history: &Run<'_>,
     operations: &[usize],
     counted: bool,
-) -> Result<(Vec<Holding>, Vec<usize>), Unfit> {
-    let mut holdings: Vec<Holding> = Vec::new();
+) -> Result<(Vec<HoldInterval>, Vec<usize>), UnsupportedInput> {
+    let mut holdings: Vec<HoldInterval> = Vec::new();
     // The definite holds of each process, and its number of indeterminate ones.
     let mut held: BTreeMap<u64, Vec<usize>> = BTreeMap::new();
-    let mut perhaps: BTreeMap<u64, usize> = BTreeMap::new();
-    let mut strange = Vec::new();
+    let mut indeterminate: BTreeMap<u64, usize> = BTreeMap::new();
+    let mut unmatched = Vec::new();
     for &at in operations {
         let operation = &history.operations[at];
         let process = operation.process.0;
-        let acquires = acquires(operation).ok_or_else(|| Unfit::function(operation, "acquire and release"))?;
+        let acquires =
+            acquires(operation).ok_or_else(|| UnsupportedInput::function(operation, "acquire and release"))?;
         if operation.outcome == Outcome::Ok {
-            operation::says_done(operation).map_err(|why| Unfit::new(operation, why))?;
+            operation::validate_lock_result(operation).map_err(|reason| UnsupportedInput::new(operation, reason))?;
         }
         match (acquires, operation.outcome) {
             (_, Outcome::Fail) => {}
@@ -97,29 +98,37 @@ pub(super) fn holdings(
                 held.entry(process).or_default().push(holdings.len());
                 let (permits, exclusive) = (permits(operation), exclusive(operation) != Some(false));
                 let from = end(operation);
-                holdings.push(Holding { acquire: at, release: None, process, permits, exclusive, from, to: u64::MAX });
+                holdings.push(HoldInterval {
+                    acquire: at,
+                    release: None,
+                    process,
+                    permits,
+                    exclusive,
+                    from,
+                    to: u64::MAX,
+                });
             }
-            (true, Outcome::Info) => *perhaps.entry(process).or_default() += 1,
+            (true, Outcome::Info) => *indeterminate.entry(process).or_default() += 1,
             (false, outcome) => {
                 let mine = held.entry(process).or_default();
                 let mut left = if counted && operation.op.value.as_int().is_some() { permits(operation) } else { 0 };
-                let mut gave = false;
+                let mut released = false;
                 // A release that names a mode ends the latest hold in that mode.
                 let meant = exclusive(operation).filter(|_| !counted);
                 let meant = meant.and_then(|mode| mine.iter().rposition(|number| holdings[*number].exclusive == mode));
-                if let Some(place) = meant {
-                    let number = mine.remove(place);
+                if let Some(position) = meant {
+                    let number = mine.remove(position);
                     mine.push(number);
                 }
                 while let Some(number) = mine.pop() {
-                    gave = true;
+                    released = true;
                     let holding = &mut holdings[number];
                     let rest = if left == 0 { 0 } else { holding.permits.saturating_sub(left) };
                     left = left.saturating_sub(holding.permits);
                     (holding.to, holding.release) = (operation.invoked.index, Some(at));
                     if rest > 0 {
                         // The remaining permits stay held.
-                        let kept = Holding { permits: rest, to: u64::MAX, release: None, ..*holding };
+                        let kept = HoldInterval { permits: rest, to: u64::MAX, release: None, ..*holding };
                         holding.permits -= rest;
                         mine.push(holdings.len());
                         holdings.push(kept);
@@ -128,63 +137,67 @@ pub(super) fn holdings(
                         break;
                     }
                 }
-                if gave {
+                if released {
                     // An indeterminate release may be retried.
-                    *perhaps.entry(process).or_default() += usize::from(outcome == Outcome::Info);
+                    *indeterminate.entry(process).or_default() += usize::from(outcome == Outcome::Info);
                     continue;
                 }
-                match perhaps.get_mut(&process).filter(|n| **n > 0) {
+                match indeterminate.get_mut(&process).filter(|n| **n > 0) {
                     Some(n) => *n -= 1,
-                    None if outcome == Outcome::Ok => strange.push(at),
+                    None if outcome == Outcome::Ok => unmatched.push(at),
                     None => {}
                 }
             }
         }
     }
-    Ok((holdings, strange))
+    Ok((holdings, unmatched))
 }
 
-pub(super) fn tell_strange(history: &Run<'_>, key: Option<&Value>, strange: &[usize], findings: &mut Findings) {
-    for at in strange {
-        let said = told(&history.operations[*at]);
-        findings.wrong(format!("A release{} succeeded by who held nothing: {said}.", of_key(key)), vec![*at]);
+pub(super) fn report_unmatched(history: &Run<'_>, key: Option<&Value>, unmatched: &[usize], findings: &mut Findings) {
+    for at in unmatched {
+        let description = describe_op(&history.operations[*at]);
+        findings.add_violation(
+            format!("A release{} succeeded by who held nothing: {description}.", of_key(key)),
+            vec![*at],
+        );
     }
 }
 
 /// Interval endpoints in order, as (history index, is start, interval index).
-pub(super) fn moments(holdings: &[Holding]) -> BTreeSet<(u64, bool, usize)> {
-    let mut moments = BTreeSet::new();
+pub(super) fn endpoints(holdings: &[HoldInterval]) -> BTreeSet<(u64, bool, usize)> {
+    let mut endpoints = BTreeSet::new();
     for (number, holding) in holdings.iter().enumerate() {
-        moments.insert((holding.from, true, number));
-        moments.insert((holding.to, false, number));
+        endpoints.insert((holding.from, true, number));
+        endpoints.insert((holding.to, false, number));
     }
-    moments
+    endpoints
 }
 
 /// Describes the given holds and returns their operations.
 pub(super) fn holders(
     history: &Run<'_>,
-    holdings: &[Holding],
-    who: impl Iterator<Item = usize>,
+    holdings: &[HoldInterval],
+    indices: impl Iterator<Item = usize>,
 ) -> (Vec<String>, Vec<usize>) {
     let mut lines = Vec::new();
     let mut core = Vec::new();
-    for holding in who.map(|number| &holdings[number]) {
-        let until =
-            holding.release.map_or("never released".into(), |at| format!("until {}", told(&history.operations[at])));
-        lines.push(format!("{}, {until}", told(&history.operations[holding.acquire])));
+    for holding in indices.map(|number| &holdings[number]) {
+        let until = holding
+            .release
+            .map_or("never released".into(), |at| format!("until {}", describe_op(&history.operations[at])));
+        lines.push(format!("{}, {until}", describe_op(&history.operations[holding.acquire])));
         core.extend([Some(holding.acquire), holding.release].into_iter().flatten());
     }
     (lines, core)
 }
 
 /// Conflicting pairs of overlapping holds, as (earlier, later).
-fn conflicts(holdings: &[Holding]) -> Vec<(usize, usize)> {
+fn conflicts(holdings: &[HoldInterval]) -> Vec<(usize, usize)> {
     // process → its current holds
     type Held = BTreeMap<u64, BTreeSet<usize>>;
     let mut found = Vec::new();
     let (mut any, mut exclusive) = (Held::new(), Held::new());
-    for (_, begins, number) in moments(holdings) {
+    for (_, begins, number) in endpoints(holdings) {
         let own = &holdings[number];
         let both = [Some(&mut any), own.exclusive.then_some(&mut exclusive)];
         if !begins {
@@ -208,18 +221,18 @@ fn conflicts(holdings: &[Holding]) -> Vec<(usize, usize)> {
     found
 }
 
-pub(super) fn tell_conflicts(
+pub(super) fn report_conflicts(
     history: &Run<'_>,
     key: Option<&Value>,
-    holdings: &[Holding],
+    holdings: &[HoldInterval],
     findings: &mut Findings,
 ) -> usize {
     let found = conflicts(holdings);
     for (a, b) in &found {
         let (lines, core) = holders(history, holdings, [*a, *b].into_iter());
         let (p, q) = (holdings[*a].process, holdings[*b].process);
-        let sentence = format!("Processes {p} and {q} held the lock{} at once, not both shared.", of_key(key));
-        findings.wrong_because(sentence, lines, core);
+        let message = format!("Processes {p} and {q} held the lock{} at once, not both shared.", of_key(key));
+        findings.add_explained_violation(message, lines, core);
     }
     found.len()
 }

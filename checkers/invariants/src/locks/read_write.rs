@@ -2,33 +2,33 @@
 
 use duress_checker_api::{Run, Settings, text};
 
-use super::holders::{holdings, tell_conflicts, tell_strange};
+use super::holders::{holdings, report_conflicts, report_unmatched};
 use crate::findings::Findings;
-use crate::invariant::{Judgement, Unfit};
+use crate::invariant::{InvariantChecker, UnsupportedInput};
 use crate::operations::by_key;
 
-pub(crate) const RW_LOCK: Judgement = Judgement {
+pub(crate) const RW_LOCK: InvariantChecker = InvariantChecker {
     name: "rw-lock",
-    about: "who holds exclusively holds alone: acquire :read or :write, release",
-    judge: rw_lock,
+    description: "who holds exclusively holds alone: acquire :read or :write, release",
+    check: rw_lock,
 };
 
-fn rw_lock(history: &Run<'_>, _: &Settings) -> Result<Findings, Unfit> {
+fn rw_lock(history: &Run<'_>, _: &Settings) -> Result<Findings, UnsupportedInput> {
     let mut findings = Findings::default();
     let (mut reads, mut writes) = (0, 0);
     for (key, operations) in by_key(history) {
-        let (holdings, strange) = holdings(history, &operations, false)?;
-        tell_strange(history, key, &strange, &mut findings);
-        tell_conflicts(history, key, &holdings, &mut findings);
+        let (holdings, unmatched) = holdings(history, &operations, false)?;
+        report_unmatched(history, key, &unmatched, &mut findings);
+        report_conflicts(history, key, &holdings, &mut findings);
         writes += holdings.iter().filter(|holding| holding.exclusive).count();
         reads += holdings.iter().filter(|holding| !holding.exclusive).count();
     }
     if reads + writes == 0 {
-        findings.doubts.push("No lock was ever granted.".into());
+        findings.unknown_reasons.push("No lock was ever granted.".into());
     }
-    findings.figure("shared_grants", reads);
-    findings.figure("exclusive_grants", writes);
+    findings.metric("shared_grants", reads);
+    findings.metric("exclusive_grants", writes);
     let (shared, exclusive) = (text::count(reads, "shared grant"), text::count(writes, "exclusive one"));
-    findings.fine = format!("{shared} and {exclusive}, never at odds.");
+    findings.valid_summary = format!("{shared} and {exclusive}, never at odds.");
     Ok(findings)
 }

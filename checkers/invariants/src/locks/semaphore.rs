@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use duress_checker_api::{Judge, Report, Run, Settings, text};
+use duress_checker_api::{Checker, Report, Run, Settings, text};
 use duress_core::plugin::{Opt, Opts};
 
-use super::holders::{holders, holdings, moments, tell_strange};
+use super::holders::{endpoints, holders, holdings, report_unmatched};
 use crate::describe::of_key;
 use crate::findings::Findings;
-use crate::invariant::{Judgement, Unfit};
+use crate::invariant::{InvariantChecker, UnsupportedInput};
 use crate::operations::by_key;
 
 /// The semaphore checker, with the number of permits if known.
@@ -16,28 +16,28 @@ pub(crate) struct Semaphore(Option<u64>);
 
 pub(crate) const SEMAPHORE: Semaphore = Semaphore(None);
 
-const COUNTED: Judgement = Judgement {
+const COUNTED: InvariantChecker = InvariantChecker {
     name: "semaphore",
-    about: "at most n permits are held at once (--permits n): acquire, release, each of one permit or of the value's",
-    judge: semaphore,
+    description: "at most n permits are held at once (--permits n): acquire, release, each of one permit or of the value's",
+    check: semaphore,
 };
 
 const PERMITS: Opt = Opt::integer("permits", 1..=1_000_000, 1, "How many permits there are.").unset();
 
-impl Judge for Semaphore {
+impl Checker for Semaphore {
     fn name(&self) -> &'static str {
         COUNTED.name
     }
 
     fn about(&self) -> &'static str {
-        COUNTED.about
+        COUNTED.description
     }
 
     fn options(&self) -> &'static [Opt] {
         &[PERMITS]
     }
 
-    fn with(&self, options: &Opts) -> Option<Box<dyn Judge>> {
+    fn with(&self, options: &Opts) -> Option<Box<dyn Checker>> {
         Some(Box::new(Semaphore(options.maybe_integer(PERMITS.name))))
     }
 
@@ -46,16 +46,16 @@ impl Judge for Semaphore {
     }
 }
 
-fn semaphore(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unfit> {
+fn semaphore(history: &Run<'_>, settings: &Settings) -> Result<Findings, UnsupportedInput> {
     let mut findings = Findings::default();
-    let (mut granted, mut most) = (0, 0);
+    let (mut granted, mut peak) = (0, 0);
     for (key, operations) in by_key(history) {
-        let (holdings, strange) = holdings(history, &operations, true)?;
-        tell_strange(history, key, &strange, &mut findings);
+        let (holdings, unmatched) = holdings(history, &operations, true)?;
+        report_unmatched(history, key, &unmatched, &mut findings);
         granted += holdings.iter().map(|holding| holding.acquire).collect::<BTreeSet<_>>().len();
         let mut holding: BTreeSet<usize> = BTreeSet::new();
         let (mut sum, mut worst) = (0u128, 0);
-        for (_, begins, number) in moments(&holdings) {
+        for (_, begins, number) in endpoints(&holdings) {
             if !begins {
                 holding.remove(&number);
                 sum -= u128::from(holdings[number].permits);
@@ -69,25 +69,25 @@ fn semaphore(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unfit> 
                 worst = sum;
                 let shown = holding.iter().copied().take_while(|_| findings.shows_more());
                 let (lines, core) = holders(history, &holdings, shown);
-                let sentence = format!("{sum} permits{} were held at once, of {limit}.", of_key(key));
-                findings.wrong_because(sentence, lines, core);
+                let message = format!("{sum} permits{} were held at once, of {limit}.", of_key(key));
+                findings.add_explained_violation(message, lines, core);
             }
-            most = most.max(sum);
+            peak = peak.max(sum);
         }
     }
     if granted == 0 {
-        findings.doubts.push("No permit was ever granted.".into());
+        findings.unknown_reasons.push("No permit was ever granted.".into());
     }
     if settings.permits.is_none() {
-        let permits = text::count(usize::try_from(most).unwrap_or(usize::MAX), "permit");
-        findings.doubts.push(format!(
+        let permits = text::count(usize::try_from(peak).unwrap_or(usize::MAX), "permit");
+        findings.unknown_reasons.push(format!(
             "How many permits there are is not known (--permits); up to {permits} were surely held at once."
         ));
     }
-    findings.figures.insert("most_held", most as f64);
-    findings.figure("grants", granted);
-    let (permits, were) = if most == 1 { ("permit", "was") } else { ("permits", "were") };
-    findings.fine =
-        format!("Never more than {most} {permits} {were} held at once, in {}.", text::count(granted, "grant"));
+    findings.metrics.insert("most_held", peak as f64);
+    findings.metric("grants", granted);
+    let (permits, were) = if peak == 1 { ("permit", "was") } else { ("permits", "were") };
+    findings.valid_summary =
+        format!("Never more than {peak} {permits} {were} held at once, in {}.", text::count(granted, "grant"));
     Ok(findings)
 }

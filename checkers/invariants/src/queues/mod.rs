@@ -24,44 +24,44 @@ use std::collections::BTreeMap;
 use duress_checker_api::{Initial, Run, Settings, text};
 use duress_core::history::{Function, Outcome, Value};
 
-use crate::describe::{of_key, some, told};
+use crate::describe::{describe_op, list_values, of_key};
 use crate::findings::Findings;
-use crate::invariant::{Judgement, Unfit};
-use crate::operations::{by_key, end, given, was_there};
+use crate::invariant::{InvariantChecker, UnsupportedInput};
+use crate::operations::{by_key, end, initial_elements, may_be_initial};
 
 pub use self::packed::check_packed;
 
-pub(crate) const TOTAL_QUEUE: Judgement = Judgement {
+pub(crate) const TOTAL_QUEUE: InvariantChecker = InvariantChecker {
     name: "total-queue",
-    about: "Jepsen's total-queue: nothing lost, nothing from nowhere: enqueue v, dequeue -> v, drain -> all",
-    judge: |history, settings| judge(history, settings, false),
+    description: "Jepsen's total-queue: nothing lost, nothing from nowhere: enqueue v, dequeue -> v, drain -> all",
+    check: |history, settings| check(history, settings, false),
 };
 
-pub(crate) const EXACTLY_ONCE_QUEUE: Judgement = Judgement {
+pub(crate) const EXACTLY_ONCE_QUEUE: InvariantChecker = InvariantChecker {
     name: "exactly-once-queue",
-    about: "the same, and nothing comes out twice",
-    judge: |history, settings| judge(history, settings, true),
+    description: "the same, and nothing comes out twice",
+    check: |history, settings| check(history, settings, true),
 };
 
 /// Stands in for the enqueue of an initial element.
-const AT_FIRST: usize = usize::MAX;
+const INITIAL: usize = usize::MAX;
 
 /// The operations on one value.
 #[derive(Default)]
-struct Element {
+struct QueueElement {
     /// Occurrences in the initial state.
-    first: usize,
+    initial: usize,
     /// How many enqueues failed.
     failed: usize,
     /// Enqueues that did not fail. `acknowledged` holds those that succeeded.
-    may: Vec<usize>,
-    sure: Vec<usize>,
+    attempted: Vec<usize>,
+    acknowledged: Vec<usize>,
     /// Removing operations, once per copy removed.
-    out: Vec<usize>,
+    removals: Vec<usize>,
 }
 
 /// Maps aliases such as `push` and `pop` to the canonical function.
-fn plain(function: &Function) -> &Function {
+fn canonical(function: &Function) -> &Function {
     match function.name() {
         "enq" | "offer" | "push" => &Function::Enqueue,
         "deq" | "poll" | "pop" => &Function::Dequeue,
@@ -69,17 +69,18 @@ fn plain(function: &Function) -> &Function {
     }
 }
 
-fn judge(history: &Run<'_>, settings: &Settings, once: bool) -> Result<Findings, Unfit> {
+fn check(history: &Run<'_>, settings: &Settings, once: bool) -> Result<Findings, UnsupportedInput> {
     let mut findings = Findings::default();
-    let mut theirs = [0; 7];
+    let mut jepsen_counts = [0; 7];
     let mut totals = [0; 8];
     for (key, operations) in by_key(history) {
-        let counts = one(history, key, &operations, &settings.initial, once, (&mut findings, &mut theirs))?;
+        let counts =
+            check_key(history, key, &operations, &settings.initial, once, (&mut findings, &mut jepsen_counts))?;
         totals.iter_mut().zip(counts).for_each(|(total, count)| *total += count);
     }
     let names = ["enqueued", "dequeued", "unexpected", "duplicated", "lost", "left", "recovered", "overtaken"];
     for (name, total) in names.into_iter().zip(totals) {
-        findings.figure(name, total);
+        findings.metric(name, total);
     }
     let names = [
         "attempt-count",
@@ -90,12 +91,12 @@ fn judge(history: &Run<'_>, settings: &Settings, once: bool) -> Result<Findings,
         "lost-count",
         "recovered-count",
     ];
-    names.into_iter().zip(theirs).for_each(|(name, count)| findings.figure(name, count));
+    names.into_iter().zip(jepsen_counts).for_each(|(name, count)| findings.metric(name, count));
     let [enqueued, dequeued, _, duplicated, .., overtaken] = totals;
     if enqueued + dequeued == 0 {
-        findings.doubts.push("Nothing surely went in or came out.".into());
+        findings.unknown_reasons.push("Nothing surely went in or came out.".into());
     }
-    findings.fine = format!("None of {} lost, {dequeued} came out.", text::count(enqueued, "element"));
+    findings.valid_summary = format!("None of {} lost, {dequeued} came out.", text::count(enqueued, "element"));
     if duplicated > 0 && !once {
         findings.remarks.push(format!("{} came out more often than they went in.", text::count(duplicated, "element")));
     }
@@ -105,73 +106,77 @@ fn judge(history: &Run<'_>, settings: &Settings, once: bool) -> Result<Findings,
     Ok(findings)
 }
 
-fn one<'h>(
+fn check_key<'h>(
     history: &'h Run<'_>,
     key: Option<&Value>,
     operations: &[usize],
     initial: &'h Initial,
     once: bool,
-    (findings, theirs): (&mut Findings, &mut [usize; 7]),
-) -> Result<[usize; 8], Unfit> {
-    let of = of_key(key);
+    (findings, jepsen_counts): (&mut Findings, &mut [usize; 7]),
+) -> Result<[usize; 8], UnsupportedInput> {
+    let key_suffix = of_key(key);
     let at = |at: usize| &history.operations[at];
-    let mut elements: BTreeMap<&Value, Element> = BTreeMap::new();
-    for value in given(initial, key) {
-        elements.entry(value).or_default().first += 1;
+    let mut elements: BTreeMap<&Value, QueueElement> = BTreeMap::new();
+    for value in initial_elements(initial, key) {
+        elements.entry(value).or_default().initial += 1;
     }
     // The last operation that found the queue empty, and the number of indeterminate removals.
     let mut found_empty: Option<usize> = None;
-    let (mut perhaps, mut drains_perhaps, mut dequeued) = (0, false, 0);
+    let (mut indeterminate, mut indeterminate_drain, mut dequeued) = (0, false, 0);
     for number in operations {
         let operation = at(*number);
-        match (plain(&operation.op.f), operation.outcome) {
+        match (canonical(&operation.op.f), operation.outcome) {
             (Function::Enqueue, Outcome::Fail) => elements.entry(&operation.op.value).or_default().failed += 1,
             (Function::Enqueue, outcome) => {
                 let element = elements.entry(&operation.op.value).or_default();
-                element.may.push(*number);
-                element.sure.extend((outcome == Outcome::Ok).then_some(*number));
+                element.attempted.push(*number);
+                element.acknowledged.extend((outcome == Outcome::Ok).then_some(*number));
             }
             (Function::Dequeue, Outcome::Ok) if operation.result.as_ref().is_some_and(|value| *value != Value::Nil) => {
-                elements.entry(operation.result.as_ref().unwrap_or(&Value::Nil)).or_default().out.push(*number);
+                elements.entry(operation.result.as_ref().unwrap_or(&Value::Nil)).or_default().removals.push(*number);
                 dequeued += 1;
             }
             // Other failures reveal nothing about the queue.
-            (Function::Dequeue, Outcome::Fail) if !says_empty(operation.error.as_ref()) => {}
+            (Function::Dequeue, Outcome::Fail) if !indicates_empty(operation.error.as_ref()) => {}
             (Function::Dequeue, Outcome::Ok | Outcome::Fail) => found_empty = found_empty.max(Some(*number)),
-            (Function::Dequeue, Outcome::Info) => perhaps += 1,
+            (Function::Dequeue, Outcome::Info) => indeterminate += 1,
             (Function::Drain, Outcome::Ok) => {
                 let taken = operation.result.as_ref().and_then(Value::as_elements);
-                for value in taken.ok_or_else(|| Unfit::new(operation, "it is a drain that gave no collection"))? {
-                    elements.entry(value).or_default().out.push(*number);
+                for value in
+                    taken.ok_or_else(|| UnsupportedInput::new(operation, "it is a drain that gave no collection"))?
+                {
+                    elements.entry(value).or_default().removals.push(*number);
                     dequeued += 1;
                 }
                 found_empty = found_empty.max(Some(*number));
             }
             (Function::Drain, Outcome::Fail) => {}
-            (Function::Drain, Outcome::Info) => drains_perhaps = true,
-            _ => return Err(Unfit::function(operation, "enqueue, dequeue and drain")),
+            (Function::Drain, Outcome::Info) => indeterminate_drain = true,
+            _ => return Err(UnsupportedInput::function(operation, "enqueue, dequeue and drain")),
         }
     }
-    let looked = found_empty.map_or(0, |number| at(number).invoked.index);
+    let empty_at = found_empty.map_or(0, |number| at(number).invoked.index);
     let (mut unexpected, mut duplicated, mut lost, mut left) = (Vec::new(), Vec::new(), Vec::new(), 0);
     let mut recovered = 0;
     for (value, element) in &elements {
-        let first_out = element.out.iter().map(|out| end(at(*out))).min();
-        let possible =
-            element.first > 0 || element.may.iter().any(|add| first_out.is_none_or(|out| at(*add).invoked.index < out));
-        match (element.out.first(), element.sure.first()) {
-            (Some(_), _) if !possible && was_there(initial, key, value) => {}
+        let first_out = element.removals.iter().map(|out| end(at(*out))).min();
+        let possible = element.initial > 0
+            || element.attempted.iter().any(|add| first_out.is_none_or(|out| at(*add).invoked.index < out));
+        match (element.removals.first(), element.acknowledged.first()) {
+            (Some(_), _) if !possible && may_be_initial(initial, key, value) => {}
             (Some(out), _) if !possible => unexpected.push((*out, *value)),
-            (first_out, sure) => {
-                recovered += usize::from(first_out.is_some() && sure.is_none() && element.first == 0);
-                duplicated.extend(element.out.get(element.may.len() + element.first).map(|again| (*again, *value)));
+            (first_out, acknowledged) => {
+                recovered += usize::from(first_out.is_some() && acknowledged.is_none() && element.initial == 0);
+                duplicated.extend(
+                    element.removals.get(element.attempted.len() + element.initial).map(|again| (*again, *value)),
+                );
                 // Copies are interchangeable, so each removal accounts for one enqueue.
-                let first = if found_empty.is_some() { element.first } else { 0 };
-                let before = element.sure.iter().copied().filter(|add| end(at(*add)) < looked);
-                let expected: Vec<usize> = std::iter::repeat_n(AT_FIRST, first).chain(before).collect();
-                let missing = expected.len().saturating_sub(element.out.len());
+                let first = if found_empty.is_some() { element.initial } else { 0 };
+                let before = element.acknowledged.iter().copied().filter(|add| end(at(*add)) < empty_at);
+                let expected: Vec<usize> = std::iter::repeat_n(INITIAL, first).chain(before).collect();
+                let missing = expected.len().saturating_sub(element.removals.len());
                 lost.extend(expected[expected.len() - missing..].iter().map(|add| (*add, *value)));
-                left += (element.sure.len() + element.first).saturating_sub(element.out.len() + missing);
+                left += (element.acknowledged.len() + element.initial).saturating_sub(element.removals.len() + missing);
             }
         }
     }
@@ -180,66 +185,71 @@ fn one<'h>(
     }
     let values = |found: &[(usize, &Value)]| {
         let values: Vec<Value> = found.iter().map(|(_, value)| (*value).clone()).collect();
-        some(&values.iter().collect::<Vec<_>>())
+        list_values(&values.iter().collect::<Vec<_>>())
     };
     if let Some((out, _)) = unexpected.first() {
         let n = text::count(unexpected.len(), "element");
-        let lines = vec![format!("unexpected: {}", values(&unexpected)), format!("such as by {}", told(at(*out)))];
+        let lines =
+            vec![format!("unexpected: {}", values(&unexpected)), format!("such as by {}", describe_op(at(*out)))];
         let tried = unexpected.iter().filter(|(_, value)| elements[*value].failed > 0).count();
-        let why = match tried {
+        let reason = match tried {
             0 => "that nobody put in",
             tried if tried == unexpected.len() => "whose enqueue had failed",
             _ => "that nobody put in, or whose enqueue had failed",
         };
-        findings.wrong_because(format!("{n}{of} came out {why}."), lines, vec![*out]);
+        findings.add_explained_violation(format!("{n}{key_suffix} came out {reason}."), lines, vec![*out]);
     }
     if let (true, Some((out, value))) = (once, duplicated.first()) {
         let n = text::count(duplicated.len(), "element");
         let lines =
-            vec![format!("duplicated: {}", values(&duplicated)), format!("{value} again by {}", told(at(*out)))];
-        let core = elements[*value].out.iter().chain(&elements[*value].may).copied().collect();
-        findings.wrong_because(format!("{n}{of} came out more often than put in."), lines, core);
+            vec![format!("duplicated: {}", values(&duplicated)), format!("{value} again by {}", describe_op(at(*out)))];
+        let core = elements[*value].removals.iter().chain(&elements[*value].attempted).copied().collect();
+        findings.add_explained_violation(format!("{n}{key_suffix} came out more often than put in."), lines, core);
     }
     if let (Some((add, value)), Some(empty)) = (lost.first(), found_empty) {
-        let put_in = if *add == AT_FIRST { "what is said of the beginning".into() } else { told(at(*add)) };
+        let put_in = if *add == INITIAL { "what is said of the beginning".into() } else { describe_op(at(*add)) };
         let n = text::count(lost.len(), "acknowledged element");
-        let by = format!("{} found nothing more", told(at(empty)));
-        if lost.len() > perhaps && !drains_perhaps {
+        let by = format!("{} found nothing more", describe_op(at(empty)));
+        if lost.len() > indeterminate && !indeterminate_drain {
             let lines = vec![format!("lost: {}", values(&lost)), format!("{value} by {put_in}; {by}")];
-            let core = [*add, empty].into_iter().filter(|at| *at != AT_FIRST).collect();
-            findings.wrong_because(format!("{n}{of} lost."), lines, core);
+            let core = [*add, empty].into_iter().filter(|at| *at != INITIAL).collect();
+            findings.add_explained_violation(format!("{n}{key_suffix} lost."), lines, core);
         } else {
-            let doubt = format!("{n}{of} never came out, but removals of unknown outcome may have taken them; {by}.");
-            findings.doubts.push(doubt);
+            let doubt =
+                format!("{n}{key_suffix} never came out, but removals of unknown outcome may have taken them; {by}.");
+            findings.unknown_reasons.push(doubt);
         }
     }
     if left > 0 {
         let n = text::count(left, "acknowledged element");
-        findings.doubts.push(format!("{n}{of} never came out, and nobody emptied the queue after them."));
+        findings
+            .unknown_reasons
+            .push(format!("{n}{key_suffix} never came out, and nobody emptied the queue after them."));
     }
     for element in elements.values() {
         // Jepsen counts failed enqueues as attempts that may have taken effect.
-        let (asked, sure, out) = (element.may.len() + element.failed, element.sure.len(), element.out.len());
-        let ok = out.min(asked);
+        let (attempts, acknowledged, out) =
+            (element.attempted.len() + element.failed, element.acknowledged.len(), element.removals.len());
+        let ok = out.min(attempts);
         let counts = [
-            asked,
-            sure,
+            attempts,
+            acknowledged,
             ok,
-            if asked == 0 { out } else { 0 },
-            if asked == 0 { 0 } else { out.saturating_sub(asked) },
-            sure.saturating_sub(out),
-            ok.saturating_sub(sure),
+            if attempts == 0 { out } else { 0 },
+            if attempts == 0 { 0 } else { out.saturating_sub(attempts) },
+            acknowledged.saturating_sub(out),
+            ok.saturating_sub(acknowledged),
         ];
-        theirs.iter_mut().zip(counts).for_each(|(sum, count)| *sum += count);
+        jepsen_counts.iter_mut().zip(counts).for_each(|(sum, count)| *sum += count);
     }
     let overtaken = overtaken(history, &elements);
-    let enqueued = elements.values().map(|element| element.sure.len()).sum();
+    let enqueued = elements.values().map(|element| element.acknowledged.len()).sum();
     Ok([enqueued, dequeued, unexpected.len(), duplicated.len(), lost.len(), left, recovered, overtaken])
 }
 
 /// Whether a failed dequeue found the queue empty: it has no error, or the whole error is a name for that. Errors such
 /// as `:no-leader` or "pool exhausted" say nothing about the queue.
-fn says_empty(error: Option<&Value>) -> bool {
+fn indicates_empty(error: Option<&Value>) -> bool {
     const NAMES: [&str; 10] = [
         "empty",
         "empty-queue",
@@ -262,13 +272,13 @@ fn says_empty(error: Option<&Value>) -> bool {
 }
 
 /// How many elements were overtaken.
-fn overtaken(history: &Run<'_>, elements: &BTreeMap<&Value, Element>) -> usize {
+fn overtaken(history: &Run<'_>, elements: &BTreeMap<&Value, QueueElement>) -> usize {
     // The enqueue and dequeue intervals of elements with exactly one of each.
     let mut once: Vec<(u64, u64, u64, u64)> = Vec::new();
     for element in elements.values() {
-        if let ([add], [out]) = (&element.may[..], &element.out[..]) {
+        if let ([add], [out]) = (&element.attempted[..], &element.removals[..]) {
             let (add, out) = (&history.operations[*add], &history.operations[*out]);
-            if *plain(&out.op.f) == Function::Dequeue {
+            if *canonical(&out.op.f) == Function::Dequeue {
                 once.push((add.invoked.index, end(add), out.invoked.index, end(out)));
             }
         }

@@ -5,10 +5,10 @@
 
 use std::collections::BTreeSet;
 
-use duress_checker_api::values::{Index, NONE};
+use duress_checker_api::values::{ItemIndex, NONE};
 use duress_checker_api::{Report, Settings, Verdict, coverage, packed, text};
 use duress_core::history::Outcome;
-use duress_core::history::packed::{Compact, Row};
+use duress_core::history::packed::{CompactHistory, Row};
 use duress_core::history::transactions::NIL;
 
 use super::TOTAL_QUEUE;
@@ -43,13 +43,13 @@ impl Element {
 
 /// Returns the report of the checker `name` without expanding the history. `None` unless that is `total-queue`, or if
 /// the history or the settings need the ordinary checker.
-pub fn check_packed(name: &str, history: &Compact, settings: &Settings) -> Option<Report> {
+pub fn check_packed(name: &str, history: &CompactHistory, settings: &Settings) -> Option<Report> {
     let table = packed::table(history, settings).filter(|_| name == TOTAL_QUEUE.name)?;
     if !history.sample().operations.iter().all(|example| FUNCTIONS.contains(&example.op.f.name())) {
         return None;
     }
     let rows = table.rows();
-    let (mut index, mut elements) = (Index::new(rows.len()), Vec::<Element>::new());
+    let (mut index, mut elements) = (ItemIndex::new(rows.len()), Vec::<Element>::new());
     for (at, row) in (0..).zip(rows).filter(|(_, row)| row.value != NIL) {
         let slot = index.slot(row.value.into());
         if *slot == NONE {

@@ -11,12 +11,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use duress_checker_api::{Class, Judge, Report, Run, Settings, Table, text};
+use duress_checker_api::{Checker, Class, Report, Run, Settings, Table, text};
 use duress_core::history::{Function, Host, Operation, Outcome, Phase, Value};
 use duress_core::plugin::{Opt, Opts};
 
 /// Maximum number of elements listed.
-const SHOWN: usize = 12;
+const MAX_LISTED: usize = 12;
 
 /// Checks that no acknowledged element is lost and no element appears from nowhere.
 #[derive(Clone, Copy, Debug)]
@@ -30,7 +30,7 @@ pub struct Set {
 
 /// A summary of one element's adds.
 #[derive(Clone, Copy)]
-struct Added {
+struct ElementAdds {
     /// Position of the first invocation.
     invoked: usize,
     /// Position of the first acknowledgement, and the operation.
@@ -40,7 +40,7 @@ struct Added {
 }
 
 /// A final read.
-struct Final<'a> {
+struct ReplicaRead<'a> {
     operation: usize,
     invoked: usize,
     elements: BTreeSet<&'a Value>,
@@ -52,7 +52,7 @@ const CONVERGENCE: Opt = Opt::flag(
     "Whether every node must have every acknowledged element at the end; otherwise stale nodes are only reported.",
 );
 
-impl Judge for Set {
+impl Checker for Set {
     fn name(&self) -> &'static str {
         "set-replicas"
     }
@@ -65,12 +65,13 @@ impl Judge for Set {
         &[CONVERGENCE]
     }
 
-    fn with(&self, options: &Opts) -> Option<Box<dyn Judge>> {
+    fn with(&self, options: &Opts) -> Option<Box<dyn Checker>> {
         Some(Box::new(Set { require_convergence: options.flag(CONVERGENCE.name), ..*self }))
     }
 
     fn judge(&self, run: &Run<'_>, _: &Settings) -> Report {
-        let unfit = run.operations.iter().filter(|o| !fits(o) && !o.op.is_probe()).collect::<Vec<_>>();
+        let unsupported =
+            run.operations.iter().filter(|o| !is_set_operation(o) && !o.op.is_probe()).collect::<Vec<_>>();
         let added = added(run);
         let unexpected = unexpected(run, &added);
         let (finals, refused) = finals(run);
@@ -84,8 +85,8 @@ impl Judge for Set {
             match add.acknowledged {
                 Some((at, _)) => {
                     // A read that began before the acknowledgement need not show the element.
-                    let mut judges = finals.values().filter(|read| read.invoked > at).peekable();
-                    if !present && judges.peek().is_some() && judges.count() == finals.len() {
+                    let mut later_reads = finals.values().filter(|read| read.invoked > at).peekable();
+                    if !present && later_reads.peek().is_some() && later_reads.count() == finals.len() {
                         lost.push(*element);
                         continue;
                     }
@@ -102,9 +103,9 @@ impl Judge for Set {
         }
         let nodes = run.header.as_ref().map_or(&[][..], |header| &header.nodes);
         let replicas = &nodes[..nodes.len().saturating_sub(self.witnesses)];
-        let silent: Vec<&Host> = replicas.iter().filter(|node| !finals.contains_key(node)).collect();
+        let unread: Vec<&Host> = replicas.iter().filter(|node| !finals.contains_key(node)).collect();
         let stale_count = stale.values().flatten().collect::<BTreeSet<_>>().len();
-        let findings = Findings {
+        let findings = ReplicaFindings {
             run,
             added: &added,
             finals: &finals,
@@ -119,15 +120,15 @@ impl Judge for Set {
         let mut report = if !lost.is_empty() || !unexpected.is_empty() || (self.require_convergence && stale_count > 0)
         {
             Report::invalid(self.name(), findings.summary(acknowledged))
-        } else if let Some(first) = unfit.first() {
-            Report::unknown(self.name(), Class::Inconclusive, text::unfit("a set", unfit.len(), first))
+        } else if let Some(first) = unsupported.first() {
+            Report::unknown(self.name(), Class::Inconclusive, text::unsupported("a set", unsupported.len(), first))
         } else if finals.is_empty() {
             let class = if refused > 0 { Class::Unavailable } else { Class::Inconclusive };
-            let why = if refused > 0 { "every final read failed" } else { "there were no final reads" };
-            Report::unknown(self.name(), class, format!("It can't be told whether anything was lost: {why}."))
-        } else if self.require_convergence && !silent.is_empty() {
+            let reason = if refused > 0 { "every final read failed" } else { "there were no final reads" };
+            Report::unknown(self.name(), class, format!("It can't be told whether anything was lost: {reason}."))
+        } else if self.require_convergence && !unread.is_empty() {
             let class = if refused > 0 { Class::Unavailable } else { Class::Inconclusive };
-            let names: Vec<&str> = silent.iter().map(|node| node.as_str()).collect();
+            let names: Vec<&str> = unread.iter().map(|node| node.as_str()).collect();
             Report::unknown(self.name(), class, format!("There is no final read from {}.", text::list(&names, 9)))
         } else {
             Report::valid(self.name(), format!("None of {elements} is missing from the final reads of {reads}."))
@@ -136,9 +137,9 @@ impl Judge for Set {
         let last_read = finals.values().map(|read| read.invoked).max();
         let before_reads = added.values().filter_map(|add| add.acknowledged).filter(|(at, _)| Some(*at) < last_read);
         report.cover("elements read back", before_reads.count(), acknowledged);
-        report.cover("replicas read", replicas.len() - silent.len(), replicas.len());
-        if !silent.is_empty() && !self.require_convergence && !finals.is_empty() {
-            let names: Vec<&str> = silent.iter().map(|node| node.as_str()).collect();
+        report.cover("replicas read", replicas.len() - unread.len(), replicas.len());
+        if !unread.is_empty() && !self.require_convergence && !finals.is_empty() {
+            let names: Vec<&str> = unread.iter().map(|node| node.as_str()).collect();
             report.explanation.push(format!("No final read came from {}.", text::list(&names, 9)));
         }
         for (name, value) in [
@@ -151,7 +152,7 @@ impl Judge for Set {
             ("never_read", never_read),
             ("final_reads", finals.len()),
         ] {
-            report.figure(name, value as f64);
+            report.set_metric(name, value as f64);
         }
         report.tables.push(Table {
             title: "Final reads".into(),
@@ -168,17 +169,17 @@ impl Judge for Set {
     }
 }
 
-struct Findings<'f, 'r> {
+struct ReplicaFindings<'f, 'r> {
     run: &'f Run<'r>,
-    added: &'f BTreeMap<&'f Value, Added>,
-    finals: &'f BTreeMap<&'f Host, Final<'f>>,
+    added: &'f BTreeMap<&'f Value, ElementAdds>,
+    finals: &'f BTreeMap<&'f Host, ReplicaRead<'f>>,
     lost: &'f [&'f Value],
     stale: &'f BTreeMap<&'f Host, Vec<&'f Value>>,
     stale_count: usize,
     unexpected: &'f [(&'f Value, usize)],
 }
 
-impl Findings<'_, '_> {
+impl ReplicaFindings<'_, '_> {
     fn summary(&self, acknowledged: usize) -> String {
         let mut parts = Vec::new();
         if !self.lost.is_empty() {
@@ -195,50 +196,51 @@ impl Findings<'_, '_> {
     }
 
     fn explain(&self, report: &mut Report) {
-        for element in self.lost.iter().take(SHOWN) {
+        for element in self.lost.iter().take(MAX_LISTED) {
             let Some((_, by)) = self.added[element].acknowledged else { continue };
             let operation = &self.run.operations[by];
             let node = operation.node.as_ref().map_or(String::new(), |node| format!(" by {node}"));
             let nodes: Vec<&str> = self.finals.keys().map(|node| node.as_str()).collect();
-            let at = operation.ended().unwrap_or_default();
+            let at = operation.completed_at().unwrap_or_default();
             report.explanation.push(format!(
                 "lost: {element}, added by {}, acknowledged{node} at {at}, is in no final read ({}).",
-                text::who(operation),
+                text::invoker(operation),
                 text::list(&nodes, 9)
             ));
         }
-        if self.lost.len() > SHOWN {
-            report.explanation.push(format!("lost: {} more.", self.lost.len() - SHOWN));
+        if self.lost.len() > MAX_LISTED {
+            report.explanation.push(format!("lost: {} more.", self.lost.len() - MAX_LISTED));
         }
-        for (element, read) in self.unexpected.iter().take(SHOWN) {
+        for (element, read) in self.unexpected.iter().take(MAX_LISTED) {
             let operation = &self.run.operations[*read];
-            let why =
+            let reason =
                 if self.added.contains_key(element) { "no add of it can have succeeded" } else { "nobody added it" };
-            let at = operation.ended().unwrap_or_default();
+            let at = operation.completed_at().unwrap_or_default();
             report
                 .explanation
-                .push(format!("unexpected: {element} was read by {} at {at}, but {why}.", text::who(operation)));
+                .push(format!("unexpected: {element} was read by {} at {at}, but {reason}.", text::invoker(operation)));
         }
         for (node, elements) in self.stale {
-            let at = self.run.operations[self.finals[node].operation].ended().unwrap_or_default();
+            let at = self.run.operations[self.finals[node].operation].completed_at().unwrap_or_default();
             let names: Vec<String> = elements.iter().map(ToString::to_string).collect();
             report.explanation.push(format!(
                 "stale: {node} still lacks {} at {at} that other nodes have: {}.",
                 text::count(elements.len(), "acknowledged element"),
-                text::list(&names, SHOWN)
+                text::list(&names, MAX_LISTED)
             ));
         }
     }
 }
 
-fn added<'r>(run: &'r Run<'_>) -> BTreeMap<&'r Value, Added> {
-    let mut added: BTreeMap<&Value, Added> = BTreeMap::new();
+fn added<'r>(run: &'r Run<'_>) -> BTreeMap<&'r Value, ElementAdds> {
+    let mut added: BTreeMap<&Value, ElementAdds> = BTreeMap::new();
     for (at, (operation, span)) in run.operations.iter().zip(&run.spans).enumerate() {
         if operation.op.f != Function::Add {
             continue;
         }
         let element = &operation.op.value;
-        let this = added.entry(element).or_insert(Added { invoked: span.invoked, acknowledged: None, possible: false });
+        let this =
+            added.entry(element).or_insert(ElementAdds { invoked: span.invoked, acknowledged: None, possible: false });
         this.possible |= operation.outcome != Outcome::Fail;
         if let (Outcome::Ok, Some(completed)) = (operation.outcome, span.completed)
             && this.acknowledged.is_none_or(|(earlier, _)| completed < earlier)
@@ -250,7 +252,7 @@ fn added<'r>(run: &'r Run<'_>) -> BTreeMap<&'r Value, Added> {
 }
 
 /// Whether an operation and its result are well-formed for a set.
-fn fits(operation: &Operation) -> bool {
+fn is_set_operation(operation: &Operation) -> bool {
     match (&operation.op.f, operation.outcome) {
         (Function::Add, _) => true,
         (Function::Read, Outcome::Ok) => read(operation).is_some(),
@@ -268,7 +270,7 @@ fn read(operation: &Operation) -> Option<&[Value]> {
 }
 
 /// Elements that were read but can't be there, each with the first operation that read it.
-fn unexpected<'r>(run: &'r Run<'_>, added: &BTreeMap<&Value, Added>) -> Vec<(&'r Value, usize)> {
+fn unexpected<'r>(run: &'r Run<'_>, added: &BTreeMap<&Value, ElementAdds>) -> Vec<(&'r Value, usize)> {
     let mut first: BTreeMap<&Value, usize> = BTreeMap::new();
     for (at, operation) in run.operations.iter().enumerate() {
         let completed = run.spans[at].completed;
@@ -284,7 +286,7 @@ fn unexpected<'r>(run: &'r Run<'_>, added: &BTreeMap<&Value, Added>) -> Vec<(&'r
 
 /// The last successful final read of each node, and the number of unsuccessful ones. A read belongs to the responding
 /// node if known, otherwise to the contacted node.
-fn finals<'a>(run: &'a Run<'_>) -> (BTreeMap<&'a Host, Final<'a>>, usize) {
+fn finals<'a>(run: &'a Run<'_>) -> (BTreeMap<&'a Host, ReplicaRead<'a>>, usize) {
     let mut finals = BTreeMap::new();
     let mut refused = 0;
     for (at, (operation, span)) in run.operations.iter().zip(&run.spans).enumerate() {
@@ -295,7 +297,7 @@ fn finals<'a>(run: &'a Run<'_>) -> (BTreeMap<&'a Host, Final<'a>>, usize) {
         match (read(operation), node) {
             (Some(elements), Some(node)) => {
                 let elements = elements.iter().collect();
-                finals.insert(node, Final { operation: at, invoked: span.invoked, elements });
+                finals.insert(node, ReplicaRead { operation: at, invoked: span.invoked, elements });
             }
             _ => refused += 1,
         }

@@ -14,21 +14,21 @@ use std::collections::{BTreeMap, BTreeSet};
 use duress_checker_api::{Run, Settings, text};
 use duress_core::history::{Function, Outcome, Value};
 
-use super::nobody;
-use crate::describe::{of_key, some, told};
+use super::unexpected_reason;
+use crate::describe::{describe_op, list_values, of_key};
 use crate::findings::Findings;
-use crate::invariant::{Judgement, Unfit};
-use crate::operations::{by_key, elements, end, given, was_there};
+use crate::invariant::{InvariantChecker, UnsupportedInput};
+use crate::operations::{by_key, elements, end, initial_elements, may_be_initial};
 
-pub(crate) const SET_FINAL: Judgement = Judgement {
+pub(crate) const SET_FINAL: InvariantChecker = InvariantChecker {
     name: "set-final",
-    about: "Jepsen's set: what the last read shows against what was added: add x, read -> all elements",
-    judge,
+    description: "Jepsen's set: what the last read shows against what was added: add x, read -> all elements",
+    check,
 };
 
-fn judge(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unfit> {
+fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, UnsupportedInput> {
     let mut findings = Findings::default();
-    let mut theirs = [0; 6];
+    let mut jepsen_counts = [0; 6];
     let [mut confirmed, mut recovered, mut lost_in_all, mut unexpected_in_all] = [0; 4];
     for (key, operations) in by_key(history) {
         // element → its adds
@@ -40,42 +40,47 @@ fn judge(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unfit> {
                 _ if super::adds(operation)? => adds.entry(&operation.op.value).or_default().push(at),
                 Function::Read if operation.outcome == Outcome::Ok => last = Some(at),
                 Function::Read => {}
-                _ => return Err(Unfit::function(operation, "add and read")),
+                _ => return Err(UnsupportedInput::function(operation, "add and read")),
             }
         }
         let Some(last) = last else {
-            findings.doubts.push(format!("The set{} was never read.", of_key(key)));
+            findings.unknown_reasons.push(format!("The set{} was never read.", of_key(key)));
             continue;
         };
         let read = &history.operations[last];
         let elements = elements(history, read)?;
-        let elements = elements.ok_or_else(|| Unfit::new(read, "it is a read that gave no collection"))?;
+        let elements = elements.ok_or_else(|| UnsupportedInput::new(read, "it is a read that gave no collection"))?;
         let present: BTreeSet<&Value> = elements.iter().collect();
-        let is = |at: &&usize, outcome| history.operations[**at].outcome == outcome;
-        let over = |at: &&usize| is(at, Outcome::Ok) && end(&history.operations[**at]) < read.invoked.index;
+        let has_outcome = |at: &&usize, outcome| history.operations[**at].outcome == outcome;
+        let precedes_read =
+            |at: &&usize| has_outcome(at, Outcome::Ok) && end(&history.operations[**at]) < read.invoked.index;
         let mut lost: Vec<(usize, &Value)> = adds
             .iter()
             .filter(|(element, _)| !present.contains(*element))
-            .filter_map(|(element, adds)| Some((*adds.iter().find(over)?, *element)))
+            .filter_map(|(element, adds)| Some((*adds.iter().find(precedes_read)?, *element)))
             .collect();
         lost.sort();
         let possible = |element: &Value| {
             adds.get(element).is_some_and(|adds| {
-                adds.iter().any(|at| !is(&at, Outcome::Fail) && history.operations[*at].invoked.index < end(read))
+                adds.iter()
+                    .any(|at| !has_outcome(&at, Outcome::Fail) && history.operations[*at].invoked.index < end(read))
             })
         };
-        let strange = |element: &&&Value| !possible(element) && !was_there(&settings.initial, key, element);
-        let mut unexpected: Vec<&Value> = present.iter().filter(strange).copied().collect();
+        let is_unexpected = |element: &&&Value| !possible(element) && !may_be_initial(&settings.initial, key, element);
+        let mut unexpected: Vec<&Value> = present.iter().filter(is_unexpected).copied().collect();
         unexpected.sort();
-        confirmed += adds.values().filter(|adds| adds.iter().any(|at| is(&at, Outcome::Ok))).count();
+        confirmed += adds.values().filter(|adds| adds.iter().any(|at| has_outcome(&at, Outcome::Ok))).count();
         recovered += present
             .iter()
             .filter_map(|element| adds.get(*element))
-            .filter(|adds| adds.iter().all(|at| !is(&at, Outcome::Ok)) && adds.iter().any(|at| is(&at, Outcome::Info)))
+            .filter(|adds| {
+                adds.iter().all(|at| !has_outcome(&at, Outcome::Ok))
+                    && adds.iter().any(|at| has_outcome(&at, Outcome::Info))
+            })
             .count();
         let acknowledged: BTreeSet<&Value> = adds
             .iter()
-            .filter(|(_, adds)| adds.iter().any(|at| is(&at, Outcome::Ok)))
+            .filter(|(_, adds)| adds.iter().any(|at| has_outcome(&at, Outcome::Ok)))
             .map(|(value, _)| *value)
             .collect();
         let found = present.iter().filter(|element| adds.contains_key(*element));
@@ -87,25 +92,27 @@ fn judge(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unfit> {
             found.filter(|element| !acknowledged.contains(*element)).count(),
             present.iter().filter(|element| !adds.contains_key(*element)).count(),
         ];
-        theirs.iter_mut().zip(counts).for_each(|(sum, count)| *sum += count);
-        let there: BTreeSet<&Value> = given(&settings.initial, key).iter().collect();
-        let gone: Vec<&Value> = there.difference(&present).copied().collect();
+        jepsen_counts.iter_mut().zip(counts).for_each(|(sum, count)| *sum += count);
+        let initial: BTreeSet<&Value> = initial_elements(&settings.initial, key).iter().collect();
+        let gone: Vec<&Value> = initial.difference(&present).copied().collect();
         if !gone.is_empty() {
             let n = text::count(gone.len(), "element");
-            let sentence =
-                format!("{n}{} there at first, and missing from the last read, {}.", of_key(key), told(read));
-            findings.wrong_because(sentence, vec![format!("lost: {}", some(&gone))], vec![last]);
+            let message =
+                format!("{n}{} there at first, and missing from the last read, {}.", of_key(key), describe_op(read));
+            findings.add_explained_violation(message, vec![format!("lost: {}", list_values(&gone))], vec![last]);
         }
         lost_in_all += lost.len() + gone.len();
         unexpected_in_all += unexpected.len();
         if let Some((first, _)) = lost.first() {
             let values: Vec<&Value> = lost.iter().map(|(_, element)| *element).collect();
             let n = text::count(lost.len(), "acknowledged element");
-            let lines =
-                vec![format!("lost: {}", some(&values)), format!("such as {}", told(&history.operations[*first]))];
+            let lines = vec![
+                format!("lost: {}", list_values(&values)),
+                format!("such as {}", describe_op(&history.operations[*first])),
+            ];
             let core = lost.iter().map(|(at, _)| *at).take(1).chain([last]).collect();
-            findings.wrong_because(
-                format!("{n}{} missing from the last read, {}.", of_key(key), told(read)),
+            findings.add_explained_violation(
+                format!("{n}{} missing from the last read, {}.", of_key(key), describe_op(read)),
                 lines,
                 core,
             );
@@ -113,22 +120,26 @@ fn judge(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unfit> {
         if !unexpected.is_empty() {
             let n = text::count(unexpected.len(), "element");
             let tried = unexpected.iter().filter(|element| adds.contains_key(*element)).count();
-            let why = nobody(unexpected.len(), tried);
-            let sentence = format!("The last read{}, {}, shows {n} {why}.", of_key(key), told(read));
-            findings.wrong_because(sentence, vec![format!("unexpected: {}", some(&unexpected))], vec![last]);
+            let reason = unexpected_reason(unexpected.len(), tried);
+            let message = format!("The last read{}, {}, shows {n} {reason}.", of_key(key), describe_op(read));
+            findings.add_explained_violation(
+                message,
+                vec![format!("unexpected: {}", list_values(&unexpected))],
+                vec![last],
+            );
         }
     }
     if history.operations.is_empty() {
-        findings.doubts.push("The set was never read.".into());
+        findings.unknown_reasons.push("The set was never read.".into());
     }
     let names =
         ["attempt-count", "acknowledged-count", "ok-count", "lost-count", "recovered-count", "unexpected-count"];
-    names.into_iter().zip(theirs).for_each(|(name, count)| findings.figure(name, count));
-    findings.figure("acknowledged", confirmed);
-    findings.figure("recovered", recovered);
-    findings.figure("lost", lost_in_all);
-    findings.figure("unexpected", unexpected_in_all);
-    findings.fine = match confirmed {
+    names.into_iter().zip(jepsen_counts).for_each(|(name, count)| findings.metric(name, count));
+    findings.metric("acknowledged", confirmed);
+    findings.metric("recovered", recovered);
+    findings.metric("lost", lost_in_all);
+    findings.metric("unexpected", unexpected_in_all);
+    findings.valid_summary = match confirmed {
         1 => "The one acknowledged element is in the last read.".into(),
         n => format!("All of {n} acknowledged elements are in the last read."),
     };

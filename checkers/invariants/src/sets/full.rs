@@ -18,21 +18,21 @@ use std::collections::{BTreeMap, BTreeSet};
 use duress_checker_api::{Initial, Run, Settings, text};
 use duress_core::history::{Function, Moment, Outcome, Value};
 
-use super::nobody;
-use crate::describe::{of_key, some, told};
+use super::unexpected_reason;
+use crate::describe::{describe_op, list_values, of_key};
 use crate::findings::Findings;
-use crate::invariant::{Judgement, Unfit};
-use crate::operations::{self, by_key, given, nanos, was_there};
+use crate::invariant::{InvariantChecker, UnsupportedInput};
+use crate::operations::{self, by_key, initial_elements, may_be_initial, nanos};
 
-pub(crate) const SET_FULL: Judgement = Judgement {
+pub(crate) const SET_FULL: InvariantChecker = InvariantChecker {
     name: "set-full",
-    about: "Jepsen's set-full: each element stable, lost or never read, and how late: add x, read -> all elements",
-    judge,
+    description: "Jepsen's set-full: each element stable, lost or never read, and how late: add x, read -> all elements",
+    check,
 };
 
 /// The observations of one element.
 #[derive(Default)]
-struct Element {
+struct SetElement {
     /// The moment the element became known, and the add or read responsible (`None` for an initial element).
     known: Option<(Moment, Option<usize>)>,
     /// Its first add that may have happened.
@@ -55,14 +55,14 @@ struct Totals {
     lost_after: Vec<u64>,
 }
 
-fn judge(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unfit> {
+fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, UnsupportedInput> {
     let mut findings = Findings::default();
     let mut totals = Totals::default();
     for (key, operations) in by_key(history) {
-        one(history, key, &operations, &settings.initial, &mut totals, &mut findings)?;
+        check_key(history, key, &operations, &settings.initial, &mut totals, &mut findings)?;
     }
     if totals.stable == 0 {
-        findings.doubts.push("No element was ever stably there: nothing to judge.".into());
+        findings.unknown_reasons.push("No element was ever stably there: nothing to judge.".into());
     }
     let Totals { attempted, stable, lost, never_read, stale, unexpected, duplicated, stable_after, lost_after } =
         totals;
@@ -74,7 +74,7 @@ fn judge(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unfit> {
         ("stale-count", stale),
         ("duplicated-count", duplicated),
     ] {
-        findings.figure(name, value);
+        findings.metric(name, value);
     }
     for (name, value) in [
         ("stable", stable),
@@ -84,19 +84,19 @@ fn judge(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unfit> {
         ("unexpected", unexpected),
         ("duplicated", duplicated),
     ] {
-        findings.figure(name, value);
+        findings.metric(name, value);
     }
     findings.coverage.push(("elements read back", stable + lost, stable + lost + never_read));
     let latencies = stable_latencies(&stable_after, &mut findings).filter(|_| !history.foreign).unwrap_or_default();
     findings.latencies("until stably there", ["stable_p50_ms", "stable_p99_ms", "stable_max_ms"], stable_after);
     findings.latencies("until lost", ["lost_p50_ms", "lost_p99_ms", "lost_max_ms"], lost_after);
-    findings.fine =
+    findings.valid_summary =
         format!("{} stable, none lost, {never_read} never read.{latencies}", text::count(stable, "element"));
     if stale > 0 {
         findings.remarks.push(format!(
             "{} {} missing from some later read.",
             text::count(stale, "stable element"),
-            text::by_number(stale, "was", "were")
+            text::pluralize(stale, "was", "were")
         ));
     }
     Ok(findings)
@@ -108,19 +108,19 @@ fn stable_latencies(nanos: &[u64], findings: &mut Findings) -> Option<String> {
     sorted.sort_unstable();
     let quantile = |percent: usize| Some(*sorted.get((sorted.len() * percent).div_ceil(100).max(1) - 1)? as f64 / 1e6);
     let (median, p95, max) = (quantile(50)?, quantile(95)?, quantile(100)?);
-    findings.figures.extend([("stable_min_ms", quantile(0)?), ("stable_p95_ms", p95)]);
+    findings.metrics.extend([("stable_min_ms", quantile(0)?), ("stable_p95_ms", p95)]);
     Some(format!(" Stable latency: median {median:.0} ms, p95 {p95:.0} ms, max {max:.0} ms."))
 }
 
-fn one<'h>(
+fn check_key<'h>(
     history: &'h Run<'h>,
     key: Option<&Value>,
     operations: &[usize],
     initial: &'h Initial,
     totals: &mut Totals,
     findings: &mut Findings,
-) -> Result<(), Unfit> {
-    let mut elements: BTreeMap<&'h Value, Element> = BTreeMap::new();
+) -> Result<(), UnsupportedInput> {
+    let mut elements: BTreeMap<&'h Value, SetElement> = BTreeMap::new();
     let mut failed: BTreeSet<&Value> = BTreeSet::new();
     // In the order of their invocations.
     let mut reads: Vec<(usize, Vec<&'h Value>)> = Vec::new();
@@ -147,13 +147,13 @@ fn one<'h>(
                 reads.push((*at, read));
             }
             (Function::Read, _) => {}
-            _ => return Err(Unfit::function(operation, "add and read")),
+            _ => return Err(UnsupportedInput::function(operation, "add and read")),
         }
     }
-    for element in given(initial, key) {
+    for element in initial_elements(initial, key) {
         elements.entry(element).or_default().known = Some((Moment { index: 0, time_ns: None, line: 0 }, None));
     }
-    let mut strange: BTreeMap<&Value, usize> = BTreeMap::new();
+    let mut unexpected: BTreeMap<&Value, usize> = BTreeMap::new();
     for (at, read) in &reads {
         let operation = &history.operations[*at];
         let Some(end) = operation.completed else { continue };
@@ -161,26 +161,29 @@ fn one<'h>(
             // An element cannot be read before its add is invoked.
             let added = elements.get(*element).and_then(|element| element.added);
             let possible = added.is_some_and(|add| history.operations[add].invoked.index < end.index);
-            if possible || was_there(initial, key, element) {
+            if possible || may_be_initial(initial, key, element) {
                 let element = elements.entry(element).or_default();
                 if element.known.is_none_or(|(known, _)| end.index < known.index) {
                     element.known = Some((end, Some(*at)));
                 }
             } else {
-                strange.entry(element).or_insert(*at);
+                unexpected.entry(element).or_insert(*at);
             }
         }
     }
     last_reads(&reads, &mut elements);
-    tell_strange(history, key, &strange, &failed, findings);
+    report_unexpected(history, key, &unexpected, &failed, findings);
     totals.attempted += elements.values().filter(|element| element.added.is_some()).count()
         + failed.iter().filter(|element| !elements.contains_key(*element)).count();
-    totals.unexpected += strange.len();
+    totals.unexpected += unexpected.len();
     totals.duplicated += twice.len();
     if let Some((at, element)) = twice.first() {
         let n = text::count(twice.len(), "time");
-        let read = told(&history.operations[*at]);
-        findings.wrong(format!("One read shows an element{} twice, {n}: {element} in {read}.", of_key(key)), vec![*at]);
+        let read = describe_op(&history.operations[*at]);
+        findings.add_violation(
+            format!("One read shows an element{} twice, {n}: {element} in {read}.", of_key(key)),
+            vec![*at],
+        );
     }
     let invoked = |read: usize| history.operations[reads[read].0].invoked;
     let mut lost: Vec<(Option<usize>, usize, &Value)> = Vec::new();
@@ -211,23 +214,23 @@ fn one<'h>(
     lost.sort_unstable();
     if let Some((by, absent, value)) = lost.first() {
         let all: Vec<&Value> = lost.iter().map(|(.., value)| *value).collect();
-        let read = told(&history.operations[*absent]);
-        let known = by.map_or("what is said of the beginning".into(), |by| told(&history.operations[by]));
+        let read = describe_op(&history.operations[*absent]);
+        let known = by.map_or("what is said of the beginning".into(), |by| describe_op(&history.operations[by]));
         let lines = vec![
-            format!("lost: {}", some(&all)),
+            format!("lost: {}", list_values(&all)),
             format!("{value} was there by {known};"),
             format!("{read} doesn't show it, and no read that began later does."),
         ];
-        let (n, of) = (text::count(lost.len(), "element"), of_key(key));
+        let (n, key_suffix) = (text::count(lost.len(), "element"), of_key(key));
         let core = elements[*value].added.into_iter().chain(*by).chain([*absent]).collect();
-        findings.wrong_because(format!("{n}{of} lost."), lines, core);
+        findings.add_explained_violation(format!("{n}{key_suffix} lost."), lines, core);
     }
     Ok(())
 }
 
 /// Sets `present` and `absent` for each element. Scans the reads backwards while keeping their intersection, which is
 /// linear in their total size.
-fn last_reads<'h>(reads: &[(usize, Vec<&'h Value>)], elements: &mut BTreeMap<&'h Value, Element>) {
+fn last_reads<'h>(reads: &[(usize, Vec<&'h Value>)], elements: &mut BTreeMap<&'h Value, SetElement>) {
     let mut everywhere: Option<Vec<&Value>> = None;
     for (number, (_, read)) in reads.iter().enumerate().rev() {
         for value in read {
@@ -256,20 +259,23 @@ fn last_reads<'h>(reads: &[(usize, Vec<&'h Value>)], elements: &mut BTreeMap<&'h
     }
 }
 
-fn tell_strange(
+fn report_unexpected(
     history: &Run<'_>,
     key: Option<&Value>,
-    strange: &BTreeMap<&Value, usize>,
+    unexpected: &BTreeMap<&Value, usize>,
     failed: &BTreeSet<&Value>,
     findings: &mut Findings,
 ) {
-    let Some((_, first)) = strange.iter().min_by_key(|(value, at)| (**at, **value)) else { return };
-    let values: Vec<&Value> = strange.keys().copied().collect();
+    let Some((_, first)) = unexpected.iter().min_by_key(|(value, at)| (**at, **value)) else { return };
+    let values: Vec<&Value> = unexpected.keys().copied().collect();
     let tried = values.iter().filter(|value| failed.contains(*value)).count();
-    let n = text::count(strange.len(), "element");
-    findings.wrong_because(
-        format!("{n}{} read {}.", of_key(key), nobody(strange.len(), tried)),
-        vec![format!("unexpected: {}", some(&values)), format!("first in {}", told(&history.operations[*first]))],
+    let n = text::count(unexpected.len(), "element");
+    findings.add_explained_violation(
+        format!("{n}{} read {}.", of_key(key), unexpected_reason(unexpected.len(), tried)),
+        vec![
+            format!("unexpected: {}", list_values(&values)),
+            format!("first in {}", describe_op(&history.operations[*first])),
+        ],
         vec![*first],
     );
 }

@@ -6,22 +6,22 @@ pub(crate) mod full;
 
 use duress_core::history::{Function, Operation, Value};
 
-use crate::invariant::Unfit;
+use crate::invariant::UnsupportedInput;
 
 pub use self::convergence::Set;
 
 /// Whether an operation adds an element: to a set, or to all nodes of a broadcast.
-fn adds(operation: &Operation) -> Result<bool, Unfit> {
+fn adds(operation: &Operation) -> Result<bool, UnsupportedInput> {
     let adds = operation.op.f == Function::Add || operation.op.f.name() == "broadcast";
     if adds && operation.result == Some(Value::Bool(false)) && operation.op.value != Value::Bool(false) {
-        let why = "it answered false: the element was there before, or it was not added; set takes it for the first";
-        return Err(Unfit::new(operation, why));
+        let reason = "it answered false: the element was there before, or it was not added; set takes it for the first";
+        return Err(UnsupportedInput::new(operation, reason));
     }
     Ok(adds)
 }
 
 /// Explains `all` unexpected elements, of which `tried` had a failed add.
-fn nobody(all: usize, tried: usize) -> &'static str {
+fn unexpected_reason(all: usize, tried: usize) -> &'static str {
     match tried {
         0 => "that nobody added",
         tried if tried == all => "whose add had failed",

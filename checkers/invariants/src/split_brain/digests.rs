@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 
 use duress_core::history::{Host, Time};
 
-use super::Findings;
+use super::SplitBrainFindings;
 use super::shards::Shard;
 
 /// Maximum number of digests listed for the first diverging index.
-const SHOWN: usize = 6;
+const MAX_LISTED: usize = 6;
 
 /// Reports different digests at one index, from two nodes or from a node that rewrote committed entries. Ignores index
 /// zero, the empty log.
-pub(super) fn diverged(shard: &Shard<'_>, findings: &mut Findings) {
+pub(super) fn diverged(shard: &Shard<'_>, findings: &mut SplitBrainFindings) {
     // index → digest → time and node of the first report
     let mut digests: BTreeMap<u64, BTreeMap<u64, (Time, &Host)>> = BTreeMap::new();
     for (at, report) in shard.reports() {
@@ -21,20 +21,21 @@ pub(super) fn diverged(shard: &Shard<'_>, findings: &mut Findings) {
         }
     }
     findings.count("compared_indices", digests.len());
-    let diverged: Vec<_> = digests.iter().filter(|(_, said)| said.len() > 1).collect();
+    let diverged: Vec<_> = digests.iter().filter(|(_, reported)| reported.len() > 1).collect();
     findings.count("diverged_indices", diverged.len());
-    let Some((index, said)) = diverged.first() else { return };
-    let mut said: Vec<(Time, &Host, u64)> = said.iter().map(|(digest, (at, node))| (*at, *node, *digest)).collect();
-    said.sort_unstable();
-    let (first, second) = (said[0], said[1]);
+    let Some((index, reported)) = diverged.first() else { return };
+    let mut reported: Vec<(Time, &Host, u64)> =
+        reported.iter().map(|(digest, (at, node))| (*at, *node, *digest)).collect();
+    reported.sort_unstable();
+    let (first, second) = (reported[0], reported[1]);
     let summary = if first.1 == second.1 {
         format!("{} changed what it had committed up to index {index}.", first.1)
     } else {
         format!("{} and {} committed different things up to index {index}.", first.1, second.1)
     };
-    let mut lines: Vec<String> = said
+    let mut lines: Vec<String> = reported
         .iter()
-        .take(SHOWN)
+        .take(MAX_LISTED)
         .map(|(at, node, digest)| format!("{node} at {at}: digest {digest:016x} at index {index}."))
         .collect();
     if diverged.len() > 1 {

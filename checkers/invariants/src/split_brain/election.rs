@@ -16,7 +16,7 @@ pub(super) struct Elections {
     /// The number of leader changes.
     changes: usize,
     /// The longest leaderless period after the first election.
-    without: Duration,
+    longest_leaderless: Duration,
     /// The leader at the end of the run.
     last: Option<Host>,
     /// From the first leader to the end.
@@ -25,19 +25,24 @@ pub(super) struct Elections {
 
 impl Elections {
     /// Computes the statistics. O(n log n) in the reports.
-    pub(super) fn of(run: &Run<'_>) -> Elections {
-        let mut said: Vec<(Time, &Host, Option<u64>)> = reports(run)
+    pub(super) fn from_run(run: &Run<'_>) -> Elections {
+        let mut role_changes: Vec<(Time, &Host, Option<u64>)> = reports(run)
             .filter(|(_, report)| report.role.is_some() || report.term.is_some())
             .map(|(at, report)| (at, &report.node, report.leads.then_some(report.term.unwrap_or(0))))
             .collect();
-        said.extend(deaths(run).map(|(at, node)| (at, node, None)));
-        said.sort_by_key(|(at, ..)| *at);
-        let mut elections =
-            Elections { first: None, changes: 0, without: Duration::ZERO, last: None, lasted: Duration::ZERO };
+        role_changes.extend(deaths(run).map(|(at, node)| (at, node, None)));
+        role_changes.sort_by_key(|(at, ..)| *at);
+        let mut elections = Elections {
+            first: None,
+            changes: 0,
+            longest_leaderless: Duration::ZERO,
+            last: None,
+            lasted: Duration::ZERO,
+        };
         let mut leading: BTreeMap<&Host, u64> = BTreeMap::new();
         // The last leader, and the start of the current leaderless period.
-        let (mut led, mut nobody): (Option<&Host>, Option<Time>) = (None, None);
-        for (at, node, term) in said {
+        let (mut last_leader, mut leaderless_since): (Option<&Host>, Option<Time>) = (None, None);
+        for (at, node, term) in role_changes {
             match term {
                 Some(term) => drop(leading.insert(node, term)),
                 None => drop(leading.remove(node)),
@@ -45,20 +50,20 @@ impl Elections {
             match leading.iter().max_by_key(|(_, term)| **term) {
                 Some((leader, _)) => {
                     elections.first.get_or_insert(at);
-                    if let Some(since) = nobody.take() {
-                        elections.without = elections.without.max(text::between(since, at));
+                    if let Some(since) = leaderless_since.take() {
+                        elections.longest_leaderless = elections.longest_leaderless.max(text::between(since, at));
                     }
-                    elections.changes += usize::from(led.is_some_and(|led| led != *leader));
-                    led = Some(leader);
+                    elections.changes += usize::from(last_leader.is_some_and(|last_leader| last_leader != *leader));
+                    last_leader = Some(leader);
                 }
-                None if led.is_some() => drop(nobody.get_or_insert(at)),
+                None if last_leader.is_some() => drop(leaderless_since.get_or_insert(at)),
                 None => {}
             }
         }
-        if let Some(since) = nobody {
-            elections.without = elections.without.max(text::between(since, run.end));
+        if let Some(since) = leaderless_since {
+            elections.longest_leaderless = elections.longest_leaderless.max(text::between(since, run.end));
         }
-        elections.last = led.filter(|_| nobody.is_none()).cloned();
+        elections.last = last_leader.filter(|_| leaderless_since.is_none()).cloned();
         elections.lasted = elections.first.map_or(Duration::ZERO, |first| text::between(first, run.end));
         elections
     }
@@ -74,14 +79,14 @@ impl Elections {
     }
 
     /// Metrics by name.
-    pub(super) fn figures(&self) -> Vec<(&'static str, f64)> {
+    pub(super) fn metrics(&self) -> Vec<(&'static str, f64)> {
         let minutes = self.lasted.as_secs_f64() / 60.0;
-        let mut figures = vec![
+        let mut metrics = vec![
             ("leader_changes", self.changes as f64),
-            ("longest_without_leader_ms", self.without.as_secs_f64() * 1e3),
+            ("longest_without_leader_ms", self.longest_leaderless.as_secs_f64() * 1e3),
         ];
-        figures.extend(self.first.map(|first| ("first_leader_ms", first.seconds() * 1e3)));
-        figures.extend((minutes > 0.0).then(|| ("leader_changes_per_min", self.changes as f64 / minutes)));
-        figures
+        metrics.extend(self.first.map(|first| ("first_leader_ms", first.seconds() * 1e3)));
+        metrics.extend((minutes > 0.0).then(|| ("leader_changes_per_min", self.changes as f64 / minutes)));
+        metrics
     }
 }

@@ -6,14 +6,14 @@ use duress_checker_api::{Run, Span, text};
 use duress_core::history::{Host, Operation, Outcome, Time};
 
 use super::shards::Shard;
-use super::{Findings, acknowledged};
+use super::{SplitBrainFindings, acknowledged};
 
 /// Maximum number of terms or leader pairs listed.
-const SHOWN: usize = 5;
+const MAX_LISTED: usize = 5;
 
 /// A reply attributed to a node and a term.
 #[derive(Clone, Copy)]
-struct Act<'r> {
+struct TermAck<'r> {
     operation: usize,
     node: &'r Host,
     term: u64,
@@ -23,39 +23,46 @@ struct Act<'r> {
 }
 
 /// Write acknowledgements with a known node and term, in completion order.
-fn acts<'r>(shard: &Shard<'r>) -> Vec<Act<'r>> {
-    answers(shard, acknowledged)
+fn acks<'r>(shard: &Shard<'r>) -> Vec<TermAck<'r>> {
+    replies(shard, acknowledged)
 }
 
 /// Replies that match `kind` and have a known node and term, in completion order.
-fn answers<'r>(shard: &Shard<'r>, kind: impl Fn(&Operation) -> bool) -> Vec<Act<'r>> {
+fn replies<'r>(shard: &Shard<'r>, kind: impl Fn(&Operation) -> bool) -> Vec<TermAck<'r>> {
     let run = shard.run;
-    let act = |(operation, span): (usize, &Span)| {
+    let ack = |(operation, span): (usize, &Span)| {
         let o = &run.operations[operation];
-        let (Some(node), Some(term), Some(at)) = (&o.node, o.term, o.ended()) else { return None };
+        let (Some(node), Some(term), Some(at)) = (&o.node, o.term, o.completed_at()) else { return None };
         let completed = span.completed?;
-        (kind(o) && shard.contains(node)).then_some(Act { operation, node, term, invoked: span.invoked, completed, at })
+        (kind(o) && shard.contains(node)).then_some(TermAck {
+            operation,
+            node,
+            term,
+            invoked: span.invoked,
+            completed,
+            at,
+        })
     };
-    let mut acts: Vec<Act<'_>> = run.spans.iter().enumerate().filter_map(act).collect();
-    acts.sort_by_key(|act| act.completed);
-    acts
+    let mut acks: Vec<TermAck<'_>> = run.spans.iter().enumerate().filter_map(ack).collect();
+    acks.sort_by_key(|ack| ack.completed);
+    acks
 }
 
 /// Two nodes led in the same term.
-pub(super) fn same_term(shard: &Shard<'_>, findings: &mut Findings) {
+pub(super) fn check_same_term(shard: &Shard<'_>, findings: &mut SplitBrainFindings) {
     // term → node → when and how it first showed that it led
     let mut led: BTreeMap<u64, BTreeMap<&Host, (Time, &str)>> = BTreeMap::new();
-    let mut note = |term, node, at: Time, how| {
-        let first = led.entry(term).or_default().entry(node).or_insert((at, how));
-        *first = (*first).min((at, how));
+    let mut note = |term, node, at: Time, evidence| {
+        let first = led.entry(term).or_default().entry(node).or_insert((at, evidence));
+        *first = (*first).min((at, evidence));
     };
     for (at, report) in shard.reports() {
         if let (true, Some(term)) = (report.leads, report.term) {
             note(term, &report.node, at, "said that it led");
         }
     }
-    for act in acts(shard) {
-        note(act.term, act.node, act.at, "acknowledged a write");
+    for ack in acks(shard) {
+        note(ack.term, ack.node, ack.at, "acknowledged a write");
     }
     let shared: Vec<_> = led.iter().filter(|(_, nodes)| nodes.len() > 1).collect();
     findings.count("terms", led.len());
@@ -63,139 +70,139 @@ pub(super) fn same_term(shard: &Shard<'_>, findings: &mut Findings) {
     let Some((term, nodes)) = shared.first() else { return };
     let names: Vec<&str> = nodes.keys().map(|node| node.as_str()).collect();
     let mut lines = Vec::new();
-    for (term, nodes) in shared.iter().take(SHOWN) {
-        for (node, (at, how)) in *nodes {
-            lines.push(format!("term {term}: {node} {how} at {at}."));
+    for (term, nodes) in shared.iter().take(MAX_LISTED) {
+        for (node, (at, evidence)) in *nodes {
+            lines.push(format!("term {term}: {node} {evidence} at {at}."));
         }
     }
-    if shared.len() > SHOWN {
-        lines.push(format!("{} more.", text::count(shared.len() - SHOWN, "term")));
+    if shared.len() > MAX_LISTED {
+        lines.push(format!("{} more.", text::count(shared.len() - MAX_LISTED, "term")));
     }
     let names = text::list(&names, 9);
     findings.violation(format!("Two leaders in one term: {names} both led in term {term}."), lines);
 }
 
 /// A node's replies in one term after another node took over.
-struct Late<'r> {
-    acts: Vec<Act<'r>>,
+struct DeposedLeader<'r> {
+    acks: Vec<TermAck<'r>>,
     /// The first acknowledgement in a higher term by another node.
-    takeover: Act<'r>,
+    takeover: TermAck<'r>,
 }
 
 /// Reports nodes that acknowledged writes after another node did so in a higher term.
 ///
 /// The new leader's write needed a quorum that had moved to the new term, so no later request can succeed in the old
 /// term.
-pub(super) fn acted(shard: &Shard<'_>, findings: &mut Findings) {
-    let (run, acts) = (shard.run, acts(shard));
-    findings.attributed += acts.iter().filter(|act| !run.operations[act.operation].op.is_probe()).count();
-    let mut stories = deposed(&acts, acts.clone());
-    findings.count("writes_by_deposed_leaders", stories.iter().map(|late| late.acts.len()).sum::<usize>());
-    stories.sort_by_key(|late| late.takeover.completed);
-    for late in stories.iter().take(SHOWN) {
-        tell(run, &acts, late, findings);
+pub(super) fn check_deposed_writes(shard: &Shard<'_>, findings: &mut SplitBrainFindings) {
+    let (run, acks) = (shard.run, acks(shard));
+    findings.attributed += acks.iter().filter(|ack| !run.operations[ack.operation].op.is_probe()).count();
+    let mut stale_leaders = deposed(&acks, acks.clone());
+    findings.count("writes_by_deposed_leaders", stale_leaders.iter().map(|late| late.acks.len()).sum::<usize>());
+    stale_leaders.sort_by_key(|late| late.takeover.completed);
+    for late in stale_leaders.iter().take(MAX_LISTED) {
+        report_deposed(run, &acks, late, findings);
     }
-    if stories.len() > SHOWN {
-        let more = text::count(stories.len() - SHOWN, "deposed leader");
+    if stale_leaders.len() > MAX_LISTED {
+        let more = text::count(stale_leaders.len() - MAX_LISTED, "deposed leader");
         findings.violation(format!("{more} more went on acknowledging writes."), Vec::new());
     }
 }
 
 /// Reports deposed leaders that served reads after another node acknowledged a write in a higher term. Skipped if
 /// followers also serve reads.
-pub(super) fn served(shard: &Shard<'_>, findings: &mut Findings) {
+pub(super) fn check_deposed_reads(shard: &Shard<'_>, findings: &mut SplitBrainFindings) {
     let run = shard.run;
     let led: BTreeSet<(&Host, u64)> = shard
         .reports()
         .filter_map(|(_, report)| Some((&report.node, report.term.filter(|_| report.leads)?)))
-        .chain(acts(shard).iter().map(|act| (act.node, act.term)))
+        .chain(acks(shard).iter().map(|ack| (ack.node, ack.term)))
         .collect();
-    let reads = answers(shard, |operation| operation.outcome == Outcome::Ok && operation.op.f.reads());
+    let reads = replies(shard, |operation| operation.outcome == Outcome::Ok && operation.op.f.is_read());
     if reads.iter().any(|read| !led.contains(&(read.node, read.term))) {
         return;
     }
-    let mut stories = deposed(&acts(shard), reads);
-    findings.count("reads_by_deposed_leaders", stories.iter().map(|late| late.acts.len()).sum::<usize>());
-    stories.sort_by_key(|late| late.takeover.completed);
-    for Late { acts, takeover } in stories.iter().take(SHOWN) {
-        let (Some(first), Some(last)) = (acts.first(), acts.iter().max_by_key(|act| act.completed)) else { continue };
+    let mut stale_leaders = deposed(&acks(shard), reads);
+    findings.count("reads_by_deposed_leaders", stale_leaders.iter().map(|late| late.acks.len()).sum::<usize>());
+    stale_leaders.sort_by_key(|late| late.takeover.completed);
+    for DeposedLeader { acks, takeover } in stale_leaders.iter().take(MAX_LISTED) {
+        let (Some(first), Some(last)) = (acks.first(), acks.iter().max_by_key(|ack| ack.completed)) else { continue };
         let summary = format!(
             "Two leaders: {} (term {}) answered {} between {:.1} and {:.1}, though {} (term {}) had acknowledged writes by then.",
             first.node,
             first.term,
-            text::count(acts.len(), "read"),
+            text::count(acks.len(), "read"),
             first.at,
             last.at,
             takeover.node,
             takeover.term,
         );
-        let told = |act: &Act<'_>| {
-            let operation = &run.operations[act.operation];
-            format!("{} of {} by {} in term {}", operation.op, text::who(operation), act.node, act.term)
+        let describe = |ack: &TermAck<'_>| {
+            let operation = &run.operations[ack.operation];
+            format!("{} of {} by {} in term {}", operation.op, text::invoker(operation), ack.node, ack.term)
         };
         let mut lines = vec![
-            format!("taken over by {}: {}.", takeover.at, told(takeover)),
+            format!("taken over by {}: {}.", takeover.at, describe(takeover)),
             format!(
                 "and yet, at {}: {} (asked at {}).",
                 first.at,
-                told(first),
-                run.operations[first.operation].began()
+                describe(first),
+                run.operations[first.operation].invoked_at()
             ),
         ];
         lines.extend(text::faults(run, takeover.at, last.at));
         findings.violation(summary, lines);
     }
-    if stories.len() > SHOWN {
-        let more = text::count(stories.len() - SHOWN, "deposed leader");
+    if stale_leaders.len() > MAX_LISTED {
+        let more = text::count(stale_leaders.len() - MAX_LISTED, "deposed leader");
         findings.violation(format!("{more} more went on answering reads."), Vec::new());
     }
 }
 
 /// Groups by node and term the `candidates` that were invoked after another node acknowledged a write in a higher term.
-fn deposed<'r>(acts: &[Act<'r>], deeds: Vec<Act<'r>>) -> Vec<Late<'r>> {
+fn deposed<'r>(acks: &[TermAck<'r>], candidates: Vec<TermAck<'r>>) -> Vec<DeposedLeader<'r>> {
     // node → its acknowledgement in the highest term so far
-    let mut highest: BTreeMap<&Host, Act<'_>> = BTreeMap::new();
-    let mut late: BTreeMap<(&Host, u64), Late<'_>> = BTreeMap::new();
-    let mut by_invocation = deeds;
-    by_invocation.sort_by_key(|act| act.invoked);
-    let mut arrived = acts.iter().peekable();
-    for act in by_invocation {
-        while let Some(earlier) = arrived.next_if(|earlier| earlier.completed < act.invoked) {
+    let mut highest: BTreeMap<&Host, TermAck<'_>> = BTreeMap::new();
+    let mut late: BTreeMap<(&Host, u64), DeposedLeader<'_>> = BTreeMap::new();
+    let mut by_invocation = candidates;
+    by_invocation.sort_by_key(|ack| ack.invoked);
+    let mut arrived = acks.iter().peekable();
+    for ack in by_invocation {
+        while let Some(earlier) = arrived.next_if(|earlier| earlier.completed < ack.invoked) {
             let high = highest.entry(earlier.node).or_insert(*earlier);
             if earlier.term > high.term {
                 *high = *earlier;
             }
         }
-        if let Some(newer) = highest.values().find(|newer| newer.node != act.node && newer.term > act.term) {
-            let late = late.entry((act.node, act.term)).or_insert(Late { acts: Vec::new(), takeover: *newer });
-            late.acts.push(act);
+        if let Some(newer) = highest.values().find(|newer| newer.node != ack.node && newer.term > ack.term) {
+            let late = late.entry((ack.node, ack.term)).or_insert(DeposedLeader { acks: Vec::new(), takeover: *newer });
+            late.acks.push(ack);
         }
     }
     late.into_values().collect()
 }
 
-fn tell(run: &Run<'_>, acts: &[Act<'_>], late: &Late<'_>, findings: &mut Findings) {
+fn report_deposed(run: &Run<'_>, acks: &[TermAck<'_>], late: &DeposedLeader<'_>, findings: &mut SplitBrainFindings) {
     let by = late.takeover.node;
     // The first acknowledgement of the new leader; the one that was found may be a later one.
-    let first_of = |term| acts.iter().find(|act| act.node == by && act.term > term).copied();
-    let (Some(first), Some(last)) = (late.acts.first(), late.acts.iter().max_by_key(|act| act.completed)) else {
+    let first_of = |term| acks.iter().find(|ack| ack.node == by && ack.term > term).copied();
+    let (Some(first), Some(last)) = (late.acks.first(), late.acks.iter().max_by_key(|ack| ack.completed)) else {
         return;
     };
     let takeover = first_of(first.term).unwrap_or(late.takeover);
-    let meanwhile: Vec<Act<'_>> = acts
+    let meanwhile: Vec<TermAck<'_>> = acks
         .iter()
-        .filter(|act| {
-            act.node == by
-                && act.term > first.term
-                && act.completed >= takeover.completed
-                && act.completed <= last.completed
+        .filter(|ack| {
+            ack.node == by
+                && ack.term > first.term
+                && ack.completed >= takeover.completed
+                && ack.completed <= last.completed
         })
         .copied()
         .collect();
-    let clients = |acts: &[Act<'_>]| {
-        let hosts: BTreeSet<&str> = acts
+    let clients = |acks: &[TermAck<'_>]| {
+        let hosts: BTreeSet<&str> = acks
             .iter()
-            .filter_map(|act| run.operations[act.operation].client.as_ref())
+            .filter_map(|ack| run.operations[ack.operation].client.as_ref())
             .map(|client| client.host.as_str())
             .collect();
         let hosts: Vec<&str> = hosts.into_iter().collect();
@@ -207,28 +214,28 @@ fn tell(run: &Run<'_>, acts: &[Act<'_>], late: &Late<'_>, findings: &mut Finding
         takeover.term,
         takeover.at,
         last.at,
-        text::count(late.acts.len(), "write"),
-        clients(&late.acts),
+        text::count(late.acks.len(), "write"),
+        clients(&late.acks),
         meanwhile.len(),
         clients(&meanwhile),
     );
-    let act = |act: &Act<'_>| {
-        let operation = &run.operations[act.operation];
+    let ack = |ack: &TermAck<'_>| {
+        let operation = &run.operations[ack.operation];
         format!(
             "{} of {} by {} in term {} (asked at {})",
             operation.op,
-            text::who(operation),
-            act.node,
-            act.term,
-            operation.began()
+            text::invoker(operation),
+            ack.node,
+            ack.term,
+            operation.invoked_at()
         )
     };
     let mut lines = vec![format!(
         "{old} went on acknowledging for {} after {by} had taken over.",
         text::span(text::between(takeover.at, last.at))
     )];
-    lines.push(format!("taken over at {}: {}.", takeover.at, act(&takeover)));
-    lines.push(format!("and yet, at {}: {}.", first.at, act(first)));
+    lines.push(format!("taken over at {}: {}.", takeover.at, ack(&takeover)));
+    lines.push(format!("and yet, at {}: {}.", first.at, ack(first)));
     lines.extend(text::faults(run, takeover.at, last.at));
-    findings.shown_by(vec![takeover.operation, first.operation], summary, lines);
+    findings.violation_with_core(vec![takeover.operation, first.operation], summary, lines);
 }

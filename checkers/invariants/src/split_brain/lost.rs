@@ -11,30 +11,30 @@ use std::collections::{BTreeMap, BTreeSet};
 use duress_checker_api::{RegisterOp, Run, text};
 use duress_core::history::{Function, Operation, Outcome, Phase, Value};
 
-use super::{Findings, acknowledged};
+use super::{SplitBrainFindings, acknowledged};
 
 /// Maximum number of lost writes listed.
-const SHOWN: usize = 8;
+const MAX_LISTED: usize = 8;
 
 /// A lost write and the final read that proves the loss.
-struct Lost {
+struct LostWrite {
     write: usize,
     read: usize,
 }
 
 /// Finds the lost writes. Returns how many acknowledged writes were compared with final reads. Counters, queues and
 /// transactions are not compared here; their own checkers find losses.
-pub(super) fn missing(run: &Run<'_>, findings: &mut Findings) -> usize {
+pub(super) fn check(run: &Run<'_>, findings: &mut SplitBrainFindings) -> usize {
     let mut compared = 0;
     let mut lost = lost_registers(run, &mut compared);
     lost.extend(lost_elements(run, &mut compared));
-    lost.sort_by_key(|lost| (run.operations[lost.write].ended(), lost.write));
+    lost.sort_by_key(|lost| (run.operations[lost.write].completed_at(), lost.write));
     findings.count("lost_acknowledged_writes", lost.len());
     let (Some(first), Some(last)) = (lost.first(), lost.last()) else { return compared };
     let all = run.operations.iter().filter(|operation| acknowledged(operation)).count();
     let (from, to) = (
-        run.operations[first.write].ended().unwrap_or_default(),
-        run.operations[last.write].ended().unwrap_or_default(),
+        run.operations[first.write].completed_at().unwrap_or_default(),
+        run.operations[last.write].completed_at().unwrap_or_default(),
     );
     // Group by acknowledging node and client host.
     let mut sides: BTreeMap<(String, String), usize> = BTreeMap::new();
@@ -50,31 +50,31 @@ pub(super) fn missing(run: &Run<'_>, findings: &mut Findings) -> usize {
             format!("{} acknowledged by {node} to clients on {host}.", text::count(*n, "lost write"))
         })
         .collect();
-    lines.extend(lost.iter().take(SHOWN).map(|lost| tell(run, lost)));
-    if lost.len() > SHOWN {
-        lines.push(format!("{} more.", text::count(lost.len() - SHOWN, "lost write")));
+    lines.extend(lost.iter().take(MAX_LISTED).map(|lost| describe_loss(run, lost)));
+    if lost.len() > MAX_LISTED {
+        lines.push(format!("{} more.", text::count(lost.len() - MAX_LISTED, "lost write")));
     }
     lines.extend(text::faults(run, from, to));
     let writes = text::count(lost.len(), "acknowledged write");
     let are = if lost.len() == 1 { "is" } else { "are" };
-    findings.shown_by(
-        lost.iter().take(SHOWN).flat_map(|lost| [lost.write, lost.read]).collect(),
+    findings.violation_with_core(
+        lost.iter().take(MAX_LISTED).flat_map(|lost| [lost.write, lost.read]).collect(),
         format!("{writes} of {all} {are} missing after the heal; acknowledged between {from:.1} and {to:.1}."),
         lines,
     );
     compared
 }
 
-fn tell(run: &Run<'_>, lost: &Lost) -> String {
+fn describe_loss(run: &Run<'_>, lost: &LostWrite) -> String {
     let (write, read) = (&run.operations[lost.write], &run.operations[lost.read]);
     let by = write.node.as_ref().map_or(String::new(), |node| format!(" by {node}"));
-    let at = write.ended().unwrap_or_default();
+    let at = write.completed_at().unwrap_or_default();
     let instead = match &read.result {
         Some(value) if write.op.f != Function::Add => format!("is {value} at the end, which is older"),
         _ => "is in no final read".into(),
     };
-    let what = write.key().map_or("it".into(), ToString::to_string);
-    format!("lost: {} of {}, acknowledged{by} at {at}; {what} {instead}.", write.op, text::who(write))
+    let subject = write.key().map_or("it".into(), ToString::to_string);
+    format!("lost: {} of {}, acknowledged{by} at {at}; {subject} {instead}.", write.op, text::invoker(write))
 }
 
 fn is_final(run: &Run<'_>, at: usize) -> bool {
@@ -83,10 +83,10 @@ fn is_final(run: &Run<'_>, at: usize) -> bool {
 
 /// The value that an operation writes if it takes effect.
 fn sets(operation: &Operation) -> Option<&Value> {
-    RegisterOp::of(&operation.op)?.sets()
+    RegisterOp::from_op(&operation.op)?.written_value()
 }
 
-fn lost_registers(run: &Run<'_>, compared: &mut usize) -> Vec<Lost> {
+fn lost_registers(run: &Run<'_>, compared: &mut usize) -> Vec<LostWrite> {
     #[derive(Default)]
     struct Register {
         /// Operations that set it or may have, in the order of their invocations.
@@ -96,7 +96,7 @@ fn lost_registers(run: &Run<'_>, compared: &mut usize) -> Vec<Lost> {
     }
     let mut registers: BTreeMap<&Value, Register> = BTreeMap::new();
     for (at, operation) in run.operations.iter().enumerate() {
-        let (Some(key), Some(op)) = (&operation.op.key, RegisterOp::of(&operation.op)) else { continue };
+        let (Some(key), Some(op)) = (&operation.op.key, RegisterOp::from_op(&operation.op)) else { continue };
         match op {
             RegisterOp::Write(_) | RegisterOp::Cas { .. } if operation.outcome != Outcome::Fail => {
                 registers.entry(key).or_default().setters.push(at);
@@ -116,8 +116,8 @@ fn lost_registers(run: &Run<'_>, compared: &mut usize) -> Vec<Lost> {
                 continue;
             }
             *compared += 1;
-            if proof.shown_over.is_none_or(|over| over < span.invoked) {
-                lost.push(Lost { write, read: proof.read });
+            if proof.sources_completed.is_none_or(|completed| completed < span.invoked) {
+                lost.push(LostWrite { write, read: proof.read });
             }
         }
     }
@@ -125,9 +125,9 @@ fn lost_registers(run: &Run<'_>, compared: &mut usize) -> Vec<Lost> {
 }
 
 /// Two positions of the history. Every acknowledged write between them is lost.
-struct Proof {
+struct LossWindow {
     /// The position by which all possible sources of the final values completed. `None` for the initial value.
-    shown_over: Option<usize>,
+    sources_completed: Option<usize>,
     /// The first final read began at this position.
     reads_began: usize,
     /// The last final read.
@@ -135,27 +135,27 @@ struct Proof {
 }
 
 /// The loss window that all final reads of a register agree on, if any.
-fn proof(run: &Run<'_>, setters: &[usize], finals: &[usize]) -> Option<Proof> {
+fn proof(run: &Run<'_>, setters: &[usize], finals: &[usize]) -> Option<LossWindow> {
     // value → completion of its last possible writer, or `None` if indeterminate
-    let mut over: BTreeMap<&Value, Option<usize>> = BTreeMap::new();
+    let mut completed: BTreeMap<&Value, Option<usize>> = BTreeMap::new();
     for at in setters {
         let Some(value) = sets(&run.operations[*at]) else { continue };
         let end = run.spans[*at].completed.filter(|_| run.operations[*at].outcome == Outcome::Ok);
-        let known = over.entry(value).or_insert(end);
+        let known = completed.entry(value).or_insert(end);
         *known = known.zip(end).map(|(known, end)| known.max(end));
     }
-    let mut shown_over = None;
+    let mut sources_completed = None;
     for read in finals {
         let Some(shown) = &run.operations[*read].result else { return None };
-        match over.get(shown) {
-            Some(end) => shown_over = shown_over.max(Some((*end)?)),
+        match completed.get(shown) {
+            Some(end) => sources_completed = sources_completed.max(Some((*end)?)),
             None if *shown == Value::Nil => {}
             // Other checkers report values that were never written.
             None => return None,
         }
     }
     let reads_began = finals.iter().map(|read| run.spans[*read].invoked).min()?;
-    Some(Proof { shown_over, reads_began, read: *finals.last()? })
+    Some(LossWindow { sources_completed, reads_began, read: *finals.last()? })
 }
 
 /// The elements returned by a read of a whole set.
@@ -166,7 +166,7 @@ fn elements(operation: &Operation) -> Option<&[Value]> {
     }
 }
 
-fn lost_elements(run: &Run<'_>, compared: &mut usize) -> Vec<Lost> {
+fn lost_elements(run: &Run<'_>, compared: &mut usize) -> Vec<LostWrite> {
     let finals: Vec<usize> =
         (0..run.operations.len()).filter(|at| is_final(run, *at) && elements(&run.operations[*at]).is_some()).collect();
     let (Some(&last), Some(earliest)) = (finals.last(), finals.iter().map(|at| run.spans[*at].invoked).min()) else {
@@ -179,5 +179,7 @@ fn lost_elements(run: &Run<'_>, compared: &mut usize) -> Vec<Lost> {
         operation.op.f == Function::Add && operation.op.key.is_none() && acknowledged(operation) && before
     };
     let adds = (0..run.operations.len()).filter(added).inspect(|_| *compared += 1);
-    adds.filter(|at| !present.contains(&run.operations[*at].op.value)).map(|write| Lost { write, read: last }).collect()
+    adds.filter(|at| !present.contains(&run.operations[*at].op.value))
+        .map(|write| LostWrite { write, read: last })
+        .collect()
 }

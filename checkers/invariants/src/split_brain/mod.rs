@@ -23,7 +23,7 @@ mod shards;
 
 use std::collections::BTreeMap;
 
-use duress_checker_api::{Class, Judge, Report, Run, Settings, text};
+use duress_checker_api::{Checker, Class, Report, Run, Settings, text};
 use duress_core::history::{EventKind, Function, Host, NodeReport, Op, Operation, Outcome, Time, Value, kills};
 
 use self::shards::Shard;
@@ -32,7 +32,7 @@ use self::shards::Shard;
 #[derive(Clone, Copy, Debug, Default)]
 pub struct SplitBrain;
 
-impl Judge for SplitBrain {
+impl Checker for SplitBrain {
     fn name(&self) -> &'static str {
         "split-brain"
     }
@@ -42,24 +42,24 @@ impl Judge for SplitBrain {
     }
 
     fn judge(&self, run: &Run<'_>, _: &Settings) -> Report {
-        let mut findings = Findings::default();
+        let mut findings = SplitBrainFindings::default();
         let leaderless = leaderless(run);
         let mut overlap = overlap::Overlap::default();
         let shards = if leaderless { Vec::new() } else { Shard::all(run) };
         for shard in &shards {
-            leaders::same_term(shard, &mut findings);
-            leaders::acted(shard, &mut findings);
-            leaders::served(shard, &mut findings);
+            leaders::check_same_term(shard, &mut findings);
+            leaders::check_deposed_writes(shard, &mut findings);
+            leaders::check_deposed_reads(shard, &mut findings);
             roles::check(shard, &mut findings);
             digests::diverged(shard, &mut findings);
             overlap.add(shard);
         }
-        let two_leaders = !findings.violations.is_empty() || !findings.doubts.is_empty();
-        let compared = lost::missing(run, &mut findings);
+        let two_leaders = !findings.violations.is_empty() || !findings.suspected.is_empty();
+        let compared = lost::check(run, &mut findings);
 
         let writes = run.operations.iter().filter(|operation| acknowledged(operation) && !operation.op.is_probe());
         let writes = writes.count();
-        let mut report = match (findings.violations.first(), findings.doubts.first()) {
+        let mut report = match (findings.violations.first(), findings.suspected.first()) {
             (Some(first), _) => Report::invalid(self.name(), first.summary.clone()),
             (None, Some((summary, _))) => Report::unknown(self.name(), Class::Inconclusive, summary.clone()),
             (None, None) => {
@@ -81,20 +81,20 @@ impl Judge for SplitBrain {
             }
             report.explanation.extend(violation.lines.into_iter().map(|line| format!("  {line}")));
         }
-        for (summary, lines) in findings.doubts {
+        for (summary, lines) in findings.suspected {
             report.explanation.extend((summary != report.summary).then_some(summary));
             report.explanation.extend(lines.into_iter().map(|line| format!("  {line}")));
         }
         report.explanation.extend(overlap.remark(two_leaders));
-        report.figures = findings.figures.into_iter().map(|(name, value)| (name.into(), value)).collect();
-        report.figure("two_believed_ms", overlap.total().as_secs_f64() * 1e3);
-        report.figure("duels", overlap.times() as f64);
+        report.figures = findings.metrics.into_iter().map(|(name, value)| (name.into(), value)).collect();
+        report.set_metric("two_believed_ms", overlap.total().as_secs_f64() * 1e3);
+        report.set_metric("duels", overlap.times() as f64);
         report.cover("writes attributed", findings.attributed, writes);
         if !leaderless {
-            let elections = election::Elections::of(run);
+            let elections = election::Elections::from_run(run);
             report.explanation.extend(elections.remark(run));
-            for (name, value) in elections.figures() {
-                report.figure(name, value);
+            for (name, value) in elections.metrics() {
+                report.set_metric(name, value);
             }
         }
         report
@@ -109,37 +109,37 @@ fn deaths<'r>(run: &'r Run<'_>) -> impl Iterator<Item = (Time, &'r Host)> {
 
 /// Findings accumulated across shards.
 #[derive(Default)]
-struct Findings {
-    violations: Vec<Violation>,
+struct SplitBrainFindings {
+    violations: Vec<SplitBrainViolation>,
     /// Possible violations that the history cannot prove: a summary and its explanation.
-    doubts: Vec<(String, Vec<String>)>,
+    suspected: Vec<(String, Vec<String>)>,
     /// How many acknowledged writes are known to come from a node in a known term or role.
     attributed: usize,
-    figures: BTreeMap<&'static str, f64>,
+    metrics: BTreeMap<&'static str, f64>,
 }
 
-struct Violation {
+struct SplitBrainViolation {
     summary: String,
     lines: Vec<String>,
     /// The operations that show it.
     core: Vec<usize>,
 }
 
-impl Findings {
+impl SplitBrainFindings {
     /// Adds one shard's count to a metric.
     fn count(&mut self, name: &'static str, count: usize) {
-        *self.figures.entry(name).or_default() += count as f64;
+        *self.metrics.entry(name).or_default() += count as f64;
     }
 
     fn violation(&mut self, summary: String, lines: Vec<String>) {
-        self.shown_by(Vec::new(), summary, lines);
+        self.violation_with_core(Vec::new(), summary, lines);
     }
 
     /// Adds a violation with the operations of its counterexample.
-    fn shown_by(&mut self, mut core: Vec<usize>, summary: String, lines: Vec<String>) {
+    fn violation_with_core(&mut self, mut core: Vec<usize>, summary: String, lines: Vec<String>) {
         core.sort_unstable();
         core.dedup();
-        self.violations.push(Violation { summary, lines, core });
+        self.violations.push(SplitBrainViolation { summary, lines, core });
     }
 }
 
@@ -159,9 +159,9 @@ fn leaderless(run: &Run<'_>) -> bool {
 }
 
 /// Whether an operation changes the target's state. Assumed unless the operation is known to be read-only.
-fn changes(op: &Op) -> bool {
+fn is_mutation(op: &Op) -> bool {
     match &op.f {
-        f if f.reads() => false,
+        f if f.is_read() => false,
         // The resource behind a lock accepts or rejects an access, not the target.
         Function::Other(name) => !matches!(name.as_str(), "access" | "contains" | "peek" | "ping"),
         Function::Txn => op
@@ -176,5 +176,5 @@ fn changes(op: &Op) -> bool {
 
 /// Whether an operation was acknowledged and changed something.
 fn acknowledged(operation: &Operation) -> bool {
-    operation.outcome == Outcome::Ok && changes(&operation.op)
+    operation.outcome == Outcome::Ok && is_mutation(&operation.op)
 }

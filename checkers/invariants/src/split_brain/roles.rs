@@ -14,7 +14,7 @@ use duress_core::history::observed::ROLE_POLLS;
 use duress_core::history::{EventKind, Host, Operation, Time};
 
 use super::shards::Shard;
-use super::{Findings, acknowledged, deaths};
+use super::{SplitBrainFindings, acknowledged, deaths};
 
 /// How long the result of a poll may take to reach the history.
 const REPORT_DELAY: Duration = Duration::from_millis(100);
@@ -43,7 +43,7 @@ struct Write {
 struct Conflict([Write; 3]);
 
 /// Checks the acknowledged writes of one shard that carry no term.
-pub(super) fn check(shard: &Shard<'_>, findings: &mut Findings) {
+pub(super) fn check(shard: &Shard<'_>, findings: &mut SplitBrainFindings) {
     let run = shard.run;
     let tenures = tenures(shard);
     if tenures.is_empty() {
@@ -55,9 +55,9 @@ pub(super) fn check(shard: &Shard<'_>, findings: &mut Findings) {
     }
     let tenure_of = |operation: &Operation| {
         let own = by_node.get(operation.node.as_ref()?)?;
-        let started = own.partition_point(|index| tenures[*index].from <= operation.began());
+        let started = own.partition_point(|index| tenures[*index].from <= operation.invoked_at());
         let index = own[started.checked_sub(1)?];
-        (operation.ended()? <= tenures[index].until).then_some(index)
+        (operation.completed_at()? <= tenures[index].until).then_some(index)
     };
 
     let mut by_key: BTreeMap<Key<'_>, Vec<Write>> = BTreeMap::new();
@@ -98,13 +98,13 @@ pub(super) fn check(shard: &Shard<'_>, findings: &mut Findings) {
              asked. Let the client name the node that answered."
                 .into(),
         );
-        findings.doubts.push((format!("Possibly two leaders: {summary}"), lines));
+        findings.suspected.push((format!("Possibly two leaders: {summary}"), lines));
         return;
     }
     if shard.name.is_none() {
         lines.push("If these nodes are meant to lead at the same time, declare `target.role.shards`.".into());
     }
-    findings.shown_by(writes.map(|write| write.operation).into(), format!("Two leaders: {summary}"), lines);
+    findings.violation_with_core(writes.map(|write| write.operation).into(), format!("Two leaders: {summary}"), lines);
 }
 
 /// The first conflict among `writes`, which are in the order of their invocations.
@@ -145,8 +145,8 @@ fn describe(run: &Run<'_>, tenures: &[Tenure<'_>], writes: [Write; 3]) -> (Strin
     );
     let line = |write: Write| {
         let operation = &run.operations[write.operation];
-        let (node, at) = (tenures[write.tenure].node, operation.ended().unwrap_or_default());
-        format!("{node} acknowledged {} of {} at {at}.", operation.op, text::who(operation))
+        let (node, at) = (tenures[write.tenure].node, operation.completed_at().unwrap_or_default());
+        format!("{node} acknowledged {} of {} at {at}.", operation.op, text::invoker(operation))
     };
     (summary, writes.map(line).into_iter().chain(text::faults(run, from, until)).collect())
 }

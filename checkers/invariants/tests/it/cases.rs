@@ -1,12 +1,12 @@
 //! Every history in `histories/` gets its expected verdict, and a snapshot pins its report.
 
-use duress_checker_api::Judge;
+use duress_checker_api::Checker;
 use duress_checker_fixtures::check_cases;
 use duress_invariants::locks::MutualExclusion;
 use duress_invariants::sets::Set;
 use duress_invariants::split_brain;
 
-fn checker(name: &str) -> Box<dyn Judge> {
+fn checker(name: &str) -> Box<dyn Checker> {
     match name {
         "mutex" => Box::new(MutualExclusion { fencing: false, regrants: false }),
         "mutex-fencing" => Box::new(MutualExclusion { fencing: true, regrants: false }),

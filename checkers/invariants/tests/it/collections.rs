@@ -6,9 +6,9 @@ use duress_checker_api::Verdict;
 use duress_core::history::{Function, Operation, Outcome, Process, Value};
 use duress_formats::Imported;
 
-use super::random::{Asked, Draws, HISTORIES, Tally, draws, end, figure, history, ints, judge, outcome};
+use super::random::{Draws, HISTORIES, OpSpec, Tally, check, draws, end, history, ints, metric, outcome};
 
-fn of<'h>(history: &'h Imported, name: &'h str) -> impl Iterator<Item = &'h Operation> {
+fn ops_named<'h>(history: &'h Imported, name: &'h str) -> impl Iterator<Item = &'h Operation> {
     history.operations.iter().filter(move |operation| operation.op.f == Function::named(name))
 }
 
@@ -18,43 +18,43 @@ fn read(operation: &Operation) -> Vec<i64> {
 }
 
 /// Generates unique adds, and reads that mostly return elements whose add was already invoked.
-fn sets(draws: &Draws, operations: u64, add: &str, strange: bool) -> Imported {
+fn sets(draws: &Draws, operations: u64, add: &str, has_unexpected: bool) -> Imported {
     let adds = |n: u64| draws.below(&[1, n], 5) < 3;
     history(draws, operations, 3, |n, _| {
         if adds(n) {
             let element = Value::Int(n as i64);
-            return Asked::new(add, element.clone(), outcome(draws, n), element);
+            return OpSpec::new(add, element.clone(), outcome(draws, n), element);
         }
-        let upto = if strange && draws.below(&[2, n], 12) == 0 { operations } else { n };
+        let upto = if has_unexpected && draws.below(&[2, n], 12) == 0 { operations } else { n };
         let often = 2 + draws.below(&[3], 14);
         let elements: Vec<i64> =
             (0..upto).filter(|m| adds(*m) && draws.below(&[4, n, *m], often) > 0).map(|m| m as i64).collect();
-        Asked::new("read", Value::Nil, outcome(draws, n), ints(&elements))
+        OpSpec::new("read", Value::Nil, outcome(draws, n), ints(&elements))
     })
 }
 
 #[test]
-fn sets_read_at_the_end() {
+fn set_final_matches_oracle() {
     let mut tally = Tally::default();
     for n in 0..HISTORIES {
         let draws = draws(20, n);
         let history = sets(&draws, 3 + draws.below(&[0], 7), "add", true);
-        let report = judge("set-final", &history);
-        let Some(last) = of(&history, "read").filter(|o| o.outcome == Outcome::Ok).last() else {
+        let report = check("set-final", &history);
+        let Some(last) = ops_named(&history, "read").filter(|o| o.outcome == Outcome::Ok).last() else {
             assert_eq!(report.verdict, Verdict::Unknown);
             continue;
         };
         let present = read(last);
-        let add = |element: &i64| of(&history, "add").find(|o| o.op.value.as_int() == Some(*element));
-        let lost = of(&history, "add").filter(|o| o.outcome == Outcome::Ok && end(o) < last.invoked.index);
+        let add = |element: &i64| ops_named(&history, "add").find(|o| o.op.value.as_int() == Some(*element));
+        let lost = ops_named(&history, "add").filter(|o| o.outcome == Outcome::Ok && end(o) < last.invoked.index);
         let lost = lost.filter(|o| !present.contains(&o.op.value.as_int().unwrap())).count();
         let may = |o: &Operation| o.outcome != Outcome::Fail && o.invoked.index < end(last);
-        let strange = present.iter().filter(|element| !add(element).is_some_and(may)).count();
-        assert_eq!((figure(&report, "lost"), figure(&report, "unexpected")), (lost as u64, strange as u64), "{n}");
-        assert_eq!(report.verdict == Verdict::Invalid, lost + strange > 0);
-        tally.note(report.verdict);
+        let unexpected = present.iter().filter(|element| !add(element).is_some_and(may)).count();
+        assert_eq!((metric(&report, "lost"), metric(&report, "unexpected")), (lost as u64, unexpected as u64), "{n}");
+        assert_eq!(report.verdict == Verdict::Invalid, lost + unexpected > 0);
+        tally.record(report.verdict);
     }
-    tally.both();
+    tally.assert_both_seen();
 }
 
 #[test]
@@ -63,11 +63,11 @@ fn elements_are_stable_lost_or_never_read() {
     for n in 0..HISTORIES {
         let draws = draws(21, n);
         let history = sets(&draws, 3 + draws.below(&[0], 9), "add", false);
-        let report = judge("set-full", &history);
-        let reads: Vec<&Operation> = of(&history, "read").filter(|o| o.outcome == Outcome::Ok).collect();
+        let report = check("set-full", &history);
+        let reads: Vec<&Operation> = ops_named(&history, "read").filter(|o| o.outcome == Outcome::Ok).collect();
         let [mut stable, mut lost, mut never, mut stale, mut unexpected] = [0; 5];
         let mut latencies: Vec<u64> = Vec::new();
-        for add in of(&history, "add") {
+        for add in ops_named(&history, "add") {
             let element = add.op.value.as_int().unwrap();
             let shows = |read_of: &&&Operation| read(read_of).contains(&element);
             // A read cannot return an element whose add was invoked after the read completed.
@@ -94,11 +94,11 @@ fn elements_are_stable_lost_or_never_read() {
         }
         if unexpected > 0 {
             assert_eq!(report.verdict, Verdict::Invalid, "{n}");
-            assert_eq!(figure(&report, "unexpected"), unexpected);
+            assert_eq!(metric(&report, "unexpected"), unexpected);
             continue;
         }
-        let said = ["stable", "lost", "never_read", "stale"].map(|name| figure(&report, name));
-        assert_eq!(said, [stable, lost, never, stale], "{n}: {report:?}");
+        let reported = ["stable", "lost", "never_read", "stale"].map(|name| metric(&report, name));
+        assert_eq!(reported, [stable, lost, never, stale], "{n}: {report:?}");
         assert_eq!(report.figures.get("stable_max_ms").map(|ms| *ms as u64), latencies.into_iter().max(), "{n}");
         let expected = match (lost, stable) {
             (1.., _) => Verdict::Invalid,
@@ -106,14 +106,14 @@ fn elements_are_stable_lost_or_never_read() {
             _ => Verdict::Valid,
         };
         assert_eq!(report.verdict, expected);
-        tally.note(report.verdict);
+        tally.record(report.verdict);
     }
-    tally.both();
+    tally.assert_both_seen();
 }
 
 /// The counter bounds equal the extremes over all subsets of the indeterminate additions.
 #[test]
-fn counters_lie_between_all_subsets() {
+fn counter_bounds_matches_oracle() {
     let mut tally = Tally::default();
     for n in 0..HISTORIES {
         let draws = draws(22, n);
@@ -123,15 +123,15 @@ fn counters_lie_between_all_subsets() {
             let amount = draws.below(&[2, n], 6) as i64 - 2;
             if draws.below(&[1, n], 2) == 0 {
                 sum += if result == Outcome::Ok { amount } else { 0 };
-                return Asked::new("add", Value::Int(amount), result, Value::Int(amount));
+                return OpSpec::new("add", Value::Int(amount), result, Value::Int(amount));
             }
             let off = if draws.below(&[3, n], 3) == 0 { draws.below(&[4, n], 5) as i64 - 2 } else { 0 };
-            Asked::new("read", Value::Nil, result, Value::Int(sum + off))
+            OpSpec::new("read", Value::Nil, result, Value::Int(sum + off))
         });
-        let report = judge("counter-bounds", &history);
-        let reads: Vec<&Operation> = of(&history, "read").filter(|o| o.outcome == Outcome::Ok).collect();
+        let report = check("counter-bounds", &history);
+        let reads: Vec<&Operation> = ops_named(&history, "read").filter(|o| o.outcome == Outcome::Ok).collect();
         let possible = |r: &&Operation| {
-            let adds = of(&history, "add").filter(|o| o.outcome != Outcome::Fail && o.invoked.index < end(r));
+            let adds = ops_named(&history, "add").filter(|o| o.outcome != Outcome::Fail && o.invoked.index < end(r));
             let (sure, perhaps): (Vec<_>, Vec<_>) =
                 adds.partition(|o| o.outcome == Outcome::Ok && end(o) < r.invoked.index);
             let amount = |o: &&Operation| o.op.value.as_int().unwrap();
@@ -149,41 +149,41 @@ fn counters_lie_between_all_subsets() {
             (*sums.iter().min().unwrap()..=*sums.iter().max().unwrap()).contains(&count)
         };
         let wrong = reads.iter().filter(|r| !possible(r)).count();
-        assert_eq!(figure(&report, "violations"), wrong as u64, "{n}: {report:?}");
-        tally.note(report.verdict);
+        assert_eq!(metric(&report, "violations"), wrong as u64, "{n}: {report:?}");
+        tally.record(report.verdict);
     }
-    tally.both();
+    tally.assert_both_seen();
 }
 
 #[test]
-fn queues_by_what_went_in_and_came_out() {
+fn total_queue_matches_oracle() {
     let [mut tally, mut once] = [Tally::default(), Tally::default()];
     for n in 0..HISTORIES * 2 {
         let draws = draws(23, n);
         let operations = 4 + draws.below(&[0], 7);
         let adds = |n: u64| draws.below(&[1, n], 2) == 0;
-        let strange = draws.below(&[5], 4) == 0;
+        let has_unexpected = draws.below(&[5], 4) == 0;
         let mut inside: Vec<i64> = Vec::new();
         let careful = draws.below(&[6], 3) > 0;
         let history = history(&draws, operations, 3, |n, _| {
             let result = if careful { Outcome::Ok } else { outcome(&draws, n) };
             if adds(n) {
                 inside.push(n as i64);
-                return Asked::new("enqueue", Value::Int(n as i64), result, Value::Int(n as i64));
+                return OpSpec::new("enqueue", Value::Int(n as i64), result, Value::Int(n as i64));
             }
             if n + 1 == operations && draws.below(&[7], 2) == 0 {
-                return Asked::new("drain", Value::Nil, result, ints(&inside));
+                return OpSpec::new("drain", Value::Nil, result, ints(&inside));
             }
             let value = match draws.below(&[2, n], 6) {
-                0 if strange => Some(draws.below(&[3, n], operations) as i64),
+                0 if has_unexpected => Some(draws.below(&[3, n], operations) as i64),
                 1 | 0 => None,
                 2 => inside.first().copied(),
                 _ if inside.is_empty() => None,
                 _ => Some(inside.remove(draws.below(&[4, n], inside.len() as u64) as usize)),
             };
-            Asked::new("dequeue", Value::Nil, result, value.map_or(Value::Nil, Value::Int))
+            OpSpec::new("dequeue", Value::Nil, result, value.map_or(Value::Nil, Value::Int))
         });
-        let report = judge("total-queue", &history);
+        let report = check("total-queue", &history);
         let taken = |o: &Operation| match (&o.op.f, o.outcome) {
             (Function::Dequeue, Outcome::Ok) => o.result.iter().filter_map(Value::as_int).collect(),
             (Function::Drain, Outcome::Ok) => read(o),
@@ -198,7 +198,7 @@ fn queues_by_what_went_in_and_came_out() {
         let looked = history.operations.iter().filter(empty).map(|o| o.invoked.index).max().unwrap_or(0);
         let [mut unexpected, mut duplicated, mut lost, mut left] = [0; 4];
         for value in 0..operations as i64 {
-            let adds: Vec<_> = of(&history, "enqueue")
+            let adds: Vec<_> = ops_named(&history, "enqueue")
                 .filter(|o| o.op.value.as_int() == Some(value) && o.outcome != Outcome::Fail)
                 .collect();
             let first = outs(value).map(end).min();
@@ -210,20 +210,20 @@ fn queues_by_what_went_in_and_came_out() {
                 None => left += u64::from(sure.is_some()),
             }
         }
-        let said = ["unexpected", "duplicated", "lost", "left"].map(|name| figure(&report, name));
-        assert_eq!(said, [unexpected, duplicated, lost, left], "{n}: {report:?}\n{history:?}");
-        let perhaps = of(&history, "dequeue").filter(|o| o.outcome == Outcome::Info).count() as u64;
-        let drains = of(&history, "drain").any(|o| o.outcome == Outcome::Info);
+        let reported = ["unexpected", "duplicated", "lost", "left"].map(|name| metric(&report, name));
+        assert_eq!(reported, [unexpected, duplicated, lost, left], "{n}: {report:?}\n{history:?}");
+        let perhaps = ops_named(&history, "dequeue").filter(|o| o.outcome == Outcome::Info).count() as u64;
+        let drains = ops_named(&history, "drain").any(|o| o.outcome == Outcome::Info);
         let wrong = unexpected > 0 || lost > perhaps && !drains;
         assert_eq!(report.verdict == Verdict::Invalid, wrong, "{n}: {report:?}");
         assert!(report.verdict != Verdict::Valid || lost + left == 0);
-        tally.note(report.verdict);
-        let report = judge("exactly-once-queue", &history);
+        tally.record(report.verdict);
+        let report = check("exactly-once-queue", &history);
         assert_eq!(report.verdict == Verdict::Invalid, wrong || duplicated > 0, "{n}: {report:?}");
-        once.note(report.verdict);
+        once.record(report.verdict);
         // Count overtaken elements among those enqueued and dequeued exactly once.
         let single = |value: &i64| {
-            let adds: Vec<_> = of(&history, "enqueue")
+            let adds: Vec<_> = ops_named(&history, "enqueue")
                 .filter(|o| o.op.value.as_int() == Some(*value) && o.outcome != Outcome::Fail)
                 .collect();
             let outs: Vec<_> = outs(*value).collect();
@@ -236,10 +236,10 @@ fn queues_by_what_went_in_and_came_out() {
         let overtakes = |(add, out): &(&Operation, &Operation)| {
             singles.iter().any(|(later, first)| later.invoked.index > end(add) && end(first) < out.invoked.index)
         };
-        assert_eq!(figure(&report, "overtaken"), singles.iter().filter(|one| overtakes(one)).count() as u64, "{n}");
+        assert_eq!(metric(&report, "overtaken"), singles.iter().filter(|one| overtakes(one)).count() as u64, "{n}");
     }
-    tally.both();
-    once.both();
+    tally.assert_both_seen();
+    once.assert_both_seen();
 }
 
 #[test]
@@ -248,15 +248,15 @@ fn ids_are_unique() {
     for n in 0..HISTORIES / 4 {
         let draws = draws(24, n);
         let history = history(&draws, 6, 3, |n, _| {
-            Asked::new("generate", Value::Nil, outcome(&draws, n), Value::Int(draws.below(&[1, n], 20) as i64))
+            OpSpec::new("generate", Value::Nil, outcome(&draws, n), Value::Int(draws.below(&[1, n], 20) as i64))
         });
-        let report = judge("unique-ids", &history);
+        let report = check("unique-ids", &history);
         let ids: Vec<_> = history.operations.iter().filter_map(|o| o.result.as_ref()).collect();
         let distinct: BTreeSet<_> = ids.iter().collect();
-        assert_eq!(figure(&report, "duplicates"), (ids.len() - distinct.len()) as u64);
-        tally.note(report.verdict);
+        assert_eq!(metric(&report, "duplicates"), (ids.len() - distinct.len()) as u64);
+        tally.record(report.verdict);
     }
-    tally.both();
+    tally.assert_both_seen();
 }
 
 #[test]
@@ -272,7 +272,7 @@ fn banks_keep_their_total() {
             let balances = [a, b, 20 - a - b + extra].into_iter().enumerate();
             let map = Value::map(balances.map(|(at, balance)| (Value::Int(at as i64), Value::Int(balance))).collect())
                 .unwrap();
-            Asked::new("read", Value::Nil, outcome(&draws, n), map)
+            OpSpec::new("read", Value::Nil, outcome(&draws, n), map)
         });
         let balances = |o: &Operation| -> Option<Vec<i64>> {
             let Some(Value::Map(entries)) = &o.result else { return None };
@@ -281,16 +281,16 @@ fn banks_keep_their_total() {
         let reads: Vec<Vec<i64>> = history.operations.iter().filter_map(balances).collect();
         let totals: BTreeSet<i64> = reads.iter().map(|read| read.iter().sum()).collect();
         let negative = reads.iter().flatten().any(|balance| *balance < 0);
-        let report = judge("bank", &history);
+        let report = check("bank", &history);
         assert_eq!(report.verdict == Verdict::Invalid, totals.len() > 1 || negative, "{n}: {report:?}");
-        tally.note(report.verdict);
-        assert_eq!(judge("bank-overdraft", &history).verdict == Verdict::Invalid, totals.len() > 1, "{n}");
+        tally.record(report.verdict);
+        assert_eq!(check("bank-overdraft", &history).verdict == Verdict::Invalid, totals.len() > 1, "{n}");
     }
-    tally.both();
+    tally.assert_both_seen();
 }
 
 #[test]
-fn balances_are_what_transfers_made() {
+fn bank_bounds_matches_oracle() {
     let mut tally = Tally::default();
     for n in 0..HISTORIES / 2 {
         let draws = draws(33, n);
@@ -307,11 +307,11 @@ fn balances_are_what_transfers_made() {
                     balances[to] += amount;
                 }
                 let [from, to, amount] = [from as i64, to as i64, amount].map(Value::Int);
-                let asked = Value::record([("amount", amount), ("from", from), ("to", to)]);
-                return Asked::new("transfer", asked.clone(), outcome, asked);
+                let request = Value::record([("amount", amount), ("from", from), ("to", to)]);
+                return OpSpec::new("transfer", request.clone(), outcome, request);
             }
             let shown = balances.iter().enumerate().map(|(at, balance)| (Value::Int(at as i64), Value::Int(*balance)));
-            Asked::new("read", Value::Nil, outcome, Value::map(shown.collect()).unwrap())
+            OpSpec::new("read", Value::Nil, outcome, Value::map(shown.collect()).unwrap())
         });
         let moved = |transfer: &Operation, account: i64| {
             let field = |name: &str| transfer.op.value.get(name).and_then(Value::as_int).unwrap();
@@ -322,11 +322,11 @@ fn balances_are_what_transfers_made() {
         };
         // Whether the initial balance `first` explains all reads.
         let explained = |account: i64, first: i64| {
-            of(&history, "read").filter(|read| read.outcome == Outcome::Ok).all(|read| {
+            ops_named(&history, "read").filter(|read| read.outcome == Outcome::Ok).all(|read| {
                 let Some(Value::Map(entries)) = &read.result else { return true };
                 let shown = entries[account as usize].1.as_int().unwrap();
                 let (mut low, mut high) = (first, first);
-                for transfer in of(&history, "transfer").filter(|transfer| transfer.outcome != Outcome::Fail) {
+                for transfer in ops_named(&history, "transfer").filter(|transfer| transfer.outcome != Outcome::Fail) {
                     let amount = moved(transfer, account);
                     let surely = transfer.outcome == Outcome::Ok && end(transfer) < read.invoked.index;
                     let possibly = transfer.invoked.index < end(read);
@@ -337,25 +337,25 @@ fn balances_are_what_transfers_made() {
             })
         };
         let fine = [0, 1].iter().all(|account| (-60..60).any(|first| explained(*account, first)));
-        let report = judge("bank-bounds", &history);
+        let report = check("bank-bounds", &history);
         assert_eq!(report.verdict == Verdict::Invalid, !fine, "{n}: {report:?}\n{history:?}");
-        tally.note(report.verdict);
+        tally.record(report.verdict);
     }
-    tally.both();
+    tally.assert_both_seen();
 }
 
 #[test]
-fn forks_are_pairs_of_reads() {
+fn long_fork_matches_oracle() {
     let mut tally = Tally::default();
     for n in 0..HISTORIES {
         let draws = draws(26, n);
         let micro =
-            |what: &str, key: i64, value| Value::Vector(vec![Value::Keyword(what.into()), Value::Int(key), value]);
+            |kind: &str, key: i64, value| Value::Vector(vec![Value::Keyword(kind.into()), Value::Int(key), value]);
         let history = history(&draws, 9, 3, |n, _| {
             // Two groups of two and three keys; each key written once, at first.
             if n < 5 {
                 let write = Value::Vector(vec![micro("w", n as i64, Value::Int(1))]);
-                return Asked::new(
+                return OpSpec::new(
                     "write",
                     write.clone(),
                     if n == 4 { outcome(&draws, n) } else { Outcome::Ok },
@@ -366,9 +366,9 @@ fn forks_are_pairs_of_reads() {
             let seen = |key| if draws.below(&[2, n, key], 3) > 0 { Value::Int(1) } else { Value::Nil };
             let ask = group.clone().map(|key| micro("r", key as i64, Value::Nil)).collect();
             let got = group.map(|key| micro("r", key as i64, seen(key))).collect();
-            Asked::new("read", Value::Vector(ask), Outcome::Ok, Value::Vector(got))
+            OpSpec::new("read", Value::Vector(ask), Outcome::Ok, Value::Vector(got))
         });
-        let report = judge("long-fork", &history);
+        let report = check("long-fork", &history);
         let seen = |o: &Operation| -> BTreeSet<(i64, bool)> {
             let micros = o.result.as_ref().and_then(Value::as_sequence).unwrap_or_default();
             let micro = |micro: &Value| match micro.as_sequence() {
@@ -377,57 +377,58 @@ fn forks_are_pairs_of_reads() {
             };
             micros.iter().map(micro).collect()
         };
-        let reads: Vec<_> = of(&history, "read").map(seen).collect();
+        let reads: Vec<_> = ops_named(&history, "read").map(seen).collect();
         let only = |a: &BTreeSet<(i64, bool)>, b: &BTreeSet<(i64, bool)>| {
             a.iter().any(|(key, seen)| *seen && b.contains(&(*key, false)))
         };
         let forks = reads.iter().any(|a| reads.iter().any(|b| only(a, b) && only(b, a)));
         let write = |key: i64| &history.operations[key as usize];
-        let early = of(&history, "read").any(|o| {
+        let early = ops_named(&history, "read").any(|o| {
             seen(o).iter().any(|(key, seen)| {
                 *seen && (write(*key).outcome == Outcome::Fail || write(*key).invoked.index > end(o))
             })
         });
         assert_eq!(report.verdict == Verdict::Invalid, forks || early, "{n}: {report:?}");
-        tally.note(report.verdict);
+        tally.record(report.verdict);
     }
-    tally.both();
+    tally.assert_both_seen();
 }
 
 #[test]
-fn comments_show_what_came_before() {
+fn comments_matches_oracle() {
     let mut tally = Tally::default();
     for n in 0..HISTORIES {
         let draws = draws(27, n);
         let history = sets(&draws, 4 + draws.below(&[0], 6), "write", true);
-        let report = judge("comments", &history);
-        let write =
-            |id: i64| of(&history, "write").find(|o| o.op.value.as_int() == Some(id) && o.outcome != Outcome::Fail);
-        let reads = || of(&history, "read").filter(|o| o.outcome == Outcome::Ok);
+        let report = check("comments", &history);
+        let write = |id: i64| {
+            ops_named(&history, "write").find(|o| o.op.value.as_int() == Some(id) && o.outcome != Outcome::Fail)
+        };
+        let reads = || ops_named(&history, "read").filter(|o| o.outcome == Outcome::Ok);
         if reads().next().is_none() {
             continue;
         }
         let wrong = reads().any(|o| {
             let ids = read(o);
-            let strange = ids.iter().any(|id| write(*id).is_none_or(|w| w.invoked.index > end(o)));
+            let has_unexpected = ids.iter().any(|id| write(*id).is_none_or(|w| w.invoked.index > end(o)));
             let before = |w: &Operation, id: &i64| {
                 write(*id).is_some_and(|seen| end(w) < seen.invoked.index && seen.invoked.index < end(o))
             };
-            let missing = of(&history, "write")
+            let missing = ops_named(&history, "write")
                 .filter(|w| w.outcome == Outcome::Ok)
                 .any(|w| !ids.contains(&w.op.value.as_int().unwrap()) && ids.iter().any(|id| before(w, id)));
-            strange || missing
+            has_unexpected || missing
         });
         assert_eq!(report.verdict == Verdict::Invalid, wrong, "{n}: {report:?}");
-        tally.note(report.verdict);
+        tally.record(report.verdict);
     }
-    tally.both();
+    tally.assert_both_seen();
 }
 
 #[test]
 fn errors_are_grouped() {
     let draws = draws(28, 0);
-    let mut history = history(&draws, 40, 4, |_, _| Asked::new("read", Value::Nil, Outcome::Info, Value::Nil));
+    let mut history = history(&draws, 40, 4, |_, _| OpSpec::new("read", Value::Nil, Outcome::Info, Value::Nil));
     for (at, operation) in history.operations.iter_mut().enumerate() {
         operation.process = Process(at as u64);
         operation.error = match at % 4 {
@@ -436,8 +437,8 @@ fn errors_are_grouped() {
             _ => Some(Value::Text(format!("connection {at} refused").into())),
         };
     }
-    let report = judge("exceptions", &history);
+    let report = check("exceptions", &history);
     assert_eq!(report.verdict, Verdict::Valid);
-    assert_eq!((figure(&report, "errors"), figure(&report, "kinds")), (30, 2));
+    assert_eq!((metric(&report, "errors"), metric(&report, "kinds")), (30, 2));
     assert_eq!(report.tables[0].rows[0][..2], ["20", "\"connection # refused\""]);
 }

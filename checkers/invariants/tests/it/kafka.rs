@@ -120,7 +120,7 @@ fn polls_return_committed_messages_at_one_offset() {
 }
 
 #[test]
-fn an_acknowledged_message_that_nobody_polled_is_never_valid() {
+fn unpolled_acknowledged_message_is_never_valid() {
     let tail = format!("{LOG}; 9 send [[:send :x 13]] -> ok [[:send :x [4 13]]]");
     check(&tail, Unknown, &["unseen"]);
     check(&format!("{tail}; 8 assign [:y] -> ok; 8 poll [[:poll]] -> ok [[:poll {{}}]]"), Unknown, &["unseen"]);

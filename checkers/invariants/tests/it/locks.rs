@@ -4,7 +4,7 @@ use duress_checker_api::Verdict;
 use duress_core::history::{Function, Operation, Outcome, Value};
 use duress_formats::Imported;
 
-use super::random::{Asked, Draws, HISTORIES, Tally, draws, end, figure, history, judge, judge_with};
+use super::random::{Draws, HISTORIES, OpSpec, Tally, check, check_with, draws, end, history, metric};
 
 /// Generates concurrent processes that alternately acquire and release.
 fn locks(draws: &Draws, operations: u64, value: impl Fn(u64) -> Value) -> Imported {
@@ -18,7 +18,7 @@ fn locks(draws: &Draws, operations: u64, value: impl Fn(u64) -> Value) -> Import
         };
         let name = if *holds { "release" } else { "acquire" };
         *holds ^= outcome != Outcome::Fail;
-        Asked::new(name, value(n), outcome, Value::Nil)
+        OpSpec::new(name, value(n), outcome, Value::Nil)
     })
 }
 
@@ -40,7 +40,7 @@ fn held(history: &Imported) -> Vec<(usize, u64, u64)> {
 }
 
 /// The peak number of permits definitely held, tracking each permit individually.
-fn most_permits(history: &Imported) -> Option<u64> {
+fn peak_permits(history: &Imported) -> Option<u64> {
     let mut changes: Vec<(u64, i64)> = Vec::new();
     let mut held: std::collections::BTreeMap<u64, Vec<usize>> = std::collections::BTreeMap::new();
     let mut granted = false;
@@ -81,19 +81,19 @@ fn semaphores_count_permits() {
             many => Value::Int(many as i64),
         };
         let history = locks(&draws, 4 + draws.below(&[0], 8), permits);
-        let Some(most) = most_permits(&history) else { continue };
-        let unlimited = judge("semaphore", &history);
+        let Some(peak) = peak_permits(&history) else { continue };
+        let unlimited = check("semaphore", &history);
         assert_eq!(unlimited.verdict, Verdict::Unknown);
-        assert_eq!(figure(&unlimited, "most_held"), most, "{n}: {unlimited:?}");
-        let report = judge_with("semaphore", &history, Some(3));
-        assert_eq!(report.verdict == Verdict::Invalid, most > 3, "{n}: {report:?}");
-        tally.note(report.verdict);
+        assert_eq!(metric(&unlimited, "most_held"), peak, "{n}: {unlimited:?}");
+        let report = check_with("semaphore", &history, Some(3));
+        assert_eq!(report.verdict == Verdict::Invalid, peak > 3, "{n}: {report:?}");
+        tally.record(report.verdict);
     }
-    tally.both();
+    tally.assert_both_seen();
 }
 
 #[test]
-fn writers_hold_alone() {
+fn rw_lock_matches_oracle() {
     let mut tally = Tally::default();
     for n in 0..HISTORIES {
         let draws = draws(41, n);
@@ -107,15 +107,15 @@ fn writers_hold_alone() {
         let wrong = held
             .iter()
             .any(|a| held.iter().any(|b| a.0 < b.0 && a.1 < b.2 && b.1 < a.2 && (writes(a.0) || writes(b.0))));
-        let report = judge("rw-lock", &history);
+        let report = check("rw-lock", &history);
         assert_eq!(report.verdict == Verdict::Invalid, wrong, "{n}: {report:?}");
-        tally.note(report.verdict);
+        tally.record(report.verdict);
     }
-    tally.both();
+    tally.assert_both_seen();
 }
 
 #[test]
-fn bypasses_are_pairs_of_requests() {
+fn mutex_fair_matches_oracle() {
     let (mut tally, mut starved) = (Tally::default(), 0);
     for n in 0..HISTORIES {
         let draws = draws(42, n);
@@ -124,20 +124,21 @@ fn bypasses_are_pairs_of_requests() {
         if held.is_empty() {
             continue;
         }
-        let asked = |at: usize| history.operations[at].invoked.index;
-        let by = |a: &(usize, u64, u64)| held.iter().filter(|b| asked(b.0) > asked(a.0) && b.1 < a.1).count() as u64;
+        let invoked = |at: usize| history.operations[at].invoked.index;
+        let by =
+            |a: &(usize, u64, u64)| held.iter().filter(|b| invoked(b.0) > invoked(a.0) && b.1 < a.1).count() as u64;
         let overlap = held.iter().any(|a| held.iter().any(|b| a.0 < b.0 && a.1 < b.2 && b.1 < a.2));
-        let report = judge("mutex-fair", &history);
-        assert_eq!(figure(&report, "bypassed"), held.iter().filter(|a| by(a) > 0).count() as u64, "{n}: {report:?}");
-        assert_eq!(figure(&report, "most_bypasses"), held.iter().map(by).max().unwrap());
+        let report = check("mutex-fair", &history);
+        assert_eq!(metric(&report, "bypassed"), held.iter().filter(|a| by(a) > 0).count() as u64, "{n}: {report:?}");
+        assert_eq!(metric(&report, "most_bypasses"), held.iter().map(by).max().unwrap());
         assert_eq!(report.verdict == Verdict::Invalid, overlap || held.iter().any(|a| by(a) > 0), "{n}: {report:?}");
         let waits = |o: &&Operation| {
-            o.op.f == Function::Acquire && o.completed.is_none() && held.iter().any(|b| asked(b.0) > o.invoked.index)
+            o.op.f == Function::Acquire && o.completed.is_none() && held.iter().any(|b| invoked(b.0) > o.invoked.index)
         };
-        assert_eq!(figure(&report, "starved"), history.operations.iter().filter(waits).count() as u64);
-        starved += u64::from(figure(&report, "starved") > 0);
-        tally.note(report.verdict);
+        assert_eq!(metric(&report, "starved"), history.operations.iter().filter(waits).count() as u64);
+        starved += u64::from(metric(&report, "starved") > 0);
+        tally.record(report.verdict);
     }
-    tally.both();
+    tally.assert_both_seen();
     assert!(starved > 50, "{starved}");
 }

@@ -1,7 +1,9 @@
 //! Small random histories and helpers for the oracle tests.
 
 use duress_checker_api::{Report, Run, Settings, Verdict};
-use duress_core::history::{Conventions, Failed, Function, Moment, NilRead, Op, Operation, Outcome, Process, Value};
+use duress_core::history::{
+    Conventions, FailureSemantics, Function, Moment, NilRead, Op, Operation, Outcome, Process, Value,
+};
 use duress_core::seed::Seed;
 use duress_formats::{Format, Imported};
 use duress_invariants::named;
@@ -18,12 +20,12 @@ impl Draws {
 /// How many histories each property is tried on.
 pub(crate) const HISTORIES: u64 = 4000;
 
-pub(crate) fn draws(what: u64, n: u64) -> Draws {
-    Draws(Seed(what).derive("judgements").derive(&n.to_string()))
+pub(crate) fn draws(seed: u64, n: u64) -> Draws {
+    Draws(Seed(seed).derive("judgements").derive(&n.to_string()))
 }
 
 /// The specification of a generated operation.
-pub(crate) struct Asked {
+pub(crate) struct OpSpec {
     pub(crate) function: Function,
     pub(crate) key: Option<i64>,
     pub(crate) argument: Value,
@@ -31,13 +33,13 @@ pub(crate) struct Asked {
     pub(crate) result: Option<Value>,
 }
 
-impl Asked {
-    pub(crate) fn new(name: &str, argument: Value, outcome: Outcome, result: Value) -> Asked {
+impl OpSpec {
+    pub(crate) fn new(name: &str, argument: Value, outcome: Outcome, result: Value) -> OpSpec {
         let result = (outcome == Outcome::Ok).then_some(result);
-        Asked { function: Function::named(name), key: None, argument, outcome, result }
+        OpSpec { function: Function::named(name), key: None, argument, outcome, result }
     }
 
-    pub(crate) fn of(mut self, key: i64) -> Asked {
+    pub(crate) fn with_key(mut self, key: i64) -> OpSpec {
         self.key = Some(key);
         self
     }
@@ -49,7 +51,7 @@ pub(crate) fn history(
     draws: &Draws,
     operations: u64,
     processes: u64,
-    mut ask: impl FnMut(u64, u64) -> Asked,
+    mut make_op: impl FnMut(u64, u64) -> OpSpec,
 ) -> Imported {
     let mut all: Vec<Operation> = Vec::new();
     let mut slots: Vec<(u64, Option<usize>)> = (0..processes).map(|process| (process, None)).collect();
@@ -74,7 +76,7 @@ pub(crate) fn history(
             }
             None if (all.len() as u64) < operations => {
                 index += 1;
-                let Asked { function, key, argument, outcome, result } = ask(all.len() as u64, process);
+                let OpSpec { function, key, argument, outcome, result } = make_op(all.len() as u64, process);
                 slots[slot].1 = Some(all.len());
                 all.push(Operation {
                     process: Process(process),
@@ -93,7 +95,7 @@ pub(crate) fn history(
             None => {}
         }
     }
-    let conventions = Conventions { nil_read: NilRead::Unset, failed: Failed::Drop };
+    let conventions = Conventions { nil_read: NilRead::Unset, failed: FailureSemantics::Drop };
     let independent = all.iter().any(|operation| operation.op.key.is_some());
     Imported {
         format: Format::Edn,
@@ -116,11 +118,11 @@ pub(crate) fn outcome(draws: &Draws, n: u64) -> Outcome {
     }
 }
 
-pub(crate) fn judge(model: &str, history: &Imported) -> Report {
-    judge_with(model, history, None)
+pub(crate) fn check(model: &str, history: &Imported) -> Report {
+    check_with(model, history, None)
 }
 
-pub(crate) fn judge_with(model: &str, history: &Imported, permits: Option<u64>) -> Report {
+pub(crate) fn check_with(model: &str, history: &Imported, permits: Option<u64>) -> Report {
     let report = named(model)
         .expect("the model exists")
         .judge(&Run::imported(history), &Settings { permits, ..Settings::default() });
@@ -128,7 +130,7 @@ pub(crate) fn judge_with(model: &str, history: &Imported, permits: Option<u64>) 
     report
 }
 
-pub(crate) fn figure(report: &Report, name: &str) -> u64 {
+pub(crate) fn metric(report: &Report, name: &str) -> u64 {
     report.figures[name] as u64
 }
 
@@ -140,12 +142,12 @@ pub(crate) struct Tally {
 }
 
 impl Tally {
-    pub(crate) fn note(&mut self, verdict: Verdict) {
+    pub(crate) fn record(&mut self, verdict: Verdict) {
         self.valid += u64::from(verdict == Verdict::Valid);
         self.invalid += u64::from(verdict == Verdict::Invalid);
     }
 
-    pub(crate) fn both(&self) {
+    pub(crate) fn assert_both_seen(&self) {
         assert!(self.valid >= 50 && self.invalid >= 50, "{} valid, {} invalid", self.valid, self.invalid);
     }
 }

@@ -4,11 +4,11 @@ use duress_checker_api::Verdict;
 use duress_core::history::{Function, Outcome, Value};
 use duress_formats::Imported;
 
-use super::random::{Asked, Draws, HISTORIES, Tally, draws, end, figure, history, judge};
+use super::random::{Draws, HISTORIES, OpSpec, Tally, check, draws, end, history, metric};
 
 /// One operation that happened.
 #[derive(Clone, Copy, Debug)]
-struct Did {
+struct AppliedOp {
     operation: usize,
     process: u64,
     key: i64,
@@ -40,19 +40,19 @@ fn registers(draws: &Draws, operations: u64, keys: u64, cas: bool) -> Imported {
         };
         let to = Value::Int(n as i64 + 1);
         match kind(n) {
-            0 => Asked::new("read", Value::Nil, outcome, value(n)),
-            1 => Asked::new("write", to.clone(), outcome, to),
+            0 => OpSpec::new("read", Value::Nil, outcome, value(n)),
+            1 => OpSpec::new("write", to.clone(), outcome, to),
             _ => {
                 let pair = Value::Vector(vec![value(n), to]);
-                Asked::new("cas", pair.clone(), outcome, pair)
+                OpSpec::new("cas", pair.clone(), outcome, pair)
             }
         }
-        .of(key(n))
+        .with_key(key(n))
     })
 }
 
 /// The operations known to have taken effect.
-fn did(history: &Imported) -> Vec<Did> {
+fn applied(history: &Imported) -> Vec<AppliedOp> {
     let one = |(at, o): (usize, &duress_formats::Operation)| {
         let (read, write) = match o.op.f {
             Function::Read => (Some(o.result.as_ref()?.as_int().unwrap_or(0)), None),
@@ -63,31 +63,31 @@ fn did(history: &Imported) -> Vec<Did> {
             },
         };
         let key = o.op.key.as_ref().and_then(Value::as_int).unwrap_or(0);
-        Some(Did { operation: at, process: o.process.0, key, read, write })
+        Some(AppliedOp { operation: at, process: o.process.0, key, read, write })
     };
-    let all: Vec<Did> =
+    let all: Vec<AppliedOp> =
         history.operations.iter().enumerate().filter(|(_, o)| o.outcome != Outcome::Fail).filter_map(one).collect();
     // Include an indeterminate write if an included operation read it.
     let mut counts: Vec<bool> = all.iter().map(|d| history.operations[d.operation].outcome == Outcome::Ok).collect();
     for _ in 0..all.len() {
         for at in 0..all.len() {
-            let read = |b: &Did| b.key == all[at].key && b.read.is_some() && b.read == all[at].write;
+            let read = |b: &AppliedOp| b.key == all[at].key && b.read.is_some() && b.read == all[at].write;
             counts[at] |= (0..all.len()).any(|by| counts[by] && read(&all[by]));
         }
     }
-    all.into_iter().zip(counts).filter(|(_, counts)| *counts).map(|(did, _)| did).collect()
+    all.into_iter().zip(counts).filter(|(_, counts)| *counts).map(|(applied, _)| applied).collect()
 }
 
-fn source(all: &[Did], read: usize) -> Option<usize> {
+fn source(all: &[AppliedOp], read: usize) -> Option<usize> {
     (0..all.len()).find(|w| all[*w].key == all[read].key && all[*w].write.is_some() && all[*w].write == all[read].read)
 }
 
-fn thin_air(all: &[Did]) -> bool {
+fn thin_air(all: &[AppliedOp]) -> bool {
     (0..all.len()).any(|at| all[at].read.is_some_and(|value| value != 0) && source(all, at).is_none())
 }
 
 /// Brute-force search for a sequentially consistent order.
-fn sequential(all: &[Did], placed: &mut Vec<usize>) -> bool {
+fn sequential(all: &[AppliedOp], placed: &mut Vec<usize>) -> bool {
     if placed.len() == all.len() {
         return true;
     }
@@ -110,43 +110,44 @@ fn sequential(all: &[Did], placed: &mut Vec<usize>) -> bool {
     false
 }
 
-fn of_key(all: &[Did], key: i64) -> Vec<Did> {
-    all.iter().copied().filter(|did| did.key == key).collect()
+fn of_key(all: &[AppliedOp], key: i64) -> Vec<AppliedOp> {
+    all.iter().copied().filter(|applied| applied.key == key).collect()
 }
 
 /// Whether nothing was read, or no operation has a value. Such a history is never valid.
-fn is_inconclusive(history: &Imported, all: &[Did]) -> bool {
+fn is_inconclusive(history: &Imported, all: &[AppliedOp]) -> bool {
     let is_blank = |o: &duress_core::history::Operation| {
         o.op.value.is_nil() && o.result.as_ref().is_none_or(|result| result.is_nil())
     };
-    all.iter().all(|did| did.read.is_none()) || history.operations.iter().all(is_blank)
+    all.iter().all(|applied| applied.read.is_none()) || history.operations.iter().all(is_blank)
 }
 
 #[test]
-fn sequential_is_an_order_of_all() {
+fn sequential_matches_oracle() {
     let [mut together, mut apart] = [Tally::default(), Tally::default()];
     for n in 0..HISTORIES {
         let draws = draws(1, n);
         let history = registers(&draws, 4 + draws.below(&[0], 5), 1 + draws.below(&[8], 2), n % 2 == 0);
-        let all = did(&history);
+        let all = applied(&history);
         if is_inconclusive(&history, &all) {
             continue;
         }
-        let report = judge("sequential", &history);
+        let report = check("sequential", &history);
         assert_eq!(report.verdict == Verdict::Valid, sequential(&all, &mut Vec::new()), "{n}: {report:?}\n{all:?}");
         assert_ne!(report.verdict, Verdict::Unknown);
         if report.verdict == Verdict::Invalid && !report.core.is_empty() {
-            let core: Vec<Did> = all.iter().copied().filter(|did| report.core.contains(&did.operation)).collect();
+            let core: Vec<AppliedOp> =
+                all.iter().copied().filter(|applied| report.core.contains(&applied.operation)).collect();
             assert!(!sequential(&core, &mut Vec::new()), "{n}: {report:?}\n{all:?}");
         }
-        together.note(report.verdict);
-        let report = judge("sequential-per-key", &history);
+        together.record(report.verdict);
+        let report = check("sequential-per-key", &history);
         let each = [0, 1].iter().all(|key| sequential(&of_key(&all, *key), &mut Vec::new()));
         assert_eq!(report.verdict == Verdict::Valid, each, "{n}: {report:?}\n{all:?}");
-        apart.note(report.verdict);
+        apart.record(report.verdict);
     }
-    together.both();
-    apart.both();
+    together.assert_both_seen();
+    apart.assert_both_seen();
 }
 
 /// The transitive closure as an adjacency matrix.
@@ -166,7 +167,7 @@ fn closed(n: usize, edges: impl Iterator<Item = (usize, usize)>) -> Vec<Vec<bool
 }
 
 /// The four patterns, as they are defined.
-fn causal(all: &[Did]) -> bool {
+fn causal(all: &[AppliedOp]) -> bool {
     let n = all.len();
     let pairs = (0..n).flat_map(|a| (0..n).map(move |b| (a, b)));
     let co = closed(
@@ -191,32 +192,32 @@ fn causal_is_the_absence_of_four_patterns() {
     for n in 0..HISTORIES {
         let draws = draws(2, n);
         let history = registers(&draws, 5 + draws.below(&[0], 8), 1 + draws.below(&[8], 3), n % 2 == 0);
-        let all = did(&history);
+        let all = applied(&history);
         if is_inconclusive(&history, &all) {
             continue;
         }
-        let report = judge("causal", &history);
+        let report = check("causal", &history);
         assert_eq!(report.verdict == Verdict::Valid, causal(&all), "{n}: {report:?}\n{all:?}");
-        together.note(report.verdict);
-        let report = judge("causal-per-key", &history);
+        together.record(report.verdict);
+        let report = check("causal-per-key", &history);
         assert_eq!(report.verdict == Verdict::Valid, (0..3).all(|key| causal(&of_key(&all, key))), "{n}: {report:?}");
-        apart.note(report.verdict);
+        apart.record(report.verdict);
     }
-    together.both();
-    apart.both();
+    together.assert_both_seen();
+    apart.assert_both_seen();
 }
 
 /// Sequential consistency implies causal consistency and all session guarantees.
 #[test]
-fn what_is_stronger_allows_less() {
+fn sequential_implies_weaker_models() {
     let mut strict = 0;
     for n in 0..HISTORIES {
         let draws = draws(3, n);
         let history = registers(&draws, 4 + draws.below(&[0], 7), 1 + draws.below(&[8], 2), true);
-        if judge("sequential", &history).verdict == Verdict::Valid {
+        if check("sequential", &history).verdict == Verdict::Valid {
             strict += 1;
             for weaker in ["causal", "causal-per-key", "sequential-per-key", "session"] {
-                assert_eq!(judge(weaker, &history).verdict, Verdict::Valid, "{n}: {weaker}");
+                assert_eq!(check(weaker, &history).verdict, Verdict::Valid, "{n}: {weaker}");
             }
         }
     }
@@ -225,9 +226,9 @@ fn what_is_stronger_allows_less() {
 
 /// Version-order constraints for each pair of operations in a session: (guarantee, earlier, later). Versions index
 /// `all`; the initial version is `all.len()`.
-fn statements(all: &[Did]) -> Vec<(&'static str, usize, usize)> {
+fn constraints(all: &[AppliedOp]) -> Vec<(&'static str, usize, usize)> {
     let shown = |at: usize| source(all, at).unwrap_or(all.len());
-    let mut statements = Vec::new();
+    let mut constraints = Vec::new();
     for b in 0..all.len() {
         for a in 0..=b {
             if all[a].process != all[b].process {
@@ -235,22 +236,22 @@ fn statements(all: &[Did]) -> Vec<(&'static str, usize, usize)> {
             }
             let (wrote, read) = (all[a].write.is_some(), all[a].read.is_some());
             if a < b && wrote && all[b].read.is_some() {
-                statements.push(("read-your-writes", a, shown(b)));
+                constraints.push(("read-your-writes", a, shown(b)));
             }
             if a < b && read && all[b].read.is_some() {
-                statements.push(("monotonic-reads", shown(a), shown(b)));
+                constraints.push(("monotonic-reads", shown(a), shown(b)));
             }
             if a < b && wrote && all[b].write.is_some() {
-                statements.push(("monotonic-writes", a, b));
+                constraints.push(("monotonic-writes", a, b));
             }
             if read && all[b].write.is_some() {
-                statements.push(("writes-follow-reads", shown(a), b));
+                constraints.push(("writes-follow-reads", shown(a), b));
             }
         }
     }
     // The initial version is always first.
-    statements.retain(|(_, a, b)| a != b && *a != all.len());
-    statements
+    constraints.retain(|(_, a, b)| a != b && *a != all.len());
+    constraints
 }
 
 #[test]
@@ -266,29 +267,29 @@ fn session_guarantees_are_orders_of_versions() {
     for n in 0..HISTORIES * 2 {
         let draws = draws(4, n);
         let history = registers(&draws, 5 + draws.below(&[0], 6), 1, n % 2 == 0);
-        let all = did(&history);
+        let all = applied(&history);
         if is_inconclusive(&history, &all) || thin_air(&all) {
             continue;
         }
         let first = all.len();
         let firsts = (0..all.len()).filter(|at| all[*at].write.is_some()).map(|at| (first, at));
-        let said = statements(&all);
-        for ((judged, given), tally) in given.iter().zip(&mut tallies) {
-            let is = |name| judged == name || given == name || *judged == "session";
-            let edges = said.iter().filter(|(name, ..)| is(name)).map(|(_, a, b)| (*a, *b)).chain(firsts.clone());
+        let implied = constraints(&all);
+        for ((checked, given), tally) in given.iter().zip(&mut tallies) {
+            let is = |name| checked == name || given == name || *checked == "session";
+            let edges = implied.iter().filter(|(name, ..)| is(name)).map(|(_, a, b)| (*a, *b)).chain(firsts.clone());
             let after = closed(first + 1, edges);
-            let counts = |name: &str| *judged == name || *judged == "session";
-            let broken = said.iter().any(|(name, a, b)| counts(name) && after[*b][*a]);
-            let report = judge(judged, &history);
+            let counts = |name: &str| *checked == name || *checked == "session";
+            let broken = implied.iter().any(|(name, a, b)| counts(name) && after[*b][*a]);
+            let report = check(checked, &history);
             assert_eq!(report.verdict == Verdict::Invalid, broken, "{n}: {report:?}\n{all:?}");
-            tally.note(report.verdict);
+            tally.record(report.verdict);
         }
     }
-    tallies.iter().for_each(Tally::both);
+    tallies.iter().for_each(Tally::assert_both_seen);
 }
 
 /// Whether every read can show one of the last k values in some order that agrees with real time.
-fn k_atomic(history: &Imported, all: &[Did], k: usize, placed: &mut Vec<usize>) -> bool {
+fn k_atomic(history: &Imported, all: &[AppliedOp], k: usize, placed: &mut Vec<usize>) -> bool {
     if placed.len() == all.len() {
         return true;
     }
@@ -316,16 +317,16 @@ fn k_atomic(history: &Imported, all: &[Did], k: usize, placed: &mut Vec<usize>) 
 }
 
 #[test]
-fn staleness_is_what_surely_came_between() {
+fn staleness_matches_oracle() {
     let (mut exact, mut stale, mut early) = (0, 0, 0);
     for n in 0..HISTORIES {
         let draws = draws(5, n);
         let history = registers(&draws, 3 + draws.below(&[0], 5), 1, false);
-        let all = did(&history);
+        let all = applied(&history);
         if is_inconclusive(&history, &all) || thin_air(&all) {
             continue;
         }
-        let report = judge("staleness", &history);
+        let report = check("staleness", &history);
         let op = |at: usize| &history.operations[all[at].operation];
         let over = |at: usize| if op(at).outcome == Outcome::Ok { end(op(at)) } else { u64::MAX };
         let reads = || (0..all.len()).filter(|at| all[*at].read.is_some());
@@ -343,23 +344,23 @@ fn staleness_is_what_surely_came_between() {
                 .map(over)
                 .collect::<Vec<u64>>()
         };
-        let most = reads().map(|read| between(read).len()).max().unwrap();
-        assert_eq!(figure(&report, "most_versions"), most as u64, "{n}: {report:?}\n{all:?}");
-        assert_eq!(figure(&report, "stale_reads"), reads().filter(|read| !between(*read).is_empty()).count() as u64);
+        let max_versions = reads().map(|read| between(read).len()).max().unwrap();
+        assert_eq!(metric(&report, "most_versions"), max_versions as u64, "{n}: {report:?}\n{all:?}");
+        assert_eq!(metric(&report, "stale_reads"), reads().filter(|read| !between(*read).is_empty()).count() as u64);
         let oldest = reads().filter_map(|read| Some(op(read).invoked.index - between(read).into_iter().min()?)).max();
         assert_eq!(report.figures.get("stale_max_ms").map(|ms| *ms as u64), oldest, "{n}");
         let k = (1..).find(|k| k_atomic(&history, &all, *k, &mut Vec::new())).unwrap() as u64;
-        let (low, high) = (figure(&report, "k_at_least"), figure(&report, "k_at_most"));
+        let (low, high) = (metric(&report, "k_at_least"), metric(&report, "k_at_most"));
         assert!(low <= k && k <= high, "{n}: {low} <= {k} <= {high}\n{all:?}");
         exact += u64::from(low == high);
-        stale += u64::from(most > 0);
+        stale += u64::from(max_versions > 0);
     }
     assert!(exact > 200 && stale > 100 && early > 50, "{exact} exact, {stale} stale, {early} early");
 }
 
 /// Exercises backtracking over the write orders of several registers.
 #[test]
-fn a_long_sequential_history_is_judged() {
+fn accepts_long_sequential_history() {
     let draws = draws(6, 0);
     let mut held = [0i64; 4];
     // Each operation at the moment of its invocation: valid, with many processes.
@@ -368,14 +369,14 @@ fn a_long_sequential_history_is_judged() {
         if draws.below(&[2, n], 2) == 0 {
             held[key] = n as i64 + 1;
             let value = Value::Int(held[key]);
-            Asked::new("write", value.clone(), Outcome::Ok, value).of(key as i64)
+            OpSpec::new("write", value.clone(), Outcome::Ok, value).with_key(key as i64)
         } else {
             let value = if held[key] == 0 { Value::Nil } else { Value::Int(held[key]) };
-            Asked::new("read", Value::Nil, Outcome::Ok, value).of(key as i64)
+            OpSpec::new("read", Value::Nil, Outcome::Ok, value).with_key(key as i64)
         }
     });
     for model in ["sequential", "sequential-per-key", "causal", "session"] {
-        let report = judge(model, &history);
+        let report = check(model, &history);
         assert_eq!(report.verdict, Verdict::Valid, "{report:?}");
     }
 }

@@ -1,7 +1,7 @@
 //! Split brain by polled roles, in systems whose replies carry no term.
 
 use duress_checker_api::Verdict::{self, Invalid, Unknown, Valid};
-use duress_checker_api::{Judge, Report, Run, Settings};
+use duress_checker_api::{Checker, Report, Run, Settings};
 use duress_checker_fixtures::parse;
 use duress_invariants::split_brain::SplitBrain;
 

@@ -8,42 +8,43 @@
 
 use duress_checker_api::isolation::{Order, Phenomenon};
 
-use crate::anomaly::{Anomaly, Because, Evidence, Link};
+use crate::anomaly::{Anomaly, AnomalyEvidence, CycleEdge, EdgeEvidence};
 use crate::components::Components;
-use crate::cycles::{Close, Walk};
-use crate::facts::Facts;
-use crate::graph::{Graph, Mask, Why};
-use crate::history::{NONE, What};
+use crate::cycles::{CycleClosure, CycleSearch};
+use crate::facts::HistoryFacts;
+use crate::graph::{DependencyKind, EdgeMask, Graph};
+use crate::history::{NONE, StepOp};
 
 /// How many edges may be followed to shorten the cycle.
 const MAX_EFFORT: u64 = 1_000_000;
 
 /// The G0 anomaly of a register history, if it has one. Only `candidates`, in ascending order, may have
 /// overwritten a version that they read.
-pub(super) fn write_cycle(facts: &Facts<'_>, candidates: &[u32]) -> Option<Anomaly> {
+pub(super) fn write_cycle(facts: &HistoryFacts<'_>, candidates: &[u32]) -> Option<Anomaly> {
     let links = overwrites(facts, candidates);
     if links.len() < 2 {
         return None;
     }
-    let edges: Vec<(u32, u32, Why)> = links.iter().map(|link| (link.from, link.to, Why::Write)).collect();
-    let (graph, mask) = (Graph::new(facts.history.len(), &edges), Mask::of(&[Why::Write]));
+    let edges: Vec<(u32, u32, DependencyKind)> =
+        links.iter().map(|link| (link.from, link.to, DependencyKind::Write)).collect();
+    let (graph, mask) = (Graph::new(facts.history.len(), &edges), EdgeMask::from_kinds(&[DependencyKind::Write]));
     let components = Components::new(&graph, mask, None);
     if components.cycles == 0 {
         return None;
     }
-    let (starts, mut effort) = (components.entangled(&graph, mask, None), MAX_EFFORT);
-    let closes = |start: u32, node: u32| (start == node).then_some(Close::Here);
-    let cycle = Walk::new(&graph, mask, &starts, &mut effort).shortest(closes)?;
+    let (starts, mut effort) = (components.cyclic_nodes(&graph, mask, None), MAX_EFFORT);
+    let closes = |start: u32, node: u32| (start == node).then_some(CycleClosure::AtStart);
+    let cycle = CycleSearch::new(&graph, mask, &starts, &mut effort).shortest(closes)?;
     let link = |at: usize| {
         let (from, to) = (cycle[at].0, cycle[(at + 1) % cycle.len()].0);
         links[links.partition_point(|link| link.to < to)..].iter().find(|link| link.from == from).copied()
     };
-    let evidence = Evidence::Cycle((0..cycle.len()).map(link).collect::<Option<_>>()?);
+    let evidence = AnomalyEvidence::Cycle((0..cycle.len()).map(link).collect::<Option<_>>()?);
     Some(Anomaly { phenomenon: Phenomenon::G0, order: Order::Free, count: components.cycles, evidence })
 }
 
 /// Every overwrite of a version that the overwriter had read, ordered by overwriter.
-fn overwrites(facts: &Facts<'_>, candidates: &[u32]) -> Vec<Link> {
+fn overwrites(facts: &HistoryFacts<'_>, candidates: &[u32]) -> Vec<CycleEdge> {
     let history = facts.history;
     let mut links = Vec::new();
     // Per key: the last transaction that wrote it in this backward scan, and the version.
@@ -52,14 +53,18 @@ fn overwrites(facts: &Facts<'_>, candidates: &[u32]) -> Vec<Link> {
         for step in history.steps(to).iter().rev() {
             let (writer, later) = next_write[step.key as usize];
             match step.what {
-                What::Write(version) => next_write[step.key as usize] = (to, version),
-                What::Read(earlier) if writer == to => {
+                StepOp::Write(version) => next_write[step.key as usize] = (to, version),
+                StepOp::Read(earlier) if writer == to => {
                     let Some(from) = facts.committed_writer(earlier).filter(|from| *from != to) else { continue };
                     // Only a transaction's final write of a key has a place in the version order.
-                    let writes = facts.writes.of(from);
+                    let writes = facts.writes.row(from);
                     let found = writes.binary_search_by_key(&step.key, |write| write.key);
                     if found.is_ok_and(|found| writes[found].version == earlier) {
-                        links.push(Link { from, to, because: Because::Overwrote { earlier, later, seen_by: to } });
+                        links.push(CycleEdge {
+                            from,
+                            to,
+                            because: EdgeEvidence::Overwrote { earlier, later, seen_by: to },
+                        });
                     }
                 }
                 _ => {}

@@ -3,8 +3,8 @@
 use duress_checker_api::{Report, Table};
 use serde::Serialize;
 
-use crate::anomaly::{Anomaly, Evidence};
-use crate::graph::Why;
+use crate::anomaly::{Anomaly, AnomalyEvidence};
+use crate::graph::DependencyKind;
 
 const TITLE: &str = "Anomalies";
 const COLUMNS: [&str; 6] = ["anomaly", "count", "violates", "prohibited", "cycle", "lines"];
@@ -62,14 +62,14 @@ pub(super) fn table(rows: Vec<Vec<String>>) -> Option<Table> {
 }
 
 pub(super) fn row(anomaly: &Anomaly, prohibited: bool, lines: impl Iterator<Item = String>) -> Vec<String> {
-    let links = if let Evidence::Cycle(links) = &anomaly.evidence { &links[..] } else { &[] };
-    let edges = links.iter().map(|link| match link.because.why() {
-        Why::Write => "ww",
-        Why::Read => "wr",
-        Why::Anti => "rw",
-        Why::Session => "process",
-        Why::RealTime => "realtime",
-        Why::Forced | Why::Via => "forced",
+    let links = if let AnomalyEvidence::Cycle(links) = &anomaly.evidence { &links[..] } else { &[] };
+    let edges = links.iter().map(|link| match link.because.kind() {
+        DependencyKind::Write => "ww",
+        DependencyKind::Read => "wr",
+        DependencyKind::Anti => "rw",
+        DependencyKind::Session => "process",
+        DependencyKind::RealTime => "realtime",
+        DependencyKind::Forced | DependencyKind::Via => "forced",
     });
     vec![
         anomaly.name(),

@@ -10,50 +10,56 @@ use std::borrow::Cow;
 use std::time::Duration;
 
 use duress_checker_api::isolation::{ISOLATION, Level, Levels};
-use duress_checker_api::{Budget, Deadline, Initial, Judge, Report, Run, Settings, Verdict, of_the_workload, text};
-use duress_core::history::packed::{Numbers, Plain};
+use duress_checker_api::{Budget, Checker, Deadline, Initial, Report, Run, Settings, Verdict, check_workload, text};
+use duress_core::history::packed::{NumericHistory, NumericOperations};
 use duress_core::history::{Operation, Outcome, Value};
 use duress_core::plugin::{Opt, Opts};
 
-use crate::history::Kind;
+use crate::history::TransactionKind;
 use crate::packed::read_numbers;
-use crate::read::{Read, Unfit, read_any};
+use crate::read::{InvalidTransaction, Read, read_any};
 use crate::sets::sets;
 
 pub use self::anomalies::{AnomalyRecord, anomalies};
 
 /// The checker for each kind of transaction, in listing order.
 #[inline(never)]
-pub fn all() -> &'static [&'static dyn Judge] {
-    const ALL: &[&dyn Judge] = &[
-        &Transactions { kind: Kind::ListAppend, level: None },
-        &Transactions { kind: Kind::Register, level: None },
-        &Sets,
+pub fn all() -> &'static [&'static dyn Checker] {
+    const ALL: &[&dyn Checker] = &[
+        &TransactionChecker { kind: TransactionKind::ListAppend, level: None },
+        &TransactionChecker { kind: TransactionKind::Register, level: None },
+        &SetTransactionChecker,
     ];
     ALL
 }
 
 /// Checks list or register transactions.
-pub struct Transactions {
+pub struct TransactionChecker {
     /// The data type that the transactions access.
-    pub kind: Kind,
+    pub kind: TransactionKind,
     /// The required level, unless the settings override it. `None` means the strongest.
     pub level: Option<Level>,
 }
 
 static OPTIONS: &[Opt] = &[ISOLATION];
 
-impl Transactions {
+impl TransactionChecker {
     /// Creates a checker with the level from the [`ISOLATION`] option.
-    pub fn chosen(kind: Kind, options: &Opts) -> Transactions {
-        Transactions { kind, level: Level::named(options.choice(ISOLATION.name)) }
+    pub fn from_options(kind: TransactionKind, options: &Opts) -> TransactionChecker {
+        TransactionChecker { kind, level: Level::named(options.choice(ISOLATION.name)) }
+    }
+
+    /// The released name of [`Self::from_options`].
+    #[doc(hidden)]
+    pub fn chosen(kind: TransactionKind, options: &Opts) -> TransactionChecker {
+        Self::from_options(kind, options)
     }
 }
 
 /// Checks set transactions by treating each element as a register.
-pub struct Sets;
+pub struct SetTransactionChecker;
 
-impl Judge for Sets {
+impl Checker for SetTransactionChecker {
     fn name(&self) -> &'static str {
         "set-add"
     }
@@ -66,39 +72,41 @@ impl Judge for Sets {
         OPTIONS
     }
 
-    fn with(&self, options: &Opts) -> Option<Box<dyn Judge>> {
-        Transactions::chosen(Kind::Register, options).level.map(|level| Box::new(SetsAt(level)) as Box<dyn Judge>)
+    fn with(&self, options: &Opts) -> Option<Box<dyn Checker>> {
+        TransactionChecker::from_options(TransactionKind::Register, options)
+            .level
+            .map(|level| Box::new(SetCheckerAtLevel(level)) as Box<dyn Checker>)
     }
 
     fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
-        SetsAt(Level::StrictSerializable).judge(run, settings)
+        SetCheckerAtLevel(Level::StrictSerializable).judge(run, settings)
     }
 }
 
-/// [`Sets`] at a level.
-struct SetsAt(Level);
+/// [`SetTransactionChecker`] at a level.
+struct SetCheckerAtLevel(Level);
 
-impl Judge for SetsAt {
+impl Checker for SetCheckerAtLevel {
     fn name(&self) -> &'static str {
-        Sets.name()
+        SetTransactionChecker.name()
     }
 
     fn about(&self) -> &'static str {
-        Sets.about()
+        SetTransactionChecker.about()
     }
 
     fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
-        of_the_workload(run, |run| {
-            let unfit = |error: Unfit| unfit(self.name(), run, &error);
+        check_workload(run, |run| {
+            let unsupported = |error: InvalidTransaction| unsupported(self.name(), run, &error);
             let deadline = Deadline::after(settings.budget.time);
             let registers = match sets(&run.operations) {
                 Ok(registers) => registers,
-                Err(error) => return unfit(error),
+                Err(error) => return unsupported(error),
             };
             let timed = run.operations.iter().any(ended);
-            let read = match read_any(&registers, Kind::Register, timed, &|_, _| None) {
+            let read = match read_any(&registers, TransactionKind::Register, timed, &|_, _| None) {
                 Ok(read) => read.of_sets(),
-                Err(error) => return unfit(error),
+                Err(error) => return unsupported(error),
             };
             check(self.name(), read, run, settings.isolation.or_default(self.0), settings, deadline)
         })
@@ -110,20 +118,20 @@ fn ended(operation: &Operation) -> bool {
     operation.outcome == Outcome::Ok && operation.completed.is_some()
 }
 
-impl Judge for Transactions {
+impl Checker for TransactionChecker {
     fn name(&self) -> &'static str {
         match self.kind {
-            Kind::ListAppend => "list-append",
-            Kind::Register => "rw-register",
+            TransactionKind::ListAppend => "list-append",
+            TransactionKind::Register => "rw-register",
         }
     }
 
     fn about(&self) -> &'static str {
         match self.kind {
-            Kind::ListAppend => {
+            TransactionKind::ListAppend => {
                 "transactions on lists keep an isolation level (--level): txn [[:append k v] [:r k [v ...]] ...]"
             }
-            Kind::Register => {
+            TransactionKind::Register => {
                 "transactions on registers keep an isolation level (--level): txn [[:w k v] [:r k v] ...]"
             }
         }
@@ -133,27 +141,27 @@ impl Judge for Transactions {
         OPTIONS
     }
 
-    fn with(&self, options: &Opts) -> Option<Box<dyn Judge>> {
-        Some(Box::new(Transactions::chosen(self.kind, options)))
+    fn with(&self, options: &Opts) -> Option<Box<dyn Checker>> {
+        Some(Box::new(TransactionChecker::from_options(self.kind, options)))
     }
 
     fn heeds(&self, initial: &Initial) -> bool {
         match initial {
             Initial::Usual => true,
             Initial::Any => false,
-            Initial::Given(_) => self.kind == Kind::Register,
+            Initial::Given(_) => self.kind == TransactionKind::Register,
         }
     }
 
     fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
-        of_the_workload(run, |run| self.report(run, settings))
+        check_workload(run, |run| self.report(run, settings))
     }
 }
 
 /// How long a history with repeated values is searched before the linearizability checker gets its turn.
 const FIRST_ATTEMPT: Duration = Duration::from_secs(1);
 
-impl Transactions {
+impl TransactionChecker {
     fn request(&self, settings: &Settings) -> Levels {
         settings.isolation.or_default(self.level.unwrap_or(Level::StrictSerializable))
     }
@@ -161,17 +169,17 @@ impl Transactions {
     fn report(&self, run: &Run<'_>, settings: &Settings) -> Report {
         let deadline = Deadline::after(settings.budget.time);
         let timed = run.operations.iter().any(ended);
-        let initial = |object: Option<&Value>, key: &Value| match (settings.initial.of(object)?, object) {
-            (by_key @ Value::Map(_), Some(_)) => Initial::Given(by_key.clone()).of(Some(key)).cloned(),
+        let initial = |object: Option<&Value>, key: &Value| match (settings.initial.value_for(object)?, object) {
+            (by_key @ Value::Map(_), Some(_)) => Initial::Given(by_key.clone()).value_for(Some(key)).cloned(),
             (value, Some(_)) => Some(value.clone()),
-            (_, None) => settings.initial.of(Some(key)).cloned(),
+            (_, None) => settings.initial.value_for(Some(key)).cloned(),
         };
         let read = match read_any(&run.operations, self.kind, timed, &initial) {
             Ok(read) => read,
-            Err(error) => return unfit(self.name(), run, &error),
+            Err(error) => return unsupported(self.name(), run, &error),
         };
         let attempt = |read, deadline| check(self.name(), read, run, self.request(settings), settings, deadline);
-        if self.kind == Kind::Register
+        if self.kind == TransactionKind::Register
             && read.has_repeats()
             && timed
             && run.operations.iter().all(is_linearizable_input)
@@ -193,7 +201,7 @@ impl Transactions {
         let budget = Budget { time: deadline.remaining(), ..settings.budget };
         let mut report =
             duress_linearizability::named("multi-register")?.judge(run, &Settings { budget, ..settings.clone() });
-        let is_exact = self.request(settings) == Levels::of(Level::StrictSerializable);
+        let is_exact = self.request(settings) == Levels::single(Level::StrictSerializable);
         let conclusion = match report.verdict {
             Verdict::Valid => "strict-serializable, which implies every other level",
             Verdict::Invalid if is_exact => "not strict-serializable",
@@ -215,8 +223,8 @@ fn is_linearizable_input(operation: &Operation) -> bool {
     operation.committed.is_none() && !(operation.outcome == Outcome::Ok && steps.iter().any(is_ambiguous))
 }
 
-fn unfit(name: &str, run: &Run<'_>, error: &Unfit) -> Report {
-    Report::unfit(name, &run.operations[error.operation].invoked.place(), &error.why)
+fn unsupported(name: &str, run: &Run<'_>, error: &InvalidTransaction) -> Report {
+    Report::unsupported(name, &run.operations[error.operation].invoked.location(), &error.why)
 }
 
 /// Checks the transactions that were read from `run`.
@@ -230,7 +238,7 @@ fn check(
 ) -> Report {
     let skipped = read.skipped().first().map(|first| {
         let (count, first) = (text::count(read.skipped().len(), "operation"), &run.operations[*first]);
-        format!("Skipped {count} without micro-operations, such as the {} at {}.", first.op.f, first.invoked.place())
+        format!("Skipped {count} without micro-operations, such as the {} at {}.", first.op.f, first.invoked.location())
     });
     let operation = |transaction: u32| Cow::Borrowed(&run.operations[transaction as usize]);
     let mut report = report::check(name, read, &operation, request, settings, deadline);
@@ -239,22 +247,22 @@ fn check(
 }
 
 /// Maps a transaction index to its operation.
-type Told<'o> = dyn Fn(u32) -> Cow<'o, Operation> + 'o;
+type OperationLookup<'o> = dyn Fn(u32) -> Cow<'o, Operation> + 'o;
 
 /// Checks a history from the fast-path reader, if `name` is the matching transaction checker. Also returns the
 /// operations of the counterexample.
-pub fn plain(name: &str, plain: &Plain, settings: &Settings) -> Option<(Report, Vec<Operation>)> {
-    let Numbers::Transactions(history) = &plain.history else { return None };
+pub fn plain(name: &str, plain: &NumericHistory, settings: &Settings) -> Option<(Report, Vec<Operation>)> {
+    let NumericOperations::Transactions(history) = &plain.history else { return None };
     let appends = plain.examples.operations.iter().any(|example| example.op.value.to_string().contains(":append"));
-    let kind = if appends { Kind::ListAppend } else { Kind::Register };
-    let judge = Transactions { kind, level: None };
-    if judge.name() != name || settings.initial != Initial::Usual {
+    let kind = if appends { TransactionKind::ListAppend } else { TransactionKind::Register };
+    let checker = TransactionChecker { kind, level: None };
+    if checker.name() != name || settings.initial != Initial::Usual {
         return None;
     }
     let deadline = Deadline::after(settings.budget.time);
     let read = read_numbers(history, kind).ok()?;
     let operation = |transaction: u32| Cow::Owned(history.operation(transaction as usize));
-    let report = report::check(name, read, &operation, judge.request(settings), settings, deadline);
-    let told = report.core.iter().map(|at| history.operation(*at)).collect();
-    Some((report, told))
+    let report = report::check(name, read, &operation, checker.request(settings), settings, deadline);
+    let core = report.core.iter().map(|at| history.operation(*at)).collect();
+    Some((report, core))
 }

@@ -1,13 +1,13 @@
-//! Decides a request for isolation, confirms the result, and renders it as a [`Report`].
+//! Decides a request for isolation, confirms the result, and renders it as a [`IsolationReport`].
 
 use duress_checker_api::isolation::{Level, Levels};
-use duress_checker_api::operation::lines;
+use duress_checker_api::operation::location;
 use duress_checker_api::{Class, Deadline, Drawing, Limit, Report, Settings, Table, text};
 use duress_core::history::Operation;
 
-use super::{Told, anomalies};
+use super::{OperationLookup, anomalies};
 use crate::decide::{Decision, Effort, Undecided, Verdict, decide};
-use crate::explain::Story;
+use crate::explain::AnomalyExplainer;
 use crate::read::Read;
 use crate::verify::{Refuted, in_time, replay, verify_within};
 
@@ -18,12 +18,12 @@ const MAX_EXPLAINED: usize = 8;
 pub(super) fn check(
     name: &str,
     mut read: Read<'_>,
-    operation: &Told<'_>,
+    operation: &OperationLookup<'_>,
     request: Levels,
     settings: &Settings,
     deadline: Deadline,
 ) -> Report {
-    let has_reads = read.history.shows_something();
+    let has_reads = read.history.has_reads();
     let decision =
         decide(&mut read, request, Effort::new(deadline.at(), settings.budget.memory_bytes, settings.certify));
     let found = &decision.report;
@@ -31,7 +31,7 @@ pub(super) fn check(
         return Report::unknown(name, Class::Inconclusive, "No transaction was committed.");
     }
     let mut report = match decision.verdict {
-        Verdict::Valid if !has_reads => Report::silent(name),
+        Verdict::Valid if !has_reads => Report::no_observations(name),
         _ => summarize(name, &decision),
     };
     if settings.certify && !matches!(decision.verdict, Verdict::Unknown(_)) {
@@ -55,10 +55,11 @@ pub(super) fn check(
     report.tables.push(table(found));
     explain(operation, &read, &decision, &mut report);
     report.cover_operations(found.committed);
-    report.figure("transactions", found.committed as f64);
-    report.figure("micro_operations", read.history.micro_operations() as f64);
+    report.set_metric("transactions", found.committed as f64);
+    report.set_metric("micro_operations", read.history.micro_operations() as f64);
     for anomaly in &found.anomalies {
-        report.figure(format!("anomalies_{}", anomaly.name().to_lowercase().replace('-', "_")), anomaly.count as f64);
+        report
+            .set_metric(format!("anomalies_{}", anomaly.name().to_lowercase().replace('-', "_")), anomaly.count as f64);
     }
     report
 }
@@ -76,12 +77,12 @@ fn summarize(name: &str, decision: &Decision) -> Report {
         Verdict::Invalid => {
             let worst = decision.violations.first().map(|at| &decision.report.anomalies[*at]);
             let shown =
-                worst.map_or(String::new(), |worst| format!(": {} ({})", worst.phenomenon.about(), worst.name()));
+                worst.map_or(String::new(), |worst| format!(": {} ({})", worst.phenomenon.description(), worst.name()));
             return Report::invalid(name, format!("{committed} {are} not {subjects}{shown}."));
         }
         Verdict::Unknown(reason) => reason,
     };
-    let why = match reason {
+    let cause = match reason {
         Undecided::Time if decision.ambiguous => {
             "values repeat, and the search for each read's writer reached the time budget (--budget-time)".into()
         }
@@ -93,7 +94,7 @@ fn summarize(name: &str, decision: &Decision) -> Report {
         }
         _ => "an anomaly that is not prohibited may hide one that is".to_string(),
     };
-    let summary = format!("It is not known whether {committed} {are} {subjects}: {why}.");
+    let summary = format!("It is not known whether {committed} {are} {subjects}: {cause}.");
     let mut report = Report::unknown(name, Class::Inconclusive, summary);
     match reason {
         Undecided::Time => report.give_up(Limit::Time),
@@ -123,14 +124,14 @@ fn unconfirmed(report: Report, deadline: Deadline) -> Report {
 fn confirm(read: &Read<'_>, decision: &Decision, request: Levels, deadline: Deadline) -> Result<bool, String> {
     let (history, found) = (&read.history, &decision.report);
     let refuted = |subject: String| move |refuted: Refuted| format!("{subject}: {}", refuted.0);
-    for level in request.iter().filter(|level| found.holds.has(*level)) {
+    for level in request.iter().filter(|level| found.holds.contains(*level)) {
         if !history.verify_level(level, deadline.at()).map_err(refuted(level.to_string()))? && deadline.passed() {
             return Ok(false);
         }
     }
     if let Some(order) = &found.order {
         replay(history, order).map_err(refuted("the serial order".into()))?;
-        if found.holds.has(Level::StrictSerializable) {
+        if found.holds.contains(Level::StrictSerializable) {
             in_time(history, order).map_err(refuted("the serial order".into()))?;
         }
     }
@@ -143,50 +144,51 @@ fn confirm(read: &Read<'_>, decision: &Decision, request: Levels, deadline: Dead
 }
 
 /// Explains and tabulates the anomalies, beginning with those that violate the request.
-fn explain(operation: &Told<'_>, read: &Read<'_>, decision: &Decision, report: &mut Report) {
-    let place = |transaction: u32| lines(&operation(transaction));
-    let words = |transaction: u32| written(&operation(transaction));
-    let story = Story::new(read, &place, &words);
+fn explain(operation: &OperationLookup<'_>, read: &Read<'_>, decision: &Decision, report: &mut Report) {
+    let locate = |transaction: u32| location(&operation(transaction));
+    let describe = |transaction: u32| describe_transaction(&operation(transaction));
+    let explainer = AnomalyExplainer::new(read, &locate, &describe);
     let others = (0..decision.report.anomalies.len()).filter(|at| !decision.violations.contains(at));
     let mut rows = Vec::new();
     for (number, at) in decision.violations.iter().copied().chain(others).enumerate() {
         let (anomaly, is_violation) = (&decision.report.anomalies[at], number < decision.violations.len());
-        let told = story.tell(anomaly);
-        let invoked = told.transactions.iter().map(|transaction| operation(*transaction).invoked.line.to_string());
+        let explanation = explainer.explain(anomaly);
+        let invoked =
+            explanation.transactions.iter().map(|transaction| operation(*transaction).invoked.line.to_string());
         rows.push(anomalies::row(anomaly, is_violation, invoked));
         if number >= MAX_EXPLAINED {
-            report.explanation.push(told.headline);
+            report.explanation.push(explanation.headline);
             continue;
         }
-        report.explanation.push(format!("{}; violates {}", told.headline, anomaly.level()));
-        report.explanation.extend(told.lines.into_iter().map(|line| format!("  {line}")));
+        report.explanation.push(format!("{}; violates {}", explanation.headline, anomaly.level()));
+        report.explanation.extend(explanation.lines.into_iter().map(|line| format!("  {line}")));
         if number == 0 && is_violation {
-            report.drawing = story.draw(anomaly).map(|(nodes, edges)| Drawing { nodes, edges });
-            report.core = told.transactions.iter().map(|transaction| *transaction as usize).collect();
+            report.drawing = explainer.draw(anomaly).map(|(nodes, edges)| Drawing { nodes, edges });
+            report.core = explanation.transactions.iter().map(|transaction| *transaction as usize).collect();
         }
     }
     report.tables.extend(anomalies::table(rows));
 }
 
 /// A transaction's process and micro-operations, from its completion if it has a result.
-fn written(operation: &Operation) -> String {
-    const LONGEST: usize = 100;
+fn describe_transaction(operation: &Operation) -> String {
+    const MAX_CHARS: usize = 100;
     let text = operation.result.as_ref().unwrap_or(&operation.op.value).to_string();
-    let who = format!("process {}", operation.process.0);
-    match text.char_indices().nth(LONGEST) {
-        Some((end, _)) => format!("{who}, {}…", &text[..end]),
-        None => format!("{who}, {text}"),
+    let process = format!("process {}", operation.process.0);
+    match text.char_indices().nth(MAX_CHARS) {
+        Some((end, _)) => format!("{process}, {}…", &text[..end]),
+        None => format!("{process}, {text}"),
     }
 }
 
-fn table(found: &crate::Report) -> Table {
+fn table(found: &crate::IsolationReport) -> Table {
     let row = |level: Level| {
-        let word = match (found.holds.has(level), found.violated.has(level)) {
+        let status = match (found.holds.contains(level), found.violated.contains(level)) {
             (true, _) => "holds",
             (_, true) => "violated",
             _ => "not known",
         };
-        vec![level.name().to_string(), word.to_string(), level.about().to_string()]
+        vec![level.name().to_string(), status.to_string(), level.description().to_string()]
     };
     Table {
         title: "Isolation levels".into(),

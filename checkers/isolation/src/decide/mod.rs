@@ -6,12 +6,12 @@ mod waive;
 
 use std::time::Instant;
 
-use duress_checker_api::isolation::rules::{Anomalies, Fit, ORDERS};
+use duress_checker_api::isolation::rules::{Anomalies, ModelFit, ORDERS};
 use duress_checker_api::isolation::{KeyOrder, Level, Levels, Order, Phenomenon};
 
 use crate::anomaly::Anomaly;
-use crate::check::{Doubt, Report, check_requested, check_within};
-use crate::history::{History, Kind};
+use crate::check::{IsolationReport, UndecidedReason, check_requested, check_within};
+use crate::history::{TransactionHistory, TransactionKind};
 use crate::limits::Bounds;
 use crate::read::Read;
 
@@ -25,7 +25,7 @@ pub struct Effort {
 }
 
 impl Effort {
-    /// A deadline, a memory budget in bytes for searches, and whether [`Report::order`] is wanted.
+    /// A deadline, a memory budget in bytes for searches, and whether [`IsolationReport::order`] is wanted.
     pub fn new(until: Option<Instant>, memory: usize, certify: bool) -> Effort {
         Effort { bounds: Bounds { until, memory }, certify, survey: true }
     }
@@ -65,7 +65,7 @@ pub struct Decision {
     /// The verdict.
     pub verdict: Verdict,
     /// The levels and anomalies that were found.
-    pub report: Report,
+    pub report: IsolationReport,
     /// Valid: the levels and models that hold. Otherwise those that are violated or undecided. Empty if the verdict
     /// rests on prohibited anomalies alone.
     pub subjects: Vec<&'static str>,
@@ -99,47 +99,47 @@ struct Plan {
 }
 
 impl Plan {
-    fn new(request: Levels, kind: Kind) -> Plan {
+    fn new(request: Levels, kind: TransactionKind) -> Plan {
         let (rules, none) = (request.rules(), Levels::default());
         let (prohibited, allowed) = (rules.prohibited, rules.allowed);
         let mut plan = Plan { required: request.iter().collect(), probes: none, sufficient: none, prohibited, allowed };
         for model in rules.models() {
-            let levels = if model.fit == Fit::Sufficient { &mut plan.sufficient } else { &mut plan.required };
-            *levels = levels.or(model.levels.iter().copied().collect());
-            plan.prohibited = plan.prohibited.or(model.prohibited);
+            let levels = if model.fit == ModelFit::Sufficient { &mut plan.sufficient } else { &mut plan.required };
+            *levels = levels.union(model.levels.iter().copied().collect());
+            plan.prohibited = plan.prohibited.union(model.prohibited);
         }
-        if kind == Kind::Register && rules.keys >= KeyOrder::Sequential {
-            plan.prohibited = plan.prohibited.or(Anomalies::up_to(&[Phenomenon::IncompatibleOrder], Order::Free));
+        if kind == TransactionKind::Register && rules.keys >= KeyOrder::Sequential {
+            plan.prohibited = plan.prohibited.union(Anomalies::up_to(&[Phenomenon::IncompatibleOrder], Order::Free));
         }
         let all = Phenomenon::ALL.into_iter().flat_map(|phenomenon| ORDERS.map(|order| (phenomenon, order)));
-        let prohibited = all.filter(|(phenomenon, order)| plan.prohibited.has(*phenomenon, *order));
+        let prohibited = all.filter(|(phenomenon, order)| plan.prohibited.contains(*phenomenon, *order));
         plan.probes = prohibited.filter_map(|(phenomenon, order)| probe(phenomenon, order)).collect();
         plan
     }
 
     fn levels(&self) -> Levels {
-        self.required.or(self.probes).or(self.sufficient)
+        self.required.union(self.probes).union(self.sufficient)
     }
 
     fn allows(&self, anomaly: &Anomaly) -> bool {
-        self.allowed.has(anomaly.phenomenon, anomaly.order)
+        self.allowed.contains(anomaly.phenomenon, anomaly.order)
     }
 
     fn prohibits(&self, anomaly: &Anomaly) -> bool {
-        self.prohibited.has(anomaly.phenomenon, anomaly.order) && !self.allows(anomaly)
+        self.prohibited.contains(anomaly.phenomenon, anomaly.order) && !self.allows(anomaly)
     }
 
     /// Replaces each level that rules out an allowed anomaly of `report` by the weaker levels that do not. Returns
     /// whether there was such a level.
-    fn lower(&mut self, report: &Report) -> bool {
+    fn lower(&mut self, report: &IsolationReport) -> bool {
         let allowed = report.anomalies.iter().filter(|anomaly| self.allows(anomaly));
-        let lost = allowed.map(|anomaly| anomaly.level().implying()).fold(Levels::default(), Levels::or);
-        if !self.levels().iter().any(|level| lost.has(level)) {
+        let lost = allowed.map(|anomaly| anomaly.level().implying()).fold(Levels::default(), Levels::union);
+        if !self.levels().iter().any(|level| lost.contains(level)) {
             return false;
         }
         for levels in [&mut self.required, &mut self.probes, &mut self.sufficient] {
             let kept: Levels =
-                levels.iter().flat_map(|level| level.implied().iter()).filter(|level| !lost.has(*level)).collect();
+                levels.iter().flat_map(|level| level.implied().iter()).filter(|level| !lost.contains(*level)).collect();
             *levels = kept.strongest().into_iter().collect();
         }
         true
@@ -161,17 +161,17 @@ fn probe(phenomenon: Phenomenon, order: Order) -> Option<Level> {
 }
 
 /// [`decide`] for a history in which every read has one possible writer.
-pub(crate) fn evaluate(history: &mut History, request: Levels, effort: Effort) -> Decision {
+pub(crate) fn evaluate(history: &mut TransactionHistory, request: Levels, effort: Effort) -> Decision {
     let Effort { bounds, certify, survey } = effort;
     let mut plan = Plan::new(request, history.kind);
     let mut notes = waive::blank_reads(history, plan.allowed);
-    if history.kind == Kind::Register {
+    if history.kind == TransactionKind::Register {
         // A cycle of writes and session or real-time edges needs the write dependencies that reads reveal.
-        let needs_writes = plan.prohibited.has(Phenomenon::G0, Order::Session);
+        let needs_writes = plan.prohibited.contains(Phenomenon::G0, Order::Session);
         history.key_order =
             request.key_order().max(if needs_writes { KeyOrder::WritesFollowReads } else { KeyOrder::Unknown });
     }
-    let ruled_out = plan.required.iter().map(Level::implied).fold(Levels::default(), Levels::or);
+    let ruled_out = plan.required.iter().map(Level::implied).fold(Levels::default(), Levels::union);
     let check = if survey { check_requested } else { check_within };
     let mut report = check(history, plan.levels(), bounds, certify);
     let mut is_lowered = false;
@@ -179,12 +179,12 @@ pub(crate) fn evaluate(history: &mut History, request: Levels, effort: Effort) -
     while plan.lower(&report) {
         is_lowered = true;
         let lowered = check_within(history, plan.levels(), bounds, certify);
-        (report.holds, report.violated) = (report.holds.or(lowered.holds), report.violated.or(lowered.violated));
+        (report.holds, report.violated) = (report.holds.union(lowered.holds), report.violated.union(lowered.violated));
         report.doubt = lowered.doubt;
         lowered.anomalies.into_iter().for_each(|anomaly| add(&mut report, anomaly));
     }
     let violates =
-        |anomaly: &Anomaly| plan.prohibits(anomaly) || ruled_out.has(anomaly.level()) && !plan.allows(anomaly);
+        |anomaly: &Anomaly| plan.prohibits(anomaly) || ruled_out.contains(anomaly.level()) && !plan.allows(anomaly);
     let mut undecided = None;
     if !report.anomalies.iter().any(violates) {
         match searches::find(history, &report, plan.prohibited, plan.allowed, bounds) {
@@ -196,7 +196,7 @@ pub(crate) fn evaluate(history: &mut History, request: Levels, effort: Effort) -
         undecided = Some(Undecided::NoTimes);
     }
     let violations: Vec<usize> = (0..report.anomalies.len()).filter(|at| violates(&report.anomalies[*at])).collect();
-    let verdict = if !violations.is_empty() || plan.required.iter().any(|level| report.violated.has(level)) {
+    let verdict = if !violations.is_empty() || plan.required.iter().any(|level| report.violated.contains(level)) {
         Verdict::Invalid
     } else {
         undecided.or_else(|| open_question(&plan, &report)).map_or(Verdict::Valid, Verdict::Unknown)
@@ -212,7 +212,7 @@ pub(crate) fn evaluate(history: &mut History, request: Levels, effort: Effort) -
         subjects = plan.required.iter().map(Level::name).collect();
     }
     for model in request.rules().models().filter(|_| verdict == Verdict::Valid) {
-        if let Fit::Without(unchecked) = model.fit {
+        if let ModelFit::Without(unchecked) = model.fit {
             notes.push(format!("As in Elle, the check of {} does not look for {unchecked}.", model.names[0]));
         }
     }
@@ -220,37 +220,37 @@ pub(crate) fn evaluate(history: &mut History, request: Levels, effort: Effort) -
 }
 
 /// Adds an anomaly, unless the report has one of the same name.
-fn add(report: &mut Report, anomaly: Anomaly) {
-    report.violated = report.violated.or(anomaly.level().implying());
+fn add(report: &mut IsolationReport, anomaly: Anomaly) {
+    report.violated = report.violated.union(anomaly.level().implying());
     if !report.anomalies.iter().any(|known| (known.phenomenon, known.order) == (anomaly.phenomenon, anomaly.order)) {
         report.anomalies.push(anomaly);
     }
 }
 
 /// Why a history without violations is not known to be valid.
-fn open_question(plan: &Plan, report: &Report) -> Option<Undecided> {
-    let level = plan.levels().iter().find(|level| !report.holds.has(*level))?;
+fn open_question(plan: &Plan, report: &IsolationReport) -> Option<Undecided> {
+    let level = plan.levels().iter().find(|level| !report.holds.contains(*level))?;
     Some(match report.doubt {
-        _ if report.violated.has(level) && plan.sufficient.has(level) => Undecided::StrongerViolated(level),
-        _ if report.violated.has(level) => Undecided::Masked,
-        Some(Doubt::NoTimes) => Undecided::NoTimes,
-        Some(Doubt::Unordered) => Undecided::Memory,
-        Some(Doubt::OutOfTime) | None => Undecided::Time,
+        _ if report.violated.contains(level) && plan.sufficient.contains(level) => Undecided::StrongerViolated(level),
+        _ if report.violated.contains(level) => Undecided::Masked,
+        Some(UndecidedReason::NoTimes) => Undecided::NoTimes,
+        Some(UndecidedReason::Unordered) => Undecided::Memory,
+        Some(UndecidedReason::OutOfTime) | None => Undecided::Time,
     })
 }
 
 /// The requested levels and models that a verdict is about.
-fn subjects(request: Levels, verdict: Verdict, report: &Report, violations: &[usize]) -> Vec<&'static str> {
+fn subjects(request: Levels, verdict: Verdict, report: &IsolationReport, violations: &[usize]) -> Vec<&'static str> {
     let violations = || violations.iter().map(|at| &report.anomalies[*at]);
-    let is_violated = |level: Level| report.violated.has(level);
+    let is_violated = |level: Level| report.violated.contains(level);
     let levels = match verdict {
         Verdict::Valid => request.weakest(),
         Verdict::Invalid => request.iter().filter(|level| is_violated(*level)).collect(),
-        Verdict::Unknown(_) => request.iter().filter(|level| !report.holds.has(*level)).collect(),
+        Verdict::Unknown(_) => request.iter().filter(|level| !report.holds.contains(*level)).collect(),
     };
     let models = request.rules().models().filter(|model| {
-        let is_broken = model.fit != Fit::Sufficient && model.levels.iter().copied().any(is_violated)
-            || violations().any(|anomaly| model.prohibited.has(anomaly.phenomenon, anomaly.order));
+        let is_broken = model.fit != ModelFit::Sufficient && model.levels.iter().copied().any(is_violated)
+            || violations().any(|anomaly| model.prohibited.contains(anomaly.phenomenon, anomaly.order));
         !model.levels.is_empty() && (verdict != Verdict::Invalid || is_broken)
     });
     levels.into_iter().map(Level::name).chain(models.map(|model| model.names[0])).collect()

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use duress_checker_api::isolation::{Level, Levels, Order, Phenomenon};
 
 use super::{Decision, Effort, Undecided, Verdict, evaluate};
-use crate::history::{End, History, Kind, NONE, What};
+use crate::history::{NONE, StepOp, TransactionHistory, TransactionKind, TransactionOutcome};
 use crate::read::Read;
 
 /// The writes of one value to one key that a read may have observed.
@@ -37,12 +37,12 @@ struct Choice {
 
 struct Ambiguous {
     /// Every write has its own version. Open reads still have their `value`.
-    history: History,
+    history: TransactionHistory,
     writes: BTreeMap<u32, Writes>,
     choices: Vec<Choice>,
     /// The choice of each register read, by transaction and step.
     of_step: BTreeMap<(u32, usize), usize>,
-    /// The choice of each list element, by its index in [`History::elements`].
+    /// The choice of each list element, by its index in [`TransactionHistory::elements`].
     of_element: BTreeMap<u32, usize>,
 }
 
@@ -116,7 +116,7 @@ pub(crate) fn search(read: &mut Read<'_>, restoring: &[u32], request: Levels, ef
         [level] if request.rules().is_empty() => level.implying(),
         _ => Levels::default(),
     };
-    decision.report.violated = certain.report.violated.or(violated);
+    decision.report.violated = certain.report.violated.union(violated);
     decision.subjects =
         if violated.is_empty() { certain.subjects } else { request.strongest().into_iter().map(Level::name).collect() };
     decision.notes.push(format!(
@@ -128,12 +128,14 @@ pub(crate) fn search(read: &mut Read<'_>, restoring: &[u32], request: Levels, ef
 /// Whether reading an aborted or intermediate write can meet the request.
 fn tolerates_dirty_reads(request: Levels) -> bool {
     let mut levels = request.iter().chain(request.rules().models().flat_map(|model| model.levels.iter().copied()));
-    !levels.any(|level| level.implied().has(Level::ReadCommitted))
-        || [Phenomenon::G1a, Phenomenon::G1b].into_iter().any(|dirty| request.rules().allowed.has(dirty, Order::Free))
+    !levels.any(|level| level.implied().contains(Level::ReadCommitted))
+        || [Phenomenon::G1a, Phenomenon::G1b]
+            .into_iter()
+            .any(|dirty| request.rules().allowed.contains(dirty, Order::Free))
 }
 
 /// The best estimate of when a transaction took effect.
-fn time(history: &History, transaction: u32) -> u32 {
+fn time(history: &TransactionHistory, transaction: u32) -> u32 {
     let transaction = history.transactions[transaction as usize];
     if transaction.completed == NONE { transaction.invoked } else { transaction.completed }.saturating_add(1)
 }
@@ -146,10 +148,10 @@ fn separate_writes(read: &mut Read<'_>) -> Vec<u32> {
     for writer in 0..history.len() as u32 {
         for at in 0..history.steps(writer).len() {
             let step = history.steps(writer)[at];
-            if let What::Write(value) = step.what
+            if let StepOp::Write(value) = step.what
                 && std::mem::replace(&mut is_written[value as usize], true)
             {
-                history.steps_mut(writer)[at].what = What::Write(values.len() as u32);
+                history.steps_mut(writer)[at].what = StepOp::Write(values.len() as u32);
                 history.writer.push(writer);
                 history.key_of.push(step.key);
                 read.names.repeat(value);
@@ -172,8 +174,8 @@ impl Ambiguous {
         for (value, version) in values.iter().zip(0..) {
             let Some(writes) = writes.get_mut(value) else { continue };
             let writer = history.writer[version as usize];
-            let is_aborted = history.transactions[writer as usize].end == End::Aborted;
-            if is_aborted || history.kind == Kind::Register && intermediate[version as usize] {
+            let is_aborted = history.transactions[writer as usize].end == TransactionOutcome::Aborted;
+            if is_aborted || history.kind == TransactionKind::Register && intermediate[version as usize] {
                 writes.dirty.push(version);
             } else {
                 writes.plausible.push((time(&history, writer), version));
@@ -188,8 +190,8 @@ impl Ambiguous {
         let (of_step, of_element) = (BTreeMap::new(), BTreeMap::new());
         let mut ambiguous = Ambiguous { history, writes, choices: Vec::new(), of_step, of_element };
         match ambiguous.history.kind {
-            Kind::Register => ambiguous.register_choices(&values, restoring),
-            Kind::ListAppend => ambiguous.list_choices(),
+            TransactionKind::Register => ambiguous.register_choices(&values, restoring),
+            TransactionKind::ListAppend => ambiguous.list_choices(),
         }
         ambiguous
     }
@@ -202,16 +204,16 @@ impl Ambiguous {
             let (mut own, now) = (BTreeMap::new(), time(history, reader));
             for (at, step) in history.steps_mut(reader).iter_mut().enumerate() {
                 let value = match step.what {
-                    What::Write(version) => {
+                    StepOp::Write(version) => {
                         own.insert(step.key, version);
                         continue;
                     }
-                    What::Read(NONE) => initial.get(&step.key).copied().unwrap_or(NONE),
-                    What::Read(value) => value,
+                    StepOp::Read(NONE) => initial.get(&step.key).copied().unwrap_or(NONE),
+                    StepOp::Read(value) => value,
                     _ => continue,
                 };
                 if let Some(own) = own.get(&step.key).filter(|own| values[**own as usize] == value) {
-                    step.what = What::Read(*own);
+                    step.what = StepOp::Read(*own);
                 } else if let Some(writes) = self.writes.get(&value) {
                     self.of_step.insert((reader, at), self.choices.len());
                     self.choices
@@ -227,7 +229,7 @@ impl Ambiguous {
         // Lists that share elements begin at the same index.
         let mut lengths: BTreeMap<u32, u32> = BTreeMap::new();
         for step in (0..history.len() as u32).flat_map(|reader| history.steps(reader)) {
-            if let What::List { from, length } = step.what {
+            if let StepOp::List { from, length } = step.what {
                 let longest = lengths.entry(from).or_default();
                 *longest = length.max(*longest);
             }
@@ -260,7 +262,7 @@ impl Ambiguous {
     /// The choices in one step.
     fn choices_of(&self, reader: u32, at: usize) -> impl Iterator<Item = usize> {
         let elements = match self.history.steps(reader)[at].what {
-            What::List { from, length } => from..from + length,
+            StepOp::List { from, length } => from..from + length,
             _ => 0..0,
         };
         let in_list = self.of_element.range(elements).map(|(_, choice)| choice);
@@ -268,24 +270,24 @@ impl Ambiguous {
     }
 
     /// The history under an attribution. Open reads get their likeliest writer if `complete`, and are blanked otherwise.
-    fn attribute(&self, ranks: &Attribution, complete: bool) -> History {
+    fn attribute(&self, ranks: &Attribution, complete: bool) -> TransactionHistory {
         let mut history = self.history.clone();
         let version = |choice: usize| self.candidate(choice, ranks[choice].unwrap_or(0));
         for (index, choice) in &self.of_element {
             history.elements[*index as usize] = version(*choice);
         }
         for ((reader, at), choice) in &self.of_step {
-            history.steps_mut(*reader)[*at].what = What::Read(version(*choice));
+            history.steps_mut(*reader)[*at].what = StepOp::Read(version(*choice));
         }
         // Cursor stability constrains only the last read before a write, so earlier reads of the key are blanked too.
         let mut blanked_by = vec![NONE; history.keys as usize];
         for reader in (0..history.len() as u32).filter(|_| !complete) {
             for (at, step) in history.steps_mut(reader).iter_mut().enumerate().rev() {
                 let blanked = &mut blanked_by[step.key as usize];
-                if matches!(step.what, What::Write(_)) {
+                if matches!(step.what, StepOp::Write(_)) {
                     *blanked = NONE;
                 } else if *blanked == reader || self.choices_of(reader, at).any(|choice| ranks[choice].is_none()) {
-                    (*blanked, step.what) = (reader, What::Unseen);
+                    (*blanked, step.what) = (reader, StepOp::Unseen);
                 }
             }
         }

@@ -6,13 +6,13 @@ use duress_checker_api::isolation::Order;
 use duress_checker_api::isolation::Phenomenon::{self, *};
 use duress_checker_api::isolation::rules::Anomalies;
 
-use crate::history::{End, History, NONE, What};
+use crate::history::{NONE, StepOp, TransactionHistory, TransactionOutcome};
 
 const WAIVABLE: [Phenomenon; 6] = [Internal, GarbageRead, G1a, G1b, DuplicateElements, NonRepeatableRead];
 
 /// Blanks each read whose anomalies are all allowed, and returns one note per anomaly that occurred.
-pub(super) fn blank_reads(history: &mut History, allowed: Anomalies) -> Vec<String> {
-    let is_allowed = |phenomenon: &Phenomenon| allowed.has(*phenomenon, Order::Free);
+pub(super) fn blank_reads(history: &mut TransactionHistory, allowed: Anomalies) -> Vec<String> {
+    let is_allowed = |phenomenon: &Phenomenon| allowed.contains(*phenomenon, Order::Free);
     if !WAIVABLE.iter().any(is_allowed) {
         return Vec::new();
     }
@@ -24,19 +24,21 @@ pub(super) fn blank_reads(history: &mut History, allowed: Anomalies) -> Vec<Stri
         for at in 0..history.steps(reader).len() {
             let step = history.steps(reader)[at];
             let versions = match &step.what {
-                What::Write(version) => {
+                StepOp::Write(version) => {
                     written.insert(step.key, *version);
                     continue;
                 }
-                What::Unseen => continue,
-                What::Read(NONE) => &[],
-                What::Read(version) => std::slice::from_ref(version),
-                What::List { from, length } => history.list(*from, *length),
+                StepOp::Unseen => continue,
+                StepOp::Read(NONE) => &[],
+                StepOp::Read(version) => std::slice::from_ref(version),
+                StepOp::List { from, length } => history.list(*from, *length),
             };
             let (last, own) = (versions.last().copied().unwrap_or(NONE), written.get(&step.key));
             let is_own = history.writer.get(last as usize) == Some(&reader);
             let mut writers = versions.iter().map(|version| history.writer[*version as usize] as usize);
-            let is_aborted = |writer: usize| history.transactions.get(writer).is_some_and(|it| it.end == End::Aborted);
+            let is_aborted = |writer: usize| {
+                history.transactions.get(writer).is_some_and(|it| it.end == TransactionOutcome::Aborted)
+            };
             let shown = [
                 own.map_or(is_own, |own| *own != last),
                 writers.clone().any(|writer| writer == NONE as usize),
@@ -52,7 +54,7 @@ pub(super) fn blank_reads(history: &mut History, allowed: Anomalies) -> Vec<Stri
                 continue;
             }
             shown.into_iter().for_each(|phenomenon| *counts.entry(phenomenon).or_default() += 1);
-            history.steps_mut(reader)[at].what = What::Unseen;
+            history.steps_mut(reader)[at].what = StepOp::Unseen;
         }
     }
     let note = |(phenomenon, count): (Phenomenon, usize)| {

@@ -19,13 +19,13 @@ mod search;
 
 use duress_checker_api::isolation::Order;
 
-use self::constraints::Puzzle;
-use crate::facts::Facts;
+use self::constraints::OrderConstraints;
+use crate::facts::HistoryFacts;
 use crate::limits::Bounds;
 
 /// The condition that an order must satisfy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Rule {
+pub(crate) enum OrderRule {
     /// Transactions run serially.
     Serial,
     /// Each transaction reads from one snapshot and has no concurrent conflicting writer.
@@ -37,7 +37,7 @@ pub(crate) enum Rule {
 
 /// The result of the search.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Answer {
+pub(crate) enum OrderResult {
     /// A valid order of the transactions. For snapshots each appears twice: at its begin and at its commit.
     Holds(Vec<u32>),
     /// No order exists, even for this subset of the transactions.
@@ -50,24 +50,24 @@ pub(crate) enum Answer {
 
 /// Decides whether an order exists. O(n log n) if the greedy stage succeeds; later stages use quadratic memory, within
 /// the budget.
-pub(crate) fn decide(facts: &Facts<'_>, rule: Rule, order: Order, bounds: Bounds) -> Answer {
-    let (Ok(answer) | Err(answer)) = stages(Puzzle::new(facts, rule, order), bounds);
+pub(crate) fn decide(facts: &HistoryFacts<'_>, rule: OrderRule, order: Order, bounds: Bounds) -> OrderResult {
+    let (Ok(answer) | Err(answer)) = stages(OrderConstraints::new(facts, rule, order), bounds);
     answer
 }
 
 /// Runs the three stages. `Err` is an answer that came before the last stage.
-fn stages(mut puzzle: Puzzle<'_, '_>, bounds: Bounds) -> Result<Answer, Answer> {
-    let guess = |puzzle: &Puzzle<'_, '_>| match greedy::rehearse(puzzle, bounds.until)? {
-        rehearsed if rehearsed.proven => Err(Answer::Holds(puzzle.transactions(&rehearsed.order))),
-        rehearsed => Ok(rehearsed.order),
+fn stages(mut constraints: OrderConstraints<'_, '_>, bounds: Bounds) -> Result<OrderResult, OrderResult> {
+    let guess = |constraints: &OrderConstraints<'_, '_>| match greedy::schedule(constraints, bounds.until)? {
+        candidate if candidate.is_valid => Err(OrderResult::Holds(constraints.transactions(&candidate.order))),
+        candidate => Ok(candidate.order),
     };
-    guess(&puzzle)?;
-    let undecided = saturate::saturate(&mut puzzle, bounds)?;
-    let order = guess(&puzzle)?;
-    let count = undecided.as_ref().map_or(puzzle.open(), |pairs| pairs.len() as u64);
+    guess(&constraints)?;
+    let undecided = saturate::saturate(&mut constraints, bounds)?;
+    let order = guess(&constraints)?;
+    let count = undecided.as_ref().map_or(constraints.pair_count(), |pairs| pairs.len() as u64);
     if count.saturating_mul(search::BYTES_PER_PAIR) > bounds.memory as u64 {
-        return Err(Answer::OutOfMemory);
+        return Err(OrderResult::OutOfMemory);
     }
-    let pairs = undecided.unwrap_or_else(|| puzzle.pairs().collect());
-    Ok(search::search(&puzzle, &pairs, &order, bounds.until))
+    let pairs = undecided.unwrap_or_else(|| constraints.pairs().collect());
+    Ok(search::search(&constraints, &pairs, &order, bounds.until))
 }

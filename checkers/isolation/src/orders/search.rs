@@ -10,8 +10,8 @@ use std::time::Instant;
 
 use batsat::{Callbacks, Lit, Solver, SolverInterface, Theory, TheoryArg, Var, lbool};
 
-use super::constraints::{Pair, Puzzle};
-use super::{Answer, Rule};
+use super::constraints::{OrderConstraints, WritePair};
+use super::{OrderResult, OrderRule};
 use crate::history::NONE;
 use crate::weak::deadline::Deadline;
 
@@ -23,38 +23,38 @@ const ALWAYS: u32 = u32::MAX;
 
 /// Whether the search has stopped, and why.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Ended {
+enum SolverStatus {
     /// The search continues.
-    No,
+    Running,
     /// A conflict arose at decision level zero.
     Refuted,
     /// The deadline passed.
-    Late,
+    TimedOut,
 }
 
 /// Stops the solver at the deadline or when the theory has finished.
-struct Clock {
+struct SolverInterrupt {
     until: Option<Instant>,
-    ended: Rc<Cell<Ended>>,
+    status: Rc<Cell<SolverStatus>>,
 }
 
-impl Callbacks for Clock {
+impl Callbacks for SolverInterrupt {
     fn stop(&self) -> bool {
-        if self.ended.get() == Ended::No && self.until.is_some_and(|until| Instant::now() >= until) {
-            self.ended.set(Ended::Late);
+        if self.status.get() == SolverStatus::Running && self.until.is_some_and(|until| Instant::now() >= until) {
+            self.status.set(SolverStatus::TimedOut);
         }
-        self.ended.get() != Ended::No
+        self.status.get() != SolverStatus::Running
     }
 }
 
 /// An acyclic graph that follows the solver's assignments.
-struct Acyclic<'p, 'f, 'h> {
-    puzzle: &'p Puzzle<'f, 'h>,
-    pairs: &'p [Pair],
+struct AcyclicityTheory<'p, 'f, 'h> {
+    constraints: &'p OrderConstraints<'f, 'h>,
+    pairs: &'p [WritePair],
     /// The variable of each pair: true if `one` precedes `other`.
     variables: Vec<Var>,
     /// Each node's position in the topological order.
-    place: Vec<u32>,
+    position: Vec<u32>,
     /// Edges from and to each node, with the literal that they came with.
     from: Vec<Vec<(u32, u32)>>,
     to: Vec<Vec<(u32, u32)>>,
@@ -63,25 +63,25 @@ struct Acyclic<'p, 'f, 'h> {
     levels: Vec<(usize, usize)>,
     seen: usize,
     /// Per node: (parent, edge literal, number of the traversal that reached it).
-    came: Vec<(u32, u32, u32)>,
+    parent: Vec<(u32, u32, u32)>,
     search: u32,
     /// The trail position at which each pair was assigned.
     decided: Vec<usize>,
     deadline: Deadline,
-    ended: Rc<Cell<Ended>>,
+    status: Rc<Cell<SolverStatus>>,
 }
 
 fn code(literal: Lit) -> u32 {
     literal.var().idx() * 2 + u32::from(literal.sign())
 }
 
-impl Acyclic<'_, '_, '_> {
+impl AcyclicityTheory<'_, '_, '_> {
     /// Accounts for `work`, and ends the search if the deadline has passed.
-    fn is_late(&mut self, work: usize) -> bool {
-        if self.ended.get() == Ended::No && self.deadline.passed(work) {
-            self.ended.set(Ended::Late);
+    fn should_stop(&mut self, work: usize) -> bool {
+        if self.status.get() == SolverStatus::Running && self.deadline.passed(work) {
+            self.status.set(SolverStatus::TimedOut);
         }
-        self.ended.get() != Ended::No
+        self.status.get() != SolverStatus::Running
     }
 
     /// Adds an edge, or returns the literals of the cycle that it closes.
@@ -89,12 +89,12 @@ impl Acyclic<'_, '_, '_> {
         if from == to {
             return Err(vec![literal]);
         }
-        if self.place[from as usize] > self.place[to as usize] {
+        if self.position[from as usize] > self.position[to as usize] {
             // The nodes between the two positions bound the work.
-            if self.is_late((self.place[from as usize] - self.place[to as usize]) as usize) {
+            if self.should_stop((self.position[from as usize] - self.position[to as usize]) as usize) {
                 return Ok(());
             }
-            self.mend(from, to, literal)?;
+            self.reorder(from, to, literal)?;
         }
         self.from[from as usize].push((to, literal));
         self.to[to as usize].push((from, literal));
@@ -103,44 +103,44 @@ impl Acyclic<'_, '_, '_> {
     }
 
     /// Moves the descendants of `to` after the ancestors of `from`.
-    fn mend(&mut self, from: u32, to: u32, literal: u32) -> Result<(), Vec<u32>> {
-        let (low, high) = (self.place[to as usize], self.place[from as usize]);
+    fn reorder(&mut self, from: u32, to: u32, literal: u32) -> Result<(), Vec<u32>> {
+        let (low, high) = (self.position[to as usize], self.position[from as usize]);
         self.search += 1;
-        self.came[to as usize] = (to, literal, self.search);
+        self.parent[to as usize] = (to, literal, self.search);
         let mut after = vec![to];
         let mut at = 0;
         while let Some(node) = after.get(at).copied() {
             at += 1;
             for (next, literal) in &self.from[node as usize] {
-                if self.place[*next as usize] > high || self.came[*next as usize].2 == self.search {
+                if self.position[*next as usize] > high || self.parent[*next as usize].2 == self.search {
                     continue;
                 }
-                self.came[*next as usize] = (node, *literal, self.search);
+                self.parent[*next as usize] = (node, *literal, self.search);
                 if *next == from {
-                    return Err(self.cycle(from, to, literal_of(&self.came, to)));
+                    return Err(self.cycle(from, to, literal_of(&self.parent, to)));
                 }
                 after.push(*next);
             }
         }
         self.search += 1;
-        self.came[from as usize].2 = self.search;
+        self.parent[from as usize].2 = self.search;
         let mut before = vec![from];
         let mut at = 0;
         while let Some(node) = before.get(at).copied() {
             at += 1;
             for (next, _) in &self.to[node as usize] {
-                if self.place[*next as usize] >= low && self.came[*next as usize].2 != self.search {
-                    self.came[*next as usize].2 = self.search;
+                if self.position[*next as usize] >= low && self.parent[*next as usize].2 != self.search {
+                    self.parent[*next as usize].2 = self.search;
                     before.push(*next);
                 }
             }
         }
-        before.sort_unstable_by_key(|node| self.place[*node as usize]);
-        after.sort_unstable_by_key(|node| self.place[*node as usize]);
-        let mut places: Vec<u32> = before.iter().chain(&after).map(|node| self.place[*node as usize]).collect();
-        places.sort_unstable();
-        for (node, place) in before.iter().chain(&after).zip(places) {
-            self.place[*node as usize] = place;
+        before.sort_unstable_by_key(|node| self.position[*node as usize]);
+        after.sort_unstable_by_key(|node| self.position[*node as usize]);
+        let mut positions: Vec<u32> = before.iter().chain(&after).map(|node| self.position[*node as usize]).collect();
+        positions.sort_unstable();
+        for (node, position) in before.iter().chain(&after).zip(positions) {
+            self.position[*node as usize] = position;
         }
         Ok(())
     }
@@ -150,7 +150,7 @@ impl Acyclic<'_, '_, '_> {
         let mut literals = vec![closing];
         let mut at = from;
         while at != to {
-            let (earlier, literal, _) = self.came[at as usize];
+            let (earlier, literal, _) = self.parent[at as usize];
             literals.push(literal);
             at = earlier;
         }
@@ -162,14 +162,14 @@ impl Acyclic<'_, '_, '_> {
 
     /// Adds the edges that a literal implies.
     fn decided(&mut self, literal: Lit) -> Result<(), Vec<u32>> {
-        let Some(Pair { one, other, versions }) = self.pairs.get(literal.var().idx() as usize).copied() else {
+        let Some(WritePair { one, other, versions }) = self.pairs.get(literal.var().idx() as usize).copied() else {
             return Ok(());
         };
         let (earlier, version, later) =
             if literal.sign() { (one, versions.0, other) } else { (other, versions.1, one) };
         let mut edges = Vec::new();
-        self.puzzle.follows(earlier, version, later, |from, to, lasting| {
-            if lasting {
+        self.constraints.implied_edges(earlier, version, later, |from, to, joins_order| {
+            if joins_order {
                 edges.push((from, to));
             }
         });
@@ -177,42 +177,43 @@ impl Acyclic<'_, '_, '_> {
     }
 }
 
-impl Acyclic<'_, '_, '_> {
+impl AcyclicityTheory<'_, '_, '_> {
     /// Finds a transaction that missed a write of one of its dependencies, and returns the literals responsible.
-    fn missed(&mut self) -> Option<Vec<u32>> {
-        let facts = self.puzzle.facts;
-        let number = |pair: &Pair| (pair.one.min(pair.other), pair.one.max(pair.other));
+    fn find_missed_write(&mut self) -> Option<Vec<u32>> {
+        let facts = self.constraints.facts;
+        let number = |pair: &WritePair| (pair.one.min(pair.other), pair.one.max(pair.other));
         let mut decided: Vec<((u32, u32), u32)> =
             self.pairs.iter().enumerate().map(|(at, pair)| (number(pair), at as u32)).collect();
         decided.sort_unstable();
         for reader in (0..facts.history.len() as u32).filter(|reader| facts.committed[*reader as usize]) {
-            if facts.reads.of(reader).is_empty() {
+            if facts.reads.row(reader).is_empty() {
                 continue;
             }
             // Collect the reader's transitive dependencies, nearest first.
             self.search += 1;
-            self.came[reader as usize] = (reader, ALWAYS, self.search);
+            self.parent[reader as usize] = (reader, ALWAYS, self.search);
             let mut before = vec![reader];
             let mut at = 0;
             while let Some(node) = before.get(at).copied() {
                 at += 1;
                 for (next, literal) in &self.to[node as usize] {
-                    if self.came[*next as usize].2 != self.search {
-                        self.came[*next as usize] = (node, *literal, self.search);
+                    if self.parent[*next as usize].2 != self.search {
+                        self.parent[*next as usize] = (node, *literal, self.search);
                         before.push(*next);
                     }
                 }
             }
-            for read in facts.reads.of(reader) {
-                if self.is_late(before.len()) {
+            for read in facts.reads.row(reader) {
+                if self.should_stop(before.len()) {
                     return None;
                 }
                 let source = (read.version != NONE).then(|| facts.writer(read.version));
                 let writes =
-                    |other: u32| facts.writes.of(other).binary_search_by_key(&read.key, |write| write.key).is_ok();
-                let later =
-                    |other: u32| source.is_none_or(|source| self.place[source as usize] < self.place[other as usize]);
-                let others = before[1..].iter().copied().filter(|node| self.puzzle.transaction(*node).is_some());
+                    |other: u32| facts.writes.row(other).binary_search_by_key(&read.key, |write| write.key).is_ok();
+                let later = |other: u32| {
+                    source.is_none_or(|source| self.position[source as usize] < self.position[other as usize])
+                };
+                let others = before[1..].iter().copied().filter(|node| self.constraints.transaction(*node).is_some());
                 let Some(other) = others.into_iter().find(|other| later(*other) && writes(*other)) else { continue };
                 let mut literals = Vec::new();
                 if let Some(source) = source {
@@ -220,14 +221,14 @@ impl Acyclic<'_, '_, '_> {
                     let from = decided.partition_point(|(known, _)| *known < pair);
                     let same = decided[from..].iter().take_while(|(known, _)| *known == pair);
                     literals.extend(same.filter_map(|(_, at)| {
-                        let Pair { one, versions, .. } = self.pairs[*at as usize];
+                        let WritePair { one, versions, .. } = self.pairs[*at as usize];
                         let of_key = facts.history.key_of[versions.0 as usize] == read.key;
                         of_key.then_some(self.variables[*at as usize].idx() * 2 + u32::from(one == source))
                     }));
                 }
                 let mut at = other;
                 while at != reader {
-                    let (next, literal, _) = self.came[at as usize];
+                    let (next, literal, _) = self.parent[at as usize];
                     literals.push(literal);
                     at = next;
                 }
@@ -241,13 +242,13 @@ impl Acyclic<'_, '_, '_> {
     }
 
     /// Raises a conflict. The solver cannot accept one at decision level zero, so that ends the search directly.
-    fn refuse(&self, literals: Vec<u32>, solver: &mut TheoryArg<'_>) {
-        if self.ended.get() != Ended::No {
+    fn raise_conflict(&self, literals: Vec<u32>, solver: &mut TheoryArg<'_>) {
+        if self.status.get() != SolverStatus::Running {
             return;
         }
-        let lasting = self.levels.first().map_or(usize::MAX, |(_, seen)| *seen);
-        if literals.iter().all(|code| self.decided[*code as usize / 2] < lasting) {
-            self.ended.set(Ended::Refuted);
+        let root_literals = self.levels.first().map_or(usize::MAX, |(_, seen)| *seen);
+        if literals.iter().all(|code| self.decided[*code as usize / 2] < root_literals) {
+            self.status.set(SolverStatus::Refuted);
             return;
         }
         let decided = |code: u32| Lit::new(self.variables[code as usize / 2], code % 2 == 1);
@@ -256,31 +257,31 @@ impl Acyclic<'_, '_, '_> {
     }
 }
 
-fn literal_of(came: &[(u32, u32, u32)], node: u32) -> u32 {
-    came[node as usize].1
+fn literal_of(parent: &[(u32, u32, u32)], node: u32) -> u32 {
+    parent[node as usize].1
 }
 
-impl Theory for Acyclic<'_, '_, '_> {
+impl Theory for AcyclicityTheory<'_, '_, '_> {
     fn final_check(&mut self, solver: &mut TheoryArg<'_>) {
         self.partial_check(solver);
-        if self.puzzle.rule == Rule::Dependent
+        if self.constraints.rule == OrderRule::Dependent
             && solver.is_ok()
-            && self.ended.get() == Ended::No
-            && let Some(literals) = self.missed()
+            && self.status.get() == SolverStatus::Running
+            && let Some(literals) = self.find_missed_write()
         {
-            self.refuse(literals, solver);
+            self.raise_conflict(literals, solver);
         }
     }
 
     fn partial_check(&mut self, solver: &mut TheoryArg<'_>) {
         while let Some(literal) = solver.model().get(self.seen).copied() {
-            if self.is_late(16) {
+            if self.should_stop(16) {
                 return;
             }
             self.decided[literal.var().idx() as usize] = self.seen;
             self.seen += 1;
             if let Err(cycle) = self.decided(literal) {
-                self.refuse(cycle, solver);
+                self.raise_conflict(cycle, solver);
                 return;
             }
         }
@@ -312,49 +313,56 @@ impl Theory for Acyclic<'_, '_, '_> {
 }
 
 /// Runs the solver. `order` is a topological order of the known edges, used as the initial guess.
-pub(super) fn search(puzzle: &Puzzle<'_, '_>, pairs: &[Pair], order: &[u32], until: Option<Instant>) -> Answer {
-    let mut place = vec![0; puzzle.nodes];
-    order.iter().enumerate().for_each(|(at, node)| place[*node as usize] = at as u32);
-    let mut theory = Acyclic {
-        puzzle,
+pub(super) fn search(
+    constraints: &OrderConstraints<'_, '_>,
+    pairs: &[WritePair],
+    order: &[u32],
+    until: Option<Instant>,
+) -> OrderResult {
+    let mut position = vec![0; constraints.nodes];
+    order.iter().enumerate().for_each(|(at, node)| position[*node as usize] = at as u32);
+    let mut theory = AcyclicityTheory {
+        constraints,
         pairs,
         variables: Vec::with_capacity(pairs.len()),
-        place,
-        from: vec![Vec::new(); puzzle.nodes],
-        to: vec![Vec::new(); puzzle.nodes],
+        position,
+        from: vec![Vec::new(); constraints.nodes],
+        to: vec![Vec::new(); constraints.nodes],
         added: Vec::new(),
         levels: Vec::new(),
         seen: 0,
-        came: vec![(0, 0, 0); puzzle.nodes],
+        parent: vec![(0, 0, 0); constraints.nodes],
         search: 0,
         decided: vec![0; pairs.len()],
         deadline: Deadline::new(until),
-        ended: Rc::new(Cell::new(Ended::No)),
+        status: Rc::new(Cell::new(SolverStatus::Running)),
     };
-    for (from, to) in &puzzle.edges {
+    for (from, to) in &constraints.edges {
         if from != to && theory.add(*from, *to, ALWAYS).is_err() {
-            return Answer::Fails(Vec::new());
+            return OrderResult::Fails(Vec::new());
         }
     }
     theory.added.clear();
-    let clock = Clock { until, ended: Rc::clone(&theory.ended) };
-    let mut solver: Solver<Clock> = Solver::new(batsat::SolverOpts::default(), clock);
+    let clock = SolverInterrupt { until, status: Rc::clone(&theory.status) };
+    let mut solver: Solver<SolverInterrupt> = Solver::new(batsat::SolverOpts::default(), clock);
     for pair in pairs {
-        if theory.is_late(16) {
-            return Answer::OutOfTime;
+        if theory.should_stop(16) {
+            return OrderResult::OutOfTime;
         }
-        let in_order =
-            theory.place[puzzle.commit(pair.one) as usize] < theory.place[puzzle.commit(pair.other) as usize];
+        let in_order = theory.position[constraints.commit(pair.one) as usize]
+            < theory.position[constraints.commit(pair.other) as usize];
         theory.variables.push(solver.new_var(lbool::new(in_order), true));
     }
     let result = solver.solve_limited_preserving_trail_th(&mut theory, &[]);
-    let mut nodes: Vec<u32> = (0..puzzle.nodes as u32).collect();
-    nodes.sort_unstable_by_key(|node| theory.place[*node as usize]);
-    match (theory.ended.get(), result) {
-        (Ended::Refuted, _) => Answer::Fails(Vec::new()),
-        (Ended::Late, _) => Answer::OutOfTime,
-        (Ended::No, result) if result == lbool::TRUE => Answer::Holds(puzzle.transactions(&nodes)),
-        (Ended::No, result) if result == lbool::FALSE => Answer::Fails(Vec::new()),
-        _ => Answer::OutOfTime,
+    let mut nodes: Vec<u32> = (0..constraints.nodes as u32).collect();
+    nodes.sort_unstable_by_key(|node| theory.position[*node as usize]);
+    match (theory.status.get(), result) {
+        (SolverStatus::Refuted, _) => OrderResult::Fails(Vec::new()),
+        (SolverStatus::TimedOut, _) => OrderResult::OutOfTime,
+        (SolverStatus::Running, result) if result == lbool::TRUE => {
+            OrderResult::Holds(constraints.transactions(&nodes))
+        }
+        (SolverStatus::Running, result) if result == lbool::FALSE => OrderResult::Fails(Vec::new()),
+        _ => OrderResult::OutOfTime,
     }
 }

@@ -8,25 +8,27 @@ use duress_core::history::Outcome;
 use duress_core::history::transactions::{self, NIL, OPEN};
 
 use self::versions::Versions;
-use crate::history::{Builder, End, Kind, NONE, Reused, Transaction, What};
+use crate::history::{
+    NONE, Reused, StepOp, Transaction, TransactionHistoryBuilder, TransactionKind, TransactionOutcome,
+};
 use crate::prefetch::BLOCK;
-use crate::read::{Names, Read, Secret};
+use crate::read::{OriginalValues, Read, SeededHashBuilder};
 
 /// Encodes a packed list or register history. O(micro-operations + elements). If no commit has a completion entry, the
 /// history is untimed and ordered only by sessions.
 ///
 /// # Errors
 /// Fails if a value is written to a key twice, which makes reads ambiguous.
-pub fn read_numbers(history: &transactions::History, kind: Kind) -> Result<Read<'_>, Reused> {
+pub fn read_numbers(history: &transactions::History, kind: TransactionKind) -> Result<Read<'_>, Reused> {
     let timed = history.transactions.iter().any(|it| it.outcome == Outcome::Ok && it.completed != OPEN);
-    let mut builder = Builder::new(kind, timed);
+    let mut builder = TransactionHistoryBuilder::new(kind, timed);
     for _ in &history.keys {
         builder.key();
     }
     builder.elements().resize(history.elements.len(), NONE);
     let mut versions = Versions::new(history);
     let mut values: Vec<u32> = Vec::with_capacity(history.steps.len() / 2);
-    let mut sessions: HashMap<u32, u32, Secret> = HashMap::with_hasher(Secret::new());
+    let mut sessions: HashMap<u32, u32, SeededHashBuilder> = HashMap::with_hasher(SeededHashBuilder::new());
     for (at, transactions::Transaction { process, invoked, completed, outcome, .. }) in
         history.transactions.iter().enumerate()
     {
@@ -36,29 +38,31 @@ pub fn read_numbers(history: &transactions::History, kind: Kind) -> Result<Read<
             versions.prefetch(&history.steps[first(at)..first(at + BLOCK)]);
         }
         for transactions::Step { key, what } in history.steps(at).iter().copied() {
-            let mut version = |builder: &mut Builder, value: u32| {
+            let mut version = |builder: &mut TransactionHistoryBuilder, value: u32| {
                 versions.get_or_insert(key, value, || {
                     values.push(value);
                     builder.version(key)
                 })
             };
             let seen = match what {
-                transactions::What::Write(value) | transactions::What::Append(value) => {
-                    What::Write(version(&mut builder, value))
+                transactions::StepAction::Write(value) | transactions::StepAction::Append(value) => {
+                    StepOp::Write(version(&mut builder, value))
                 }
-                transactions::What::Unseen => What::Unseen,
-                transactions::What::Read(NIL) if kind == Kind::ListAppend => What::List { from: 0, length: 0 },
-                transactions::What::Read(NIL) => What::Read(NONE),
-                transactions::What::Read(value) => What::Read(version(&mut builder, value)),
-                transactions::What::List { from, length } => {
+                transactions::StepAction::Unseen => StepOp::Unseen,
+                transactions::StepAction::Read(NIL) if kind == TransactionKind::ListAppend => {
+                    StepOp::List { from: 0, length: 0 }
+                }
+                transactions::StepAction::Read(NIL) => StepOp::Read(NONE),
+                transactions::StepAction::Read(value) => StepOp::Read(version(&mut builder, value)),
+                transactions::StepAction::List { from, length } => {
                     // Lists share prefixes, so resolve only the elements after the last resolved one.
                     let known =
                         builder.elements()[from as usize..(from + length) as usize].iter().rposition(|e| *e != NONE);
-                    for place in from as usize + known.map_or(0, |known| known + 1)..(from + length) as usize {
-                        let element = version(&mut builder, history.elements[place]);
-                        builder.elements()[place] = element;
+                    for index in from as usize + known.map_or(0, |known| known + 1)..(from + length) as usize {
+                        let element = version(&mut builder, history.elements[index]);
+                        builder.elements()[index] = element;
                     }
-                    What::List { from, length }
+                    StepOp::List { from, length }
                 }
             };
             builder.step(key, seen);
@@ -66,11 +70,11 @@ pub fn read_numbers(history: &transactions::History, kind: Kind) -> Result<Read<
         let next = sessions.len() as u32;
         let session = *sessions.entry(*process).or_insert(next);
         let (end, completed) = match outcome {
-            Outcome::Ok => (End::Committed, if *completed == OPEN { NONE } else { *completed }),
-            Outcome::Fail => (End::Aborted, NONE),
-            Outcome::Info => (End::Unknown, NONE),
+            Outcome::Ok => (TransactionOutcome::Committed, if *completed == OPEN { NONE } else { *completed }),
+            Outcome::Fail => (TransactionOutcome::Aborted, NONE),
+            Outcome::Info => (TransactionOutcome::Unknown, NONE),
         };
         builder.end(Transaction { session, end, invoked: *invoked, completed });
     }
-    Ok(Read::new(builder.finish()?, Names::Numbers { keys: &history.keys, values }))
+    Ok(Read::new(builder.finish()?, OriginalValues::Numbers { keys: &history.keys, values }))
 }

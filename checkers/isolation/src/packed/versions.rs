@@ -5,11 +5,11 @@
 
 use std::collections::HashMap;
 
-use duress_core::history::transactions::{History, NIL, Step, What};
+use duress_core::history::transactions::{History, NIL, Step, StepAction};
 
 use crate::history::NONE;
 use crate::prefetch::prefetch;
-use crate::read::Secret;
+use crate::read::SeededHashBuilder;
 
 /// The table has at most this many slots per micro-operation.
 const MAX_SLOTS_PER_STEP: u64 = 2;
@@ -20,7 +20,7 @@ pub(super) struct Versions {
     /// The key and version that occupy each slot; the key is [`NONE`] in a free slot.
     slots: Vec<(u32, u32)>,
     /// Versions whose slot is outside the table or taken by another key.
-    overflow: HashMap<u64, u32, Secret>,
+    overflow: HashMap<u64, u32, SeededHashBuilder>,
 }
 
 impl Versions {
@@ -28,7 +28,7 @@ impl Versions {
     pub(super) fn new(history: &History) -> Versions {
         let mut ranges = vec![(u32::MAX, NIL); history.keys.len()];
         for step in &history.steps {
-            if let What::Write(value) | What::Append(value) = step.what {
+            if let StepAction::Write(value) | StepAction::Append(value) = step.what {
                 let (min, max) = &mut ranges[step.key as usize];
                 (*min, *max) = (value.min(*min), value.max(*max));
             }
@@ -47,14 +47,16 @@ impl Versions {
             slots = width(whole);
         }
         let expected = if slots == 0 { history.steps.len() / 2 } else { 0 };
-        let overflow = HashMap::with_capacity_and_hasher(expected, Secret::new());
+        let overflow = HashMap::with_capacity_and_hasher(expected, SeededHashBuilder::new());
         Versions { offsets, slots: vec![(NONE, NONE); slots as usize], overflow }
     }
 
     /// Brings the slots of some steps into the cache.
     pub(super) fn prefetch(&self, steps: &[Step]) {
         prefetch(steps.iter().map(|step| {
-            let (What::Write(value) | What::Append(value) | What::Read(value)) = step.what else { return 0 };
+            let (StepAction::Write(value) | StepAction::Append(value) | StepAction::Read(value)) = step.what else {
+                return 0;
+            };
             self.slots.get(value.wrapping_add(self.offsets[step.key as usize]) as usize).map_or(0, |slot| slot.0)
         }));
     }

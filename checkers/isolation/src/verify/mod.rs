@@ -9,37 +9,37 @@ use std::time::Instant;
 
 use duress_checker_api::isolation::{Order, Phenomenon};
 
-use self::schedules::Stage;
-use crate::anomaly::{Anomaly, Because, Evidence, Link};
-use crate::history::{End, History, Kind, NONE, Step, What};
+use self::schedules::ScheduleSearch;
+use crate::anomaly::{Anomaly, AnomalyEvidence, CycleEdge, EdgeEvidence};
+use crate::history::{NONE, StepOp, TransactionHistory, TransactionKind, TransactionOutcome, TransactionStep};
 
 /// The reason that the transactions do not support a result.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refuted(pub String);
 
-type Shown = Result<(), Refuted>;
+type VerifyResult = Result<(), Refuted>;
 
-fn require(shown: bool, what: impl FnOnce() -> String) -> Shown {
-    if shown { Ok(()) } else { Err(Refuted(what())) }
+fn require(shown: bool, message: impl FnOnce() -> String) -> VerifyResult {
+    if shown { Ok(()) } else { Err(Refuted(message())) }
 }
 
 /// The versions that a step returned, if it is a read with a known result.
-fn returned<'h>(history: &'h History, step: &'h Step) -> Option<&'h [u32]> {
+fn returned<'h>(history: &'h TransactionHistory, step: &'h TransactionStep) -> Option<&'h [u32]> {
     match &step.what {
-        What::Read(NONE) => Some(&[]),
-        What::Read(version) => Some(std::slice::from_ref(version)),
-        What::List { from, length } => Some(history.list(*from, *length)),
-        What::Write(_) | What::Unseen => None,
+        StepOp::Read(NONE) => Some(&[]),
+        StepOp::Read(version) => Some(std::slice::from_ref(version)),
+        StepOp::List { from, length } => Some(history.list(*from, *length)),
+        StepOp::Write(_) | StepOp::Unseen => None,
     }
 }
 
 /// The writer of every version that some steps returned; [`NONE`] for a version without one.
-fn writers<'h>(history: &'h History, steps: &'h [Step]) -> impl Iterator<Item = u32> {
+fn writers<'h>(history: &'h TransactionHistory, steps: &'h [TransactionStep]) -> impl Iterator<Item = u32> {
     steps.iter().filter_map(|step| returned(history, step)).flatten().map(|version| history.writer[*version as usize])
 }
 
 /// Confirms an anomaly. Linear in the steps of the transactions involved, or O(n) if any is indeterminate.
-pub fn verify(history: &History, anomaly: &Anomaly) -> Shown {
+pub fn verify(history: &TransactionHistory, anomaly: &Anomaly) -> VerifyResult {
     let confirmed = verify_within(history, anomaly, None)?;
     require(confirmed, || "the counterexample has too many transactions to confirm".into())
 }
@@ -55,32 +55,32 @@ fn passed(until: Option<Instant>) -> bool {
 }
 
 /// [`verify`] with a deadline. `Ok(false)` if the deadline passed or the counterexample is too large to confirm.
-pub fn verify_within(history: &History, anomaly: &Anomaly, until: Option<Instant>) -> Result<bool, Refuted> {
-    let checker = Checker { history, until };
+pub fn verify_within(history: &TransactionHistory, anomaly: &Anomaly, until: Option<Instant>) -> Result<bool, Refuted> {
+    let verifier = EvidenceVerifier { history, until };
     match &anomaly.evidence {
-        Evidence::Cycle(links) => checker.cycle(anomaly, links)?,
-        Evidence::Read { reader, version } => checker.read(anomaly.phenomenon, *reader, *version)?,
-        Evidence::Pair { first, second, key } => checker.pair(anomaly.phenomenon, *first, *second, *key)?,
-        Evidence::Together(transactions) if anomaly.phenomenon == Phenomenon::NoVersionOrder => {
+        AnomalyEvidence::Cycle(links) => verifier.cycle(anomaly, links)?,
+        AnomalyEvidence::Read { reader, version } => verifier.read(anomaly.phenomenon, *reader, *version)?,
+        AnomalyEvidence::Pair { first, second, key } => verifier.pair(anomaly.phenomenon, *first, *second, *key)?,
+        AnomalyEvidence::Together(transactions) if anomaly.phenomenon == Phenomenon::NoVersionOrder => {
             if transactions.len() > MAX_PERMUTED {
                 return Ok(false);
             }
             let mut order = transactions.clone();
-            require(!checker.some_order(&mut order, 0, anomaly.order), || "there is an order after all".into())?;
+            require(!verifier.some_order(&mut order, 0, anomaly.order), || "there is an order after all".into())?;
         }
-        Evidence::Together(transactions) if transactions.len() > MAX_SCHEDULED => return Ok(false),
-        Evidence::Together(transactions) => {
+        AnomalyEvidence::Together(transactions) if transactions.len() > MAX_SCHEDULED => return Ok(false),
+        AnomalyEvidence::Together(transactions) => {
             let snapshots = anomaly.phenomenon == Phenomenon::NoSnapshots;
-            let mut stage = Stage::new(history, transactions, snapshots, anomaly.order, until);
-            require(!stage.runs(0), || "there is an order after all".into())?;
-            return Ok(stage.effort > 0);
+            let mut search = ScheduleSearch::new(history, transactions, snapshots, anomaly.order, until);
+            require(!search.can_complete(0), || "there is an order after all".into())?;
+            return Ok(search.budget > 0);
         }
     }
     Ok(!passed(until))
 }
 
 /// Confirms that running the transactions serially in `order` reproduces all reads. O(micro-operations + elements).
-pub fn replay(history: &History, order: &[u32]) -> Shown {
+pub fn replay(history: &TransactionHistory, order: &[u32]) -> VerifyResult {
     let mut lists: HashMap<u32, Vec<u32>> = HashMap::new();
     let mut done = vec![false; history.len()];
     for transaction in order.iter().copied() {
@@ -88,39 +88,40 @@ pub fn replay(history: &History, order: &[u32]) -> Shown {
         for step in history.steps(transaction) {
             let state = lists.entry(step.key).or_default();
             let fits = match step.what {
-                What::Write(version) => {
+                StepOp::Write(version) => {
                     state.push(version);
                     true
                 }
-                What::Read(version) => state.last().copied().unwrap_or(NONE) == version,
-                What::List { from, length } => state[..] == *history.list(from, length),
-                What::Unseen => true,
+                StepOp::Read(version) => state.last().copied().unwrap_or(NONE) == version,
+                StepOp::List { from, length } => state[..] == *history.list(from, length),
+                StepOp::Unseen => true,
             };
             require(fits, || format!("transaction {transaction} would have read something else of key {}", step.key))?;
         }
     }
-    let missing = (0..history.len()).find(|at| !done[*at] && history.transactions[*at].end == End::Committed);
+    let missing =
+        (0..history.len()).find(|at| !done[*at] && history.transactions[*at].end == TransactionOutcome::Committed);
     require(missing.is_none(), || format!("{missing:?} was committed and is not in the order"))
 }
 
 /// Confirms that an order doesn't contradict real time. O(n).
-pub fn in_time(history: &History, order: &[u32]) -> Shown {
+pub fn in_time(history: &TransactionHistory, order: &[u32]) -> VerifyResult {
     // The earliest completion among later transactions.
     let mut earliest = NONE;
     for transaction in order.iter().rev() {
-        let circumstances = history.transactions[*transaction as usize];
-        require(circumstances.invoked < earliest || earliest == NONE, || format!("{transaction} comes too early"))?;
-        earliest = earliest.min(circumstances.completed);
+        let info = history.transactions[*transaction as usize];
+        require(info.invoked < earliest || earliest == NONE, || format!("{transaction} comes too early"))?;
+        earliest = earliest.min(info.completed);
     }
     Ok(())
 }
 
-struct Checker<'h> {
-    history: &'h History,
+struct EvidenceVerifier<'h> {
+    history: &'h TransactionHistory,
     until: Option<Instant>,
 }
 
-impl Checker<'_> {
+impl EvidenceVerifier<'_> {
     /// Whether some write order lets every transaction see all writes of its dependencies.
     fn some_order(&self, order: &mut Vec<u32>, from: usize, sessions: Order) -> bool {
         if from == order.len() {
@@ -137,7 +138,7 @@ impl Checker<'_> {
     fn nothing_missed(&self, order: &[u32], sessions: Order) -> bool {
         let keys = |transaction: u32| {
             let steps = self.history.steps(transaction).iter();
-            steps.filter(|step| matches!(step.what, What::Write(_))).map(|step| step.key).collect::<Vec<u32>>()
+            steps.filter(|step| matches!(step.what, StepOp::Write(_))).map(|step| step.key).collect::<Vec<u32>>()
         };
         // A transaction's external reads, as (key, writer).
         let reads = |transaction: u32| {
@@ -145,13 +146,13 @@ impl Checker<'_> {
             let mut reads: Vec<(u32, u32)> = Vec::new();
             for step in self.history.steps(transaction) {
                 let version = match step.what {
-                    What::Write(_) => {
+                    StepOp::Write(_) => {
                         written.push(step.key);
                         continue;
                     }
-                    What::Unseen => continue,
-                    What::Read(version) => version,
-                    What::List { from, length } => self.history.list(from, length).last().copied().unwrap_or(NONE),
+                    StepOp::Unseen => continue,
+                    StepOp::Read(version) => version,
+                    StepOp::List { from, length } => self.history.list(from, length).last().copied().unwrap_or(NONE),
                 };
                 let writer = self.history.writer.get(version as usize).copied().unwrap_or(NONE);
                 if !written.contains(&step.key) && (writer == NONE || order.contains(&writer)) {
@@ -178,7 +179,7 @@ impl Checker<'_> {
         }
         // List reads fix the order of appends.
         let lists = order.iter().flat_map(|reader| self.history.steps(*reader)).all(|step| {
-            let What::List { from, length } = step.what else { return true };
+            let StepOp::List { from, length } = step.what else { return true };
             let writer = |version: &u32| self.history.writer[*version as usize];
             let list = self.history.list(from, length);
             if list.last().is_some_and(|last| !order.contains(&writer(last))) {
@@ -189,30 +190,30 @@ impl Checker<'_> {
             let all: Vec<u32> = order.iter().copied().filter(|writer| keys(*writer).contains(&step.key)).collect();
             all.starts_with(&seen)
         });
-        let place = |writer: u32| order.iter().position(|other| *other == writer);
+        let position = |writer: u32| order.iter().position(|other| *other == writer);
         lists
             && (0..count).all(|at| {
                 !depends[at][at]
                     && reads(order[at]).iter().all(|(key, writer)| {
                         (0..count).all(|other| {
-                            !depends[other][at] || !keys(order[other]).contains(key) || Some(other) <= place(*writer)
+                            !depends[other][at] || !keys(order[other]).contains(key) || Some(other) <= position(*writer)
                         })
                     })
             })
     }
 
     fn wrote(&self, transaction: u32, version: u32) -> bool {
-        self.history.steps(transaction).iter().any(|step| step.what == What::Write(version))
+        self.history.steps(transaction).iter().any(|step| step.what == StepOp::Write(version))
     }
 
     /// The results of a transaction's reads of a key.
     fn lists(&self, transaction: u32, key: u32) -> impl Iterator<Item = Vec<u32>> + '_ {
         let steps = self.history.steps(transaction).iter().filter(move |step| step.key == key);
         steps.filter_map(|step| match step.what {
-            What::Read(NONE) => Some(Vec::new()),
-            What::Read(version) => Some(vec![version]),
-            What::List { from, length } => Some(self.history.list(from, length).to_vec()),
-            What::Write(_) | What::Unseen => None,
+            StepOp::Read(NONE) => Some(Vec::new()),
+            StepOp::Read(version) => Some(vec![version]),
+            StepOp::List { from, length } => Some(self.history.list(from, length).to_vec()),
+            StepOp::Write(_) | StepOp::Unseen => None,
         })
     }
 
@@ -227,26 +228,26 @@ impl Checker<'_> {
     }
 
     fn is_committed(&self, transaction: u32) -> bool {
-        self.history.transactions[transaction as usize].end == End::Committed
+        self.history.transactions[transaction as usize].end == TransactionOutcome::Committed
     }
 
     /// Whether a transaction is known to have committed.
     fn took_effect(&self, transaction: u32) -> bool {
         let written = self.history.steps(transaction).iter().filter_map(|step| match step.what {
-            What::Write(version) => Some(version),
+            StepOp::Write(version) => Some(version),
             _ => None,
         });
         match self.history.transactions[transaction as usize].end {
-            End::Committed => true,
-            End::Aborted => false,
-            End::Unknown => {
+            TransactionOutcome::Committed => true,
+            TransactionOutcome::Aborted => false,
+            TransactionOutcome::Unknown => {
                 let written: Vec<u32> = written.collect();
                 (0..self.history.len() as u32).any(|reader| written.iter().any(|version| self.shows(reader, *version)))
             }
         }
     }
 
-    fn cycle(&self, anomaly: &Anomaly, links: &[Link]) -> Shown {
+    fn cycle(&self, anomaly: &Anomaly, links: &[CycleEdge]) -> VerifyResult {
         require(!links.is_empty(), || "the cycle is empty".into())?;
         for (at, link) in links.iter().enumerate() {
             if passed(self.until) {
@@ -257,10 +258,10 @@ impl Checker<'_> {
             require(self.took_effect(link.from), || format!("{} was not committed", link.from))?;
             self.link(anomaly, link)?;
         }
-        let count = |which: fn(&Because) -> bool| links.iter().filter(|link| which(&link.because)).count();
-        let missed = count(|because| matches!(because, Because::Missed { .. }));
-        let reads = count(|because| matches!(because, Because::Read { .. }));
-        let is_missed = |at: usize| matches!(links[at % links.len()].because, Because::Missed { .. });
+        let count = |which: fn(&EdgeEvidence) -> bool| links.iter().filter(|link| which(&link.because)).count();
+        let missed = count(|because| matches!(because, EdgeEvidence::Missed { .. }));
+        let reads = count(|because| matches!(because, EdgeEvidence::Read { .. }));
+        let is_missed = |at: usize| matches!(links[at % links.len()].because, EdgeEvidence::Missed { .. });
         let in_a_row = (0..links.len()).any(|at| is_missed(at) && is_missed(at + 1));
         let fits = match anomaly.phenomenon {
             Phenomenon::G0 => missed + reads == 0,
@@ -269,7 +270,7 @@ impl Checker<'_> {
             Phenomenon::GNonadjacent => !in_a_row,
             Phenomenon::NonMonotonicView | Phenomenon::FracturedRead | Phenomenon::CausalityViolation => {
                 links.iter().all(|link| match link.because {
-                    Because::Missed { seen, missed } => {
+                    EdgeEvidence::Missed { seen, missed } => {
                         self.read_despite(anomaly, link.from, link.to, self.history.key_of[missed as usize], seen)
                     }
                     _ => true,
@@ -278,8 +279,8 @@ impl Checker<'_> {
             _ => true,
         };
         require(fits, || format!("the cycle is no {}", anomaly.name()))?;
-        let timed = count(|because| *because == Because::RealTime) > 0;
-        let session = count(|because| *because == Because::Session) > 0;
+        let timed = count(|because| *because == EdgeEvidence::RealTime) > 0;
+        let session = count(|because| *because == EdgeEvidence::Session) > 0;
         let fits = match anomaly.order {
             Order::Free => !timed && !session,
             Order::Session => !timed,
@@ -288,15 +289,15 @@ impl Checker<'_> {
         require(fits, || format!("the cycle needs more than {:?}", anomaly.order))
     }
 
-    fn link(&self, anomaly: &Anomaly, link: &Link) -> Shown {
-        let Link { from, to, because } = *link;
+    fn link(&self, anomaly: &Anomaly, link: &CycleEdge) -> VerifyResult {
+        let CycleEdge { from, to, because } = *link;
         let key = |version: u32| self.history.key_of[version as usize];
         let shown = match because {
-            Because::Read { version } => self.wrote(from, version) && self.shows(to, version),
-            Because::Missed { seen, missed } => {
+            EdgeEvidence::Read { version } => self.wrote(from, version) && self.shows(to, version),
+            EdgeEvidence::Missed { seen, missed } => {
                 let fits = |list: &Vec<u32>| list.last().copied().unwrap_or(NONE) == seen && !list.contains(&missed);
                 // A register read does not reveal which versions are later.
-                let later = self.history.kind == Kind::ListAppend
+                let later = self.history.kind == TransactionKind::ListAppend
                     || self
                         .history
                         .writer
@@ -304,32 +305,33 @@ impl Checker<'_> {
                         .is_none_or(|seen| self.history.committed_before(*seen, to));
                 later && self.wrote(to, missed) && self.lists(from, key(missed)).any(|list| fits(&list))
             }
-            Because::Overwrote { earlier, later, seen_by } => {
-                let place = |list: &Vec<u32>, version: u32| list.iter().position(|other| *other == version);
+            EdgeEvidence::Overwrote { earlier, later, seen_by } => {
+                let position = |list: &Vec<u32>, version: u32| list.iter().position(|other| *other == version);
                 let fits = |list: &Vec<u32>| {
-                    place(list, earlier).is_some_and(|first| place(list, later).is_none_or(|second| first < second))
+                    position(list, earlier)
+                        .is_some_and(|first| position(list, later).is_none_or(|second| first < second))
                 };
                 self.wrote(from, earlier)
                     && self.wrote(to, later)
                     && key(earlier) == key(later)
                     && match seen_by {
                         NONE => self.history.committed_before(from, to),
-                        reader if self.history.kind == Kind::Register => {
+                        reader if self.history.kind == TransactionKind::Register => {
                             let mut rest =
-                                self.history.steps(to).iter().skip_while(|step| step.what != What::Read(earlier));
-                            reader == to && rest.any(|step| step.what == What::Write(later))
+                                self.history.steps(to).iter().skip_while(|step| step.what != StepOp::Read(earlier));
+                            reader == to && rest.any(|step| step.what == StepOp::Write(later))
                         }
                         reader => self.is_committed(reader) && self.lists(reader, key(earlier)).any(|list| fits(&list)),
                     }
             }
-            Because::Session => self.follows(from, to),
-            Because::RealTime => self.history.precedes(from, to),
-            Because::Forced { by, version } => {
+            EdgeEvidence::Session => self.follows(from, to),
+            EdgeEvidence::RealTime => self.history.precedes(from, to),
+            EdgeEvidence::Forced { by, version } => {
                 let writes_key = self
                     .history
                     .steps(from)
                     .iter()
-                    .any(|step| step.key == key(version) && matches!(step.what, What::Write(_)));
+                    .any(|step| step.key == key(version) && matches!(step.what, StepOp::Write(_)));
                 writes_key && self.wrote(to, version) && self.read_despite(anomaly, by, from, key(version), version)
             }
         };
@@ -344,11 +346,11 @@ impl Checker<'_> {
     /// Whether `reader` found `version` at `key` in a read to which the anomaly's level makes `writer` visible.
     fn read_despite(&self, anomaly: &Anomaly, reader: u32, writer: u32, key: u32, version: u32) -> bool {
         let steps = self.history.steps(reader);
-        let is_the_read = |step: &Step| {
+        let is_the_read = |step: &TransactionStep| {
             step.key == key && returned(self.history, step).is_some_and(|all| *all.last().unwrap_or(&NONE) == version)
         };
         let Some(at) = steps.iter().rposition(is_the_read) else { return false };
-        let observes = |steps: &[Step]| writers(self.history, steps).any(|other| other == writer);
+        let observes = |steps: &[TransactionStep]| writers(self.history, steps).any(|other| other == writer);
         match anomaly.phenomenon {
             Phenomenon::NonMonotonicView => observes(&steps[..=at]),
             Phenomenon::FracturedRead => {
@@ -364,7 +366,7 @@ impl Checker<'_> {
         let mut last = vec![NONE; self.history.sessions as usize];
         for (at, transaction) in self.history.transactions.iter().enumerate() {
             previous[at] = last[transaction.session as usize];
-            if transaction.end == End::Committed {
+            if transaction.end == TransactionOutcome::Committed {
                 last[transaction.session as usize] = at as u32;
             }
         }
@@ -379,18 +381,18 @@ impl Checker<'_> {
         reached[earlier as usize]
     }
 
-    fn read(&self, phenomenon: Phenomenon, reader: u32, version: u32) -> Shown {
+    fn read(&self, phenomenon: Phenomenon, reader: u32, version: u32) -> VerifyResult {
         let writer = self.history.writer[version as usize];
         let key = self.history.key_of[version as usize];
         let shown = match phenomenon {
             Phenomenon::GarbageRead => writer == NONE,
-            Phenomenon::G1a => self.history.transactions[writer as usize].end == End::Aborted,
+            Phenomenon::G1a => self.history.transactions[writer as usize].end == TransactionOutcome::Aborted,
             Phenomenon::G1b => {
                 let steps = self.history.steps(writer).iter();
-                let mut later = steps.skip_while(|step| step.what != What::Write(version)).skip(1);
+                let mut later = steps.skip_while(|step| step.what != StepOp::Write(version)).skip(1);
                 writer != reader
                     && self.found(reader, version)
-                    && later.any(|step| step.key == key && matches!(step.what, What::Write(_)))
+                    && later.any(|step| step.key == key && matches!(step.what, StepOp::Write(_)))
             }
             Phenomenon::DuplicateElements => {
                 self.lists(reader, key).any(|list| list.iter().filter(|other| **other == version).count() > 1)
@@ -402,18 +404,18 @@ impl Checker<'_> {
         })
     }
 
-    fn pair(&self, phenomenon: Phenomenon, first: u32, second: u32, key: u32) -> Shown {
+    fn pair(&self, phenomenon: Phenomenon, first: u32, second: u32, key: u32) -> VerifyResult {
         let own = |transaction: u32| {
             let steps = self.history.steps(transaction).iter().filter(move |step| step.key == key);
             steps.copied().collect::<Vec<_>>()
         };
-        let writes = |transaction: u32| own(transaction).iter().any(|step| matches!(step.what, What::Write(_)));
+        let writes = |transaction: u32| own(transaction).iter().any(|step| matches!(step.what, StepOp::Write(_)));
         let shown = match phenomenon {
             Phenomenon::IncompatibleOrder => self.lists(first, key).any(|one| {
                 let appended: Vec<u32> = own(second)
                     .iter()
                     .filter_map(|step| match step.what {
-                        What::Write(version) => Some(version),
+                        StepOp::Write(version) => Some(version),
                         _ => None,
                     })
                     .collect();
@@ -425,7 +427,9 @@ impl Checker<'_> {
                 first == second && self.is_committed(first) && own(first).len() > 1
             }
             Phenomenon::DirtyUpdate => {
-                self.history.transactions[first as usize].end != End::Committed && writes(first) && writes(second)
+                self.history.transactions[first as usize].end != TransactionOutcome::Committed
+                    && writes(first)
+                    && writes(second)
             }
             Phenomenon::LostUpdate => {
                 let reads = self.lists(second, key).next().is_some();

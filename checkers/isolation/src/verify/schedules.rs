@@ -6,11 +6,11 @@ use std::time::Instant;
 use duress_checker_api::isolation::Order;
 
 use super::passed;
-use crate::history::{End, History, What};
+use crate::history::{StepOp, TransactionHistory, TransactionOutcome};
 
 /// Tries every schedule of some transactions, ignoring reads from other transactions.
-pub(super) struct Stage<'h> {
-    history: &'h History,
+pub(super) struct ScheduleSearch<'h> {
+    history: &'h TransactionHistory,
     transactions: &'h [u32],
     snapshots: bool,
     order: Order,
@@ -19,30 +19,39 @@ pub(super) struct Stage<'h> {
     /// The writers of each key so far, in commit order.
     writers: HashMap<u32, Vec<u32>>,
     /// The remaining step budget.
-    pub(super) effort: u32,
+    pub(super) budget: u32,
     until: Option<Instant>,
 }
 
-impl<'h> Stage<'h> {
+impl<'h> ScheduleSearch<'h> {
     pub(super) fn new(
-        history: &'h History,
+        history: &'h TransactionHistory,
         transactions: &'h [u32],
         snapshots: bool,
         order: Order,
         until: Option<Instant>,
-    ) -> Stage<'h> {
+    ) -> ScheduleSearch<'h> {
         let done = vec![0; transactions.len()];
-        Stage { history, transactions, snapshots, order, done, writers: HashMap::new(), effort: 20_000_000, until }
+        ScheduleSearch {
+            history,
+            transactions,
+            snapshots,
+            order,
+            done,
+            writers: HashMap::new(),
+            budget: 20_000_000,
+            until,
+        }
     }
 
     /// Whether the remaining transactions can be scheduled.
-    pub(super) fn runs(&mut self, committed: usize) -> bool {
-        self.effort = if passed(self.until) { 0 } else { self.effort.saturating_sub(1) };
-        if committed == self.transactions.len() || self.effort == 0 {
+    pub(super) fn can_complete(&mut self, committed: usize) -> bool {
+        self.budget = if passed(self.until) { 0 } else { self.budget.saturating_sub(1) };
+        if committed == self.transactions.len() || self.budget == 0 {
             return committed == self.transactions.len();
         }
         for at in 0..self.transactions.len() {
-            if self.effort == 0 {
+            if self.budget == 0 {
                 break;
             }
             let begins = self.done[at] == 0;
@@ -56,12 +65,12 @@ impl<'h> Stage<'h> {
             for key in &keys {
                 self.writers.entry(*key).or_default().push(self.transactions[at]);
             }
-            let runs = self.runs(committed + usize::from(commits));
+            let can_complete = self.can_complete(committed + usize::from(commits));
             for key in &keys {
                 self.writers.entry(*key).or_default().pop();
             }
             self.done[at] = before;
-            if runs {
+            if can_complete {
                 return true;
             }
         }
@@ -69,7 +78,7 @@ impl<'h> Stage<'h> {
     }
 
     /// Whether a list, restricted to the chosen transactions, matches the appends so far.
-    pub(super) fn shows(&self, key: u32, list: &[u32]) -> bool {
+    pub(super) fn matches_list(&self, key: u32, list: &[u32]) -> bool {
         let writer = |version: &u32| self.history.writer[*version as usize];
         if list.last().is_some_and(|last| !self.transactions.contains(&writer(last))) {
             return true;
@@ -83,7 +92,7 @@ impl<'h> Stage<'h> {
     fn writes(&self, at: usize) -> Vec<u32> {
         let steps = self.history.steps(self.transactions[at]).iter();
         let mut keys: Vec<u32> =
-            steps.filter(|step| matches!(step.what, What::Write(_))).map(|step| step.key).collect();
+            steps.filter(|step| matches!(step.what, StepOp::Write(_))).map(|step| step.key).collect();
         keys.sort_unstable();
         keys.dedup();
         keys
@@ -91,14 +100,14 @@ impl<'h> Stage<'h> {
 
     fn may_begin(&self, at: usize) -> bool {
         let transaction = self.transactions[at];
-        let circumstances = self.history.transactions[transaction as usize];
+        let info = self.history.transactions[transaction as usize];
         let must_wait = |other: usize| {
             let earlier = self.transactions[other];
             let before = match self.order {
                 Order::Free => false,
                 Order::Session => {
                     let other = self.history.transactions[earlier as usize];
-                    earlier < transaction && other.session == circumstances.session && other.end == End::Committed
+                    earlier < transaction && other.session == info.session && other.end == TransactionOutcome::Committed
                 }
                 Order::RealTime => self.history.precedes(earlier, transaction),
             };
@@ -113,18 +122,18 @@ impl<'h> Stage<'h> {
         let mut written: Vec<u32> = Vec::new();
         self.history.steps(transaction).iter().all(|step| {
             let version = match step.what {
-                What::Write(_) => {
+                StepOp::Write(_) => {
                     written.push(step.key);
                     return true;
                 }
-                What::Unseen => return true,
-                What::Read(version) => version,
-                What::List { from, length } => {
+                StepOp::Unseen => return true,
+                StepOp::Read(version) => version,
+                StepOp::List { from, length } => {
                     // The transaction's own appends are at the end of the list.
                     let own = |version: &&u32| self.history.writer[**version as usize] == transaction;
                     let list = self.history.list(from, length);
                     let own = list.iter().rev().take_while(own).count();
-                    return self.shows(step.key, &list[..list.len() - own]);
+                    return self.matches_list(step.key, &list[..list.len() - own]);
                 }
             };
             let last = self.writers.get(&step.key).and_then(|writers| writers.last()).copied();

@@ -10,7 +10,7 @@ use std::time::Instant;
 use duress_checker_api::isolation::{Level, Order};
 
 use super::{Refuted, returned, writers};
-use crate::history::{End, History, Kind, NONE, Step, What};
+use crate::history::{NONE, StepOp, TransactionHistory, TransactionKind, TransactionOutcome, TransactionStep};
 
 /// Why the confirmation ended early.
 enum Stop {
@@ -18,7 +18,7 @@ enum Stop {
     OutOfTime,
 }
 
-impl History {
+impl TransactionHistory {
     /// Decides a level from monotonic atomic view to causal a second time, with code that shares nothing with
     /// [`check`](crate::check()). Returns `Ok(false)` for other levels and after the deadline. It takes
     /// the absence of aborted and intermediate reads for granted, and ignores commit timestamps.
@@ -26,20 +26,20 @@ impl History {
     /// # Errors
     /// If a read misses a transaction that the level makes visible to it, or no commit order exists.
     pub fn verify_level(&self, level: Level, until: Option<Instant>) -> Result<bool, Refuted> {
-        if !Level::Causal.implied().has(level) || !level.implied().has(Level::MonotonicAtomicView) {
+        if !Level::Causal.implied().contains(level) || !level.implied().contains(Level::MonotonicAtomicView) {
             return Ok(false);
         }
         let final_writes = BTreeMap::new();
         match (Axioms { history: self, until, final_writes, before: vec![BTreeSet::new(); self.len()] }).check(level) {
             Ok(()) => Ok(true),
             Err(Stop::OutOfTime) => Ok(false),
-            Err(Stop::Refuted(why)) => Err(Refuted(why)),
+            Err(Stop::Refuted(reason)) => Err(Refuted(reason)),
         }
     }
 }
 
 struct Axioms<'h> {
-    history: &'h History,
+    history: &'h TransactionHistory,
     until: Option<Instant>,
     /// The last version that a transaction wrote to a key.
     final_writes: BTreeMap<(u32, u32), u32>,
@@ -56,7 +56,7 @@ impl Axioms<'_> {
         for (transaction, at) in history.transactions.iter().zip(0..) {
             self.in_time()?;
             for step in history.steps(at) {
-                if let What::Write(version) = step.what {
+                if let StepOp::Write(version) = step.what {
                     self.final_writes.insert((at, step.key), version);
                 }
             }
@@ -64,16 +64,16 @@ impl Axioms<'_> {
             self.before[at as usize] = self.observed(at, history.steps(at));
             self.before[at as usize].extend(session.last().filter(|_| level.order() == Order::Session));
             match transaction.end {
-                End::Committed => session.push(at),
-                End::Unknown => indeterminate.push(vec![at]),
-                End::Aborted => {}
+                TransactionOutcome::Committed => session.push(at),
+                TransactionOutcome::Unknown => indeterminate.push(vec![at]),
+                TransactionOutcome::Aborted => {}
             }
         }
         let (causes, order) = (self.before.clone(), self.commit_order()?);
         for reader in 0..history.len() as u32 {
             let steps = history.steps(reader);
             let mut visible = BTreeSet::new();
-            if level.implied().has(Level::ReadAtomic) {
+            if level.implied().contains(Level::ReadAtomic) {
                 visible = self.observed(reader, steps);
             }
             for (at, step) in steps.iter().enumerate() {
@@ -82,7 +82,7 @@ impl Axioms<'_> {
                 visible.iter().try_for_each(|writer| self.must_reflect(reader, step, *writer))?;
             }
         }
-        if level.implied().has(Level::SessionReadAtomic) {
+        if level.implied().contains(Level::SessionReadAtomic) {
             for session in sessions.iter().chain(&indeterminate) {
                 self.session(session, (level == Level::Causal).then_some((&causes[..], &order[..])))?;
             }
@@ -96,7 +96,7 @@ impl Axioms<'_> {
         let history = self.history;
         let mut longest: Vec<&[u32]> = vec![&[]; history.keys as usize];
         for step in (0..history.len() as u32).flat_map(|reader| history.steps(reader)) {
-            if let What::List { from, length } = step.what
+            if let StepOp::List { from, length } = step.what
                 && length as usize > longest[step.key as usize].len()
             {
                 longest[step.key as usize] = history.list(from, length);
@@ -122,7 +122,7 @@ impl Axioms<'_> {
         let history = self.history;
         let mut writers_of: BTreeMap<u32, Vec<u32>> = BTreeMap::new();
         for writer in session {
-            for step in history.steps(*writer).iter().filter(|step| matches!(step.what, What::Write(_))) {
+            for step in history.steps(*writer).iter().filter(|step| matches!(step.what, StepOp::Write(_))) {
                 writers_of.entry(step.key).or_default().push(*writer);
             }
         }
@@ -151,19 +151,19 @@ impl Axioms<'_> {
     }
 
     /// The other transactions whose writes some steps of `reader` returned.
-    fn observed(&self, reader: u32, steps: &[Step]) -> BTreeSet<u32> {
+    fn observed(&self, reader: u32, steps: &[TransactionStep]) -> BTreeSet<u32> {
         writers(self.history, steps).filter(|writer| ![reader, NONE].contains(writer)).collect()
     }
 
     /// Applies the axiom to one step of `reader`, to which `writer` is visible.
-    fn must_reflect(&mut self, reader: u32, step: &Step, writer: u32) -> Result<(), Stop> {
+    fn must_reflect(&mut self, reader: u32, step: &TransactionStep, writer: u32) -> Result<(), Stop> {
         let history = self.history;
         let Some(found) = returned(history, step) else { return Ok(()) };
         let Some(written) = self.final_writes.get(&(writer, step.key)) else { return Ok(()) };
         if found.contains(written) {
             return Ok(());
         }
-        let source = found.last().filter(|_| history.kind == Kind::Register);
+        let source = found.last().filter(|_| history.kind == TransactionKind::Register);
         match source.and_then(|version| self.before.get_mut(history.writer[*version as usize] as usize)) {
             Some(before) => before.insert(writer),
             None => {

@@ -4,22 +4,22 @@
 //! Chains are processed in batches, so memory does not grow with the number of sessions. O(micro-operations × chains)
 //! at worst.
 
-use super::Outcome;
+use super::WeakLevelResult;
 use super::deadline::Deadline;
 use crate::components::Components;
-use crate::facts::{Facts, Touch};
-use crate::graph::{Edges, Graph, Mask, Why};
-use crate::history::{End, Kind, NONE};
+use crate::facts::{HistoryFacts, KeyVersion};
+use crate::graph::{DependencyKind, EdgeMask, Edges, Graph};
+use crate::history::{NONE, TransactionKind, TransactionOutcome};
 use crate::prefetch::{BLOCK, prefetch};
 
 /// How many chains have clocks at a time.
-const TOGETHER: usize = 32;
+const CHAINS_PER_BATCH: usize = 32;
 
 /// Up to this many writes of a key are scanned; more are searched chain by chain.
 const MAX_SCANNED: usize = 96;
 
 /// Per chain in a batch: the number of its transactions in a node's causal past, including the node.
-type Clock = [u32; TOGETHER];
+type Clock = [u32; CHAINS_PER_BATCH];
 
 /// A write of a key.
 #[derive(Clone, Copy, Default)]
@@ -27,7 +27,7 @@ struct Write {
     /// Its transaction's chain, as an index into a [`Clock`].
     chain: u32,
     /// The transaction's position in its chain, starting at 1.
-    place: u32,
+    position: u32,
     transaction: u32,
 }
 
@@ -35,15 +35,15 @@ struct Write {
 ///
 /// For lists there is one more node per version, which stands for the list that ends with that version. It points
 /// to the version's writer and to the list one shorter, so a read observes all elements through a single edge.
-pub(crate) struct Past<'f, 'h> {
-    pub(crate) facts: &'f Facts<'h>,
+pub(crate) struct CausalPast<'f, 'h> {
+    pub(crate) facts: &'f HistoryFacts<'h>,
     pub(crate) sessions: bool,
 }
 
-impl Past<'_, '_> {
+impl CausalPast<'_, '_> {
     pub(crate) fn graph(&self) -> Graph {
         let history = self.facts.history;
-        let lists = if history.kind == Kind::ListAppend { history.writer.len() } else { 0 };
+        let lists = if history.kind == TransactionKind::ListAppend { history.writer.len() } else { 0 };
         Graph::new(history.len() + lists, self)
     }
 
@@ -51,7 +51,7 @@ impl Past<'_, '_> {
     #[inline]
     fn node(&self, version: u32, writer: u32) -> u32 {
         let history = self.facts.history;
-        if history.kind == Kind::ListAppend { history.len() as u32 + version } else { writer }
+        if history.kind == TransactionKind::ListAppend { history.len() as u32 + version } else { writer }
     }
 
     /// The node that a read of `version` observes, unless the version was never committed.
@@ -60,12 +60,12 @@ impl Past<'_, '_> {
     }
 }
 
-impl Edges for Past<'_, '_> {
-    fn each(&self, mut tell: impl FnMut(u32, u32, Why)) {
+impl Edges for CausalPast<'_, '_> {
+    fn each(&self, mut emit: impl FnMut(u32, u32, DependencyKind)) {
         let facts = self.facts;
-        let lists = facts.history.kind == Kind::ListAppend;
+        let lists = facts.history.kind == TransactionKind::ListAppend;
         for reader in 0..facts.history.len() as u32 {
-            let observe = |node: u32| tell(reader, node, Why::Read);
+            let observe = |node: u32| emit(reader, node, DependencyKind::Read);
             if lists {
                 facts.observed_lists(reader).filter_map(|(_, list)| self.observed(*list.last()?)).for_each(observe);
             } else {
@@ -74,39 +74,39 @@ impl Edges for Past<'_, '_> {
         }
         for version in (0..facts.next.len() as u32).filter(|_| lists) {
             let Some(list) = self.observed(version) else { continue };
-            tell(list, facts.writer(version), Why::Via);
+            emit(list, facts.writer(version), DependencyKind::Via);
             if let Some(longer) = self.observed(facts.next[version as usize]) {
-                tell(longer, list, Why::Via);
+                emit(longer, list, DependencyKind::Via);
             }
         }
         if self.sessions {
-            facts.each_session(|earlier, later| tell(later, earlier, Why::Session));
+            facts.each_session(|earlier, later| emit(later, earlier, DependencyKind::Session));
         }
     }
 }
 
 /// Each transaction's chain and 1-based position. A chain is a session, split after every indeterminate transaction.
-fn chains(facts: &Facts<'_>) -> Vec<(u32, u32)> {
+fn chains(facts: &HistoryFacts<'_>) -> Vec<(u32, u32)> {
     let history = facts.history;
     let mut chain_of = vec![(NONE, 0); history.sessions as usize];
     let mut chains = 0;
-    let mut places = vec![(NONE, 0); history.len()];
+    let mut positions = vec![(NONE, 0); history.len()];
     for (at, transaction) in history.transactions.iter().enumerate().filter(|(at, _)| facts.committed[*at]) {
-        let (chain, place) = &mut chain_of[transaction.session as usize];
+        let (chain, position) = &mut chain_of[transaction.session as usize];
         if *chain == NONE {
-            (*chain, *place) = (chains, 0);
+            (*chain, *position) = (chains, 0);
             chains += 1;
         }
-        *place += 1;
-        places[at] = (*chain, *place);
-        if transaction.end != End::Committed {
+        *position += 1;
+        positions[at] = (*chain, *position);
+        if transaction.end != TransactionOutcome::Committed {
             *chain = NONE;
         }
     }
-    places
+    positions
 }
 
-/// The writes of up to [`TOGETHER`] chains, ordered by key, chain and position.
+/// The writes of up to [`CHAINS_PER_BATCH`] chains, ordered by key, chain and position.
 struct Writes {
     /// Where each key's writes begin; one more than there are keys.
     first: Vec<u32>,
@@ -115,17 +115,17 @@ struct Writes {
 
 impl Writes {
     /// Counting sort by key. `members`: the transactions of the chains, ordered by chain and position.
-    fn new(facts: &Facts<'_>, members: &[u32], places: &[(u32, u32)]) -> Writes {
+    fn new(facts: &HistoryFacts<'_>, members: &[u32], positions: &[(u32, u32)]) -> Writes {
         let mut first = vec![0u32; facts.history.keys as usize + 1];
-        members.iter().flat_map(|member| facts.writes.of(*member)).for_each(|write| first[write.key as usize] += 1);
+        members.iter().flat_map(|member| facts.writes.row(*member)).for_each(|write| first[write.key as usize] += 1);
         (1..first.len()).for_each(|key| first[key] += first[key - 1]);
         let mut writes = vec![Write::default(); first[first.len() - 1] as usize];
         for transaction in members.iter().rev().copied() {
-            let (chain, place) = places[transaction as usize];
-            for write in facts.writes.of(transaction) {
+            let (chain, position) = positions[transaction as usize];
+            for write in facts.writes.row(transaction) {
                 let slot = &mut first[write.key as usize];
                 *slot -= 1;
-                writes[*slot as usize] = Write { chain: chain % TOGETHER as u32, place, transaction };
+                writes[*slot as usize] = Write { chain: chain % CHAINS_PER_BATCH as u32, position, transaction };
             }
         }
         Writes { first, writes }
@@ -140,12 +140,12 @@ impl Writes {
     #[inline]
     fn latest(&self, key: u32, known: &Clock, clock: &Clock, found: &mut Vec<u32>) {
         let mut rest = self.of(key);
-        let visible = |write: &Write, chain: u32| write.chain == chain && write.place <= clock[chain as usize];
+        let visible = |write: &Write, chain: u32| write.chain == chain && write.position <= clock[chain as usize];
         if rest.len() <= MAX_SCANNED {
             for (at, write) in rest.iter().enumerate() {
-                let chain = write.chain as usize % TOGETHER;
+                let chain = write.chain as usize % CHAINS_PER_BATCH;
                 // `known < position <= clock` as one comparison, which is rarely true and so predicts well.
-                if clock[chain].wrapping_sub(write.place) < clock[chain].saturating_sub(known[chain])
+                if clock[chain].wrapping_sub(write.position) < clock[chain].saturating_sub(known[chain])
                     && !rest.get(at + 1).is_some_and(|next| visible(next, write.chain))
                 {
                     found.push(write.transaction);
@@ -156,7 +156,7 @@ impl Writes {
         while let Some(Write { chain, .. }) = rest.first().copied() {
             let (same, others) = rest.split_at(rest.partition_point(|write| write.chain == chain));
             let last = same[..same.partition_point(|write| visible(write, chain))].last();
-            found.extend(last.filter(|last| last.place > known[chain as usize]).map(|last| last.transaction));
+            found.extend(last.filter(|last| last.position > known[chain as usize]).map(|last| last.transaction));
             rest = others;
         }
     }
@@ -165,14 +165,15 @@ impl Writes {
 /// Reports each pair that must be ordered: a writer, a reader with that writer in its causal past, and the
 /// reader's read of the same key. Pairs that causality already orders are left out.
 pub(crate) fn force(
-    facts: &Facts<'_>,
+    facts: &HistoryFacts<'_>,
     deadline: &mut Deadline,
-    mut tell: impl FnMut(u32, u32, Touch) -> Result<(), Outcome>,
-) -> Result<(), Outcome> {
-    let past = Past { facts, sessions: true };
+    mut emit: impl FnMut(u32, u32, KeyVersion) -> Result<(), WeakLevelResult>,
+) -> Result<(), WeakLevelResult> {
+    let past = CausalPast { facts, sessions: true };
     let graph = past.graph();
     deadline.spend(graph.size())?;
-    let components = Components::new(&graph, Mask::of(&[Why::Read, Why::Session]), None);
+    let components =
+        Components::new(&graph, EdgeMask::from_kinds(&[DependencyKind::Read, DependencyKind::Session]), None);
     if components.cycles > 0 {
         // Nothing more needs to be forced: the cycle is there already.
         return Ok(());
@@ -181,14 +182,14 @@ pub(crate) fn force(
     let mut order = components.order();
     order.reverse();
     drop(components);
-    let places = chains(facts);
-    let mut members: Vec<u32> = (0..places.len() as u32).filter(|at| facts.committed[*at as usize]).collect();
-    members.sort_by_key(|member| places[*member as usize].0);
-    let batch_of = |member: u32| places[member as usize].0 / TOGETHER as u32;
-    let mut clocks: Vec<Clock> = vec![[0; TOGETHER]; graph.nodes()];
+    let positions = chains(facts);
+    let mut members: Vec<u32> = (0..positions.len() as u32).filter(|at| facts.committed[*at as usize]).collect();
+    members.sort_by_key(|member| positions[*member as usize].0);
+    let batch_of = |member: u32| positions[member as usize].0 / CHAINS_PER_BATCH as u32;
+    let mut clocks: Vec<Clock> = vec![[0; CHAINS_PER_BATCH]; graph.nodes()];
     let mut writers = Vec::new();
     for batch in members.chunk_by(|a, b| batch_of(*a) == batch_of(*b)) {
-        let writes = Writes::new(facts, batch, &places);
+        let writes = Writes::new(facts, batch, &positions);
         if writes.writes.is_empty() {
             continue;
         }
@@ -200,33 +201,34 @@ pub(crate) fn force(
                     sources
                         .chain(block.clone())
                         .map(|node| clocks[node as usize])
-                        .map(|clock| clock[0] ^ clock[TOGETHER / 2] ^ clock[TOGETHER - 1]),
+                        .map(|clock| clock[0] ^ clock[CHAINS_PER_BATCH / 2] ^ clock[CHAINS_PER_BATCH - 1]),
                 );
-                let reads = block.filter(|node| (*node as usize) < places.len()).flat_map(|node| facts.reads.of(node));
+                let reads =
+                    block.filter(|node| (*node as usize) < positions.len()).flat_map(|node| facts.reads.row(node));
                 prefetch(
                     reads
                         .flat_map(|read| writes.of(read.key).iter().take(MAX_SCANNED).step_by(5))
-                        .map(|write| write.place),
+                        .map(|write| write.position),
                 );
             }
             deadline.spend(graph.from(node).len())?;
-            let mut clock = [0; TOGETHER];
+            let mut clock = [0; CHAINS_PER_BATCH];
             for edge in graph.from(node) {
                 let other = &clocks[edge.to() as usize];
                 clock.iter_mut().zip(other).for_each(|(own, other)| *own = (*own).max(*other));
             }
-            if let Some((chain, place)) = places.get(node as usize).copied().filter(|(chain, _)| *chain != NONE) {
-                for (read, source) in facts.reads.of(node).iter().zip(facts.sources_of(node)) {
+            if let Some((chain, position)) = positions.get(node as usize).copied().filter(|(chain, _)| *chain != NONE) {
+                for (read, source) in facts.reads.row(node).iter().zip(facts.sources_of(node)) {
                     let known = match (read.version, *source) {
-                        (NONE, _) => &[0; TOGETHER],
+                        (NONE, _) => &[0; CHAINS_PER_BATCH],
                         (_, NONE) => continue,
                         (version, writer) => &clocks[past.node(version, writer) as usize],
                     };
                     writes.latest(read.key, known, &clock, &mut writers);
-                    writers.drain(..).try_for_each(|writer| tell(writer, node, *read))?;
+                    writers.drain(..).try_for_each(|writer| emit(writer, node, *read))?;
                 }
                 if batch_of(node) == batch_of(batch[0]) {
-                    clock[chain as usize % TOGETHER] = place;
+                    clock[chain as usize % CHAINS_PER_BATCH] = position;
                 }
             }
             clocks[node as usize] = clock;

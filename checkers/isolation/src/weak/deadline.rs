@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use super::Outcome;
+use super::WeakLevelResult;
 
 /// Units of work, roughly memory accesses, between two readings of the clock.
 const CHECK_INTERVAL: usize = 1 << 14;
@@ -18,7 +18,7 @@ impl Deadline {
         Deadline { until, credit: 0 }
     }
 
-    /// [`Deadline::spend`] for searches that have no [`Outcome`].
+    /// [`Deadline::spend`] for searches that have no [`WeakLevelResult`].
     #[inline]
     pub(crate) fn passed(&mut self, work: usize) -> bool {
         self.spend(work).is_err()
@@ -26,10 +26,10 @@ impl Deadline {
 
     /// Accounts for one loop iteration with `work` inner steps.
     #[inline]
-    pub(crate) fn spend(&mut self, work: usize) -> Result<(), Outcome> {
+    pub(crate) fn spend(&mut self, work: usize) -> Result<(), WeakLevelResult> {
         match self.credit.checked_sub(work + 1) {
             Some(credit) => self.credit = credit,
-            None if self.until.is_some_and(|until| Instant::now() >= until) => return Err(Outcome::OutOfTime),
+            None if self.until.is_some_and(|until| Instant::now() >= until) => return Err(WeakLevelResult::OutOfTime),
             None => self.credit = CHECK_INTERVAL,
         }
         Ok(())

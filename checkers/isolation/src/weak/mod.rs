@@ -18,14 +18,14 @@ use duress_checker_api::isolation::Level;
 
 use self::deadline::Deadline;
 use crate::components::Components;
-use crate::facts::{Dependencies, Facts, Touch};
-use crate::graph::{Edges, Graph, Mask, Reversed, Why};
-use crate::history::{End, History, Kind, NONE};
+use crate::facts::{Dependencies, HistoryFacts, KeyVersion};
+use crate::graph::{DependencyKind, EdgeMask, Edges, Graph, Reversed};
+use crate::history::{NONE, TransactionHistory, TransactionKind, TransactionOutcome};
 use crate::prefetch::{BLOCK, prefetch};
 
 /// The visibility rule of a weak level, apart from session order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum View {
+pub(crate) enum VisibilityRule {
     Monotonic,
     Atomic,
     Causal,
@@ -43,7 +43,7 @@ pub(crate) struct Forced {
 
 /// The result of checking a weak level.
 #[derive(Clone, Debug)]
-pub(crate) enum Outcome {
+pub(crate) enum WeakLevelResult {
     Holds,
     /// `reader` observed `writer` but read the initial state of a key that `writer` wrote.
     Missed {
@@ -61,53 +61,58 @@ pub(crate) enum Outcome {
 }
 
 /// Known edges and forced ones.
-struct All<'a, 'f, 'h> {
+struct KnownAndForcedEdges<'a, 'f, 'h> {
     known: &'a Dependencies<'f, 'h>,
     sessions: bool,
     forced: &'a [Forced],
 }
 
-impl Edges for All<'_, '_, '_> {
-    fn each(&self, mut tell: impl FnMut(u32, u32, Why)) {
-        self.known.each_lasting(self.sessions, &mut tell);
-        self.forced.iter().for_each(|forced| tell(forced.from, forced.to, Why::Forced));
+impl Edges for KnownAndForcedEdges<'_, '_, '_> {
+    fn each(&self, mut emit: impl FnMut(u32, u32, DependencyKind)) {
+        self.known.each_fixed(self.sessions, &mut emit);
+        self.forced.iter().for_each(|forced| emit(forced.from, forced.to, DependencyKind::Forced));
     }
 }
 
-impl History {
+impl TransactionHistory {
     /// Whether the history provably satisfies [`Level::Causal`], [`Level::CursorStability`] or a level that they
     /// imply. Cheaper than [`check_levels`](crate::check_levels), because it explains nothing. `false` proves
     /// nothing: it is also the answer for stronger levels and after the deadline.
     pub fn satisfies(&self, level: Level, until: Option<Instant>) -> bool {
-        proves(&Facts::new(self), level, until)
+        proves(&HistoryFacts::new(self), level, until)
     }
 }
 
-/// [`History::satisfies`] for facts that are already collected.
-pub(crate) fn proves(facts: &Facts<'_>, level: Level, until: Option<Instant>) -> bool {
+/// [`TransactionHistory::satisfies`] for facts that are already collected.
+pub(crate) fn proves(facts: &HistoryFacts<'_>, level: Level, until: Option<Instant>) -> bool {
     let implied = level.implied();
-    if facts.anomalies.iter().any(|anomaly| implied.has(anomaly.level())) {
+    if facts.anomalies.iter().any(|anomaly| implied.contains(anomaly.level())) {
         return false;
     }
     let outcome = match level {
         Level::ReadUncommitted | Level::ReadCommitted | Level::CursorStability => order(facts, false, Vec::new()),
-        Level::MonotonicAtomicView => decide(facts, View::Monotonic, false, until),
-        Level::SessionMonotonicAtomicView => decide(facts, View::Monotonic, true, until),
-        Level::ReadAtomic => decide(facts, View::Atomic, false, until),
-        Level::SessionReadAtomic => decide(facts, View::Atomic, true, until),
-        Level::Causal => decide(facts, View::Causal, true, until),
+        Level::MonotonicAtomicView => decide(facts, VisibilityRule::Monotonic, false, until),
+        Level::SessionMonotonicAtomicView => decide(facts, VisibilityRule::Monotonic, true, until),
+        Level::ReadAtomic => decide(facts, VisibilityRule::Atomic, false, until),
+        Level::SessionReadAtomic => decide(facts, VisibilityRule::Atomic, true, until),
+        Level::Causal => decide(facts, VisibilityRule::Causal, true, until),
         _ => return false,
     };
-    matches!(outcome, Outcome::Holds)
+    matches!(outcome, WeakLevelResult::Holds)
 }
 
 /// Decides a level. `sessions`: whether each sees its own transactions in order.
-pub(crate) fn decide(facts: &Facts<'_>, view: View, sessions: bool, until: Option<Instant>) -> Outcome {
-    let mut search = Search { facts, forced: Vec::new(), deadline: Deadline::new(until) };
+pub(crate) fn decide(
+    facts: &HistoryFacts<'_>,
+    view: VisibilityRule,
+    sessions: bool,
+    until: Option<Instant>,
+) -> WeakLevelResult {
+    let mut search = ForcedEdgeSearch { facts, forced: Vec::new(), deadline: Deadline::new(until) };
     let found = match view {
-        View::Monotonic => search.views(true),
-        View::Atomic => search.views(false).and_then(|()| if sessions { search.own() } else { Ok(()) }),
-        View::Causal => search.causal(),
+        VisibilityRule::Monotonic => search.views(true),
+        VisibilityRule::Atomic => search.views(false).and_then(|()| if sessions { search.own() } else { Ok(()) }),
+        VisibilityRule::Causal => search.causal(),
     };
     match found {
         Ok(()) => order(facts, sessions, search.forced),
@@ -116,43 +121,48 @@ pub(crate) fn decide(facts: &Facts<'_>, view: View, sessions: bool, until: Optio
 }
 
 /// Checks that one commit order can contain both the known and the forced edges.
-fn order(facts: &Facts<'_>, sessions: bool, forced: Vec<Forced>) -> Outcome {
-    let all = All { known: &Dependencies(facts), sessions, forced: &forced };
+fn order(facts: &HistoryFacts<'_>, sessions: bool, forced: Vec<Forced>) -> WeakLevelResult {
+    let all = KnownAndForcedEdges { known: &Dependencies(facts), sessions, forced: &forced };
     // Most edges are listed by their target, so the reversed graph is built sequentially.
     let graph = Graph::new(facts.history.len(), &Reversed(&all));
-    match Components::new(&graph, EVERY, None).cycles {
-        0 => Outcome::Holds,
-        _ => Outcome::Cyclic { graph: Graph::new(facts.history.len(), &all), forced },
+    match Components::new(&graph, ALL_KINDS, None).cycles {
+        0 => WeakLevelResult::Holds,
+        _ => WeakLevelResult::Cyclic { graph: Graph::new(facts.history.len(), &all), forced },
     }
 }
 
 /// All edge kinds that this module uses.
-pub(crate) const EVERY: Mask = Mask::of(&[Why::Write, Why::Read, Why::Session, Why::Forced]);
+pub(crate) const ALL_KINDS: EdgeMask = EdgeMask::from_kinds(&[
+    DependencyKind::Write,
+    DependencyKind::Read,
+    DependencyKind::Session,
+    DependencyKind::Forced,
+]);
 
-struct Search<'f, 'h> {
-    facts: &'f Facts<'h>,
+struct ForcedEdgeSearch<'f, 'h> {
+    facts: &'f HistoryFacts<'h>,
     forced: Vec<Forced>,
     deadline: Deadline,
 }
 
 /// A transaction's next read of a key.
 #[derive(Clone, Copy)]
-struct Place {
+struct NextRead {
     transaction: u32,
     at: u32,
 }
 
-impl Search<'_, '_> {
+impl ForcedEdgeSearch<'_, '_> {
     /// Records that `reader` observed `writer`, which wrote version `written` of the key of `read`.
     #[inline]
-    fn force(&mut self, writer: u32, written: u32, reader: u32, read: Touch) -> Result<(), Outcome> {
+    fn force(&mut self, writer: u32, written: u32, reader: u32, read: KeyVersion) -> Result<(), WeakLevelResult> {
         let facts = self.facts;
         if read.version == NONE {
-            return Err(Outcome::Missed { reader, writer, key: read.key });
+            return Err(WeakLevelResult::Missed { reader, writer, key: read.key });
         }
         // A list that contains the write already orders the two transactions.
         let position = |version: u32| facts.positions[version as usize];
-        if facts.history.kind == Kind::ListAppend && position(written) <= position(read.version) {
+        if facts.history.kind == TransactionKind::ListAppend && position(written) <= position(read.version) {
             return Ok(());
         }
         if let Some(to) = facts.committed_writer(read.version).filter(|to| *to != writer) {
@@ -163,7 +173,12 @@ impl Search<'_, '_> {
 
     /// Lists the transactions that `reader` observed, in order, each with the index of the first external read
     /// that must reflect it. `last_reader` marks the writers that are already listed.
-    fn sources(&mut self, reader: u32, last_reader: &mut [u32], sources: &mut Vec<(u32, u32)>) -> Result<(), Outcome> {
+    fn sources(
+        &mut self,
+        reader: u32,
+        last_reader: &mut [u32],
+        sources: &mut Vec<(u32, u32)>,
+    ) -> Result<(), WeakLevelResult> {
         let facts = self.facts;
         sources.clear();
         let mut observe = |writer: u32, at: u32| {
@@ -175,8 +190,10 @@ impl Search<'_, '_> {
             }
         };
         match facts.history.kind {
-            Kind::Register => facts.sources_of(reader).iter().zip(0..).for_each(|(writer, at)| observe(*writer, at)),
-            Kind::ListAppend => {
+            TransactionKind::Register => {
+                facts.sources_of(reader).iter().zip(0..).for_each(|(writer, at)| observe(*writer, at))
+            }
+            TransactionKind::ListAppend => {
                 for (at, list) in facts.observed_lists(reader) {
                     self.deadline.spend(list.len())?;
                     list.iter()
@@ -190,16 +207,16 @@ impl Search<'_, '_> {
 
     /// Forces reads to reflect every observed transaction. With `monotonic`, this applies only from the observation
     /// onwards.
-    fn views(&mut self, from_then_on: bool) -> Result<(), Outcome> {
+    fn views(&mut self, monotonic: bool) -> Result<(), WeakLevelResult> {
         let facts = self.facts;
-        let mut places = vec![Place { transaction: NONE, at: NONE }; facts.history.keys as usize];
+        let mut next_reads = vec![NextRead { transaction: NONE, at: NONE }; facts.history.keys as usize];
         let mut others: Vec<u32> = Vec::new();
         let mut sources: Vec<(u32, u32)> = Vec::new();
         let mut last_reader = vec![NONE; facts.history.len()];
         // A single register read cannot contradict itself.
-        let min_reads = if facts.history.kind == Kind::Register { 2 } else { 1 };
+        let min_reads = if facts.history.kind == TransactionKind::Register { 2 } else { 1 };
         for reader in 0..facts.history.len() as u32 {
-            let reads = facts.reads.of(reader);
+            let reads = facts.reads.row(reader);
             self.deadline.spend(reads.len())?;
             if (reader as usize).is_multiple_of(BLOCK) {
                 let writers = facts.sources[facts.reads.range(reader, BLOCK)].iter().filter(|writer| **writer != NONE);
@@ -208,32 +225,32 @@ impl Search<'_, '_> {
                         .clone()
                         .map(|writer| last_reader[*writer as usize] ^ facts.writes.range(*writer, 1).start as u32),
                 );
-                prefetch(writers.map(|writer| facts.writes.of(*writer).first().map_or(0, |write| write.key)));
+                prefetch(writers.map(|writer| facts.writes.row(*writer).first().map_or(0, |write| write.key)));
             }
             if reads.len() < min_reads {
                 continue;
             }
             self.sources(reader, &mut last_reader, &mut sources)?;
-            if from_then_on {
+            if monotonic {
                 sources.retain(|(_, at)| (*at as usize) < reads.len());
             }
             // Scan backwards, linking each read to the next read of its key with a different version.
             others.clear();
             others.resize(reads.len(), NONE);
             for (at, read) in reads.iter().enumerate().rev() {
-                let place = &mut places[read.key as usize];
-                if place.transaction == reader {
-                    let next = place.at as usize;
-                    others[at] = if reads[next].version == read.version { others[next] } else { place.at };
+                let next_read = &mut next_reads[read.key as usize];
+                if next_read.transaction == reader {
+                    let next = next_read.at as usize;
+                    others[at] = if reads[next].version == read.version { others[next] } else { next_read.at };
                 }
-                *place = Place { transaction: reader, at: at as u32 };
-                while let Some((writer, _)) = sources.pop_if(|(_, seen)| from_then_on && *seen == at as u32) {
-                    self.seen(reader, writer, &reads[at..], at as u32, &places, &others)?;
+                *next_read = NextRead { transaction: reader, at: at as u32 };
+                while let Some((writer, _)) = sources.pop_if(|(_, seen)| monotonic && *seen == at as u32) {
+                    self.seen(reader, writer, &reads[at..], at as u32, &next_reads, &others)?;
                 }
             }
-            if !from_then_on {
+            if !monotonic {
                 for (writer, _) in &sources {
-                    self.seen(reader, *writer, reads, 0, &places, &others)?;
+                    self.seen(reader, *writer, reads, 0, &next_reads, &others)?;
                 }
             }
         }
@@ -246,13 +263,13 @@ impl Search<'_, '_> {
         &mut self,
         reader: u32,
         writer: u32,
-        reads: &[Touch],
+        reads: &[KeyVersion],
         first: u32,
-        places: &[Place],
+        next_reads: &[NextRead],
         others: &[u32],
-    ) -> Result<(), Outcome> {
+    ) -> Result<(), WeakLevelResult> {
         let facts = self.facts;
-        let writes = facts.writes.of(writer);
+        let writes = facts.writes.row(writer);
         self.deadline.spend(writes.len().min(reads.len()))?;
         let mut shared = |at: u32, written: u32| {
             let read = reads[(at - first) as usize];
@@ -264,15 +281,15 @@ impl Search<'_, '_> {
         };
         if writes.len() <= reads.len() * 4 {
             for write in writes {
-                let place = places[write.key as usize];
-                if place.transaction == reader {
-                    shared(place.at, write.version)?;
+                let next_read = next_reads[write.key as usize];
+                if next_read.transaction == reader {
+                    shared(next_read.at, write.version)?;
                 }
             }
             return Ok(());
         }
         for (at, read) in (first..).zip(reads) {
-            let is_first = places[read.key as usize].at == at;
+            let is_first = next_reads[read.key as usize].at == at;
             if is_first && let Ok(found) = writes.binary_search_by_key(&read.key, |write| write.key) {
                 shared(at, writes[found].version)?;
             }
@@ -281,7 +298,7 @@ impl Search<'_, '_> {
     }
 
     /// Forces reads to reflect their session's last write of the key.
-    fn own(&mut self) -> Result<(), Outcome> {
+    fn own(&mut self) -> Result<(), WeakLevelResult> {
         let facts = self.facts;
         let history = facts.history;
         let mut order: Vec<u32> = (0..history.len() as u32).filter(|at| facts.committed[*at as usize]).collect();
@@ -289,17 +306,17 @@ impl Search<'_, '_> {
         // key → session, its last writer, and the version written
         let mut last = vec![(NONE, NONE, NONE); history.keys as usize];
         for transaction in order {
-            let Some(circumstances) = history.transactions.get(transaction as usize) else { continue };
-            self.deadline.spend(facts.reads.of(transaction).len())?;
-            for read in facts.reads.of(transaction) {
+            let Some(info) = history.transactions.get(transaction as usize) else { continue };
+            self.deadline.spend(facts.reads.row(transaction).len())?;
+            for read in facts.reads.row(transaction) {
                 let (session, writer, written) = last[read.key as usize];
-                if session == circumstances.session {
+                if session == info.session {
                     self.force(writer, written, transaction, *read)?;
                 }
             }
-            if circumstances.end == End::Committed {
-                for write in facts.writes.of(transaction) {
-                    last[write.key as usize] = (circumstances.session, transaction, write.version);
+            if info.end == TransactionOutcome::Committed {
+                for write in facts.writes.row(transaction) {
+                    last[write.key as usize] = (info.session, transaction, write.version);
                 }
             }
         }
@@ -307,10 +324,10 @@ impl Search<'_, '_> {
     }
 
     /// Forces reads to reflect their whole causal past.
-    fn causal(&mut self) -> Result<(), Outcome> {
+    fn causal(&mut self) -> Result<(), WeakLevelResult> {
         causal::force(self.facts, &mut self.deadline, |writer, reader, read| {
             if read.version == NONE {
-                return Err(Outcome::Missed { reader, writer, key: read.key });
+                return Err(WeakLevelResult::Missed { reader, writer, key: read.key });
             }
             let to = self.facts.writer(read.version);
             self.forced.push(Forced { from: writer, to, by: reader, version: read.version });

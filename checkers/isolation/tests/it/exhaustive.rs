@@ -2,8 +2,8 @@
 //!
 //! `DURESS_EXHAUSTIVE=3x2x2` takes all of up to 3 transactions with up to 2 steps each on 2 keys.
 
-use duress_isolation::notation::{Note, Noted, history};
-use duress_isolation::{End, History, Kind, Levels};
+use duress_isolation::notation::{ParsedStep, ParsedTransaction, history};
+use duress_isolation::{Levels, TransactionHistory, TransactionKind, TransactionOutcome};
 
 use crate::random::text;
 
@@ -22,14 +22,14 @@ type Shape = Vec<(bool, usize)>;
 type Times = Vec<(usize, u32, u32)>;
 
 /// The sizes from `DURESS_EXHAUSTIVE`, or `defaults`.
-pub(crate) fn sizes(usual: &[Size]) -> Vec<Size> {
-    let Ok(asked) = std::env::var("DURESS_EXHAUSTIVE") else { return usual.to_vec() };
+pub(crate) fn sizes(defaults: &[Size]) -> Vec<Size> {
+    let Ok(requested) = std::env::var("DURESS_EXHAUSTIVE") else { return defaults.to_vec() };
     let size = |text: &str| {
         let numbers: Vec<usize> = text.split('x').filter_map(|number| number.trim().parse().ok()).collect();
         let [transactions, steps, keys] = numbers[..] else { panic!("DURESS_EXHAUSTIVE is like 3x2x2, not {text}") };
         Size { transactions, steps, keys }
     };
-    asked.split(',').map(size).collect()
+    requested.split(',').map(size).collect()
 }
 
 fn shapes(size: Size) -> Vec<Shape> {
@@ -58,9 +58,9 @@ fn times(transactions: usize) -> Vec<Times> {
         times.push(all.clone().map(|at| (0, at as u32 * 2, at as u32 * 2 + 1)).collect());
     }
     if transactions > 2 {
-        let beside = |at: usize| (at, at as u32, count * 2 + at as u32);
+        let concurrent = |at: usize| (at, at as u32, count * 2 + at as u32);
         let pair = [(0, 0, count), (0, count + 1, count * 2)];
-        times.push(all.map(|at| pair.get(at).copied().unwrap_or_else(|| beside(at))).collect());
+        times.push(all.map(|at| pair.get(at).copied().unwrap_or_else(|| concurrent(at))).collect());
     }
     times
 }
@@ -89,7 +89,7 @@ fn orders(values: &[i64]) -> Vec<Vec<i64>> {
 }
 
 /// Visits every history with the given shapes: all write orders and all read results.
-fn each_outcome(kind: Kind, shapes: &[&Shape], keys: usize, tell: &mut dyn FnMut(&[Vec<Note>])) {
+fn each_outcome(kind: TransactionKind, shapes: &[&Shape], keys: usize, visit: &mut dyn FnMut(&[Vec<ParsedStep>])) {
     let names = ["x", "y", "z"];
     // The values written to each key. A value is the number of its step.
     let mut written: Vec<Vec<i64>> = vec![Vec::new(); keys];
@@ -102,7 +102,8 @@ fn each_outcome(kind: Kind, shapes: &[&Shape], keys: usize, tell: &mut dyn FnMut
         number += 1;
     }
     // Registers do not reveal the write order.
-    let each = |values: &Vec<i64>| if kind == Kind::ListAppend { orders(values) } else { vec![values.clone()] };
+    let each =
+        |values: &Vec<i64>| if kind == TransactionKind::ListAppend { orders(values) } else { vec![values.clone()] };
     let known: Vec<Vec<Vec<i64>>> = written.iter().map(each).collect();
     let (bounds, found): (Vec<usize>, Vec<usize>) =
         (known.iter().map(Vec::len).collect(), reads.iter().map(|key| written[*key].len() + 1).collect());
@@ -116,18 +117,19 @@ fn each_outcome(kind: Kind, shapes: &[&Shape], keys: usize, tell: &mut dyn FnMut
                 let longest = reads.iter().zip(&lengths).filter(|(read, _)| **read == key).map(|(_, length)| *length);
                 &order(key)[longest.max().unwrap_or(0)..]
             };
-            if kind == Kind::Register || (0..keys).all(|key| unread(key).is_sorted()) {
+            if kind == TransactionKind::Register || (0..keys).all(|key| unread(key).is_sorted()) {
                 let (mut number, mut read) = (0, 0);
                 let mut step = |(writes, key): &(bool, usize)| {
                     number += 1;
                     if *writes {
-                        return Note::Write(names[*key].into(), number - 1);
+                        return ParsedStep::Write(names[*key].into(), number - 1);
                     }
                     read += 1;
-                    Note::Read(names[*key].into(), order(*key)[..lengths[read - 1]].to_vec())
+                    ParsedStep::Read(names[*key].into(), order(*key)[..lengths[read - 1]].to_vec())
                 };
-                let steps: Vec<Vec<Note>> = shapes.iter().map(|shape| shape.iter().map(&mut step).collect()).collect();
-                tell(&steps);
+                let steps: Vec<Vec<ParsedStep>> =
+                    shapes.iter().map(|shape| shape.iter().map(&mut step).collect()).collect();
+                visit(&steps);
             }
             if !count_up(&mut lengths, &found) {
                 break;
@@ -140,7 +142,11 @@ fn each_outcome(kind: Kind, shapes: &[&Shape], keys: usize, tell: &mut dyn FnMut
 }
 
 /// Compares the checker with the oracle on every history up to `size`. Returns their number.
-pub(crate) fn compare(kind: Kind, size: Size, agree: impl Fn(&History) -> Result<Levels, String>) -> usize {
+pub(crate) fn compare(
+    kind: TransactionKind,
+    size: Size,
+    agree: impl Fn(&TransactionHistory) -> Result<Levels, String>,
+) -> usize {
     let shapes = shapes(size);
     let mut tried = 0;
     for transactions in 1..=size.transactions {
@@ -150,34 +156,34 @@ pub(crate) fn compare(kind: Kind, size: Size, agree: impl Fn(&History) -> Result
             let some: Vec<&Shape> = chosen.iter().map(|at| &shapes[*at]).collect();
             // Skip histories that differ only in key names.
             let mut keys = some.iter().copied().flatten().map(|(_, key)| *key);
-            let (mut next, mut plain) = (0, true);
-            while let Some(key) = keys.next().filter(|_| plain) {
-                plain = key <= next;
+            let (mut next, mut is_canonical) = (0, true);
+            while let Some(key) = keys.next().filter(|_| is_canonical) {
+                is_canonical = key <= next;
                 next = next.max(key + 1);
             }
-            if plain {
-                for (circumstance, times) in times(transactions).into_iter().enumerate() {
+            if is_canonical {
+                for (timing, times) in times(transactions).into_iter().enumerate() {
                     // Skip permutations of concurrent transactions.
-                    if circumstance == 0 && !chosen.is_sorted() {
+                    if timing == 0 && !chosen.is_sorted() {
                         continue;
                     }
                     each_outcome(kind, &some, size.keys, &mut |steps| {
-                        let noted: Vec<Noted> = steps
+                        let parsed: Vec<ParsedTransaction> = steps
                             .iter()
                             .zip(&times)
-                            .map(|(steps, (session, begin, end))| Noted {
+                            .map(|(steps, (session, begin, end))| ParsedTransaction {
                                 session: format!("s{session}"),
                                 begin: *begin,
                                 end: *end,
-                                outcome: End::Committed,
+                                outcome: TransactionOutcome::Committed,
                                 steps: steps.clone(),
                             })
                             .collect();
-                        let history = history(kind, &noted).expect("each value is written once");
+                        let history = history(kind, &parsed).expect("each value is written once");
                         tried += 1;
                         match agree(&history) {
-                            Ok(open) => assert!(open.is_empty(), "{open:?} are left open:\n{}", text(&noted)),
-                            Err(error) => panic!("{error}\n{}", text(&noted)),
+                            Ok(open) => assert!(open.is_empty(), "{open:?} are left open:\n{}", text(&parsed)),
+                            Err(error) => panic!("{error}\n{}", text(&parsed)),
                         }
                     });
                 }

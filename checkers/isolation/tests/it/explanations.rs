@@ -1,30 +1,30 @@
 //! Explanations of each anomaly.
 
 use duress_isolation::notation::{history, parse};
-use duress_isolation::{Kind, Limits, PLANTED, Story, check, operations, read};
+use duress_isolation::{AnomalyExplainer, Limits, PLANTED, TransactionKind, check, operations, read};
 
 /// Renders the full report for a small history.
-fn told(kind: Kind, transactions: &str) -> String {
+fn explanation(kind: TransactionKind, transactions: &str) -> String {
     let small = history(kind, &parse(transactions).unwrap()).unwrap();
     let operations = operations(&small);
     let read = read(&operations, kind, true).unwrap();
     let report = check(&read.history, Limits::default(), false);
-    let place = |transaction: u32| format!("line {}", operations[transaction as usize].invoked.line);
-    let words = |transaction: u32| {
+    let locate = |transaction: u32| format!("line {}", operations[transaction as usize].invoked.line);
+    let describe = |transaction: u32| {
         let operation = &operations[transaction as usize];
         operation.result.as_ref().unwrap_or(&operation.op.value).to_string()
     };
-    let story = Story::new(&read, &place, &words);
+    let explainer = AnomalyExplainer::new(&read, &locate, &describe);
     let names =
         |levels: Vec<duress_isolation::Level>| levels.iter().map(|level| level.name()).collect::<Vec<_>>().join(", ");
     let mut text =
         format!("holds {}; violated {}\n", names(report.holds.strongest()), names(report.violated.weakest()));
     for anomaly in &report.anomalies {
-        let told = story.tell(anomaly);
-        text.push_str(&format!("{}\n", told.headline));
-        told.lines.iter().for_each(|line| text.push_str(&format!("  {line}\n")));
-        for (from, to, why) in story.draw(anomaly).map(|(_, arrows)| arrows).unwrap_or_default() {
-            text.push_str(&format!("  T{} -> T{}: {why}\n", from + 1, to + 1));
+        let explanation = explainer.explain(anomaly);
+        text.push_str(&format!("{}\n", explanation.headline));
+        explanation.lines.iter().for_each(|line| text.push_str(&format!("  {line}\n")));
+        for (from, to, reason) in explainer.draw(anomaly).map(|(_, arrows)| arrows).unwrap_or_default() {
+            text.push_str(&format!("  T{} -> T{}: {reason}\n", from + 1, to + 1));
         }
     }
     text
@@ -34,12 +34,12 @@ fn told(kind: Kind, transactions: &str) -> String {
 fn every_anomaly_has_its_story() {
     let mut all = String::new();
     for planted in PLANTED {
-        let registers = planted.violates.1.map(|_| Kind::Register);
-        for kind in std::iter::once(Kind::ListAppend).chain(registers) {
-            let told = told(kind, planted.transactions);
-            let has = |start: &str| told.lines().any(|line| line.starts_with(start));
-            assert!(has("  T1: ") && has("  - "), "{} of {kind:?}:\n{told}", planted.name);
-            all.push_str(&format!("## {} of {kind:?}\n\n{told}\n", planted.name));
+        let registers = planted.violates.1.map(|_| TransactionKind::Register);
+        for kind in std::iter::once(TransactionKind::ListAppend).chain(registers) {
+            let explanation = explanation(kind, planted.transactions);
+            let has = |start: &str| explanation.lines().any(|line| line.starts_with(start));
+            assert!(has("  T1: ") && has("  - "), "{} of {kind:?}:\n{explanation}", planted.name);
+            all.push_str(&format!("## {} of {kind:?}\n\n{explanation}\n", planted.name));
         }
     }
     insta::assert_snapshot!(all);
@@ -47,18 +47,19 @@ fn every_anomaly_has_its_story() {
 
 /// Transactions with missing read results or duplicate writes are rejected.
 #[test]
-fn what_tells_too_little_is_refused() {
-    let of = |transactions: &str| operations(&history(Kind::ListAppend, &parse(transactions).unwrap()).unwrap());
+fn rejects_missing_results_and_duplicate_writes() {
+    let parse_ops =
+        |transactions: &str| operations(&history(TransactionKind::ListAppend, &parse(transactions).unwrap()).unwrap());
     let refused = |operations: &[duress_core::history::Operation]| {
-        let unfit = read(operations, Kind::ListAppend, true).expect_err("it is refused");
-        (unfit.operation, unfit.why)
+        let error = read(operations, TransactionKind::ListAppend, true).expect_err("it is refused");
+        (error.operation, error.why)
     };
-    let mut silent = of("a 0-1: x+1\nb 2-3: x=[]");
+    let mut silent = parse_ops("a 0-1: x+1\nb 2-3: x=[]");
     silent[1].result = None;
-    let (at, why) = refused(&silent);
-    assert!(at == 1 && why.contains("not said what it read"), "{at}: {why}");
-    let mut twice = of("a 0-1: x+1\nb 2-3: y+1");
+    let (at, reason) = refused(&silent);
+    assert!(at == 1 && reason.contains("not said what it read"), "{at}: {reason}");
+    let mut twice = parse_ops("a 0-1: x+1\nb 2-3: y+1");
     (twice[1].op, twice[1].result) = (twice[0].op.clone(), twice[0].result.clone());
-    let (at, why) = refused(&twice);
-    assert!(at == 1 && why.contains("already"), "{at}: {why}");
+    let (at, reason) = refused(&twice);
+    assert!(at == 1 && reason.contains("already"), "{at}: {reason}");
 }

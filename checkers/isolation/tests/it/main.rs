@@ -10,12 +10,13 @@ mod views;
 
 use duress_isolation::notation::{history, parse};
 use duress_isolation::{
-    History, Kind, Level, Levels, Limits, PLANTED, Phenomenon, check, check_levels, in_time, replay, verify,
+    Level, Levels, Limits, PLANTED, Phenomenon, TransactionHistory, TransactionKind, check, check_levels, in_time,
+    replay, verify,
 };
 
 /// Checks a history, verifies the evidence and compares the levels with the oracle. Returns the undecided levels, or
 /// the disagreement.
-fn agree(history: &History) -> Result<Levels, String> {
+fn agree(history: &TransactionHistory) -> Result<Levels, String> {
     let report = check(history, Limits::default(), true);
     for anomaly in &report.anomalies {
         let name = anomaly.name();
@@ -24,14 +25,15 @@ fn agree(history: &History) -> Result<Levels, String> {
     if let Some(order) = &report.order {
         let refuted = |refuted| format!("the serial order is refuted: {refuted:?} {order:?}");
         replay(history, order).map_err(refuted)?;
-        if report.holds.has(Level::StrictSerializable) {
+        if report.holds.contains(Level::StrictSerializable) {
             in_time(history, order).map_err(refuted)?;
         }
     }
     // The cheaper check of a single weak level must agree.
     for level in [Level::ReadCommitted, Level::SessionReadAtomic, Level::Causal] {
-        let alone = check_levels(history, Levels::of(level), Limits::default(), false);
-        if alone.holds.has(level) != report.holds.has(level) || alone.violated.has(level) != report.violated.has(level)
+        let alone = check_levels(history, Levels::single(level), Limits::default(), false);
+        if alone.holds.contains(level) != report.holds.contains(level)
+            || alone.violated.contains(level) != report.violated.contains(level)
         {
             return Err(format!("{level} by itself: {alone:?}"));
         }
@@ -39,19 +41,19 @@ fn agree(history: &History) -> Result<Levels, String> {
     let truth = oracle::levels(history);
     let mut open = Levels::default();
     for level in Level::ALL {
-        let (holds, violated) = (report.holds.has(level), report.violated.has(level));
+        let (holds, violated) = (report.holds.contains(level), report.violated.contains(level));
         if holds && violated {
             return Err(format!("{level} holds and is violated"));
         }
         // Results must be closed under implication.
-        let above = level.implying().iter().find(|above| violated && !report.violated.has(*above));
-        let below = level.implied().iter().find(|below| holds && !report.holds.has(*below));
+        let above = level.implying().iter().find(|above| violated && !report.violated.contains(*above));
+        let below = level.implied().iter().find(|below| holds && !report.holds.contains(*below));
         if let Some(other) = above.or(below) {
             return Err(format!("{level} and {other} don't go together"));
         }
         if !holds && !violated {
-            open = open.or(Levels::of(level));
-        } else if holds != truth.has(level) {
+            open = open.union(Levels::single(level));
+        } else if holds != truth.contains(level) {
             let names: Vec<String> = report.anomalies.iter().map(|anomaly| anomaly.name()).collect();
             return Err(format!("{level} holds: the engine says {holds}, the definition {}: {names:?}", !holds));
         }
@@ -60,9 +62,11 @@ fn agree(history: &History) -> Result<Levels, String> {
 }
 
 #[test]
-fn planted_anomalies_violate_what_they_say() {
+fn planted_anomalies_violate_their_declared_level() {
     for planted in PLANTED {
-        for (kind, violated) in [(Kind::ListAppend, Some(planted.violates.0)), (Kind::Register, planted.violates.1)] {
+        for (kind, violated) in
+            [(TransactionKind::ListAppend, Some(planted.violates.0)), (TransactionKind::Register, planted.violates.1)]
+        {
             let history = history(kind, &parse(planted.transactions).unwrap()).unwrap();
             assert_eq!(agree(&history), Ok(Levels::default()), "{} of {kind:?}", planted.name);
             let weakest = check(&history, Limits::default(), false).violated.weakest();
@@ -75,14 +79,14 @@ fn planted_anomalies_violate_what_they_say() {
 
 /// A transaction that reads only its own appends precedes all other writers of the list.
 #[test]
-fn own_appends_tell_what_was_there_before() {
+fn reading_own_appends_reveals_prior_state() {
     let transactions = "a 4-21: y+20 x=[]
                         b 32-113: x+1 x=[1]
                         c 66-83: x+10 y=[]
                         c 166-183: y+30 x=[]";
-    let history = history(Kind::ListAppend, &parse(transactions).unwrap()).unwrap();
+    let history = history(TransactionKind::ListAppend, &parse(transactions).unwrap()).unwrap();
     assert_eq!(agree(&history), Ok(Levels::default()));
-    assert!(check(&history, Limits::default(), false).violated.has(Level::SnapshotIsolation));
+    assert!(check(&history, Limits::default(), false).violated.contains(Level::SnapshotIsolation));
 }
 
 /// Real time can close a cycle with two anti-dependencies even if no cycle has just one.
@@ -92,7 +96,7 @@ fn snapshots_must_not_turn_back_in_real_time() {
                         b 1-9: x=[1] y=[]
                         c 2-3: y+1
                         d 4-5: x=[]";
-    for kind in [Kind::ListAppend, Kind::Register] {
+    for kind in [TransactionKind::ListAppend, TransactionKind::Register] {
         let history = history(kind, &parse(transactions).unwrap()).unwrap();
         assert_eq!(agree(&history), Ok(Levels::default()));
         let weakest = check(&history, Limits::default(), false).violated.weakest();
@@ -104,44 +108,48 @@ fn snapshots_must_not_turn_back_in_real_time() {
 fn a_stronger_level_is_violated_wherever_a_weaker_one_is() {
     for level in Level::ALL {
         for weaker in level.implied().iter() {
-            assert!(weaker.implying().has(level), "{level} implies {weaker}");
+            assert!(weaker.implying().contains(level), "{level} implies {weaker}");
             assert!(level.rank() >= weaker.rank(), "{level} is listed before {weaker}");
         }
     }
     for phenomenon in Phenomenon::ALL {
-        assert!(!phenomenon.about().is_empty());
+        assert!(!phenomenon.description().is_empty());
     }
 }
 
 #[test]
-fn lists_of_small_random_histories_are_judged_by_definition() {
-    random::compare(Kind::ListAppend, agree);
+fn random_list_histories_match_oracle() {
+    random::compare(TransactionKind::ListAppend, agree);
 }
 
 #[test]
-fn registers_of_small_random_histories_are_judged_by_definition() {
-    random::compare(Kind::Register, agree);
+fn random_register_histories_match_oracle() {
+    random::compare(TransactionKind::Register, agree);
 }
 
 /// Sizes that run in a few seconds.
-const USUAL: [exhaustive::Size; 3] = [
+const DEFAULT_SIZES: [exhaustive::Size; 3] = [
     exhaustive::Size { transactions: 2, steps: 2, keys: 2 },
     exhaustive::Size { transactions: 3, steps: 1, keys: 2 },
     exhaustive::Size { transactions: 2, steps: 3, keys: 1 },
 ];
 
 #[test]
-fn lists_of_all_tiny_histories_are_judged_by_definition() {
-    let tried: usize =
-        exhaustive::sizes(&USUAL).into_iter().map(|size| exhaustive::compare(Kind::ListAppend, size, agree)).sum();
+fn all_tiny_list_histories_match_oracle() {
+    let tried: usize = exhaustive::sizes(&DEFAULT_SIZES)
+        .into_iter()
+        .map(|size| exhaustive::compare(TransactionKind::ListAppend, size, agree))
+        .sum();
     println!("{tried} histories");
     assert!(tried > 1_000);
 }
 
 #[test]
-fn registers_of_all_tiny_histories_are_judged_by_definition() {
-    let tried: usize =
-        exhaustive::sizes(&USUAL).into_iter().map(|size| exhaustive::compare(Kind::Register, size, agree)).sum();
+fn all_tiny_register_histories_match_oracle() {
+    let tried: usize = exhaustive::sizes(&DEFAULT_SIZES)
+        .into_iter()
+        .map(|size| exhaustive::compare(TransactionKind::Register, size, agree))
+        .sum();
     println!("{tried} histories");
     assert!(tried > 1_000);
 }

@@ -4,23 +4,28 @@ use std::collections::BTreeMap;
 
 use duress_core::seed::Seed;
 use duress_isolation::generate::{Options, generate};
-use duress_isolation::notation::{Note, Noted, history};
-use duress_isolation::{End, Kind, Level, Levels, Limits, Order, Report, check, verify};
+use duress_isolation::notation::{ParsedStep, ParsedTransaction, history};
+use duress_isolation::{
+    IsolationReport, Level, Levels, Limits, Order, TransactionKind, TransactionOutcome, check, verify,
+};
 
 use crate::random::{self, text};
 
-fn report(kind: Kind, noted: &[Noted]) -> Option<Report> {
-    Some(check(&history(kind, noted).ok()?, Limits::default(), false))
+fn report(kind: TransactionKind, parsed: &[ParsedTransaction]) -> Option<IsolationReport> {
+    Some(check(&history(kind, parsed).ok()?, Limits::default(), false))
 }
 
 /// The parts of a report to compare: levels and anomaly counts.
-fn said(report: &Report) -> (Levels, Levels, BTreeMap<String, usize>) {
+fn summary(report: &IsolationReport) -> (Levels, Levels, BTreeMap<String, usize>) {
     let counts = report.anomalies.iter().map(|anomaly| (anomaly.name(), anomaly.count));
     (report.holds, report.violated, counts.collect())
 }
 
 /// Transforms many small histories and compares the reports before and after.
-fn compare(change: impl Fn(&mut Vec<Noted>) -> bool, fits: impl Fn(&Report, &Report) -> bool) {
+fn compare(
+    change: impl Fn(&mut Vec<ParsedTransaction>) -> bool,
+    fits: impl Fn(&IsolationReport, &IsolationReport) -> bool,
+) {
     let mut changed = 0;
     for number in 0..3_000 {
         let before = random::noted(Seed(number));
@@ -28,39 +33,40 @@ fn compare(change: impl Fn(&mut Vec<Noted>) -> bool, fits: impl Fn(&Report, &Rep
         if !change(&mut after) {
             continue;
         }
-        for kind in [Kind::ListAppend, Kind::Register] {
+        for kind in [TransactionKind::ListAppend, TransactionKind::Register] {
             let (Some(one), Some(other)) = (report(kind, &before), report(kind, &after)) else { continue };
             changed += 1;
-            let told = || format!("{:?}\n{}becomes {:?}\n{}", said(&one), text(&before), said(&other), text(&after));
-            assert!(fits(&one, &other), "history {number} of {kind:?}: {}", told());
+            let describe =
+                || format!("{:?}\n{}becomes {:?}\n{}", summary(&one), text(&before), summary(&other), text(&after));
+            assert!(fits(&one, &other), "history {number} of {kind:?}: {}", describe());
         }
     }
     assert!(changed > 100, "only {changed} histories could be changed");
 }
 
-fn same(one: &Report, other: &Report) -> bool {
-    said(one) == said(other)
+fn same(one: &IsolationReport, other: &IsolationReport) -> bool {
+    summary(one) == summary(other)
 }
 
-fn levels(report: &Report) -> (Levels, Levels) {
+fn levels(report: &IsolationReport) -> (Levels, Levels) {
     (report.holds, report.violated)
 }
 
 #[test]
 fn names_dont_matter() {
-    let renamed = |noted: &mut Vec<Noted>| {
-        for noted in noted {
-            noted.session = format!("other-{}", noted.session);
-            for step in &mut noted.steps {
-                let (Note::Write(key, _) | Note::Read(key, _)) = step;
+    let renamed = |parsed: &mut Vec<ParsedTransaction>| {
+        for parsed in parsed {
+            parsed.session = format!("other-{}", parsed.session);
+            for step in &mut parsed.steps {
+                let (ParsedStep::Write(key, _) | ParsedStep::Read(key, _)) = step;
                 *key = match key.as_str() {
                     "x" => "z".into(),
                     "z" => "x".into(),
                     other => format!("{other}{other}"),
                 };
                 match step {
-                    Note::Write(_, value) => *value = 1_000 - *value,
-                    Note::Read(_, values) => values.iter_mut().for_each(|value| *value = 1_000 - *value),
+                    ParsedStep::Write(_, value) => *value = 1_000 - *value,
+                    ParsedStep::Read(_, values) => values.iter_mut().for_each(|value| *value = 1_000 - *value),
                 }
             }
         }
@@ -71,54 +77,56 @@ fn names_dont_matter() {
 
 #[test]
 fn split_sessions_violate_less() {
-    let split = |noted: &mut Vec<Noted>| {
-        noted.iter_mut().enumerate().for_each(|(at, noted)| noted.session = format!("s{at}"));
+    let split = |parsed: &mut Vec<ParsedTransaction>| {
+        parsed.iter_mut().enumerate().for_each(|(at, parsed)| parsed.session = format!("s{at}"));
         true
     };
     compare(split, |one, other| {
         Level::ALL.into_iter().all(|level| match level.order() {
             // Real-time order implies session order, and the other levels ignore sessions.
             Order::Free | Order::RealTime => {
-                other.holds.has(level) == one.holds.has(level) && other.violated.has(level) == one.violated.has(level)
+                other.holds.contains(level) == one.holds.contains(level)
+                    && other.violated.contains(level) == one.violated.contains(level)
             }
-            Order::Session => other.holds.has(level) || !one.holds.has(level),
+            Order::Session => other.holds.contains(level) || !one.holds.contains(level),
         })
     });
 }
 
 #[test]
-fn who_may_have_happened_and_was_not_seen_doesnt_matter() {
-    let dropped = |noted: &mut Vec<Noted>| {
-        let values = |noted: &Noted| {
-            let values = noted.steps.iter().filter_map(|step| match step {
-                Note::Write(_, value) => Some(*value),
-                Note::Read(..) => None,
+fn unobserved_indeterminate_transactions_have_no_effect() {
+    let dropped = |parsed: &mut Vec<ParsedTransaction>| {
+        let values = |parsed: &ParsedTransaction| {
+            let values = parsed.steps.iter().filter_map(|step| match step {
+                ParsedStep::Write(_, value) => Some(*value),
+                ParsedStep::Read(..) => None,
             });
             values.collect::<Vec<i64>>()
         };
-        let seen: Vec<i64> = noted
+        let seen: Vec<i64> = parsed
             .iter()
-            .flat_map(|noted| &noted.steps)
+            .flat_map(|parsed| &parsed.steps)
             .flat_map(|step| match step {
-                Note::Read(_, values) => values.clone(),
-                Note::Write(..) => Vec::new(),
+                ParsedStep::Read(_, values) => values.clone(),
+                ParsedStep::Write(..) => Vec::new(),
             })
             .collect();
-        let unseen = |noted: &Noted| values(noted).iter().all(|value| !seen.contains(value));
-        let found = noted.iter().position(|noted| noted.outcome == End::Unknown && unseen(noted));
-        found.map(|at| noted.remove(at)).is_some() && !noted.is_empty()
+        let unseen = |parsed: &ParsedTransaction| values(parsed).iter().all(|value| !seen.contains(value));
+        let found = parsed.iter().position(|parsed| parsed.outcome == TransactionOutcome::Unknown && unseen(parsed));
+        found.map(|at| parsed.remove(at)).is_some() && !parsed.is_empty()
     };
     compare(dropped, same);
 }
 
 #[test]
 fn reading_once_more_doesnt_matter() {
-    let again = |noted: &mut Vec<Noted>| {
-        let found = noted.iter_mut().filter(|noted| noted.outcome == End::Committed).find_map(|noted| {
-            let at = noted.steps.iter().position(|step| matches!(step, Note::Read(..)))?;
-            noted.steps.insert(at, noted.steps[at].clone());
-            Some(())
-        });
+    let again = |parsed: &mut Vec<ParsedTransaction>| {
+        let found =
+            parsed.iter_mut().filter(|parsed| parsed.outcome == TransactionOutcome::Committed).find_map(|parsed| {
+                let at = parsed.steps.iter().position(|step| matches!(step, ParsedStep::Read(..)))?;
+                parsed.steps.insert(at, parsed.steps[at].clone());
+                Some(())
+            });
         found.is_some()
     };
     compare(again, |one, other| levels(one) == levels(other));
@@ -128,26 +136,32 @@ fn reading_once_more_doesnt_matter() {
 fn generated_histories_keep_their_level_and_the_order_of_levels() {
     let levels = [Level::StrictSerializable, Level::SnapshotIsolation, Level::ReadCommitted];
     for (seed, level) in (0..60u32).zip(levels.into_iter().cycle()) {
-        for kind in [Kind::ListAppend, Kind::Register] {
+        for kind in [TransactionKind::ListAppend, TransactionKind::Register] {
             let options = Options { kind, level, transactions: 150, aborted: 0.05, ..Options::default() };
             let options = Options { indeterminate: 0.05, skew: f64::from(seed % 3) * 0.6, ..options };
             let generated = generate(Seed(u64::from(seed)), &options).expect("such a history can be made");
             let report = check(&generated.history, Limits::default(), false);
-            assert!(report.holds.has(level), "{level} of {kind:?}, seed {seed}: {:?}", report.anomalies);
+            assert!(report.holds.contains(level), "{level} of {kind:?}, seed {seed}: {:?}", report.anomalies);
             for level in Level::ALL {
                 let (above, below) = (level.implying(), level.implied());
-                assert!(!report.violated.has(level) || above.iter().all(|above| report.violated.has(above)), "{level}");
-                assert!(!report.holds.has(level) || below.iter().all(|below| report.holds.has(below)), "{level}");
+                assert!(
+                    !report.violated.contains(level) || above.iter().all(|above| report.violated.contains(above)),
+                    "{level}"
+                );
+                assert!(
+                    !report.holds.contains(level) || below.iter().all(|below| report.holds.contains(below)),
+                    "{level}"
+                );
             }
         }
     }
 }
 
 #[test]
-fn commit_timestamps_tell_as_much_of_registers_as_lists_do() {
+fn registers_with_commit_timestamps_match_lists() {
     for seed in 0..30 {
         let level = [Level::SnapshotIsolation, Level::ReadCommitted][seed as usize % 2];
-        let judged = |kind, commits| {
+        let checked = |kind, commits| {
             let options = Options { kind, level, commits, transactions: 60, keys: 4, clients: 5, ..Options::default() };
             let history = generate(Seed(seed), &options).expect("such a history can be made").history;
             let report = check(&history, Limits::default(), false);
@@ -156,15 +170,15 @@ fn commit_timestamps_tell_as_much_of_registers_as_lists_do() {
             }
             report
         };
-        let (lists, registers) = (judged(Kind::ListAppend, true), judged(Kind::Register, true));
-        assert_eq!(registers.holds.or(registers.violated), Levels::ALL, "seed {seed}");
+        let (lists, registers) = (checked(TransactionKind::ListAppend, true), checked(TransactionKind::Register, true));
+        assert_eq!(registers.holds.union(registers.violated), Levels::ALL, "seed {seed}");
         for level in Level::ALL {
             // A list read observes more transactions than a register read, which matters only to the views.
-            let same = lists.holds.has(level) == registers.holds.has(level);
-            let stricter = crate::views::VIEWS.contains(&level) && lists.violated.has(level);
+            let same = lists.holds.contains(level) == registers.holds.contains(level);
+            let stricter = crate::views::VIEWS.contains(&level) && lists.violated.contains(level);
             assert!(same || stricter, "seed {seed}, {level}: {:?} {:?}", lists.anomalies, registers.anomalies);
         }
-        let guessed = judged(Kind::Register, false);
-        assert!(guessed.violated.iter().all(|level| registers.violated.has(level)), "seed {seed}");
+        let guessed = checked(TransactionKind::Register, false);
+        assert!(guessed.violated.iter().all(|level| registers.violated.contains(level)), "seed {seed}");
     }
 }

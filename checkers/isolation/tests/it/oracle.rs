@@ -9,7 +9,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use duress_isolation::{End, History, Kind, Level, Levels, NONE, Order, What};
+use duress_isolation::{Level, Levels, NONE, Order, StepOp, TransactionHistory, TransactionKind, TransactionOutcome};
 
 /// A set of transactions, one bit each.
 type Set = u32;
@@ -37,7 +37,7 @@ struct Read {
 }
 
 struct Oracle<'h> {
-    history: &'h History,
+    history: &'h TransactionHistory,
     /// In program order within each reader.
     reads: Vec<Read>,
     /// Per transaction and key: the versions written, in program order.
@@ -45,7 +45,7 @@ struct Oracle<'h> {
 }
 
 /// The levels that hold.
-pub(crate) fn levels(history: &History) -> Levels {
+pub(crate) fn levels(history: &TransactionHistory) -> Levels {
     let oracle = Oracle::new(history);
     if !oracle.reads.iter().all(|read| oracle.is_well_formed(read)) {
         return Levels::default();
@@ -55,8 +55,8 @@ pub(crate) fn levels(history: &History) -> Levels {
     // Cursor stability constrains each key separately, so each may have its own order.
     let mut stable_keys = BTreeSet::new();
     permutations(&mut oracle.committed(), 0, &mut |order| {
-        if !holds.has(Level::ReadUncommitted) && oracle.orders_writes(order) {
-            holds = holds.or(Levels::of(Level::ReadUncommitted));
+        if !holds.contains(Level::ReadUncommitted) && oracle.orders_writes(order) {
+            holds = holds.union(Levels::single(Level::ReadUncommitted));
         }
         if !clean {
             return;
@@ -64,14 +64,14 @@ pub(crate) fn levels(history: &History) -> Levels {
         stable_keys.extend((0..history.keys).filter(|key| oracle.loses_no_update(*key, order)));
         if oracle.reads.iter().all(|read| oracle.reads_the_past(read, order)) {
             for level in Level::ALL {
-                if !holds.has(level) && oracle.satisfies(level, order) {
-                    holds = holds.or(Levels::of(level));
+                if !holds.contains(level) && oracle.satisfies(level, order) {
+                    holds = holds.union(Levels::single(level));
                 }
             }
         }
     });
-    if holds.has(Level::ReadCommitted) && stable_keys.len() == history.keys as usize {
-        holds = holds.or(Levels::of(Level::CursorStability));
+    if holds.contains(Level::ReadCommitted) && stable_keys.len() == history.keys as usize {
+        holds = holds.union(Levels::single(Level::CursorStability));
     }
     holds
 }
@@ -93,22 +93,22 @@ fn prefix(order: &[usize], transaction: usize) -> &[usize] {
 }
 
 impl<'h> Oracle<'h> {
-    fn new(history: &'h History) -> Oracle<'h> {
+    fn new(history: &'h TransactionHistory) -> Oracle<'h> {
         let mut oracle = Oracle { history, reads: Vec::new(), writes: vec![BTreeMap::new(); history.len()] };
         for reader in 0..history.len() {
             for step in history.steps(reader as u32) {
                 let key = step.key;
                 let returned = match step.what {
-                    What::Write(version) => {
+                    StepOp::Write(version) => {
                         oracle.writes[reader].entry(key).or_default().push(version);
                         let earlier = oracle.reads.iter_mut().filter(|read| (read.reader, read.key) == (reader, key));
                         earlier.for_each(|read| read.overwritten = true);
                         continue;
                     }
-                    What::Unseen => continue,
-                    What::Read(NONE) => Vec::new(),
-                    What::Read(version) => vec![version],
-                    What::List { from, length } => history.list(from, length).to_vec(),
+                    StepOp::Unseen => continue,
+                    StepOp::Read(NONE) => Vec::new(),
+                    StepOp::Read(version) => vec![version],
+                    StepOp::List { from, length } => history.list(from, length).to_vec(),
                 };
                 let writers = returned.iter().map(|version| oracle.writer(*version));
                 let observed = set(writers.filter(|writer| *writer != reader && *writer != NONE as usize));
@@ -127,16 +127,16 @@ impl<'h> Oracle<'h> {
         self.writes[transaction].get(&key).map_or(&[], Vec::as_slice)
     }
 
-    fn end(&self, transaction: usize) -> End {
+    fn end(&self, transaction: usize) -> TransactionOutcome {
         self.history.transactions[transaction].end
     }
 
     /// An indeterminate transaction committed if it was observed. Otherwise it may as well have aborted.
     fn committed(&self) -> Vec<usize> {
         let committed = |at: &usize| match self.end(*at) {
-            End::Committed => true,
-            End::Aborted => false,
-            End::Unknown => self.reads.iter().any(|read| has(read.observed, *at)),
+            TransactionOutcome::Committed => true,
+            TransactionOutcome::Aborted => false,
+            TransactionOutcome::Unknown => self.reads.iter().any(|read| has(read.observed, *at)),
         };
         (0..self.history.len()).filter(committed).collect()
     }
@@ -153,7 +153,7 @@ impl<'h> Oracle<'h> {
 
     /// No G1a, no G1b, and the read ends with the reader's latest write if there is one (INT).
     fn is_clean(&self, read: &Read) -> bool {
-        read.returned.iter().all(|version| self.end(self.writer(*version)) != End::Aborted)
+        read.returned.iter().all(|version| self.end(self.writer(*version)) != TransactionOutcome::Aborted)
             && match (read.own.last(), read.returned.last()) {
                 (None, None) => true,
                 (None, Some(last)) => self.writer(*last) != read.reader && self.is_final(*last, read.key),
@@ -168,7 +168,7 @@ impl<'h> Oracle<'h> {
     /// No G0: the commit order contains the version order of every key, as far as reads reveal it.
     fn orders_writes(&self, order: &[usize]) -> bool {
         let position = |version: &u32| order.iter().position(|other| *other == self.writer(*version));
-        if self.history.kind == Kind::Register {
+        if self.history.kind == TransactionKind::Register {
             // A version that a transaction read precedes the version that it writes afterwards.
             return self.reads.iter().filter(|read| read.overwritten).all(|read| {
                 let installed = read.returned.iter().filter(|version| self.is_final(**version, read.key));
@@ -193,8 +193,8 @@ impl<'h> Oracle<'h> {
     fn returns_state(&self, read: &Read, transactions: &[usize]) -> bool {
         let state = [self.log(transactions, read.key), read.own.clone()].concat();
         match self.history.kind {
-            Kind::ListAppend => state == read.returned,
-            Kind::Register => state.last() == read.returned.last(),
+            TransactionKind::ListAppend => state == read.returned,
+            TransactionKind::Register => state.last() == read.returned.last(),
         }
     }
 
@@ -209,7 +209,8 @@ impl<'h> Oracle<'h> {
     /// No other write of the key comes between a transaction's first write and its last read before that.
     fn loses_no_update(&self, key: u32, order: &[usize]) -> bool {
         let log = self.log(order, key);
-        let mut lists = self.reads.iter().filter(|read| read.key == key && self.history.kind == Kind::ListAppend);
+        let mut lists =
+            self.reads.iter().filter(|read| read.key == key && self.history.kind == TransactionKind::ListAppend);
         lists.all(|read| log.starts_with(&read.returned))
             && order.iter().all(|reader| {
                 let cursor = self.reads_of(*reader).filter(|read| read.key == key && read.own.is_empty()).last();
@@ -225,7 +226,7 @@ impl<'h> Oracle<'h> {
             Order::Session => *earlier < later && all[*earlier].session == all[later].session,
             Order::RealTime => all[*earlier].completed < all[later].invoked,
         };
-        set((0..all.len()).filter(|earlier| self.end(*earlier) == End::Committed).filter(precedes))
+        set((0..all.len()).filter(|earlier| self.end(*earlier) == TransactionOutcome::Committed).filter(precedes))
     }
 
     /// The earlier transactions that write a key that this one writes.

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use duress_core::seed::Seed;
-use duress_isolation::notation::{Note, Noted, history};
-use duress_isolation::{End, History, Kind, Levels};
+use duress_isolation::notation::{ParsedStep, ParsedTransaction, history};
+use duress_isolation::{Levels, TransactionHistory, TransactionKind, TransactionOutcome};
 
 /// The number of histories to compare. `DURESS_HISTORIES` overrides it.
 fn count() -> u64 {
@@ -12,19 +12,19 @@ fn count() -> u64 {
 }
 
 /// A history as text, as [`duress_isolation::notation`] reads it.
-pub(crate) fn text(noted: &[Noted]) -> String {
-    let step = |step: &Note| match step {
-        Note::Write(key, value) => format!("{key}+{value}"),
-        Note::Read(key, values) => {
+pub(crate) fn text(noted: &[ParsedTransaction]) -> String {
+    let step = |step: &ParsedStep| match step {
+        ParsedStep::Write(key, value) => format!("{key}+{value}"),
+        ParsedStep::Read(key, values) => {
             let values: Vec<String> = values.iter().map(i64::to_string).collect();
             format!("{key}=[{}]", values.join(" "))
         }
     };
-    let line = |noted: &Noted| {
+    let line = |noted: &ParsedTransaction| {
         let end = match noted.outcome {
-            End::Committed => "",
-            End::Aborted => "!",
-            End::Unknown => "?",
+            TransactionOutcome::Committed => "",
+            TransactionOutcome::Aborted => "!",
+            TransactionOutcome::Unknown => "?",
         };
         let steps: Vec<String> = noted.steps.iter().map(step).collect();
         format!("{} {}-{}{end}: {}\n", noted.session, noted.begin, noted.end, steps.join(" "))
@@ -32,17 +32,17 @@ pub(crate) fn text(noted: &[Noted]) -> String {
     noted.iter().map(line).collect()
 }
 
-pub(crate) fn noted(seed: Seed) -> Vec<Noted> {
+pub(crate) fn noted(seed: Seed) -> Vec<ParsedTransaction> {
     let mut draws = 0;
     let mut below = |bound: u64| {
         draws += 1;
         seed.decide(&[draws]).below(bound)
     };
-    let (transactions, keys, most) = (2 + below(4), 1 + below(3), 1 + below(4));
+    let (transactions, keys, max_steps) = (2 + below(4), 1 + below(3), 1 + below(4));
     let names = ["x", "y", "z"];
     let sessions = 1 + below(transactions);
     let odd = below(8) == 0;
-    let mut all: Vec<Noted> = Vec::new();
+    let mut all: Vec<ParsedTransaction> = Vec::new();
     // key → values in some order
     let mut orders: Vec<Vec<i64>> = vec![Vec::new(); 3];
     let mut free = vec![0u32; sessions as usize];
@@ -52,24 +52,24 @@ pub(crate) fn noted(seed: Seed) -> Vec<Noted> {
         let end = begin + 1 + below(4) as u32 * 2;
         free[session] = end + 1;
         let outcome = match below(if odd { 6 } else { 40 }) {
-            0 => End::Aborted,
-            1 => End::Unknown,
-            _ => End::Committed,
+            0 => TransactionOutcome::Aborted,
+            1 => TransactionOutcome::Unknown,
+            _ => TransactionOutcome::Committed,
         };
         let mut steps = Vec::new();
-        for at in 0..1 + below(most) {
+        for at in 0..1 + below(max_steps) {
             let key = below(keys) as usize;
             if below(2) == 0 {
                 let value = (number * 10 + at) as i64;
                 let last = orders[key].len();
                 let back = if below(4) == 0 { below(3) as usize } else { 0 };
                 orders[key].insert(last.saturating_sub(back), value);
-                steps.push(Note::Write(names[key].into(), value));
+                steps.push(ParsedStep::Write(names[key].into(), value));
             } else {
-                steps.push(Note::Read(names[key].into(), Vec::new()));
+                steps.push(ParsedStep::Read(names[key].into(), Vec::new()));
             }
         }
-        all.push(Noted { session: format!("s{session}"), begin, end, outcome, steps });
+        all.push(ParsedTransaction { session: format!("s{session}"), begin, end, outcome, steps });
     }
     // Scale the times so that all are distinct.
     let wrong = below(60) == 0;
@@ -79,8 +79,8 @@ pub(crate) fn noted(seed: Seed) -> Vec<Noted> {
         let mut own: Vec<(String, i64)> = Vec::new();
         for step in &mut noted.steps {
             match step {
-                Note::Write(key, value) => own.push((key.clone(), *value)),
-                Note::Read(key, values) => {
+                ParsedStep::Write(key, value) => own.push((key.clone(), *value)),
+                ParsedStep::Read(key, values) => {
                     let order = &orders[names.iter().position(|name| name == key).unwrap()];
                     let last = own.iter().rev().find(|(other, _)| other == key).map(|(_, value)| *value);
                     let length = match last {
@@ -89,11 +89,11 @@ pub(crate) fn noted(seed: Seed) -> Vec<Noted> {
                     };
                     *values = order[..length].to_vec();
                     if wrong && !values.is_empty() {
-                        let place = below(values.len() as u64) as usize;
+                        let index = below(values.len() as u64) as usize;
                         match below(3) {
-                            0 => values.swap(0, place),
-                            1 => values[place] = 99,
-                            _ => drop(values.remove(place)),
+                            0 => values.swap(0, index),
+                            1 => values[index] = 99,
+                            _ => drop(values.remove(index)),
                         }
                     }
                 }
@@ -105,7 +105,7 @@ pub(crate) fn noted(seed: Seed) -> Vec<Noted> {
 }
 
 /// Compares the checker with the oracle on random histories.
-pub(crate) fn compare(kind: Kind, agree: impl Fn(&History) -> Result<Levels, String>) {
+pub(crate) fn compare(kind: TransactionKind, agree: impl Fn(&TransactionHistory) -> Result<Levels, String>) {
     let (mut tried, mut open) = (0, 0);
     // One history for each kind of disagreement, the shortest.
     let mut wrong: BTreeMap<String, String> = BTreeMap::new();
@@ -116,11 +116,11 @@ pub(crate) fn compare(kind: Kind, agree: impl Fn(&History) -> Result<Levels, Str
         match agree(&history) {
             Ok(left) => open += usize::from(!left.is_empty()),
             Err(error) => {
-                let what: String = error.chars().take(60).collect();
-                let told = format!("history {number}: {error}\n{}", text(&noted));
-                let known = wrong.entry(what).or_insert_with(|| told.clone());
-                if told.len() < known.len() {
-                    *known = told;
+                let category: String = error.chars().take(60).collect();
+                let message = format!("history {number}: {error}\n{}", text(&noted));
+                let known = wrong.entry(category).or_insert_with(|| message.clone());
+                if message.len() < known.len() {
+                    *known = message;
                 }
             }
         }

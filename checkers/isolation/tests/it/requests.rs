@@ -4,50 +4,54 @@ use std::time::Instant;
 
 use duress_core::history::{Function, Operation, Value};
 use duress_core::seed::Seed;
-use duress_isolation::notation::{Note, Noted, history, parse};
+use duress_isolation::notation::{ParsedStep, ParsedTransaction, history, parse};
 use duress_isolation::{
-    Decision, Effort, KeyOrder, Kind, Level, Levels, Undecided, Verdict, decide, operations, read_any, verify,
+    Decision, Effort, KeyOrder, Level, Levels, TransactionKind, Undecided, Verdict, decide, operations, read_any,
+    verify,
 };
 
 use crate::{oracle, random};
 
-const LISTS: Kind = Kind::ListAppend;
-const REGISTERS: Kind = Kind::Register;
+const LISTS: TransactionKind = TransactionKind::ListAppend;
+const REGISTERS: TransactionKind = TransactionKind::Register;
 
 /// The operations of some transactions, with each key and value as written there.
-fn written(kind: Kind, noted: &[Noted]) -> Vec<Operation> {
-    let without_steps: Vec<Noted> = noted.iter().map(|noted| Noted { steps: Vec::new(), ..noted.clone() }).collect();
+fn written(kind: TransactionKind, parsed: &[ParsedTransaction]) -> Vec<Operation> {
+    let without_steps: Vec<ParsedTransaction> =
+        parsed.iter().map(|parsed| ParsedTransaction { steps: Vec::new(), ..parsed.clone() }).collect();
     let mut operations = operations(&history(kind, &without_steps).unwrap());
-    for (operation, noted) in operations.iter_mut().zip(noted) {
-        let step = |note: &Note| {
+    for (operation, parsed) in operations.iter_mut().zip(parsed) {
+        let step = |note: &ParsedStep| {
             let (verb, key, value) = match (note, kind) {
-                (Note::Write(key, value), LISTS) => ("append", key, Value::Int(*value)),
-                (Note::Write(key, value), REGISTERS) => ("w", key, Value::Int(*value)),
-                (Note::Read(key, all), LISTS) => {
+                (ParsedStep::Write(key, value), LISTS) => ("append", key, Value::Int(*value)),
+                (ParsedStep::Write(key, value), REGISTERS) => ("w", key, Value::Int(*value)),
+                (ParsedStep::Read(key, all), LISTS) => {
                     ("r", key, Value::Vector(all.iter().copied().map(Value::Int).collect()))
                 }
-                (Note::Read(key, all), REGISTERS) => ("r", key, all.last().copied().map_or(Value::Nil, Value::Int)),
+                (ParsedStep::Read(key, all), REGISTERS) => {
+                    ("r", key, all.last().copied().map_or(Value::Nil, Value::Int))
+                }
             };
             Value::Vector(vec![Value::keyword(verb), Value::Keyword(key.as_str().into()), value])
         };
-        operation.op.value = Value::Vector(noted.steps.iter().map(step).collect());
+        operation.op.value = Value::Vector(parsed.steps.iter().map(step).collect());
         operation.result = operation.result.as_ref().map(|_| operation.op.value.clone());
     }
     operations
 }
 
 /// A request from words: a level, `+anomaly` to prohibit, `-anomaly` to allow, or a key order.
-fn request(words: &str) -> Levels {
-    words.split(' ').fold(Levels::default(), |all, word| match word.split_at(1) {
+fn request(spec: &str) -> Levels {
+    spec.split(' ').fold(Levels::default(), |all, token| match token.split_at(1) {
         ("+", name) => all.prohibiting(name.parse().unwrap()),
         ("-", name) => all.allowing(name.parse().unwrap()),
-        _ if word == "sequential-keys" => all.assuming(KeyOrder::Sequential),
-        _ if word == "linearizable-keys" => all.assuming(KeyOrder::Linearizable),
-        _ => all.or(Levels::named(word).unwrap_or_else(|| panic!("{word} is not a level"))),
+        _ if token == "sequential-keys" => all.assuming(KeyOrder::Sequential),
+        _ if token == "linearizable-keys" => all.assuming(KeyOrder::Linearizable),
+        _ => all.union(Levels::named(token).unwrap_or_else(|| panic!("{token} is not a level"))),
     })
 }
 
-fn decision(kind: Kind, operations: &[Operation], request: Levels) -> Decision {
+fn decision(kind: TransactionKind, operations: &[Operation], request: Levels) -> Decision {
     let mut read = read_any(operations, kind, true, &|_, _| None).unwrap();
     let decision = decide(&mut read, request, Effort::new(None, 1 << 30, false));
     if request.key_order() == KeyOrder::Unknown {
@@ -60,16 +64,16 @@ fn decision(kind: Kind, operations: &[Operation], request: Levels) -> Decision {
 
 /// Checks the outcome of each request: `valid`, `unknown`, or the first violation's name.
 #[track_caller]
-fn expect(kind: Kind, transactions: &str, cases: &[(&str, &str)]) {
+fn expect(kind: TransactionKind, transactions: &str, cases: &[(&str, &str)]) {
     let operations = written(kind, &parse(&transactions.replace(';', "\n")).unwrap());
-    for (words, expected) in cases {
-        let decision = decision(kind, &operations, request(words));
+    for (spec, expected) in cases {
+        let decision = decision(kind, &operations, request(spec));
         let outcome = match decision.verdict {
             Verdict::Valid => "valid".to_string(),
             Verdict::Unknown(_) => "unknown".to_string(),
             Verdict::Invalid => decision.report.anomalies[decision.violations[0]].name(),
         };
-        assert_eq!(outcome, *expected, "{words}: {decision:?}");
+        assert_eq!(outcome, *expected, "{spec}: {decision:?}");
     }
 }
 
@@ -167,30 +171,32 @@ fn repeated_values_are_decided() {
 /// Registers: a history with few distinct values is valid exactly if the oracle accepts some choice of writers.
 #[test]
 fn repeated_values_agree_with_all_attributions() {
-    fn union(noted: &mut [Noted], reads: &[(usize, usize, Vec<i64>)]) -> Levels {
+    fn union(parsed: &mut [ParsedTransaction], reads: &[(usize, usize, Vec<i64>)]) -> Levels {
         let Some(((at, step, candidates), rest)) = reads.split_first() else {
-            return oracle::levels(&history(REGISTERS, noted).unwrap());
+            return oracle::levels(&history(REGISTERS, parsed).unwrap());
         };
         candidates.iter().fold(Levels::default(), |all, candidate| {
-            if let Note::Read(_, values) = &mut noted[*at].steps[*step] {
+            if let ParsedStep::Read(_, values) = &mut parsed[*at].steps[*step] {
                 *values = vec![*candidate];
             }
-            all.or(union(noted, rest))
+            all.union(union(parsed, rest))
         })
     }
     let mut ambiguous = 0;
     for seed in 0..150 {
         let mut unique = random::noted(Seed(seed));
         let (mut merged, mut reads) = (unique.clone(), Vec::new());
-        for (at, noted) in merged.iter_mut().enumerate() {
-            for (step, note) in noted.steps.iter_mut().enumerate() {
+        for (at, parsed) in merged.iter_mut().enumerate() {
+            for (step, note) in parsed.steps.iter_mut().enumerate() {
                 match note {
-                    Note::Write(_, value) => *value %= 2,
-                    Note::Read(key, values) => {
+                    ParsedStep::Write(_, value) => *value %= 2,
+                    ParsedStep::Read(key, values) => {
                         let Some(value) = values.last_mut() else { continue };
                         *value %= 2;
-                        let same = unique.iter().flat_map(|noted| &noted.steps).filter_map(|note| match note {
-                            Note::Write(other, written) if other == key && written % 2 == *value => Some(*written),
+                        let same = unique.iter().flat_map(|parsed| &parsed.steps).filter_map(|note| match note {
+                            ParsedStep::Write(other, written) if other == key && written % 2 == *value => {
+                                Some(*written)
+                            }
                             _ => None,
                         });
                         reads.push((at, step, same.collect::<Vec<i64>>()));
@@ -203,8 +209,8 @@ fn repeated_values_agree_with_all_attributions() {
         }
         let (truth, operations) = (union(&mut unique, &reads), written(REGISTERS, &merged));
         for level in Level::ALL {
-            let decision = decision(REGISTERS, &operations, Levels::of(level));
-            let expected = if truth.has(level) { Verdict::Valid } else { Verdict::Invalid };
+            let decision = decision(REGISTERS, &operations, Levels::single(level));
+            let expected = if truth.contains(level) { Verdict::Valid } else { Verdict::Invalid };
             assert_eq!(decision.verdict, expected, "{level}:\n{}", random::text(&merged));
             ambiguous += usize::from(decision.ambiguous);
         }

@@ -6,28 +6,30 @@ use std::time::Instant;
 use duress_core::history::{Outcome, transactions};
 use duress_core::seed::Seed;
 use duress_isolation::Level::{self, *};
-use duress_isolation::notation::{Note, Noted, history, parse};
-use duress_isolation::{End, History, Kind, Levels, Limits, Phenomenon, check, read_numbers};
+use duress_isolation::notation::{ParsedStep, ParsedTransaction, history, parse};
+use duress_isolation::{
+    Levels, Limits, Phenomenon, TransactionHistory, TransactionKind, TransactionOutcome, check, read_numbers,
+};
 
 use crate::oracle;
 use crate::random::{self, text};
 
-/// The levels that [`History::verify_level`] decides.
+/// The levels that [`TransactionHistory::verify_level`] decides.
 pub(crate) const VIEWS: [Level; 5] =
     [MonotonicAtomicView, ReadAtomic, SessionMonotonicAtomicView, SessionReadAtomic, Causal];
 
 /// [`crate::agree`], and the same comparison for the fast path and the verifier.
-fn agree(history: &History) -> Result<Levels, String> {
+fn agree(history: &TransactionHistory) -> Result<Levels, String> {
     let truth = oracle::levels(history);
     for level in VIEWS.into_iter().chain([ReadCommitted, CursorStability]) {
-        if history.satisfies(level, None) != truth.has(level) {
-            return Err(format!("{level}: the fast path disagrees with the definition, {}", truth.has(level)));
+        if history.satisfies(level, None) != truth.contains(level) {
+            return Err(format!("{level}: the fast path disagrees with the definition, {}", truth.contains(level)));
         }
     }
     // The verifier of the views takes read committed for granted.
-    for level in VIEWS.into_iter().filter(|_| truth.has(ReadCommitted)) {
+    for level in VIEWS.into_iter().filter(|_| truth.contains(ReadCommitted)) {
         let verified = history.verify_level(level, None);
-        if (verified == Ok(true)) != truth.has(level) {
+        if (verified == Ok(true)) != truth.contains(level) {
             return Err(format!("{level}: the verifier disagrees with the definition: {verified:?}"));
         }
     }
@@ -35,7 +37,7 @@ fn agree(history: &History) -> Result<Levels, String> {
 }
 
 /// A history with one line per transaction, all concurrent and each in a session of its own.
-fn concurrent(kind: Kind, transactions: &[&str]) -> History {
+fn concurrent(kind: TransactionKind, transactions: &[&str]) -> TransactionHistory {
     let line = |(at, steps)| format!("s{at} {at}-{}: {steps}\n", 100 + at);
     history(kind, &parse(&transactions.iter().enumerate().map(line).collect::<String>()).unwrap()).unwrap()
 }
@@ -52,10 +54,10 @@ fn every_element_of_a_list_is_observed() {
         (&["x+1 y+1", "x+2 x=[1 2] z+1", "z=[1] y=[]"], Causal),
     ];
     for (transactions, level) in cases {
-        let history = concurrent(Kind::ListAppend, transactions);
+        let history = concurrent(TransactionKind::ListAppend, transactions);
         assert_eq!(agree(&history), Ok(Levels::default()), "{transactions:?}");
         let violated = check(&history, Limits::default(), false).violated;
-        assert_eq!(VIEWS.into_iter().find(|view| violated.has(*view)), Some(level), "{transactions:?}");
+        assert_eq!(VIEWS.into_iter().find(|view| violated.contains(*view)), Some(level), "{transactions:?}");
     }
 }
 
@@ -74,17 +76,17 @@ fn overwriting_each_others_register_writes_is_g0() {
         (&["a+1 b=[2] b+1", "b+2 a=[1] a+2 b+3"], false),
     ];
     for (transactions, g0) in cases {
-        let history = concurrent(Kind::Register, transactions);
+        let history = concurrent(TransactionKind::Register, transactions);
         assert_eq!(agree(&history), Ok(Levels::default()), "{transactions:?}");
         let report = check(&history, Limits::default(), false);
         assert_eq!(report.anomalies.iter().any(|anomaly| anomaly.phenomenon == Phenomenon::G0), g0, "{transactions:?}");
-        assert_eq!(report.violated.has(ReadUncommitted), g0, "{transactions:?}");
+        assert_eq!(report.violated.contains(ReadUncommitted), g0, "{transactions:?}");
     }
 }
 
 /// A read-committed history: transactions commit in turn, and each read returns some earlier committed state.
 /// One read in `freshness` is stale.
-fn stale_reads(seed: Seed, transactions: u64, sessions: u64, freshness: u64) -> Vec<Noted> {
+fn stale_reads(seed: Seed, transactions: u64, sessions: u64, freshness: u64) -> Vec<ParsedTransaction> {
     let mut draws = 0;
     let mut below = |bound: u64| {
         draws += 1;
@@ -102,25 +104,25 @@ fn stale_reads(seed: Seed, transactions: u64, sessions: u64, freshness: u64) -> 
             if below(2) == 0 {
                 let value = i64::from(number) * 10 + at as i64;
                 own[key].push(value);
-                steps.push(Note::Write(name, value));
+                steps.push(ParsedStep::Write(name, value));
                 continue;
             }
             let age = if own[key].is_empty() && below(freshness) == 0 { 1 + below(2) as usize } else { 0 };
             let state = &states[key][(states[key].len() - 1).saturating_sub(age)];
-            steps.push(Note::Read(name, [&state[..], &own[key]].concat()));
+            steps.push(ParsedStep::Read(name, [&state[..], &own[key]].concat()));
         }
         for (states, own) in states.iter_mut().zip(own).filter(|(_, own)| !own.is_empty()) {
             states.push([&states[states.len() - 1][..], &own].concat());
         }
-        let (session, outcome) = (format!("s{}", below(sessions)), End::Committed);
-        all.push(Noted { session, begin: number * 2, end: number * 2 + 1, outcome, steps });
+        let (session, outcome) = (format!("s{}", below(sessions)), TransactionOutcome::Committed);
+        all.push(ParsedTransaction { session, begin: number * 2, end: number * 2 + 1, outcome, steps });
     }
     all
 }
 
 #[test]
 fn stale_reads_are_checked_by_definition() {
-    for kind in [Kind::ListAppend, Kind::Register] {
+    for kind in [TransactionKind::ListAppend, TransactionKind::Register] {
         let mut weakest = BTreeSet::new();
         for seed in 0..1_000 {
             let noted = stale_reads(Seed(seed), 3 + seed % 3, 6, 2);
@@ -136,7 +138,7 @@ fn stale_reads_are_checked_by_definition() {
 #[test]
 fn the_fast_path_and_the_verifier_agree_on_arbitrary_histories() {
     for noted in (0..1_000).map(|seed| random::noted(Seed(seed))) {
-        for kind in [Kind::ListAppend, Kind::Register] {
+        for kind in [TransactionKind::ListAppend, TransactionKind::Register] {
             assert_eq!(agree(&history(kind, &noted).unwrap()).err(), None, "{kind:?}\n{}", text(&noted));
         }
     }
@@ -145,7 +147,7 @@ fn the_fast_path_and_the_verifier_agree_on_arbitrary_histories() {
 /// Too large for the oracle: more sessions than one vector clock holds, and hundreds of writes per key.
 #[test]
 fn the_verifier_agrees_on_long_histories() {
-    for kind in [Kind::ListAppend, Kind::Register] {
+    for kind in [TransactionKind::ListAppend, TransactionKind::Register] {
         let mut verdicts = BTreeSet::new();
         for seed in 0..12 {
             let history = history(kind, &stale_reads(Seed(seed), 300, [5, 40][seed as usize % 2], 150)).unwrap();
@@ -159,7 +161,7 @@ fn the_verifier_agrees_on_long_histories() {
 
 #[test]
 fn nothing_is_decided_after_the_deadline() {
-    let history = concurrent(Kind::ListAppend, &["x+1 y+1", "x=[1] y=[1]"]);
+    let history = concurrent(TransactionKind::ListAppend, &["x+1 y+1", "x=[1] y=[1]"]);
     for level in VIEWS {
         assert!(history.satisfies(level, None) && !history.satisfies(level, Some(Instant::now())), "{level}");
         assert_eq!(history.verify_level(level, Some(Instant::now())), Ok(false), "{level}");
@@ -183,12 +185,12 @@ fn versions_are_numbered_alike_for_any_spread_of_values() {
                 completed,
                 outcome,
             });
-            let steps = [transactions::What::Write(value), transactions::What::Read(value)];
+            let steps = [transactions::StepAction::Write(value), transactions::StepAction::Read(value)];
             numbers
                 .steps
                 .extend(steps[usize::from(round == 8)..].iter().map(|what| transactions::Step { key, what: *what }));
         }
-        let history = read_numbers(&numbers, Kind::Register).unwrap().history;
+        let history = read_numbers(&numbers, TransactionKind::Register).unwrap().history;
         let writers: Vec<u32> = (0..32).chain([duress_isolation::NONE; 4]).collect();
         assert_eq!((history.writer, history.timed), (writers, false));
     }

@@ -21,47 +21,47 @@ use duress_linearizability::search::Outcome;
 use duress_synth::registers;
 use nix::time::{ClockId, clock_gettime};
 
-struct Counting;
+struct CountingAllocator;
 
-static NOW: AtomicUsize = AtomicUsize::new(0);
+static ALLOCATED: AtomicUsize = AtomicUsize::new(0);
 static PEAK: AtomicUsize = AtomicUsize::new(0);
 
 #[expect(unsafe_code, reason = "an allocator that counts is an unsafe trait")]
 // SAFETY: every call is passed on to the system's allocator unchanged.
-unsafe impl GlobalAlloc for Counting {
+unsafe impl GlobalAlloc for CountingAllocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        PEAK.fetch_max(NOW.fetch_add(layout.size(), Relaxed) + layout.size(), Relaxed);
+        PEAK.fetch_max(ALLOCATED.fetch_add(layout.size(), Relaxed) + layout.size(), Relaxed);
         // SAFETY: the caller upholds the `GlobalAlloc` contract.
         unsafe { System.alloc(layout) }
     }
 
     unsafe fn dealloc(&self, pointer: *mut u8, layout: Layout) {
-        NOW.fetch_sub(layout.size(), Relaxed);
+        ALLOCATED.fetch_sub(layout.size(), Relaxed);
         // SAFETY: the caller upholds the `GlobalAlloc` contract.
         unsafe { System.dealloc(pointer, layout) }
     }
 }
 
 #[global_allocator]
-static ALLOCATOR: Counting = Counting;
+static ALLOCATOR: CountingAllocator = CountingAllocator;
 
 fn main() {
-    let wanted = std::env::args().skip(1).find(|argument| !argument.starts_with('-')).unwrap_or_default();
+    let filter = std::env::args().skip(1).find(|argument| !argument.starts_with('-')).unwrap_or_default();
     let rows = rows::all();
     println!("{:<44} {:>9} {:>9} {:>8} {:>9}  verdict", "history", "ms", "cpu ms", "peak MB", "parse ms");
-    for (name, options) in rows.iter().filter(|(name, _)| name.contains(&wanted)) {
+    for (name, options) in rows.iter().filter(|(name, _)| name.contains(&filter)) {
         let generated = registers(Seed(1), options);
         let budget = Budget { time: Duration::from_secs(30), ..Budget::default() };
         let (mut time, mut processor, mut peak) = (Duration::MAX, Duration::MAX, 0);
         let mut verdict = String::new();
         let began = Instant::now();
         for _ in 0..10 {
-            let before = NOW.load(Relaxed);
+            let before = ALLOCATED.load(Relaxed);
             PEAK.store(before, Relaxed);
-            let (start, start_processor) = (Instant::now(), on_processor());
+            let (start, start_processor) = (Instant::now(), cpu_time());
             let answers = engine::check(&generated.history, &budget, false);
             time = time.min(start.elapsed());
-            processor = processor.min(on_processor() - start_processor);
+            processor = processor.min(cpu_time() - start_processor);
             peak = PEAK.load(Relaxed) - before;
             let invalid = answers.iter().filter(|a| matches!(a.outcome, Outcome::NotLinearizable { .. })).count();
             let unknown = answers.iter().filter(|a| matches!(a.outcome, Outcome::Unknown { .. })).count();
@@ -81,7 +81,7 @@ fn millis(time: Duration) -> f64 {
 }
 
 /// Processor time of all threads so far.
-fn on_processor() -> Duration {
+fn cpu_time() -> Duration {
     clock_gettime(ClockId::CLOCK_PROCESS_CPUTIME_ID).expect("every process has this clock").into()
 }
 
@@ -104,13 +104,13 @@ fn parse(history: &History) -> Option<Duration> {
 
 /// Converts the history to events, with one process per operation.
 fn events(history: &History) -> Vec<Event> {
-    let mut places: Vec<(u32, usize)> = Vec::new();
+    let mut positions: Vec<(u32, usize)> = Vec::new();
     for (n, operation) in history.operations.iter().enumerate() {
-        places.push((operation.invoked, n));
-        places.extend(Some((operation.returned, n)).filter(|_| operation.returned != PENDING));
+        positions.push((operation.invoked, n));
+        positions.extend(Some((operation.returned, n)).filter(|_| operation.returned != PENDING));
     }
-    places.sort_unstable();
-    let event = |(place, n): (u32, usize)| {
+    positions.sort_unstable();
+    let event = |(position, n): (u32, usize)| {
         let Operation { key, action, invoked, .. } = history.operations[n];
         let (key, process) = (Value::Text(format!("k{key}").into()), Process(n as u64));
         let int = |value: u32| Value::Int(value.into());
@@ -120,13 +120,13 @@ fn events(history: &History) -> Vec<Event> {
             Action::Cas { from, to } => (RegisterOp::Cas { from: int(from), to: int(to) }.on(key), Value::Nil),
             Action::Differs(from) => (RegisterOp::Cas { from: int(from), to: int(from) }.on(key), Value::Nil),
         };
-        let kind = if place == invoked {
+        let kind = if position == invoked {
             EventKind::Invoke(Invocation { process, client: None, op })
         } else {
             let outcome = duress_core::history::Outcome::Ok;
             EventKind::Complete(Completion { process, outcome, op, result, error: None, node: None, term: None })
         };
-        Event { time: Time(place.into()), kind }
+        Event { time: Time(position.into()), kind }
     };
-    places.into_iter().map(event).collect()
+    positions.into_iter().map(event).collect()
 }

@@ -3,19 +3,19 @@
 use std::collections::BTreeMap;
 
 use duress_checker_api::nil_reads::Reads;
-use duress_checker_api::values::Values;
+use duress_checker_api::values::ValueInterner;
 use duress_checker_api::{Initial, Run};
-use duress_core::history::{Known, Operation, Process, Value};
+use duress_core::history::{KnownEffect, Operation, Process, Value};
 
-use crate::object::{Call, NOBODY, Object, Part, after, early};
+use crate::object::{DecodedCall, Object, ObjectPartition, SYNTHETIC, early_count, with_prefix};
 use crate::pipeline::KeyIndex;
 use crate::search::{Entry, SequentialSpec};
 
 /// A history decoded into partitions.
-pub(crate) struct Read<S: SequentialSpec> {
-    pub(crate) parts: Vec<Part<S>>,
+pub(crate) struct DecodedHistory<S: SequentialSpec> {
+    pub(crate) parts: Vec<ObjectPartition<S>>,
     /// The number of operations that impose no constraint.
-    pub(crate) silent: usize,
+    pub(crate) uninformative: usize,
     /// The reads of single registers inside larger operations.
     pub(crate) inner_reads: Reads,
 }
@@ -25,33 +25,38 @@ pub(crate) fn read<O: Object>(
     object: &O,
     history: &Run<'_>,
     initial: &Initial,
-) -> Result<Read<O::Spec>, (String, String)> {
+) -> Result<DecodedHistory<O::Spec>, (String, String)> {
     // Operations that began before an excerpt get time zero; all others are later.
     let before = history.before.len() as u64;
     let moment = |index: u64| index.saturating_add(1).saturating_sub(before);
-    let mut values = Values::new(history.conventions);
-    let mut whole: Vec<Part<O::Spec>> = Vec::new();
+    let mut values = ValueInterner::new(history.conventions);
+    let mut whole: Vec<ObjectPartition<O::Spec>> = Vec::new();
     let mut keys = KeyIndex::default();
     let mut calls = Vec::new();
-    let mut silent = 0;
-    let mut names = Names::default();
+    let mut uninformative = 0;
+    let mut names = ObjectNames::default();
     for (source, operation) in history.operations.iter().enumerate() {
-        let known = operation.known(history.conventions);
-        if known == Known::Nothing {
-            silent += 1;
+        let known = operation.effect(history.conventions);
+        if known == KnownEffect::Nothing {
+            uninformative += 1;
             continue;
         }
-        object.calls(operation, known, &mut values, &mut calls).map_err(|why| (operation.invoked.place(), why))?;
-        silent += usize::from(calls.is_empty());
+        object
+            .calls(operation, known, &mut values, &mut calls)
+            .map_err(|reason| (operation.invoked.location(), reason))?;
+        uninformative += usize::from(calls.is_empty());
         if calls.is_empty() {
             continue;
         }
         let key = object.key(operation);
-        names.see(operation, key);
-        let part =
-            keys.partition(key, &mut whole, || Part { key: key.cloned(), entries: Vec::new(), sources: Vec::new() });
+        names.record(operation, key);
+        let part = keys.partition(key, &mut whole, || ObjectPartition {
+            key: key.cloned(),
+            entries: Vec::new(),
+            sources: Vec::new(),
+        });
         let invoked = moment(operation.invoked.index);
-        for Call { op, ret, passive } in calls.drain(..) {
+        for DecodedCall { op, ret, passive } in calls.drain(..) {
             // A read-only call may have taken effect before the excerpt.
             if passive && invoked == 0 {
                 continue;
@@ -61,22 +66,23 @@ pub(crate) fn read<O: Object>(
             part.sources.push(source as u32);
         }
     }
-    names.are_clear()?;
+    names.validate()?;
     if matches!(initial, Initial::Given(_)) {
         for part in &mut whole {
-            begin(object, part, initial, &mut values).map_err(|why| ("the initial state".to_string(), why))?;
+            prepend_initial(object, part, initial, &mut values)
+                .map_err(|reason| ("the initial state".to_string(), reason))?;
         }
     }
-    Ok(Read {
+    Ok(DecodedHistory {
         parts: whole.into_iter().flat_map(|part| object.split(part)).collect(),
-        silent,
+        uninformative,
         inner_reads: values.reads,
     })
 }
 
 /// Tracks object names given as operation values, which could also be client names.
 #[derive(Default)]
-struct Names<'h> {
+struct ObjectNames<'h> {
     named: Option<&'h Operation>,
     nameless: Option<&'h Operation>,
     /// The first name used by each process. `several` is set if any process uses another.
@@ -84,8 +90,8 @@ struct Names<'h> {
     several: bool,
 }
 
-impl<'h> Names<'h> {
-    fn see(&mut self, operation: &'h Operation, key: Option<&'h Value>) {
+impl<'h> ObjectNames<'h> {
+    fn record(&mut self, operation: &'h Operation, key: Option<&'h Value>) {
         match key {
             Some(name) if operation.op.key.is_none() => {
                 self.named.get_or_insert(operation);
@@ -97,31 +103,32 @@ impl<'h> Names<'h> {
     }
 
     /// Fails with a location and a reason if an operation's object is ambiguous.
-    fn are_clear(&self) -> Result<(), (String, String)> {
+    fn validate(&self) -> Result<(), (String, String)> {
         let Some(named) = self.named else { return Ok(()) };
         if let Some(nameless) = self.nameless {
-            return Err((nameless.invoked.place(), "it doesn't say which object it is on, as others do".into()));
+            return Err((nameless.invoked.location(), "it doesn't say which object it is on, as others do".into()));
         }
         let first = self.users.values().next();
         if !self.several && self.users.values().any(|name| Some(name) != first) {
-            let why = format!("{} names the object or who holds it: each process uses one name only", named.op.value);
-            return Err((named.invoked.place(), why));
+            let reason =
+                format!("{} names the object or who holds it: each process uses one name only", named.op.value);
+            return Err((named.invoked.location(), reason));
         }
         Ok(())
     }
 }
 
 /// Prepends calls that establish the given initial state.
-fn begin<O: Object>(
+fn prepend_initial<O: Object>(
     object: &O,
-    part: &mut Part<O::Spec>,
+    part: &mut ObjectPartition<O::Spec>,
     initial: &Initial,
-    values: &mut Values,
+    values: &mut ValueInterner,
 ) -> Result<(), String> {
-    let Some(state) = initial.of(part.key.as_ref()).filter(|state| !state.is_nil()) else { return Ok(()) };
-    let past = object.begin_part(state, &part.entries, values)?;
-    let early = early(&part.entries);
-    part.entries = after(object, &past, &part.entries);
-    part.sources.splice(early..early, past.iter().map(|_| NOBODY));
+    let Some(state) = initial.value_for(part.key.as_ref()).filter(|state| !state.is_nil()) else { return Ok(()) };
+    let prefix = object.partition_setup_ops(state, &part.entries, values)?;
+    let early = early_count(&part.entries);
+    part.entries = with_prefix(object, &prefix, &part.entries);
+    part.sources.splice(early..early, prefix.iter().map(|_| SYNTHETIC));
     Ok(())
 }

@@ -12,17 +12,17 @@ use std::time::Duration;
 
 use duress_checker_api::Deadline;
 
-use super::subject::{Attempt, Interval, Subject, Violation};
-use crate::object::NOBODY;
+use super::subject::{Interval, ShrinkAttempt, ShrinkSubject, SubsetViolation};
+use crate::object::SYNTHETIC;
 
 /// The time limit for shrinking.
-pub(super) const LIMIT: Duration = Duration::from_secs(3);
+pub(super) const SHRINK_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A larger counterexample is searched for a failing suffix.
-const FEW: usize = 12;
+const SMALL_CORE: usize = 12;
 
 /// The maximum number of operations listed.
-pub(super) const LISTED: usize = 24;
+pub(super) const MAX_LISTED: usize = 24;
 
 /// Calls that can't be ordered.
 pub(crate) struct Core {
@@ -37,31 +37,37 @@ pub(crate) struct Core {
 }
 
 /// Shrinks a non-linearizable partition, starting from all its calls or from a known counterexample.
-pub(crate) fn of(subject: &dyn Subject, mut from: Core, deadline: Deadline, memory: usize, unknown: bool) -> Core {
+pub(crate) fn minimize(
+    subject: &dyn ShrinkSubject,
+    mut from: Core,
+    deadline: Deadline,
+    memory: usize,
+    unknown: bool,
+) -> Core {
     let entries = &subject.intervals()[..];
-    let limit = || Deadline::after(LIMIT.min(deadline.remaining()));
+    let limit = || Deadline::after(SHRINK_TIMEOUT.min(deadline.remaining()));
     let by_rule = from.rule.is_some();
     let mut reduction = Reduction { subject, entries, limit: limit(), memory, by_rule, unknown, horizon: u64::MAX };
     match from.blocking.map(|at| end(&entries[at])) {
-        Some(stuck) if subject.looks_ahead() => from = reduction.shortest(from, stuck),
+        Some(stuck) if subject.looks_ahead() => from = reduction.shortest_prefix(from, stuck),
         Some(stuck) => {
             reduction.horizon = stuck;
-            from.calls.retain(|at| matters_by(&entries[*at], stuck));
+            from.calls.retain(|at| is_relevant_at(&entries[*at], stuck));
         }
         None => {}
     }
-    let core = reduced(&reduction, from);
-    let recent = if core.calls.len() > FEW && !unknown && core.rule.is_none() {
-        recent(&Reduction { limit: limit(), ..reduction }, &core)
+    let core = reduce(&reduction, from);
+    let failing_suffix = if core.calls.len() > SMALL_CORE && !unknown && core.rule.is_none() {
+        failing_suffix(&Reduction { limit: limit(), ..reduction }, &core)
     } else {
         None
     };
-    recent.unwrap_or(core)
+    failing_suffix.unwrap_or(core)
 }
 
 /// Finds a suffix that fails from every initial state. Earlier completed calls matter only through that state; calls in
 /// progress become indeterminate.
-fn recent(whole: &Reduction<'_>, core: &Core) -> Option<Core> {
+fn failing_suffix(whole: &Reduction<'_>, core: &Core) -> Option<Core> {
     let entries = whole.entries;
     let sizes = std::iter::successors(Some(2), |size| Some(size * 2));
     for size in sizes.take_while(|size| *size < core.calls.len() && !whole.limit.passed()) {
@@ -69,9 +75,9 @@ fn recent(whole: &Reduction<'_>, core: &Core) -> Option<Core> {
         let (mut part, mut sources) = (Vec::new(), Vec::new());
         for at in &core.calls {
             let mut entry = entries[*at].clone();
-            let over = entry.returned.as_ref().is_some_and(|(end, _)| *end < since);
+            let completed = entry.returned.as_ref().is_some_and(|(end, _)| *end < since);
             if entry.invoked < since {
-                if over || entry.passive {
+                if completed || entry.passive {
                     continue;
                 }
                 (entry.invoked, entry.returned) = (0, None);
@@ -80,8 +86,8 @@ fn recent(whole: &Reduction<'_>, core: &Core) -> Option<Core> {
             sources.push(*at);
         }
         let reduction = Reduction { entries: &part, by_rule: false, unknown: true, ..*whole };
-        if let Some(found) = reduction.fails((0..part.len()).collect()) {
-            let found = reduced(&reduction, found);
+        if let Some(found) = reduction.refute((0..part.len()).collect()) {
+            let found = reduce(&reduction, found);
             let calls: Vec<usize> = found.calls.into_iter().map(|at| sources[at]).collect();
             let blocking = core.blocking.filter(|at| calls.contains(at));
             return Some(Core { calls, blocking, rule: None, minimal: found.minimal });
@@ -91,14 +97,14 @@ fn recent(whole: &Reduction<'_>, core: &Core) -> Option<Core> {
 }
 
 /// Removes unnecessary calls.
-fn reduced(reduction: &Reduction<'_>, mut core: Core) -> Core {
+fn reduce(reduction: &Reduction<'_>, mut core: Core) -> Core {
     let Reduction { subject, entries, limit, .. } = *reduction;
     if limit.passed() {
         return Core { minimal: false, ..core };
     }
     for cut in subject.cuts(entries, &core.calls) {
-        if let Some(less) = reduction.fails(cut) {
-            core = less;
+        if let Some(smaller) = reduction.refute(cut) {
+            core = smaller;
             break;
         }
     }
@@ -121,10 +127,10 @@ fn reduced(reduction: &Reduction<'_>, mut core: Core) -> Core {
                 return core;
             }
             let to = (from + chunk).min(groups.len());
-            let gone: Vec<usize> = groups[from..to].iter().flatten().copied().collect();
-            match reduction.fails(without(&core.calls, gone)) {
-                Some(less) => {
-                    core = less;
+            let removed: Vec<usize> = groups[from..to].iter().flatten().copied().collect();
+            match reduction.refute(without(&core.calls, removed)) {
+                Some(smaller) => {
+                    core = smaller;
                     groups.drain(from..to);
                 }
                 None => from = to,
@@ -133,8 +139,8 @@ fn reduced(reduction: &Reduction<'_>, mut core: Core) -> Core {
         chunk /= 2;
     }
     // Read-only calls in the remaining classes can be removed individually.
-    for at in core.calls.clone().into_iter().filter(|at| entries[*at].passive).take(LISTED) {
-        core = reduction.fails(without(&core.calls, vec![at])).unwrap_or(core);
+    for at in core.calls.clone().into_iter().filter(|at| entries[*at].passive).take(MAX_LISTED) {
+        core = reduction.refute(without(&core.calls, vec![at])).unwrap_or(core);
     }
     core
 }
@@ -145,17 +151,17 @@ fn end(entry: &Interval) -> u64 {
 }
 
 /// Whether a call constrains orders up to `moment`: it has returned or may have changed the state.
-fn matters_by(entry: &Interval, moment: u64) -> bool {
+fn is_relevant_at(entry: &Interval, moment: u64) -> bool {
     entry.invoked < moment && (!entry.passive || end(entry) <= moment)
 }
 
-fn without(calls: &[usize], mut gone: Vec<usize>) -> Vec<usize> {
-    gone.sort_unstable();
-    calls.iter().copied().filter(|at| gone.binary_search(at).is_err()).collect()
+fn without(calls: &[usize], mut removed: Vec<usize>) -> Vec<usize> {
+    removed.sort_unstable();
+    calls.iter().copied().filter(|at| removed.binary_search(at).is_err()).collect()
 }
 
 struct Reduction<'o> {
-    subject: &'o dyn Subject,
+    subject: &'o dyn ShrinkSubject,
     entries: &'o [Interval],
     limit: Deadline,
     memory: usize,
@@ -170,7 +176,7 @@ struct Reduction<'o> {
 impl Reduction<'_> {
     /// Finds the shortest non-linearizable prefix, for searches that do not report it, and sets the horizon to its last
     /// return. The history is linearizable before `stuck`.
-    fn shortest(&mut self, mut core: Core, stuck: u64) -> Core {
+    fn shortest_prefix(&mut self, mut core: Core, stuck: u64) -> Core {
         let mut ends: Vec<u64> = self.entries.iter().map(end).collect();
         ends.sort_unstable();
         let (mut valid, mut invalid) = (ends.partition_point(|end| *end < stuck), ends.len());
@@ -178,9 +184,9 @@ impl Reduction<'_> {
         let mut step = 1;
         while valid < invalid && !self.limit.passed() {
             let middle = (valid + step - 1).min((valid + invalid) / 2);
-            let calls = (0..self.entries.len()).filter(|at| matters_by(&self.entries[*at], ends[middle])).collect();
-            match (Reduction { horizon: ends[middle], ..*self }).fails(calls) {
-                Some(less) => (core, invalid, self.horizon) = (less, middle, ends[middle]),
+            let calls = (0..self.entries.len()).filter(|at| is_relevant_at(&self.entries[*at], ends[middle])).collect();
+            match (Reduction { horizon: ends[middle], ..*self }).refute(calls) {
+                Some(smaller) => (core, invalid, self.horizon) = (smaller, middle, ends[middle]),
                 None => valid = middle + 1,
             }
             step *= 2;
@@ -189,7 +195,7 @@ impl Reduction<'_> {
     }
 
     /// Returns these calls as a counterexample if they are not linearizable.
-    fn fails(&self, calls: Vec<usize>) -> Option<Core> {
+    fn refute(&self, calls: Vec<usize>) -> Option<Core> {
         if self.limit.passed() {
             return None;
         }
@@ -199,15 +205,15 @@ impl Reduction<'_> {
             entries.iter_mut().filter(|entry| end(entry) > self.horizon).for_each(|entry| entry.returned = None);
         }
         let Reduction { limit: deadline, memory, by_rule, unknown, horizon, .. } = *self;
-        let Violation { blocking, rule } =
-            self.subject.violation(&entries, Attempt { deadline, memory, by_rule, unknown, horizon })?;
+        let SubsetViolation { blocking, rule } =
+            self.subject.violation(&entries, ShrinkAttempt { deadline, memory, by_rule, unknown, horizon })?;
         Some(Core { blocking: blocking.map(|at| calls[at]), calls, rule: rule.map(String::from), minimal: true })
     }
 }
 
 /// The operations of a core's calls, ascending.
 pub(super) fn operations(sources: &[u32], core: &Core) -> Vec<usize> {
-    let sources = core.calls.iter().map(|at| sources[*at]).filter(|source| *source != NOBODY);
+    let sources = core.calls.iter().map(|at| sources[*at]).filter(|source| *source != SYNTHETIC);
     let mut operations: Vec<usize> = sources.map(|source| source as usize).collect();
     operations.sort_unstable();
     operations.dedup();

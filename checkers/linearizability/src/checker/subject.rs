@@ -4,15 +4,15 @@ use std::borrow::Cow;
 
 use duress_checker_api::Deadline;
 
-use crate::object::{Object, after};
-use crate::search::entry::{Entries, Entry, Found, Outcome};
+use crate::object::{Object, with_prefix};
+use crate::search::entry::{Entries, Entry, MonitorVerdict, Outcome};
 
 /// A call without its operation and result. `op` is the call's index in the partition.
 pub(crate) type Interval = Entry<usize, ()>;
 
 /// The parameters of one attempt to refute a subset of the calls.
 #[derive(Clone, Copy)]
-pub(crate) struct Attempt {
+pub(crate) struct ShrinkAttempt {
     pub(super) deadline: Deadline,
     pub(super) memory: usize,
     /// Only a monitor may refute the calls.
@@ -24,7 +24,7 @@ pub(crate) struct Attempt {
 }
 
 /// The reason why some calls are not linearizable.
-pub(crate) struct Violation {
+pub(crate) struct SubsetViolation {
     /// The position, among those calls, of the one at whose return every order fails.
     pub(super) blocking: Option<usize>,
     /// The rule that a monitor found to be broken.
@@ -32,7 +32,7 @@ pub(crate) struct Violation {
 }
 
 /// The calls to shrink, with the model's methods on them.
-pub(crate) trait Subject {
+pub(crate) trait ShrinkSubject {
     fn intervals(&self) -> Vec<Interval>;
 
     /// See [`Object::looks_ahead`].
@@ -45,16 +45,16 @@ pub(crate) trait Subject {
     fn classes(&self, intervals: &[Interval]) -> Vec<Option<u64>>;
 
     /// `None` if the calls are linearizable or the attempt is inconclusive.
-    fn violation(&self, intervals: &[Interval], attempt: Attempt) -> Option<Violation>;
+    fn violation(&self, intervals: &[Interval], attempt: ShrinkAttempt) -> Option<SubsetViolation>;
 }
 
 /// The calls of one partition of an object.
-pub(crate) struct Typed<'p, O: Object> {
+pub(crate) struct TypedSubject<'p, O: Object> {
     pub(crate) object: &'p O,
     pub(crate) entries: &'p Entries<O::Spec>,
 }
 
-impl<O: Object> Typed<'_, O> {
+impl<O: Object> TypedSubject<'_, O> {
     fn interval(&self, at: usize) -> Interval {
         let Entry { invoked, ref returned, passive, .. } = self.entries[at];
         Entry { op: at, invoked, returned: returned.as_ref().map(|(end, _)| (*end, ())), passive }
@@ -74,26 +74,26 @@ impl<O: Object> Typed<'_, O> {
     }
 
     /// Looks for a violation from the object's default initial state.
-    fn refute(&self, entries: &Entries<O::Spec>, attempt: Attempt) -> Option<Violation> {
+    fn refute(&self, entries: &Entries<O::Spec>, attempt: ShrinkAttempt) -> Option<SubsetViolation> {
         let counts = |at: &usize| entries[*at].returned.as_ref().is_none_or(|(end, _)| *end <= attempt.horizon);
         match self.object.monitor(entries) {
-            Some(Found::Order) => return None,
-            Some(Found::Contradiction { rule, calls }) if calls.iter().all(counts) => {
-                return Some(Violation { blocking: None, rule: Some(rule) });
+            Some(MonitorVerdict::Linearizable) => return None,
+            Some(MonitorVerdict::Contradiction { rule, calls }) if calls.iter().all(counts) => {
+                return Some(SubsetViolation { blocking: None, rule: Some(rule) });
             }
             _ if attempt.by_rule => return None,
             _ => {}
         }
         match self.object.search(entries, attempt.deadline, attempt.memory, false) {
             Outcome::NotLinearizable { stuck } if counts(&stuck) => {
-                Some(Violation { blocking: (!self.object.looks_ahead()).then_some(stuck), rule: None })
+                Some(SubsetViolation { blocking: (!self.object.looks_ahead()).then_some(stuck), rule: None })
             }
             _ => None,
         }
     }
 }
 
-impl<O: Object> Subject for Typed<'_, O> {
+impl<O: Object> ShrinkSubject for TypedSubject<'_, O> {
     fn intervals(&self) -> Vec<Interval> {
         (0..self.entries.len()).map(|at| self.interval(at)).collect()
     }
@@ -110,19 +110,19 @@ impl<O: Object> Subject for Typed<'_, O> {
         self.object.classes(&self.restore(intervals))
     }
 
-    fn violation(&self, intervals: &[Interval], attempt: Attempt) -> Option<Violation> {
+    fn violation(&self, intervals: &[Interval], attempt: ShrinkAttempt) -> Option<SubsetViolation> {
         let entries = self.restore(intervals);
         if !attempt.unknown {
             return self.refute(&entries, attempt);
         }
-        for past in self.object.pasts(&entries)? {
+        for prefix in self.object.candidate_prefixes(&entries)? {
             if attempt.deadline.passed() {
                 return None;
             }
             // Each call of the prefix shifts the history by two positions.
-            let horizon = attempt.horizon.saturating_add(past.len() as u64 * 2);
-            self.refute(&after(self.object, &past, &entries), Attempt { horizon, ..attempt })?;
+            let horizon = attempt.horizon.saturating_add(prefix.len() as u64 * 2);
+            self.refute(&with_prefix(self.object, &prefix, &entries), ShrinkAttempt { horizon, ..attempt })?;
         }
-        Some(Violation { blocking: None, rule: None })
+        Some(SubsetViolation { blocking: None, rule: None })
     }
 }

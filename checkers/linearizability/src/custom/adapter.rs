@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
 
 use duress_checker_api::Deadline;
-use duress_checker_api::values::Values;
-use duress_core::history::{Known, Op, Operation, Value};
+use duress_checker_api::values::ValueInterner;
+use duress_core::history::{KnownEffect, Op, Operation, Value};
 
 use super::model::Model;
-use crate::object::{Call, Object, Part};
+use crate::object::{DecodedCall, Object, ObjectPartition};
 use crate::search::entry::Entries;
 use crate::search::{Outcome, SequentialSpec, wgl};
 
@@ -88,7 +88,7 @@ impl<'m, M: Model> Object for Adapter<'m, M> {
         self.name
     }
 
-    fn about(&self) -> &'static str {
+    fn description(&self) -> &'static str {
         "a user-defined model"
     }
 
@@ -104,27 +104,29 @@ impl<'m, M: Model> Object for Adapter<'m, M> {
     fn calls(
         &self,
         operation: &Operation,
-        known: Known<'_>,
-        _: &mut Values,
-        calls: &mut Vec<Call<Self::Spec>>,
+        known: KnownEffect<'_>,
+        _: &mut ValueInterner,
+        calls: &mut Vec<DecodedCall<Self::Spec>>,
     ) -> Result<(), String> {
         let (input, output) = self.decoders.ok_or("the model has no decoder")?;
         let op = input(&operation.op)?;
         let passive = self.model.is_read_only(&op);
         let ret = match known {
-            Known::Happened(result) => Some(output(&op, result)?),
-            Known::Maybe if !passive => None,
-            Known::Maybe | Known::Nothing => return Ok(()),
-            Known::NotHeld(_) => return Err("a user-defined model cannot treat a failed cas as an assertion".into()),
+            KnownEffect::Happened(result) => Some(output(&op, result)?),
+            KnownEffect::Maybe if !passive => None,
+            KnownEffect::Maybe | KnownEffect::Nothing => return Ok(()),
+            KnownEffect::NotHeld(_) => {
+                return Err("a user-defined model cannot treat a failed cas as an assertion".into());
+            }
         };
-        calls.push(Call { op, ret, passive });
+        calls.push(DecodedCall { op, ret, passive });
         Ok(())
     }
 
-    fn split(&self, whole: Part<Self::Spec>) -> Vec<Part<Self::Spec>> {
+    fn split(&self, whole: ObjectPartition<Self::Spec>) -> Vec<ObjectPartition<Self::Spec>> {
         let mut parts = BTreeMap::new();
         for (entry, source) in whole.entries.into_iter().zip(whole.sources) {
-            let part = parts.entry(self.model.partition(&entry.op)).or_insert_with_key(|name| Part {
+            let part = parts.entry(self.model.partition(&entry.op)).or_insert_with_key(|name| ObjectPartition {
                 key: name.as_ref().map(|name| Value::Symbol(name.into())),
                 entries: Vec::new(),
                 sources: Vec::new(),

@@ -7,9 +7,9 @@ use duress_checker_api::{Budget, Deadline, Limit};
 use super::adapter::{Adapter, Spec};
 use super::model::Model;
 use crate::checker::shrink::{self, Core};
-use crate::checker::subject::Typed;
-use crate::object::{Object, Part};
-use crate::pipeline::{self, Answer, Limits};
+use crate::checker::subject::TypedSubject;
+use crate::object::{Object, ObjectPartition};
+use crate::pipeline::{self, PartitionLimits, PartitionVerdict};
 use crate::search::Entry;
 
 /// One operation of a concurrent history. Leave out operations that definitely had no effect.
@@ -82,22 +82,23 @@ pub fn check<M: Model>(model: &M, history: &[Call<M::Input, M::Output>], budget:
     let (deadline, memory) = (Deadline::after(budget.time), budget.memory_bytes);
     let object = Adapter { name: "model", model, decoders: None };
     let parts = object.split(entries(model, history));
-    let completed = |part: &Part<Spec<'_, M>>| part.entries.iter().filter(|entry| entry.returned.is_some()).count();
+    let completed =
+        |part: &ObjectPartition<Spec<'_, M>>| part.entries.iter().filter(|entry| entry.returned.is_some()).count();
     let sizes: Vec<_> = parts.iter().map(|part| (part.entries.len(), completed(part))).collect();
-    let search = |at: usize, limits: Limits| {
+    let search = |at: usize, limits: PartitionLimits| {
         let outcome = object.search(&parts[at].entries, limits.deadline, limits.memory, false);
-        (Answer::of(outcome, false, |_| None), false)
+        (PartitionVerdict::from_outcome(outcome, false, |_| None), false)
     };
-    let answers = pipeline::search_all(&search, &sizes, Limits { deadline, memory, certify: false });
+    let answers = pipeline::search_all(&search, &sizes, PartitionLimits { deadline, memory, certify: false });
     let mut verdict = Verdict::Valid;
-    for (Part { entries, sources, .. }, (answer, _)) in parts.iter().zip(answers) {
+    for (ObjectPartition { entries, sources, .. }, (answer, _)) in parts.iter().zip(answers) {
         match answer {
-            Answer::Valid => {}
-            Answer::Unknown { limit, .. } => verdict = Verdict::Unknown(limit),
-            Answer::Invalid { stuck: Some(stuck), .. } => {
+            PartitionVerdict::Valid => {}
+            PartitionVerdict::Unknown { limit, .. } => verdict = Verdict::Unknown(limit),
+            PartitionVerdict::Invalid { stuck: Some(stuck), .. } => {
                 let all =
                     Core { calls: (0..entries.len()).collect(), blocking: Some(stuck), rule: None, minimal: true };
-                let core = shrink::of(&Typed { object: &object, entries }, all, deadline, memory, false);
+                let core = shrink::minimize(&TypedSubject { object: &object, entries }, all, deadline, memory, false);
                 let calls: Vec<usize> = core.calls.iter().map(|at| sources[*at] as usize).collect();
                 return Verdict::Invalid(Counterexample {
                     partition: model.partition(&entries[stuck].op),
@@ -113,7 +114,7 @@ pub fn check<M: Model>(model: &M, history: &[Call<M::Input, M::Output>], budget:
 }
 
 /// The calls in order of invocation. Times become distinct positions from 1 on, as the shrinker requires.
-fn entries<'m, M: Model>(model: &'m M, history: &[Call<M::Input, M::Output>]) -> Part<Spec<'m, M>> {
+fn entries<'m, M: Model>(model: &'m M, history: &[Call<M::Input, M::Output>]) -> ObjectPartition<Spec<'m, M>> {
     let mut events = Vec::with_capacity(history.len() * 2);
     for (at, call) in history.iter().enumerate() {
         match call.returned {
@@ -144,7 +145,7 @@ fn entries<'m, M: Model>(model: &'m M, history: &[Call<M::Input, M::Output>]) ->
             sources.push(at as u32);
         }
     }
-    Part { key: None, entries, sources }
+    ObjectPartition { key: None, entries, sources }
 }
 
 fn line<M: Model>(model: &M, at: usize, call: &Call<M::Input, M::Output>) -> String {

@@ -1,6 +1,6 @@
 //! A user-defined model as a checker plugin.
 
-use duress_checker_api::{Judge, Report, Run, Settings};
+use duress_checker_api::{Checker, Report, Run, Settings};
 
 use super::adapter::{Adapter, DecodeInput, DecodeOutput};
 use super::model::Model;
@@ -52,7 +52,7 @@ pub struct ModelChecker<M: Model> {
     pub output: DecodeOutput<M>,
 }
 
-impl<M: Model> Judge for ModelChecker<M> {
+impl<M: Model> Checker for ModelChecker<M> {
     fn name(&self) -> &'static str {
         self.name
     }

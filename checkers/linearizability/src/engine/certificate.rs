@@ -8,67 +8,67 @@ use std::collections::BTreeMap;
 use duress_core::history::registers::{Action, PENDING};
 
 use super::antichain::Configuration;
-use super::prepare::Problem;
+use super::prepare::KeyProblem;
 
 /// A change of the register.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Step {
+pub(super) enum TrailStep {
     /// A change by this operation.
     Operation(u32),
     /// A change by a pending operation of this class.
     Pending(u32),
 }
 
-struct Node {
-    before: u32,
-    step: Step,
+struct TrailNode {
+    parent: u32,
+    step: TrailStep,
     /// The return event at which the step was applied.
     event: u32,
 }
 
 /// The steps to every configuration in use, as a tree that grows from its root.
 pub(super) struct Trail {
-    on: bool,
-    nodes: Vec<Node>,
+    enabled: bool,
+    nodes: Vec<TrailNode>,
     compact_at: usize,
     /// The operations of each class, by serial number, in the order of their calls.
     pending: BTreeMap<u32, Vec<u32>>,
 }
 
 /// Smaller trails are not compacted.
-const SMALL: usize = 1 << 14;
+const MIN_COMPACTION_NODES: usize = 1 << 14;
 
 impl Trail {
     /// The empty path.
     pub(super) const START: u32 = u32::MAX;
 
-    pub(super) fn new(on: bool) -> Trail {
-        Trail { on, nodes: Vec::new(), compact_at: SMALL, pending: BTreeMap::new() }
+    pub(super) fn new(enabled: bool) -> Trail {
+        Trail { enabled, nodes: Vec::new(), compact_at: MIN_COMPACTION_NODES, pending: BTreeMap::new() }
     }
 
     #[inline]
-    pub(super) fn is_on(&self) -> bool {
-        self.on
+    pub(super) fn is_enabled(&self) -> bool {
+        self.enabled
     }
 
     pub(super) fn bytes(&self) -> usize {
-        self.nodes.len() * 2 * size_of::<Node>()
+        self.nodes.len() * 2 * size_of::<TrailNode>()
     }
 
     pub(super) fn pending(&mut self, serial: u32, op: u32) {
-        if self.on {
+        if self.enabled {
             self.pending.entry(serial).or_default().push(op);
         }
     }
 
     /// The number of the node that will be pushed next.
     pub(super) fn next(&self) -> u32 {
-        if self.on { self.nodes.len() as u32 } else { Trail::START }
+        if self.enabled { self.nodes.len() as u32 } else { Trail::START }
     }
 
-    pub(super) fn push(&mut self, before: u32, step: Step, event: u32) {
-        if self.on {
-            self.nodes.push(Node { before, step, event });
+    pub(super) fn push(&mut self, parent: u32, step: TrailStep, event: u32) {
+        if self.enabled {
+            self.nodes.push(TrailNode { parent, step, event });
         }
     }
 
@@ -86,7 +86,7 @@ impl Trail {
             let mut at = configuration.trail;
             while at != Trail::START && number[at as usize] == 0 {
                 number[at as usize] = 1;
-                at = self.nodes[at as usize].before;
+                at = self.nodes[at as usize].parent;
             }
         }
         let mut kept = 0;
@@ -94,8 +94,8 @@ impl Trail {
         for at in 0..self.nodes.len() {
             if number[at] == 1 {
                 let node = &self.nodes[at];
-                let before = if node.before == Trail::START { node.before } else { number[node.before as usize] };
-                self.nodes[kept as usize] = Node { before, ..*node };
+                let parent = if node.parent == Trail::START { node.parent } else { number[node.parent as usize] };
+                self.nodes[kept as usize] = TrailNode { parent, ..*node };
                 number[at] = kept;
                 kept += 1;
             }
@@ -104,12 +104,12 @@ impl Trail {
         for configuration in configurations.iter_mut().filter(|c| c.trail != Trail::START) {
             configuration.trail = number[configuration.trail as usize];
         }
-        self.compact_at = (self.nodes.len() * 2).max(SMALL);
+        self.compact_at = (self.nodes.len() * 2).max(MIN_COMPACTION_NODES);
     }
 
     /// Reconstructs the linearization from the path ending at `last`.
-    pub(super) fn order(&mut self, problem: &Problem, last: u32) -> Vec<usize> {
-        if !self.on {
+    pub(super) fn order(&mut self, problem: &KeyProblem, last: u32) -> Vec<usize> {
+        if !self.enabled {
             return Vec::new();
         }
         let mut steps = Vec::new();
@@ -117,7 +117,7 @@ impl Trail {
         while at != Trail::START {
             let node = &self.nodes[at as usize];
             steps.push((node.step, node.event));
-            at = node.before;
+            at = node.parent;
         }
         steps.reverse();
         for ops in self.pending.values_mut() {
@@ -126,17 +126,17 @@ impl Trail {
         let mut steps_ops: Vec<(u32, u32)> = Vec::with_capacity(steps.len());
         for (step, event) in steps {
             let op = match step {
-                Step::Operation(op) => Some(op),
-                Step::Pending(serial) => self.pending.get_mut(&serial).and_then(Vec::pop),
+                TrailStep::Operation(op) => Some(op),
+                TrailStep::Pending(serial) => self.pending.get_mut(&serial).and_then(Vec::pop),
             };
             steps_ops.extend(op.map(|op| (op, event)));
         }
-        weave(problem, &steps_ops)
+        interleave(problem, &steps_ops)
     }
 }
 
 /// Puts reads and absorbed writes between steps, given as operations and events in order.
-fn weave(problem: &Problem, steps: &[(u32, u32)]) -> Vec<usize> {
+fn interleave(problem: &KeyProblem, steps: &[(u32, u32)]) -> Vec<usize> {
     // The value after each step count, and the inverse mapping.
     let mut after: Vec<Vec<u32>> = vec![Vec::new(); problem.values.len()];
     let mut value_after = vec![problem.initial];
@@ -162,23 +162,25 @@ fn weave(problem: &Problem, steps: &[(u32, u32)]) -> Vec<usize> {
             continue;
         }
         let from = steps.partition_point(|(_, event)| *event < op.call);
-        let place = match op.action {
+        let position = match op.action {
             Action::Read(value) => {
-                let places = &after[value as usize];
-                places.get(places.partition_point(|place| (*place as usize) < from)).map(|place| *place as usize)
+                let positions = &after[value as usize];
+                positions
+                    .get(positions.partition_point(|position| (*position as usize) < from))
+                    .map(|position| *position as usize)
             }
             // Adjacent values differ unless a write repeats the current value.
-            Action::Differs(value) => (from..value_after.len()).find(|place| value_after[*place] != value),
+            Action::Differs(value) => (from..value_after.len()).find(|position| value_after[*position] != value),
             _ => writes.get(writes.partition_point(|step| *step < from)).copied(),
         };
-        let place = place.unwrap_or(steps.len());
-        if matches!(op.action, Action::Write(_)) { absorbed[place].push(i) } else { reads[place].push(i) }
+        let position = position.unwrap_or(steps.len());
+        if matches!(op.action, Action::Write(_)) { absorbed[position].push(i) } else { reads[position].push(i) }
     }
     let mut order = Vec::with_capacity(problem.ops.len());
-    for place in 0..=steps.len() {
-        order.append(&mut reads[place]);
-        order.append(&mut absorbed[place]);
-        order.extend(steps.get(place).map(|(op, _)| *op as usize));
+    for position in 0..=steps.len() {
+        order.append(&mut reads[position]);
+        order.append(&mut absorbed[position]);
+        order.extend(steps.get(position).map(|(op, _)| *op as usize));
     }
     order
 }

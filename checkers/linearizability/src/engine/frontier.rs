@@ -19,14 +19,14 @@
 use duress_checker_api::{Deadline, Limit};
 use duress_core::history::registers::{Action, PENDING};
 
-use super::antichain::{Antichain, Configuration, Kinds};
-use super::certificate::{Step, Trail};
+use super::antichain::{Antichain, Configuration, SlotKinds};
+use super::certificate::{Trail, TrailStep};
 use super::mask::Mask;
-use super::pending::Pending;
+use super::pending::PendingOps;
 
 /// An operation in progress.
 #[derive(Clone, Copy)]
-pub(super) struct Slot<const N: usize> {
+pub(super) struct InFlightSlot<const N: usize> {
     /// The operation's index.
     op: u32,
     pub(super) action: Action,
@@ -38,28 +38,28 @@ pub(super) struct Slot<const N: usize> {
 
 /// The in-flight operations that involve one value.
 #[derive(Clone, Copy)]
-pub(super) struct About<const N: usize> {
+pub(super) struct ValueSlots<const N: usize> {
     reads: Mask<N>,
     differs: Mask<N>,
     writes: Mask<N>,
     cas_from: Mask<N>,
 }
 
-impl<const N: usize> About<N> {
-    pub(super) const NOTHING: About<N> =
-        About { reads: Mask::EMPTY, differs: Mask::EMPTY, writes: Mask::EMPTY, cas_from: Mask::EMPTY };
+impl<const N: usize> ValueSlots<N> {
+    pub(super) const EMPTY: ValueSlots<N> =
+        ValueSlots { reads: Mask::EMPTY, differs: Mask::EMPTY, writes: Mask::EMPTY, cas_from: Mask::EMPTY };
 }
 
 /// A search budget and the countdown to its next check.
-pub(super) struct Meter {
+pub(super) struct BudgetMeter {
     pub(super) deadline: Deadline,
     pub(super) memory_bytes: usize,
     until_clock: u32,
 }
 
-impl Meter {
-    pub(super) fn new(deadline: Deadline, memory_bytes: usize) -> Meter {
-        Meter { deadline, memory_bytes, until_clock: 1 }
+impl BudgetMeter {
+    pub(super) fn new(deadline: Deadline, memory_bytes: usize) -> BudgetMeter {
+        BudgetMeter { deadline, memory_bytes, until_clock: 1 }
     }
 }
 
@@ -68,23 +68,23 @@ const CLOCK_INTERVAL: u32 = 256;
 const CLOCK_COMPARISONS: u64 = 1 << 16;
 
 pub(super) struct Frontier<const N: usize> {
-    pub(super) slots: Vec<Slot<N>>,
-    pub(super) taken: Mask<N>,
-    pub(super) about: Vec<About<N>>,
-    pub(super) kinds: Kinds<N>,
+    pub(super) slots: Vec<InFlightSlot<N>>,
+    pub(super) occupied: Mask<N>,
+    pub(super) by_value: Vec<ValueSlots<N>>,
+    pub(super) kinds: SlotKinds<N>,
     differs: Mask<N>,
-    pub(super) pending: Pending,
+    pub(super) pending: PendingOps,
     pub(super) configurations: Vec<Configuration<N>>,
     pub(super) next: Antichain<N>,
-    between: Antichain<N>,
+    intermediate: Antichain<N>,
     /// The number of expanded `intermediate` configurations, if a return was interrupted.
     interrupted: Option<usize>,
     /// Whether the outcomes of in-flight operations are still unknown.
-    pub(super) growing: bool,
+    pub(super) online: bool,
     /// Use pending operations only at returns that nothing else explains. This may miss a linearization.
-    pub(super) hasty: bool,
+    pub(super) lazy_pending: bool,
     /// Whether pending operations are excluded at the current return.
-    sparing: bool,
+    skip_pending: bool,
     /// Scratch buffer for [`Frontier::find_leading`].
     leading: Vec<u32>,
     pub(super) trail: Trail,
@@ -93,21 +93,21 @@ pub(super) struct Frontier<const N: usize> {
 impl<const N: usize> Frontier<N> {
     /// Creates an empty frontier. Call [`Frontier::reset`] before use.
     pub(super) fn new() -> Self {
-        let slot = Slot { op: 0, action: Action::Read(0), ret: 0, before: Mask::EMPTY };
+        let slot = InFlightSlot { op: 0, action: Action::Read(0), ret: 0, before: Mask::EMPTY };
         Frontier {
             slots: vec![slot; Mask::<N>::SLOTS],
-            taken: Mask::EMPTY,
-            about: Vec::new(),
-            kinds: Kinds { reads: Mask::EMPTY, writes: Mask::EMPTY, cas: Mask::EMPTY },
+            occupied: Mask::EMPTY,
+            by_value: Vec::new(),
+            kinds: SlotKinds { reads: Mask::EMPTY, writes: Mask::EMPTY, cas: Mask::EMPTY },
             differs: Mask::EMPTY,
-            pending: Pending::new(),
+            pending: PendingOps::new(),
             configurations: Vec::new(),
             next: Antichain::new(),
-            between: Antichain::new(),
+            intermediate: Antichain::new(),
             interrupted: None,
-            growing: false,
-            hasty: false,
-            sparing: false,
+            online: false,
+            lazy_pending: false,
+            skip_pending: false,
             leading: Vec::new(),
             trail: Trail::new(false),
         }
@@ -115,20 +115,20 @@ impl<const N: usize> Frontier<N> {
 
     /// Starts a history whose values are below `values`.
     pub(super) fn reset(&mut self, initial: u32, values: usize, certify: bool) {
-        self.taken = Mask::EMPTY;
-        self.kinds = Kinds { reads: Mask::EMPTY, writes: Mask::EMPTY, cas: Mask::EMPTY };
+        self.occupied = Mask::EMPTY;
+        self.kinds = SlotKinds { reads: Mask::EMPTY, writes: Mask::EMPTY, cas: Mask::EMPTY };
         self.differs = Mask::EMPTY;
-        self.about.clear();
-        self.about.resize(values, About::NOTHING);
+        self.by_value.clear();
+        self.by_value.resize(values, ValueSlots::EMPTY);
         self.pending.reset();
         self.configurations.clear();
         self.configurations.push(Configuration::new(initial, Trail::START));
         self.configurations.shrink_to(1 << 14);
         self.next.clear();
         self.next.release();
-        self.between.clear();
-        self.between.release();
-        (self.interrupted, self.growing, self.hasty) = (None, false, false);
+        self.intermediate.clear();
+        self.intermediate.release();
+        (self.interrupted, self.online, self.lazy_pending) = (None, false, false);
         self.trail = Trail::new(certify);
     }
 
@@ -142,7 +142,7 @@ impl<const N: usize> Frontier<N> {
     /// configurations.
     #[inline]
     pub(super) fn settled(&mut self) -> Option<&mut u32> {
-        let settled = self.taken.is_empty() && !self.trail.is_on();
+        let settled = self.occupied.is_empty() && !self.trail.is_enabled();
         match self.configurations.as_mut_slice() {
             [configuration] if settled => Some(&mut configuration.value),
             _ => None,
@@ -162,7 +162,7 @@ impl<const N: usize> Frontier<N> {
                 }
             }
         }
-        self.occupy(slot, Slot { op, action, ret, before });
+        self.occupy(slot, InFlightSlot { op, action, ret, before });
         match action {
             Action::Read(value) => {
                 for configuration in self.configurations.iter_mut().filter(|c| c.value == value) {
@@ -179,37 +179,37 @@ impl<const N: usize> Frontier<N> {
     }
 
     #[inline]
-    pub(super) fn occupy(&mut self, slot: usize, with: Slot<N>) {
-        self.taken.set(slot);
-        match with.action {
+    pub(super) fn occupy(&mut self, slot: usize, entry: InFlightSlot<N>) {
+        self.occupied.set(slot);
+        match entry.action {
             Action::Read(value) => {
                 self.kinds.reads.set(slot);
-                self.about[value as usize].reads.set(slot);
+                self.by_value[value as usize].reads.set(slot);
             }
             Action::Differs(value) => {
                 self.kinds.reads.set(slot);
                 self.differs.set(slot);
-                self.about[value as usize].differs.set(slot);
+                self.by_value[value as usize].differs.set(slot);
             }
             Action::Write(to) => {
                 self.kinds.writes.set(slot);
-                self.about[to as usize].writes.set(slot);
+                self.by_value[to as usize].writes.set(slot);
             }
             Action::Cas { from, .. } => {
                 self.kinds.cas.set(slot);
-                self.about[from as usize].cas_from.set(slot);
+                self.by_value[from as usize].cas_from.set(slot);
             }
         }
-        self.slots[slot] = with;
+        self.slots[slot] = entry;
     }
 
     /// The operations in progress that set the register in the same way.
     #[inline]
     fn identical(&self, action: Action) -> Mask<N> {
         match action {
-            Action::Write(to) => self.about[to as usize].writes,
+            Action::Write(to) => self.by_value[to as usize].writes,
             Action::Cas { from, .. } => {
-                let mut same = self.about[from as usize].cas_from;
+                let mut same = self.by_value[from as usize].cas_from;
                 for slot in same.slots().filter(|slot| self.slots[*slot].action != action) {
                     same.clear(slot);
                 }
@@ -227,17 +227,17 @@ impl<const N: usize> Frontier<N> {
 
     /// Processes an operation's return. After a limit is reached, repeating the call resumes the work.
     #[inline]
-    pub(super) fn returns(&mut self, slot: usize, now: u32, meter: &mut Meter) -> Result<(), Limit> {
-        if self.interrupted.is_none() && self.configurations.iter().all(|c| c.done.has(slot)) {
+    pub(super) fn on_return(&mut self, slot: usize, now: u32, meter: &mut BudgetMeter) -> Result<(), Limit> {
+        if self.interrupted.is_none() && self.configurations.iter().all(|c| c.done.contains(slot)) {
             // Distinct configurations remain distinct.
             self.free(slot);
             self.configurations.iter_mut().for_each(|c| c.done.clear(slot));
         } else {
             if self.interrupted.is_none() {
-                self.sparing = self.hasty;
+                self.skip_pending = self.lazy_pending;
             }
             self.expand(slot, now, meter)?;
-            if std::mem::take(&mut self.sparing) && self.next.get(0).is_none() {
+            if std::mem::take(&mut self.skip_pending) && self.next.get(0).is_none() {
                 self.expand(slot, now, meter)?;
             }
             self.free(slot);
@@ -248,41 +248,41 @@ impl<const N: usize> Frontier<N> {
     }
 
     /// Collects the successor configurations for this return in `next`.
-    fn expand(&mut self, slot: usize, now: u32, meter: &mut Meter) -> Result<(), Limit> {
+    fn expand(&mut self, slot: usize, now: u32, meter: &mut BudgetMeter) -> Result<(), Limit> {
         let mut at = self.interrupted.take().unwrap_or_else(|| {
             for at in 0..self.configurations.len() {
                 let configuration = self.configurations[at];
-                if configuration.done.has(slot) || configuration.absorbed.has(slot) {
+                if configuration.done.contains(slot) || configuration.absorbed.contains(slot) {
                     self.keep(configuration, slot);
                 }
-                if !configuration.done.has(slot) {
-                    self.between.add(configuration, &self.kinds, &self.pending);
+                if !configuration.done.contains(slot) {
+                    self.intermediate.add(configuration, &self.kinds, &self.pending);
                 }
             }
             0
         });
-        while let Some(configuration) = self.between.get(at) {
+        while let Some(configuration) = self.intermediate.get(at) {
             if let Some(configuration) = configuration {
-                if let Err(limit) = self.within(meter) {
+                if let Err(limit) = self.check_budget(meter) {
                     self.interrupted = Some(at);
                     return Err(limit);
                 }
-                self.follow(&configuration, slot, now);
+                self.add_successors(&configuration, slot, now);
             }
             at += 1;
         }
-        self.between.clear();
+        self.intermediate.clear();
         Ok(())
     }
 
     #[inline]
-    fn within(&mut self, meter: &mut Meter) -> Result<(), Limit> {
+    fn check_budget(&mut self, meter: &mut BudgetMeter) -> Result<(), Limit> {
         meter.until_clock -= 1;
-        if meter.until_clock > 0 && self.next.work + self.between.work < CLOCK_COMPARISONS {
+        if meter.until_clock > 0 && self.next.work + self.intermediate.work < CLOCK_COMPARISONS {
             return Ok(());
         }
         meter.until_clock = CLOCK_INTERVAL;
-        (self.next.work, self.between.work) = (0, 0);
+        (self.next.work, self.intermediate.work) = (0, 0);
         if self.bytes() > meter.memory_bytes {
             return Err(Limit::Memory);
         }
@@ -292,23 +292,23 @@ impl<const N: usize> Frontier<N> {
     /// Estimated bytes in use. Depends on the contents, not on retained capacity.
     pub(super) fn bytes(&self) -> usize {
         let configurations = self.configurations.len() * 2 * size_of::<Configuration<N>>();
-        configurations + self.next.bytes() + self.between.bytes() + self.pending.bytes() + self.trail.bytes()
+        configurations + self.next.bytes() + self.intermediate.bytes() + self.pending.bytes() + self.trail.bytes()
     }
 
     /// Frees an operation's slot without clearing its bits in the configurations.
     #[inline]
     pub(super) fn free(&mut self, slot: usize) {
-        self.taken.clear(slot);
+        self.occupied.clear(slot);
         self.kinds.reads.clear(slot);
         self.kinds.writes.clear(slot);
         self.kinds.cas.clear(slot);
         self.differs.clear(slot);
-        let Slot { action, ret, .. } = self.slots[slot];
+        let InFlightSlot { action, ret, .. } = self.slots[slot];
         match action {
-            Action::Read(value) => self.about[value as usize].reads.clear(slot),
-            Action::Differs(value) => self.about[value as usize].differs.clear(slot),
-            Action::Write(value) => self.about[value as usize].writes.clear(slot),
-            Action::Cas { from, .. } => self.about[from as usize].cas_from.clear(slot),
+            Action::Read(value) => self.by_value[value as usize].reads.clear(slot),
+            Action::Differs(value) => self.by_value[value as usize].differs.clear(slot),
+            Action::Write(value) => self.by_value[value as usize].writes.clear(slot),
+            Action::Cas { from, .. } => self.by_value[from as usize].cas_from.clear(slot),
         }
         if ret != PENDING {
             for other in self.identical(action).slots() {
@@ -319,19 +319,19 @@ impl<const N: usize> Frontier<N> {
 
     /// Adds the direct successors of a configuration that has not applied slot `last`.
     #[inline]
-    fn follow(&mut self, from: &Configuration<N>, last: usize, now: u32) {
-        for slot in self.about[from.value as usize].cas_from.without(from.done).slots() {
-            let Slot { op, action, before, .. } = self.slots[slot];
+    fn add_successors(&mut self, from: &Configuration<N>, last: usize, now: u32) {
+        for slot in self.by_value[from.value as usize].cas_from.without(from.done).slots() {
+            let InFlightSlot { op, action, before, .. } = self.slots[slot];
             let Action::Cas { to, .. } = action else { continue };
             if before.without(from.done).is_empty() {
                 let mut new = *from;
                 new.done.set(slot);
-                self.step(new, to, Step::Operation(op), last, now);
+                self.step(new, to, TrailStep::Operation(op), last, now);
             }
         }
         let mut leading = std::mem::take(&mut self.leading);
         // Pending operations can only help an unsatisfied read or CAS.
-        let pending = !self.sparing
+        let pending = !self.skip_pending
             && !self.pending.is_empty()
             && !self.kinds.reads.or(self.kinds.cas).without(from.done).is_empty();
         leading.clear();
@@ -339,23 +339,24 @@ impl<const N: usize> Frontier<N> {
             self.find_leading(from, &mut leading);
         }
         for slot in self.kinds.writes.without(from.done).slots() {
-            let Slot { op, action, before, .. } = self.slots[slot];
+            let InFlightSlot { op, action, before, .. } = self.slots[slot];
             let Action::Write(to) = action else { continue };
-            let allowed = slot == last || (before.without(from.done).is_empty() && self.wanted(to, from, &leading));
+            let allowed =
+                slot == last || (before.without(from.done).is_empty() && self.is_observable(to, from, &leading));
             if allowed {
                 let mut new = *from;
                 new.done.set(slot);
                 new.absorbed = from.absorbed.or(self.kinds.writes).without(new.done);
-                self.step(new, to, Step::Operation(op), last, now);
+                self.step(new, to, TrailStep::Operation(op), last, now);
             }
         }
         if pending {
-            self.follow_pending(from, last, now, &leading);
+            self.add_pending_successors(from, last, now, &leading);
         }
         self.leading = leading;
     }
 
-    fn follow_pending(&mut self, from: &Configuration<N>, last: usize, now: u32, leading: &[u32]) {
+    fn add_pending_successors(&mut self, from: &Configuration<N>, last: usize, now: u32, leading: &[u32]) {
         for class in 0..self.pending.classes.len() {
             let Some((action, serial)) = self.pending.classes[class].map(|class| (class.action, class.serial)) else {
                 continue;
@@ -365,30 +366,33 @@ impl<const N: usize> Frontier<N> {
                 Action::Cas { from: found, to } if found == from.value => to,
                 _ => continue,
             };
-            if !self.pending.left(from.used, class)
-                || !self.wanted(to, from, leading)
-                || (!self.growing && !self.identical(action).without(from.done).is_empty())
+            if !self.pending.has_unused(from.used, class)
+                || !self.is_observable(to, from, leading)
+                || (!self.online && !self.identical(action).without(from.done).is_empty())
             {
                 continue;
             }
             let mut new = *from;
-            new.used = self.pending.with(from.used, class);
+            new.used = self.pending.consume(from.used, class);
             if matches!(action, Action::Write(_)) {
                 new.absorbed = from.absorbed.or(self.kinds.writes).without(new.done);
             }
-            self.step(new, to, Step::Pending(serial), last, now);
+            self.step(new, to, TrailStep::Pending(serial), last, now);
         }
     }
 
     #[inline]
-    fn step(&mut self, mut new: Configuration<N>, value: u32, step: Step, last: usize, now: u32) {
+    fn step(&mut self, mut new: Configuration<N>, value: u32, step: TrailStep, last: usize, now: u32) {
         new.value = value;
-        let about = &self.about[value as usize];
-        new.done = new.done.or(about.reads).or(self.differs.without(about.differs));
+        let by_value = &self.by_value[value as usize];
+        new.done = new.done.or(by_value.reads).or(self.differs.without(by_value.differs));
         let trail = new.trail;
         new.trail = self.trail.next();
-        let kept =
-            if new.done.has(last) { self.keep(new, last) } else { self.between.add(new, &self.kinds, &self.pending) };
+        let kept = if new.done.contains(last) {
+            self.keep(new, last)
+        } else {
+            self.intermediate.add(new, &self.kinds, &self.pending)
+        };
         if kept {
             self.trail.push(trail, step, now);
         }
@@ -404,9 +408,9 @@ impl<const N: usize> Frontier<N> {
 
     /// Whether a waiting operation could observe `value`, directly or through pending CAS operations.
     #[inline]
-    fn wanted(&self, value: u32, configuration: &Configuration<N>, leading: &[u32]) -> bool {
-        let about = &self.about[value as usize];
-        let observers = about.reads.or(about.cas_from).or(self.differs.without(about.differs));
+    fn is_observable(&self, value: u32, configuration: &Configuration<N>, leading: &[u32]) -> bool {
+        let by_value = &self.by_value[value as usize];
+        let observers = by_value.reads.or(by_value.cas_from).or(self.differs.without(by_value.differs));
         !observers.without(configuration.done).is_empty() || leading.contains(&value)
     }
 
@@ -417,9 +421,9 @@ impl<const N: usize> Frontier<N> {
         while std::mem::take(&mut more) {
             for (class, known) in self.pending.classes.iter().enumerate() {
                 if let Some(Action::Cas { from, to }) = known.map(|class| class.action)
-                    && self.pending.left(configuration.used, class)
+                    && self.pending.has_unused(configuration.used, class)
                     && !leading.contains(&from)
-                    && self.wanted(to, configuration, leading)
+                    && self.is_observable(to, configuration, leading)
                 {
                     leading.push(from);
                     more = true;
@@ -430,17 +434,17 @@ impl<const N: usize> Frontier<N> {
 
     /// Whether most stored multisets belong to discarded configurations.
     #[inline]
-    pub(super) fn is_littered(&self) -> bool {
+    pub(super) fn needs_compaction(&self) -> bool {
         self.pending.multisets() > 1024 + 16 * self.configurations.len()
     }
 
     /// Drops pending operations that are useless from `now` on. Returns the next expiry.
     pub(super) fn expire(&mut self, now: u32) -> u32 {
-        if self.pending.expire(now) || self.pending.bytes() > 1 << 20 || self.is_littered() {
+        if self.pending.expire(now) || self.pending.bytes() > 1 << 20 || self.needs_compaction() {
             let old = self.pending.renew();
             for at in 0..self.configurations.len() {
                 let mut moved = self.configurations[at];
-                moved.used = self.pending.moved(&old, moved.used);
+                moved.used = self.pending.migrate(&old, moved.used);
                 self.next.add(moved, &self.kinds, &self.pending);
             }
             self.next.take_into(&mut self.configurations);

@@ -8,7 +8,7 @@ use crate::search::Entry;
 
 /// Returns the history and each operation's entry index. Returns `None` if there are too many entries or a result is
 /// impossible for a register.
-pub(super) fn of_entries(
+pub(super) fn from_entries(
     initial: u32,
     entries: &[Entry<RegisterOp<u32>, RegisterRet<u32>>],
 ) -> Option<(History, Vec<usize>)> {
@@ -38,9 +38,9 @@ pub(super) fn of_entries(
         }
     }
     events.sort_unstable_by_key(|(at, event)| (*at, event % 2, *event));
-    for (place, (_, event)) in events.into_iter().enumerate() {
+    for (position, (_, event)) in events.into_iter().enumerate() {
         let op = &mut operations[event as usize / 2];
-        *(if event.is_multiple_of(2) { &mut op.invoked } else { &mut op.returned }) = place as u32;
+        *(if event.is_multiple_of(2) { &mut op.invoked } else { &mut op.returned }) = position as u32;
     }
     Some((History { operations, keys: 1, initial }, ids))
 }

@@ -2,18 +2,18 @@
 
 use super::antichain::Configuration;
 use super::certificate::Trail;
-use super::frontier::{self, Frontier, Slot};
+use super::frontier::{self, Frontier, InFlightSlot};
 
 /// A restorable frontier state. Pending classes are never dropped while it exists, so its multiset IDs stay valid.
 #[derive(Clone)]
-pub(super) struct Snapshot<const N: usize> {
+pub(super) struct FrontierSnapshot<const N: usize> {
     configurations: Box<[Configuration<N>]>,
-    slots: Box<[(u16, Slot<N>)]>,
+    slots: Box<[(u16, InFlightSlot<N>)]>,
     /// How many operations of each class had been called.
     called: Box<[u16]>,
 }
 
-impl<const N: usize> Snapshot<N> {
+impl<const N: usize> FrontierSnapshot<N> {
     /// The register values in the saved configurations, excluding those of operations.
     pub(super) fn values(&self) -> impl Iterator<Item = u32> + '_ {
         self.configurations.iter().map(|configuration| configuration.value)
@@ -27,17 +27,17 @@ impl<const N: usize> Snapshot<N> {
 
 impl<const N: usize> Frontier<N> {
     /// From now on operations in progress may also fail or become pending.
-    pub(super) fn follow_growing_history(&mut self) {
-        self.growing = true;
+    pub(super) fn enable_online(&mut self) {
+        self.online = true;
     }
 
     /// Makes room for more values.
-    pub(super) fn more_values(&mut self, values: usize) {
-        self.about.resize(self.about.len().max(values), frontier::About::NOTHING);
+    pub(super) fn reserve_values(&mut self, values: usize) {
+        self.by_value.resize(self.by_value.len().max(values), frontier::ValueSlots::EMPTY);
     }
 
     /// Starts with several possible register values.
-    pub(super) fn may_hold(&mut self, values: &[u32]) {
+    pub(super) fn set_possible_values(&mut self, values: &[u32]) {
         self.configurations.clear();
         self.configurations.extend(values.iter().map(|value| Configuration::new(*value, Trail::START)));
     }
@@ -45,8 +45,8 @@ impl<const N: usize> Frontier<N> {
     /// The values referenced by configurations and by pending or in-flight operations.
     pub(super) fn values(&self) -> impl Iterator<Item = u32> + '_ {
         let actions = self.pending.classes.iter().flatten().map(|class| class.action);
-        let actions = actions.chain(self.taken.slots().map(|slot| self.slots[slot].action));
-        let of_actions = actions.flat_map(|action| {
+        let actions = actions.chain(self.occupied.slots().map(|slot| self.slots[slot].action));
+        let action_values = actions.flat_map(|action| {
             let mut values = Vec::new();
             action.map(|value| {
                 values.push(value);
@@ -54,24 +54,24 @@ impl<const N: usize> Frontier<N> {
             });
             values
         });
-        self.configurations.iter().map(|configuration| configuration.value).chain(of_actions)
+        self.configurations.iter().map(|configuration| configuration.value).chain(action_values)
     }
 
-    pub(super) fn snapshot(&self) -> Snapshot<N> {
-        Snapshot {
+    pub(super) fn snapshot(&self) -> FrontierSnapshot<N> {
+        FrontierSnapshot {
             configurations: self.configurations.as_slice().into(),
-            slots: self.taken.slots().map(|slot| (slot as u16, self.slots[slot])).collect(),
+            slots: self.occupied.slots().map(|slot| (slot as u16, self.slots[slot])).collect(),
             called: self.pending.classes.iter().map(|class| class.map_or(0, |class| class.called)).collect(),
         }
     }
 
     /// Restores a snapshot.
-    pub(super) fn restore(&mut self, snapshot: &Snapshot<N>) {
-        for slot in self.taken.slots() {
+    pub(super) fn restore(&mut self, snapshot: &FrontierSnapshot<N>) {
+        for slot in self.occupied.slots() {
             self.free(slot);
         }
-        for (slot, with) in &snapshot.slots {
-            self.occupy((*slot).into(), *with);
+        for (slot, entry) in &snapshot.slots {
+            self.occupy((*slot).into(), *entry);
         }
         self.configurations.clear();
         self.configurations.extend_from_slice(&snapshot.configurations);
@@ -83,11 +83,11 @@ impl<const N: usize> Frontier<N> {
     }
 
     /// Records that the operation in `slot` had no effect.
-    pub(super) fn fails(&mut self, slot: usize) {
-        let is_read = self.kinds.reads.has(slot);
+    pub(super) fn on_fail(&mut self, slot: usize) {
+        let is_read = self.kinds.reads.contains(slot);
         self.free(slot);
         let configurations = std::mem::take(&mut self.configurations);
-        for mut configuration in configurations.into_iter().filter(|c| is_read || !c.done.has(slot)) {
+        for mut configuration in configurations.into_iter().filter(|c| is_read || !c.done.contains(slot)) {
             configuration.done.clear(slot);
             configuration.absorbed.clear(slot);
             self.next.add(configuration, &self.kinds, &self.pending);
@@ -96,9 +96,9 @@ impl<const N: usize> Frontier<N> {
     }
 
     /// Records that the operation in `slot` is indeterminate.
-    pub(super) fn becomes_pending(&mut self, slot: usize) {
-        if self.kinds.reads.has(slot) {
-            return self.fails(slot);
+    pub(super) fn on_indeterminate(&mut self, slot: usize) {
+        if self.kinds.reads.contains(slot) {
+            return self.on_fail(slot);
         }
         let action = self.slots[slot].action;
         self.free(slot);
@@ -106,10 +106,10 @@ impl<const N: usize> Frontier<N> {
         let class = self.pending.classes.iter().position(|class| class.is_some_and(|class| class.serial == serial));
         let configurations = std::mem::take(&mut self.configurations);
         for mut configuration in configurations {
-            if configuration.done.has(slot)
+            if configuration.done.contains(slot)
                 && let Some(class) = class
             {
-                configuration.used = self.pending.with(configuration.used, class);
+                configuration.used = self.pending.consume(configuration.used, class);
             }
             configuration.done.clear(slot);
             configuration.absorbed.clear(slot);

@@ -9,7 +9,7 @@ impl<const N: usize> Mask<N> {
     pub(super) const SLOTS: usize = 64 * N;
 
     #[inline]
-    pub(super) fn has(&self, slot: usize) -> bool {
+    pub(super) fn contains(&self, slot: usize) -> bool {
         self.0[slot / 64] >> (slot % 64) & 1 != 0
     }
 
@@ -34,10 +34,10 @@ impl<const N: usize> Mask<N> {
     }
 
     #[inline]
-    fn zip(self, other: Mask<N>, with: impl Fn(u64, u64) -> u64) -> Mask<N> {
+    fn zip(self, other: Mask<N>, combine: impl Fn(u64, u64) -> u64) -> Mask<N> {
         let mut words = self.0;
         for (word, other) in words.iter_mut().zip(other.0) {
-            *word = with(*word, other);
+            *word = combine(*word, other);
         }
         Mask(words)
     }
@@ -58,7 +58,7 @@ impl<const N: usize> Mask<N> {
     }
 
     #[inline]
-    pub(super) fn differing(self, other: Mask<N>) -> Mask<N> {
+    pub(super) fn xor(self, other: Mask<N>) -> Mask<N> {
         self.zip(other, |a, b| a ^ b)
     }
 

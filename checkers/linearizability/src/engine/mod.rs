@@ -39,8 +39,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use duress_checker_api::{Budget, Deadline, Limit, RegisterOp};
 
-use self::key_search::{Judge, rename};
-use self::sort::WORTH_THREADS;
+use self::key_search::{KeyChecker, map_indices};
+use self::sort::PARALLEL_THRESHOLD;
 use crate::models::register::{Register, RegisterRet};
 use crate::search::{Entry, Outcome, wgl};
 
@@ -80,27 +80,27 @@ pub struct KeyAnswer {
 const MEMORY_SHARES: usize = 32;
 
 /// The number of out-of-memory searches kept for resumption. The others restart.
-const PARKED: usize = 4;
+const MAX_PARKED: usize = 4;
 
 /// The maximum number of operations that can be indexed.
-const MOST: usize = 1 << 30;
+const MAX_OPERATIONS: usize = 1 << 30;
 
 /// Checks every key and returns the results in key order. With `certify`, valid results include a linearization, which
 /// costs memory. More than 2³⁰ operations exceed any budget.
 pub fn check(history: &History, budget: &Budget, certify: bool) -> Vec<KeyAnswer> {
     let deadline = Deadline::after(budget.time);
     let count = history.operations.len();
-    if count > MOST {
+    if count > MAX_OPERATIONS {
         let outcome = Outcome::Unknown { valid_up_to: 0, limit: Limit::Memory };
         let answer = KeyAnswer { outcome, method: Method::Configurations, completed: 0 };
         return vec![answer; history.keys as usize];
     }
-    if history.keys == 1 && !certify && count > 2 * segments::LENGTH {
-        return vec![segments::judge(history, segments::LENGTH, deadline, budget.memory_bytes)];
+    if history.keys == 1 && !certify && count > 2 * segments::MIN_LENGTH {
+        return vec![segments::check(history, segments::MIN_LENGTH, deadline, budget.memory_bytes)];
     }
     if history.keys == 1 {
-        let mut judge = Judge::new(deadline, budget.memory_bytes, certify);
-        return vec![judge.operations(history.initial, &history.operations)];
+        let mut checker = KeyChecker::new(deadline, budget.memory_bytes, certify);
+        return vec![checker.operations(history.initial, &history.operations)];
     }
     let sorted = sort::by_key(history);
     let largest_first = sorted.largest_first(history.keys);
@@ -108,33 +108,33 @@ pub fn check(history: &History, budget: &Budget, certify: bool) -> Vec<KeyAnswer
     let parked = Mutex::new(BTreeMap::new());
     let share = budget.memory_bytes / MEMORY_SHARES;
     let work = || {
-        let mut judge = Judge::new(deadline, share, certify);
+        let mut checker = KeyChecker::new(deadline, share, certify);
         let mut answers = Vec::new();
         while let Some(key) = largest_first.get(next.fetch_add(1, Ordering::Relaxed)) {
-            let answer = judge.key(history.initial, &sorted, *key);
+            let answer = checker.key(history.initial, &sorted, *key);
             if needs_memory(&answer)
                 && let Ok(mut parked) = parked.lock()
-                && parked.len() < PARKED
+                && parked.len() < MAX_PARKED
             {
-                parked.insert(*key, std::mem::replace(&mut judge, Judge::new(deadline, share, certify)));
+                parked.insert(*key, std::mem::replace(&mut checker, KeyChecker::new(deadline, share, certify)));
             }
             answers.push((*key, answer));
         }
         answers
     };
     let mut answers: Vec<(u32, KeyAnswer)> =
-        if count < WORTH_THREADS { work() } else { rayon::broadcast(|_| work()).into_iter().flatten().collect() };
+        if count < PARALLEL_THRESHOLD { work() } else { rayon::broadcast(|_| work()).into_iter().flatten().collect() };
     answers.sort_unstable_by_key(|(key, _)| *key);
     let mut parked = parked.into_inner().unwrap_or_default();
     // Parked searches keep their memory shares.
-    let alone = budget.memory_bytes - share * PARKED;
-    let mut judge = Judge::new(deadline, alone, certify);
-    let again = |(key, answer): (u32, KeyAnswer)| match parked.remove(&key) {
-        Some(mut parked) => parked.resume(deadline, alone),
-        None if needs_memory(&answer) => judge.key(history.initial, &sorted, key),
+    let solo_memory = budget.memory_bytes - share * MAX_PARKED;
+    let mut checker = KeyChecker::new(deadline, solo_memory, certify);
+    let retry = |(key, answer): (u32, KeyAnswer)| match parked.remove(&key) {
+        Some(mut parked) => parked.resume(deadline, solo_memory),
+        None if needs_memory(&answer) => checker.key(history.initial, &sorted, key),
         None => answer,
     };
-    answers.into_iter().map(again).collect()
+    answers.into_iter().map(retry).collect()
 }
 
 fn needs_memory(answer: &KeyAnswer) -> bool {
@@ -153,11 +153,11 @@ pub(crate) fn search_until(
     memory_bytes: usize,
     certify: bool,
 ) -> Outcome {
-    let Some((history, ids)) = history::of_entries(initial, entries) else {
+    let Some((history, ids)) = history::from_entries(initial, entries) else {
         return wgl::search_until(Register(initial), entries, deadline, memory_bytes);
     };
-    let mut judge = Judge::new(deadline, memory_bytes, certify);
-    let mut outcome = judge.operations(initial, &history.operations).outcome;
-    rename(&mut outcome, |op| ids[op]);
+    let mut checker = KeyChecker::new(deadline, memory_bytes, certify);
+    let mut outcome = checker.operations(initial, &history.operations).outcome;
+    map_indices(&mut outcome, |op| ids[op]);
     outcome
 }

@@ -13,15 +13,15 @@ use std::collections::{BTreeMap, VecDeque};
 use duress_checker_api::{Budget, Deadline, RegisterOp};
 use duress_core::history::registers::{Action, PENDING};
 
-use super::frontier::{Frontier, Meter};
-use super::incremental::Snapshot;
+use super::frontier::{BudgetMeter, Frontier};
+use super::incremental::FrontierSnapshot;
 
 /// The maximum number of concurrent operations per key.
 const SLOTS: usize = 64 * WORDS;
 const WORDS: usize = 4;
 
 /// The maximum number of events buffered per key for an in-flight read. A longer read is not checked.
-const MOST_EVENTS: usize = 1 << 14;
+const MAX_EVENTS: usize = 1 << 14;
 
 /// A completion, successful or failed, that makes the history non-linearizable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,28 +47,28 @@ pub enum State {
 pub struct Online {
     initial: u32,
     budget: Budget,
-    keys: BTreeMap<u32, Key>,
-    /// Each process's in-flight operation, as a key and an index into [`Active::ops`].
+    keys: BTreeMap<u32, KeyState>,
+    /// Each process's in-flight operation, as a key and an index into [`ActiveKey::ops`].
     open: BTreeMap<u64, (u32, u32)>,
     invoked: u64,
-    unjudged: u64,
+    unchecked: u64,
     /// A pool of reusable key states.
-    spare: Vec<Active>,
+    spare: Vec<ActiveKey>,
 }
 
 /// One register.
-enum Key {
+enum KeyState {
     /// No in-flight or pending operations. Holds the possible values.
     Idle(Vec<u32>),
     /// Some operations are in flight or pending.
-    Active(Box<Active>),
+    ActiveKey(Box<ActiveKey>),
     Invalid(Violation),
     Undecided,
 }
 
 /// An operation that is in flight, or completed but still needed for replay.
 #[derive(Clone)]
-struct Op {
+struct TrackedOp {
     /// `None`: a read in progress.
     action: Option<Action>,
     slot: u32,
@@ -76,11 +76,11 @@ struct Op {
     /// Whether the operation completed without effect.
     void: bool,
     /// For an in-flight read, the state and event count at its invocation.
-    start: Option<(Snapshot<WORDS>, u64)>,
+    start: Option<(FrontierSnapshot<WORDS>, u64)>,
 }
 
 #[derive(Clone, Copy)]
-enum Event {
+enum ReplayEvent {
     Call(u32),
     Return(u32),
     /// The operation failed.
@@ -89,15 +89,15 @@ enum Event {
     Pending(u32),
 }
 
-struct Active {
+struct ActiveKey {
     frontier: Frontier<WORDS>,
-    ops: Vec<Option<Op>>,
+    ops: Vec<Option<TrackedOp>>,
     free_ops: Vec<u32>,
     free_slots: Vec<u32>,
     /// The events since the invocation of the oldest in-flight read.
-    events: VecDeque<Event>,
+    events: VecDeque<ReplayEvent>,
     /// The number of events dropped from the front of `events`.
-    forgotten: u64,
+    dropped: u64,
     in_progress: usize,
     numbers: BTreeMap<u32, u32>,
     values: Vec<Option<u32>>,
@@ -111,7 +111,7 @@ impl Online {
     /// key. A key that exceeds either becomes undecided.
     pub fn new(initial: u32, budget: Budget) -> Online {
         let (keys, open, spare) = (BTreeMap::new(), BTreeMap::new(), Vec::new());
-        Online { initial, budget, keys, open, invoked: 0, unjudged: 0, spare }
+        Online { initial, budget, keys, open, invoked: 0, unchecked: 0, spare }
     }
 
     /// Records an invocation and returns its index. The process must have no operation in flight.
@@ -119,13 +119,13 @@ impl Online {
         let number = self.invoked;
         self.invoked += 1;
         let initial = self.initial;
-        let known = self.keys.entry(key).or_insert_with(|| Key::Idle(vec![initial]));
-        if let Key::Idle(values) = known {
+        let entry = self.keys.entry(key).or_insert_with(|| KeyState::Idle(vec![initial]));
+        if let KeyState::Idle(values) = entry {
             let mut active = self.spare.pop().unwrap_or_default();
             active.start(values);
-            *known = Key::Active(Box::new(active));
+            *entry = KeyState::ActiveKey(Box::new(active));
         }
-        let Key::Active(active) = known else { return number };
+        let KeyState::ActiveKey(active) = entry else { return number };
         active.sweep_if_due();
         let action = match op {
             RegisterOp::Read => None,
@@ -136,10 +136,10 @@ impl Online {
         };
         match active.free_slots.pop() {
             Some(slot) => {
-                let op = active.begin(Op { action, slot, number, void: false, start: None });
+                let op = active.begin(TrackedOp { action, slot, number, void: false, start: None });
                 self.open.insert(process, (key, op));
             }
-            None => *known = Key::Undecided,
+            None => *entry = KeyState::Undecided,
         }
         number
     }
@@ -147,40 +147,40 @@ impl Online {
     /// Records a successful completion; `seen` is a read's result. Returns the resulting violation if it is the key's
     /// first.
     pub fn ok(&mut self, process: u64, seen: Option<u32>) -> Option<Violation> {
-        self.end(process, Event::Return, seen)
+        self.end(process, ReplayEvent::Return, seen)
     }
 
     /// Records a definite failure, including a CAS mismatch, which is not itself checked. Returns a violation if other
     /// operations depended on this one's effect.
     pub fn fail(&mut self, process: u64) -> Option<Violation> {
-        self.end(process, Event::Void, None)
+        self.end(process, ReplayEvent::Void, None)
     }
 
     /// Records an indeterminate completion: the operation may take effect at any time, or never.
     pub fn info(&mut self, process: u64) {
-        self.end(process, Event::Pending, None);
+        self.end(process, ReplayEvent::Pending, None);
     }
 
-    fn end(&mut self, process: u64, how: impl Fn(u32) -> Event, seen: Option<u32>) -> Option<Violation> {
+    fn end(&mut self, process: u64, completion: impl Fn(u32) -> ReplayEvent, seen: Option<u32>) -> Option<Violation> {
         let (key, op) = self.open.remove(&process)?;
-        let known = self.keys.get_mut(&key)?;
-        let Key::Active(active) = known else { return None };
-        let mut meter = Meter::new(Deadline::after(self.budget.time), self.budget.memory_bytes);
-        match active.end(op, how(op), seen, &mut meter) {
-            Ok(judged) => self.unjudged += u64::from(!judged),
-            Err(Stop::Budget) => *known = Key::Undecided,
-            Err(Stop::NoOrder(operation)) => {
+        let entry = self.keys.get_mut(&key)?;
+        let KeyState::ActiveKey(active) = entry else { return None };
+        let mut meter = BudgetMeter::new(Deadline::after(self.budget.time), self.budget.memory_bytes);
+        match active.end(op, completion(op), seen, &mut meter) {
+            Ok(checked) => self.unchecked += u64::from(!checked),
+            Err(KeyFailure::Budget) => *entry = KeyState::Undecided,
+            Err(KeyFailure::NoOrder(operation)) => {
                 let violation = Violation { key, operation };
-                *known = Key::Invalid(violation);
+                *entry = KeyState::Invalid(violation);
                 return Some(violation);
             }
         }
-        if let Key::Active(active) = known {
+        if let KeyState::ActiveKey(active) = entry {
             if active.bytes() > self.budget.memory_bytes {
-                *known = Key::Undecided;
+                *entry = KeyState::Undecided;
             } else if active.in_progress == 0 && !active.any_pending {
-                let values = active.held();
-                if let Key::Active(active) = std::mem::replace(known, Key::Idle(values))
+                let values = active.possible_values();
+                if let KeyState::ActiveKey(active) = std::mem::replace(entry, KeyState::Idle(values))
                     && self.spare.len() < 16
                 {
                     self.spare.push(*active);
@@ -193,56 +193,63 @@ impl Online {
     /// The current verdict on a register.
     pub fn state(&self, key: u32) -> State {
         match self.keys.get(&key) {
-            Some(Key::Invalid(violation)) => State::Invalid(*violation),
-            Some(Key::Undecided) => State::Undecided,
+            Some(KeyState::Invalid(violation)) => State::Invalid(*violation),
+            Some(KeyState::Undecided) => State::Undecided,
             _ => State::Valid,
         }
     }
 
     /// The registers that are undecided.
     pub fn undecided(&self) -> impl Iterator<Item = u32> + '_ {
-        self.keys.iter().filter(|(_, known)| matches!(known, Key::Undecided)).map(|(key, _)| *key)
+        self.keys.iter().filter(|(_, entry)| matches!(entry, KeyState::Undecided)).map(|(key, _)| *key)
     }
 
     /// The number of reads left unchecked because they overlapped too many events or returned no value.
-    pub fn unjudged(&self) -> u64 {
-        self.unjudged
+    pub fn unchecked(&self) -> u64 {
+        self.unchecked
     }
 
     /// Forgets a register that will not be used again.
     pub fn retire(&mut self, key: u32) {
         self.keys.remove(&key);
-        self.open.retain(|_, (of, _)| *of != key);
+        self.open.retain(|_, (op_key, _)| *op_key != key);
     }
 
     /// Estimated bytes in use.
     pub fn bytes(&self) -> usize {
-        let of = |key: &Key| match key {
-            Key::Idle(values) => values.capacity() * 4,
-            Key::Active(active) => active.bytes(),
+        let key_bytes = |key: &KeyState| match key {
+            KeyState::Idle(values) => values.capacity() * 4,
+            KeyState::ActiveKey(active) => active.bytes(),
             _ => 0,
         };
-        let entries = self.keys.len() * 2 * size_of::<(u32, Key)>() + self.open.len() * 2 * size_of::<(u64, u64)>();
-        entries + self.keys.values().map(of).sum::<usize>() + self.spare.iter().map(|a| a.bytes()).sum::<usize>()
+        let entries =
+            self.keys.len() * 2 * size_of::<(u32, KeyState)>() + self.open.len() * 2 * size_of::<(u64, u64)>();
+        entries + self.keys.values().map(key_bytes).sum::<usize>() + self.spare.iter().map(|a| a.bytes()).sum::<usize>()
+    }
+
+    /// The released name of [`Self::unchecked`].
+    #[doc(hidden)]
+    pub fn unjudged(&self) -> u64 {
+        self.unchecked()
     }
 }
 
 /// The reason why a key is no longer checked.
-enum Stop {
+enum KeyFailure {
     Budget,
     /// The history became non-linearizable at this operation's return.
     NoOrder(u64),
 }
 
-impl Default for Active {
+impl Default for ActiveKey {
     fn default() -> Self {
-        Active {
+        ActiveKey {
             frontier: Frontier::new(),
             ops: Vec::new(),
             free_ops: Vec::new(),
             free_slots: Vec::new(),
             events: VecDeque::new(),
-            forgotten: 0,
+            dropped: 0,
             in_progress: 0,
             numbers: BTreeMap::new(),
             values: Vec::new(),
@@ -253,7 +260,7 @@ impl Default for Active {
     }
 }
 
-impl Active {
+impl ActiveKey {
     /// Resets the state to these possible register values.
     fn start(&mut self, values: &[u32]) {
         self.ops.clear();
@@ -261,24 +268,24 @@ impl Active {
         self.free_slots.clear();
         self.free_slots.extend((0..SLOTS as u32).rev());
         self.events.clear();
-        (self.forgotten, self.in_progress, self.any_pending) = (0, 0, false);
+        (self.dropped, self.in_progress, self.any_pending) = (0, 0, false);
         self.numbers.clear();
         self.values.clear();
         self.free_values.clear();
         self.sweep_at = 1024;
         self.frontier.reset(0, 0, false);
-        self.frontier.follow_growing_history();
+        self.frontier.enable_online();
         let numbers: Vec<u32> = values.iter().map(|value| self.number(*value)).collect();
-        self.frontier.may_hold(&numbers);
+        self.frontier.set_possible_values(&numbers);
     }
 
     /// The values that the register may hold, when nothing is in progress.
-    fn held(&self) -> Vec<u32> {
-        let held = self.frontier.configurations().iter().filter_map(|c| self.values[c.value as usize]);
-        let mut held: Vec<u32> = held.collect();
-        held.sort_unstable();
-        held.dedup();
-        held
+    fn possible_values(&self) -> Vec<u32> {
+        let possible_values = self.frontier.configurations().iter().filter_map(|c| self.values[c.value as usize]);
+        let mut possible_values: Vec<u32> = possible_values.collect();
+        possible_values.sort_unstable();
+        possible_values.dedup();
+        possible_values
     }
 
     /// Interns a value.
@@ -288,7 +295,7 @@ impl Active {
         }
         let number = self.free_values.pop().unwrap_or_else(|| {
             self.values.push(None);
-            self.frontier.more_values(self.values.len());
+            self.frontier.reserve_values(self.values.len());
             self.values.len() as u32 - 1
         });
         self.values[number as usize] = Some(value);
@@ -322,26 +329,26 @@ impl Active {
         self.sweep_at = (self.numbers.len() * 2).max(1024);
     }
 
-    fn begin(&mut self, op: Op) -> u32 {
-        let place = self.free_ops.pop().unwrap_or_else(|| {
+    fn begin(&mut self, op: TrackedOp) -> u32 {
+        let index = self.free_ops.pop().unwrap_or_else(|| {
             self.ops.push(None);
             self.ops.len() as u32 - 1
         });
-        self.ops[place as usize] = Some(op);
+        self.ops[index as usize] = Some(op);
         self.in_progress += 1;
-        self.call(place, self.forgotten + self.events.len() as u64);
-        self.note(Event::Call(place));
-        place
+        self.call(index, self.dropped + self.events.len() as u64);
+        self.record(ReplayEvent::Call(index));
+        index
     }
 
     /// Buffers an event for as long as it may be replayed.
-    fn note(&mut self, event: Event) {
+    fn record(&mut self, event: ReplayEvent) {
         self.events.push_back(event);
-        let first = |active: &Active| {
+        let first = |active: &ActiveKey| {
             let starts = active.ops.iter().flatten().filter_map(|op| op.start.as_ref().map(|(_, at)| *at));
             starts.min().unwrap_or(u64::MAX)
         };
-        if self.events.len() > MOST_EVENTS {
+        if self.events.len() > MAX_EVENTS {
             // The read that began first has taken too long.
             let oldest = first(self);
             for op in self.ops.iter_mut().flatten() {
@@ -349,90 +356,97 @@ impl Active {
             }
         }
         // Amortize the scan for the oldest read.
-        let is_time = (self.forgotten + self.events.len() as u64).is_multiple_of(16);
-        if !is_time && self.events.len() > 1 && self.has_starts() {
+        let is_due = (self.dropped + self.events.len() as u64).is_multiple_of(16);
+        if !is_due && self.events.len() > 1 && self.has_snapshots() {
             return;
         }
         let first = first(self);
-        while self.forgotten < first
+        while self.dropped < first
             && let Some(event) = self.events.pop_front()
         {
-            self.forgotten += 1;
-            if let Event::Return(op) | Event::Void(op) | Event::Pending(op) = event {
+            self.dropped += 1;
+            if let ReplayEvent::Return(op) | ReplayEvent::Void(op) | ReplayEvent::Pending(op) = event {
                 self.ops[op as usize] = None;
                 self.free_ops.push(op);
             }
         }
     }
 
-    fn has_starts(&self) -> bool {
+    fn has_snapshots(&self) -> bool {
         self.ops.iter().flatten().any(|op| op.start.is_some())
     }
 
     /// Completes an operation. Returns whether it was checked.
-    fn end(&mut self, op: u32, how: Event, seen: Option<u32>, meter: &mut Meter) -> Result<bool, Stop> {
+    fn end(
+        &mut self,
+        op: u32,
+        completion: ReplayEvent,
+        seen: Option<u32>,
+        meter: &mut BudgetMeter,
+    ) -> Result<bool, KeyFailure> {
         let seen = seen.map(|value| self.number(value));
-        let Some(what) = self.ops[op as usize].as_mut() else { return Ok(false) };
-        let start = what.start.take();
-        let mut judged = true;
-        if what.action.is_none() {
-            match (how, seen, start) {
-                (Event::Return(_), Some(value), Some((snapshot, at))) => {
-                    what.action = Some(Action::Read(value));
+        let Some(tracked) = self.ops[op as usize].as_mut() else { return Ok(false) };
+        let start = tracked.start.take();
+        let mut checked = true;
+        if tracked.action.is_none() {
+            match (completion, seen, start) {
+                (ReplayEvent::Return(_), Some(value), Some((snapshot, at))) => {
+                    tracked.action = Some(Action::Read(value));
                     self.frontier.restore(&snapshot);
-                    let from = (at - self.forgotten) as usize;
+                    let from = (at - self.dropped) as usize;
                     for event in from..self.events.len() {
-                        self.apply(self.events[event], self.forgotten + event as u64, meter)?;
+                        self.apply(self.events[event], self.dropped + event as u64, meter)?;
                     }
                 }
-                (how, ..) => {
-                    what.void = true;
-                    judged = !matches!(how, Event::Return(_));
+                (completion, ..) => {
+                    tracked.void = true;
+                    checked = !matches!(completion, ReplayEvent::Return(_));
                 }
             }
         }
-        self.apply(how, 0, meter)?;
+        self.apply(completion, 0, meter)?;
         self.in_progress -= 1;
-        if let Some(what) = &self.ops[op as usize] {
-            self.free_slots.push(what.slot);
+        if let Some(tracked) = &self.ops[op as usize] {
+            self.free_slots.push(tracked.slot);
         }
-        self.note(how);
-        Ok(judged)
+        self.record(completion);
+        Ok(checked)
     }
 
     fn call(&mut self, op: u32, at: u64) {
-        let Some(what) = self.ops[op as usize].as_mut() else { return };
-        match what.action {
-            _ if what.void => {}
-            Some(action) => self.frontier.call(what.slot as usize, op, action, PENDING),
-            None => what.start = Some((self.frontier.snapshot(), at)),
+        let Some(tracked) = self.ops[op as usize].as_mut() else { return };
+        match tracked.action {
+            _ if tracked.void => {}
+            Some(action) => self.frontier.call(tracked.slot as usize, op, action, PENDING),
+            None => tracked.start = Some((self.frontier.snapshot(), at)),
         }
     }
 
-    fn apply(&mut self, event: Event, at: u64, meter: &mut Meter) -> Result<(), Stop> {
-        let (Event::Call(op) | Event::Return(op) | Event::Void(op) | Event::Pending(op)) = event;
-        let Some(what) = &self.ops[op as usize] else { return Ok(()) };
-        let (slot, number) = (what.slot as usize, what.number);
-        if what.void && !matches!(event, Event::Call(_)) && what.action.is_none() {
+    fn apply(&mut self, event: ReplayEvent, at: u64, meter: &mut BudgetMeter) -> Result<(), KeyFailure> {
+        let (ReplayEvent::Call(op) | ReplayEvent::Return(op) | ReplayEvent::Void(op) | ReplayEvent::Pending(op)) =
+            event;
+        let Some(tracked) = &self.ops[op as usize] else { return Ok(()) };
+        let (slot, number) = (tracked.slot as usize, tracked.number);
+        if tracked.void && !matches!(event, ReplayEvent::Call(_)) && tracked.action.is_none() {
             return Ok(());
         }
         match event {
-            Event::Call(_) => self.call(op, at),
-            Event::Return(_) => self.frontier.returns(slot, 0, meter).map_err(|_| Stop::Budget)?,
-            Event::Void(_) => self.frontier.fails(slot),
-            Event::Pending(_) => {
+            ReplayEvent::Call(_) => self.call(op, at),
+            ReplayEvent::Return(_) => self.frontier.on_return(slot, 0, meter).map_err(|_| KeyFailure::Budget)?,
+            ReplayEvent::Void(_) => self.frontier.on_fail(slot),
+            ReplayEvent::Pending(_) => {
                 self.any_pending = true;
-                self.frontier.becomes_pending(slot);
+                self.frontier.on_indeterminate(slot);
             }
         }
-        if self.frontier.configurations().is_empty() { Err(Stop::NoOrder(number)) } else { Ok(()) }
+        if self.frontier.configurations().is_empty() { Err(KeyFailure::NoOrder(number)) } else { Ok(()) }
     }
 
     fn bytes(&self) -> usize {
         let snapshots = self.ops.iter().flatten().filter_map(|op| op.start.as_ref());
         let snapshots: usize = snapshots.map(|(snapshot, _)| snapshot.bytes()).sum();
         let values = self.values.capacity() * (8 + size_of::<u32>() * 6);
-        let ops = self.ops.capacity() * size_of::<Op>() + self.events.capacity() * size_of::<Event>();
+        let ops = self.ops.capacity() * size_of::<TrackedOp>() + self.events.capacity() * size_of::<ReplayEvent>();
         self.frontier.bytes() + SLOTS * 64 + snapshots + values + ops
     }
 }

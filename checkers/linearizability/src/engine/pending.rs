@@ -5,7 +5,7 @@ use duress_core::history::registers::Action;
 
 /// One class of identical pending operations.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Class {
+pub(super) struct PendingClass {
     pub(super) action: Action,
     /// The class's unique ID within the search.
     pub(super) serial: u32,
@@ -21,16 +21,16 @@ pub(super) struct Class {
 pub(super) enum Accounting {
     /// Among otherwise equal configurations, keep only one that consumed the fewest. Any prefix reached is
     /// linearizable.
-    Thrifty,
+    UnderApproximate,
     /// Pending operations are never consumed. Any failure is a real violation.
-    Generous,
+    OverApproximate,
     /// Track exact counts.
     Exact,
 }
 
 /// The live classes and the interned multisets of consumed operations. ID 0 is the empty multiset.
-pub(super) struct Pending {
-    pub(super) classes: Vec<Option<Class>>,
+pub(super) struct PendingOps {
+    pub(super) classes: Vec<Option<PendingClass>>,
     pub(super) accounting: Accounting,
     /// A row of counts, one for each class, for each multiset.
     rows: Vec<u16>,
@@ -48,9 +48,9 @@ pub(super) struct Pending {
 /// No multiset.
 const NONE: u32 = u32::MAX;
 
-impl Pending {
-    pub(super) fn new() -> Pending {
-        let mut pending = Pending {
+impl PendingOps {
+    pub(super) fn new() -> PendingOps {
+        let mut pending = PendingOps {
             classes: Vec::new(),
             accounting: Accounting::Exact,
             rows: Vec::new(),
@@ -95,9 +95,9 @@ impl Pending {
             return class.serial;
         }
         self.serials += 1;
-        let class = Class { action, serial: self.serials - 1, called: 1, until };
+        let class = PendingClass { action, serial: self.serials - 1, called: 1, until };
         match self.classes.iter_mut().find(|class| class.is_none()) {
-            Some(place) => *place = Some(class),
+            Some(slot) => *slot = Some(class),
             None => self.classes.push(Some(class)),
         }
         if self.classes.len() > self.width {
@@ -113,31 +113,31 @@ impl Pending {
 
     /// Whether `used` leaves a member of the class unconsumed.
     #[inline]
-    pub(super) fn left(&self, used: u32, class: usize) -> bool {
+    pub(super) fn has_unused(&self, used: u32, class: usize) -> bool {
         self.classes[class].is_some_and(|known| self.row(used)[class] < known.called)
     }
 
     /// The multiset `used` plus one member of the class.
     #[inline]
-    pub(super) fn with(&mut self, used: u32, class: usize) -> u32 {
-        if self.accounting == Accounting::Generous {
+    pub(super) fn consume(&mut self, used: u32, class: usize) -> u32 {
+        if self.accounting == Accounting::OverApproximate {
             return used;
         }
-        let place = used as usize * self.width + class;
-        if self.more[place] == NONE {
+        let slot = used as usize * self.width + class;
+        if self.more[slot] == NONE {
             let from = used as usize * self.width;
             self.rows.extend_from_within(from..from + self.width);
             let new = self.rows.len() - self.width;
             self.rows[new + class] += 1;
-            self.more[place] = self.settle();
+            self.more[slot] = self.intern_last_row();
         }
-        self.more[place]
+        self.more[slot]
     }
 
     /// Whether `a` is a sub-multiset of `b` under the current accounting.
     #[inline]
-    pub(super) fn no_more(&self, a: u32, b: u32) -> bool {
-        if self.accounting == Accounting::Thrifty {
+    pub(super) fn is_subset(&self, a: u32, b: u32) -> bool {
+        if self.accounting == Accounting::UnderApproximate {
             return self.sums[a as usize] <= self.sums[b as usize];
         }
         // Compare without short-circuiting, so that the loop vectorizes.
@@ -146,7 +146,7 @@ impl Pending {
     }
 
     /// Drops the classes that are useless from `now` on. If this returns true, pass every live multiset through
-    /// [`Pending::moved`].
+    /// [`PendingOps::migrate`].
     pub(super) fn expire(&mut self, now: u32) -> bool {
         let mut any = false;
         for class in &mut self.classes {
@@ -159,8 +159,8 @@ impl Pending {
     }
 
     /// Clears the multisets, keeping the classes, and returns the old rows.
-    pub(super) fn renew(&mut self) -> Rows {
-        let rows = Rows { rows: std::mem::take(&mut self.rows), width: self.width };
+    pub(super) fn renew(&mut self) -> MultisetRows {
+        let rows = MultisetRows { rows: std::mem::take(&mut self.rows), width: self.width };
         while self.classes.last().is_some_and(Option::is_none) {
             self.classes.pop();
         }
@@ -168,8 +168,8 @@ impl Pending {
         rows
     }
 
-    /// Re-interns a multiset from before [`Pending::renew`], omitting dropped classes.
-    pub(super) fn moved(&mut self, old: &Rows, used: u32) -> u32 {
+    /// Re-interns a multiset from before [`PendingOps::renew`], omitting dropped classes.
+    pub(super) fn migrate(&mut self, old: &MultisetRows, used: u32) -> u32 {
         if used == 0 {
             return 0;
         }
@@ -178,17 +178,17 @@ impl Pending {
             self.rows.push(if self.classes.get(class).is_some_and(Option::is_some) { *count } else { 0 });
         }
         self.rows.resize(self.rows.len() + self.width - counts.len(), 0);
-        self.settle()
+        self.intern_last_row()
     }
 
     /// Makes rows twice as long. Multisets keep their numbers.
     fn widen(&mut self) {
-        let old = Rows { rows: std::mem::take(&mut self.rows), width: self.width };
+        let old = MultisetRows { rows: std::mem::take(&mut self.rows), width: self.width };
         self.set_width(old.width * 2);
         for row in old.rows.chunks(old.width).skip(1) {
             self.rows.extend_from_slice(row);
             self.rows.resize(self.rows.len() + old.width, 0);
-            self.settle();
+            self.intern_last_row();
         }
     }
 
@@ -205,11 +205,11 @@ impl Pending {
         self.table.shrink_to(1 << 12);
         self.table.resize(64, NONE);
         self.rows.resize(width, 0);
-        self.settle();
+        self.intern_last_row();
     }
 
     /// Interns the last row, dropping it if it is a duplicate, and returns its ID.
-    fn settle(&mut self) -> u32 {
+    fn intern_last_row(&mut self) -> u32 {
         let last = self.rows.len() / self.width - 1;
         let mut at = hash(&self.rows[last * self.width..]) & (self.table.len() - 1);
         while self.table[at] != NONE {
@@ -239,7 +239,7 @@ impl Pending {
 }
 
 /// Multisets awaiting migration.
-pub(super) struct Rows {
+pub(super) struct MultisetRows {
     rows: Vec<u16>,
     width: usize,
 }

@@ -8,16 +8,16 @@ use duress_checker_api::RegisterOp;
 use duress_core::history::registers::{Action, PENDING};
 
 use super::sort::Record;
-use super::values::Values;
+use super::values::ValueIds;
 use crate::models::register::RegisterRet;
 use crate::search::Entry;
 
 /// An event: an operation's index times two, and one more for its return.
 pub(super) type Event = u32;
 
-/// One operation of a [`Problem`].
+/// One operation of a [`KeyProblem`].
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Op {
+pub(super) struct PreparedOp {
     pub(super) action: Action,
     /// The invocation's position among the problem's events.
     pub(super) call: u32,
@@ -29,7 +29,7 @@ pub(super) struct Op {
 
 /// Usage of one value. Positions start at 1; 0 precedes all events.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Value {
+pub(super) struct ValueUsage {
     /// Whether a writer of the value has been invoked. Always true for the initial value.
     set: bool,
     /// The last return that may depend on the value: by reading it, by observing a mismatch with another, or through a
@@ -44,19 +44,19 @@ pub(super) struct Value {
 
 /// One key's operations, ready to be ordered. An operation here is an index of `ops`.
 #[derive(Default)]
-pub(super) struct Problem {
+pub(super) struct KeyProblem {
     /// In the order of their calls.
-    pub(super) ops: Vec<Op>,
+    pub(super) ops: Vec<PreparedOp>,
     /// Each operation's index in the history.
     pub(super) ids: Vec<u32>,
     /// Calls (an operation times two) and returns (one more), in order.
     pub(super) events: Vec<Event>,
-    pub(super) values: Vec<Value>,
+    pub(super) values: Vec<ValueUsage>,
     pub(super) initial: u32,
     /// How many operations return.
     pub(super) completed: usize,
     /// The slot count: the peak concurrency among operations that return.
-    pub(super) widest: usize,
+    pub(super) max_concurrency: usize,
     /// Whether some operations have no return.
     pub(super) pending: bool,
     /// The first operation to return a value that cannot have been written.
@@ -65,7 +65,7 @@ pub(super) struct Problem {
     pub(super) unique: bool,
     /// Values in the order of their first returns; only if they are unique.
     pub(super) by_return: Vec<u32>,
-    numbers: Values,
+    numbers: ValueIds,
     /// In-flight operations, packed as (return, index): the earliest to return, and a heap of the rest.
     first: u64,
     others: BinaryHeap<Reverse<u64>>,
@@ -81,7 +81,7 @@ type RegisterEntry = Entry<RegisterOp<u32>, RegisterRet<u32>>;
 /// Nothing is in progress.
 const IDLE: u64 = u64::MAX;
 
-impl Problem {
+impl KeyProblem {
     /// Rebuilds the problem. Calls `records` a second time if they are not in invocation order.
     pub(super) fn fill<I: Iterator<Item = Record>>(&mut self, initial: u32, records: impl Fn() -> I) {
         if !self.fill_sorted(initial, records()) {
@@ -89,7 +89,7 @@ impl Problem {
             sorted.sort_unstable_by_key(|record| record.invoked);
             self.fill_sorted(initial, sorted.into_iter());
         }
-        self.spread_needs();
+        self.propagate_needed();
     }
 
     /// False if the records turn out not to be in order.
@@ -106,7 +106,7 @@ impl Problem {
             }
             last = record.invoked;
             while self.first >> 32 <= u64::from(record.invoked) {
-                self.returns();
+                self.process_return();
             }
             if self.refuted.is_none() {
                 self.call(&record);
@@ -116,7 +116,7 @@ impl Problem {
             }
         }
         while self.first != IDLE {
-            self.returns();
+            self.process_return();
         }
         true
     }
@@ -134,19 +134,19 @@ impl Problem {
         self.differs = 0;
         self.numbers.reset();
         self.initial = self.numbers.number(initial);
-        self.values.push(Value { set: true, needed: 0, first_return: 0, last_call: 0 });
+        self.values.push(ValueUsage { set: true, needed: 0, first_return: 0, last_call: 0 });
         self.by_return.push(self.initial);
-        (self.completed, self.widest, self.pending) = (0, 0, false);
+        (self.completed, self.max_concurrency, self.pending) = (0, 0, false);
         (self.refuted, self.unique) = (None, true);
     }
 
     #[inline]
     fn call(&mut self, record: &Record) {
-        let Problem { numbers, values, .. } = self;
+        let KeyProblem { numbers, values, .. } = self;
         let action = record.action.map(|value| {
             let number = numbers.number(value);
             if number as usize == values.len() {
-                values.push(Value { set: false, needed: 0, first_return: PENDING, last_call: 0 });
+                values.push(ValueUsage { set: false, needed: 0, first_return: PENDING, last_call: 0 });
             }
             number
         });
@@ -180,8 +180,8 @@ impl Problem {
             self.pending = true;
         } else {
             slot = self.free.pop().unwrap_or_else(|| {
-                self.widest += 1;
-                self.widest as u32 - 1
+                self.max_concurrency += 1;
+                self.max_concurrency as u32 - 1
             });
             let mut open = u64::from(record.returned) << 32 | u64::from(op);
             if open < self.first {
@@ -191,23 +191,23 @@ impl Problem {
                 self.others.push(Reverse(open));
             }
         }
-        self.ops.push(Op { action, call: at, ret: PENDING, slot });
+        self.ops.push(PreparedOp { action, call: at, ret: PENDING, slot });
         self.ids.push(record.id);
         self.events.push(op * 2);
     }
 
     /// Processes the earliest outstanding return.
     #[inline]
-    fn returns(&mut self) {
+    fn process_return(&mut self) {
         let op = self.first as u32;
         self.first = self.others.pop().map_or(IDLE, |Reverse(open)| open);
         self.completed += 1;
         let at = self.events.len() as u32;
-        let what = &mut self.ops[op as usize];
-        what.ret = at;
-        self.free.push(what.slot);
+        let operation = &mut self.ops[op as usize];
+        operation.ret = at;
+        self.free.push(operation.slot);
         self.events.push(op * 2 + 1);
-        match what.action {
+        match operation.action {
             Action::Read(value) | Action::Cas { from: value, .. } => {
                 let value = &mut self.values[value as usize];
                 value.needed = at + 1;
@@ -219,7 +219,7 @@ impl Problem {
             Action::Write(_) => {}
         }
         if self.unique
-            && let Action::Read(value) | Action::Write(value) = what.action
+            && let Action::Read(value) | Action::Write(value) = operation.action
             && self.values[value as usize].first_return == PENDING
         {
             self.values[value as usize].first_return = at + 1;
@@ -228,7 +228,7 @@ impl Problem {
     }
 
     /// Propagates `needed` backwards through pending CAS operations.
-    fn spread_needs(&mut self) {
+    fn propagate_needed(&mut self) {
         if !self.pending {
             return;
         }
@@ -236,12 +236,12 @@ impl Problem {
         if self.differs > 0 {
             self.values.iter_mut().for_each(|value| value.needed = value.needed.max(self.differs));
         }
-        let mut more = true;
-        while std::mem::take(&mut more) {
+        let mut changed = true;
+        while std::mem::take(&mut changed) {
             for (from, to) in &self.pending_cas {
                 let needed = self.values[*to as usize].needed;
                 let from = &mut self.values[*from as usize];
-                more |= from.needed < needed;
+                changed |= from.needed < needed;
                 from.needed = from.needed.max(needed);
             }
         }
@@ -249,7 +249,7 @@ impl Problem {
 
     /// The last event at which a pending operation's value is needed, or `None` if it never is. Removing an unneeded
     /// operation from a linearization changes no result.
-    pub(super) fn useful_until(&self, op: &Op) -> Option<u32> {
+    pub(super) fn useful_until(&self, op: &PreparedOp) -> Option<u32> {
         let (Action::Write(to) | Action::Cas { to, .. }) = op.action else { return None };
         let needed = self.values[to as usize].needed;
         (needed > op.call + 1).then(|| needed - 1)
@@ -257,8 +257,8 @@ impl Problem {
 
     /// The relevant operations as entries of the general search, with their indices.
     pub(super) fn entries(&self) -> (Vec<RegisterEntry>, Vec<usize>) {
-        let entry = |op: &Op| {
-            let (what, ret) = match op.action {
+        let entry = |op: &PreparedOp| {
+            let (register_op, ret) = match op.action {
                 Action::Read(value) => (RegisterOp::Read, RegisterRet::Value(value)),
                 Action::Write(value) => (RegisterOp::Write(value), RegisterRet::Done),
                 Action::Cas { from, to } => (RegisterOp::Cas { from, to }, RegisterRet::Done),
@@ -266,13 +266,13 @@ impl Problem {
                 Action::Differs(value) => (RegisterOp::Cas { from: value, to: value }, RegisterRet::Mismatch),
             };
             Entry {
-                op: what,
+                op: register_op,
                 invoked: op.call.into(),
                 returned: (op.ret != PENDING).then_some((op.ret.into(), ret)),
                 passive: matches!(op.action, Action::Read(_) | Action::Differs(_)),
             }
         };
-        let matters = |(_, op): &(usize, &Op)| op.ret != PENDING || self.useful_until(op).is_some();
-        self.ops.iter().enumerate().filter(matters).map(|(i, op)| (entry(op), i)).unzip()
+        let is_relevant = |(_, op): &(usize, &PreparedOp)| op.ret != PENDING || self.useful_until(op).is_some();
+        self.ops.iter().enumerate().filter(is_relevant).map(|(i, op)| (entry(op), i)).unzip()
     }
 }

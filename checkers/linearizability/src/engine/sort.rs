@@ -47,34 +47,35 @@ impl Record {
 type Packed = [u32; 5];
 
 /// Operations by key; within a key in the order of the history.
-pub(super) struct Sorted {
-    pieces: Vec<Piece>,
+pub(super) struct SortedByKey {
+    chunks: Vec<SortedChunk>,
 }
 
 /// A part of the history, sorted by key.
-struct Piece {
+struct SortedChunk {
     records: Vec<Packed>,
     /// Where each key's records start, and where the last one's end.
     starts: Vec<u32>,
 }
 
 /// Below this many operations threads cost more than they save.
-pub(super) const WORTH_THREADS: usize = 1 << 14;
+pub(super) const PARALLEL_THRESHOLD: usize = 1 << 14;
 
 /// Sorts a history's operations. Linear in time.
-pub(super) fn by_key(history: &History) -> Sorted {
+pub(super) fn by_key(history: &History) -> SortedByKey {
     let operations = &history.operations;
-    if operations.len() < WORTH_THREADS {
-        return Sorted { pieces: vec![Piece::of(operations, 0, history.keys)] };
+    if operations.len() < PARALLEL_THRESHOLD {
+        return SortedByKey { chunks: vec![SortedChunk::new(operations, 0, history.keys)] };
     }
     let size = operations.len().div_ceil(rayon::current_num_threads());
-    let pieces = operations.par_chunks(size).enumerate().map(|(n, part)| Piece::of(part, n * size, history.keys));
-    Sorted { pieces: pieces.collect() }
+    let chunks =
+        operations.par_chunks(size).enumerate().map(|(n, part)| SortedChunk::new(part, n * size, history.keys));
+    SortedByKey { chunks: chunks.collect() }
 }
 
-impl Piece {
+impl SortedChunk {
     /// Sorts a chunk whose first operation has index `from`.
-    fn of(operations: &[Operation], from: usize, keys: u32) -> Piece {
+    fn new(operations: &[Operation], from: usize, keys: u32) -> SortedChunk {
         let mut starts = vec![0u32; keys as usize + 2];
         for operation in operations {
             starts[operation.key as usize + 2] += 1;
@@ -86,28 +87,28 @@ impl Piece {
         // start offset in that slot.
         let mut records = vec![[0; 5]; operations.len()];
         for (n, operation) in operations.iter().enumerate() {
-            let place = &mut starts[operation.key as usize + 1];
-            records[*place as usize] = Record::new(operation, from + n).pack();
-            *place += 1;
+            let offset = &mut starts[operation.key as usize + 1];
+            records[*offset as usize] = Record::new(operation, from + n).pack();
+            *offset += 1;
         }
         starts.pop();
-        Piece { records, starts }
+        SortedChunk { records, starts }
     }
 
-    fn of_key(&self, key: u32) -> &[Packed] {
+    fn for_key(&self, key: u32) -> &[Packed] {
         &self.records[self.starts[key as usize] as usize..self.starts[key as usize + 1] as usize]
     }
 }
 
-impl Sorted {
+impl SortedByKey {
     /// A key's operations.
     pub(super) fn records(&self, key: u32) -> impl Iterator<Item = Record> + '_ {
-        self.pieces.iter().flat_map(move |piece| piece.of_key(key)).map(|packed| Record::unpack(*packed))
+        self.chunks.iter().flat_map(move |chunk| chunk.for_key(key)).map(|packed| Record::unpack(*packed))
     }
 
     /// How many operations a key has.
     pub(super) fn count(&self, key: u32) -> usize {
-        self.pieces.iter().map(|piece| piece.of_key(key).len()).sum()
+        self.chunks.iter().map(|chunk| chunk.for_key(key).len()).sum()
     }
 
     /// The keys, those with the most operations first (by powers of two).

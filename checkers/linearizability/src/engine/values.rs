@@ -2,7 +2,7 @@
 
 /// An interning table that is reused across keys.
 #[derive(Default)]
-pub(super) struct Values {
+pub(super) struct ValueIds {
     /// Open addressing; the length is a power of two.
     table: Vec<Entry>,
     /// Entries of other rounds are empty.
@@ -17,7 +17,7 @@ struct Entry {
     round: u32,
 }
 
-impl Values {
+impl ValueIds {
     /// Forgets all values.
     pub(super) fn reset(&mut self) {
         self.count = 0;
@@ -36,7 +36,7 @@ impl Values {
     #[inline]
     pub(super) fn number(&mut self, value: u32) -> u32 {
         let mask = self.table.len() - 1;
-        let mut at = spread(value) & mask;
+        let mut at = hash(value) & mask;
         loop {
             let entry = self.table[at & mask];
             if entry.round != self.round {
@@ -60,7 +60,7 @@ impl Values {
         self.table.resize(entries.len() * 2, Entry::default());
         let mask = self.table.len() - 1;
         for entry in entries.into_iter().filter(|entry| entry.round == self.round) {
-            let mut at = spread(entry.value) & mask;
+            let mut at = hash(entry.value) & mask;
             while self.table[at].round == self.round {
                 at = (at + 1) & mask;
             }
@@ -71,6 +71,6 @@ impl Values {
 
 /// Spreads neighbouring and aligned values over the whole range.
 #[inline]
-fn spread(value: u32) -> usize {
+fn hash(value: u32) -> usize {
     (u64::from(value).wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 32) as usize
 }

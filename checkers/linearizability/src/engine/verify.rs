@@ -20,7 +20,7 @@ pub enum Flaw {
 pub fn verify(history: &History, key: u32, order: &[usize]) -> Result<(), Flaw> {
     let mut seen = vec![false; history.operations.len()];
     let mut latest_call = 0;
-    let mut held = history.initial;
+    let mut current = history.initial;
     for at in order {
         let Some(operation) = history.operations.get(*at).filter(|op| op.key == key && !seen[*at]) else {
             return Err(Flaw::Stray(*at));
@@ -30,20 +30,20 @@ pub fn verify(history: &History, key: u32, order: &[usize]) -> Result<(), Flaw> 
         if operation.returned != PENDING && operation.returned < latest_call {
             return Err(Flaw::Late(*at));
         }
-        let fits = match operation.action {
-            Action::Read(value) => value == held,
-            Action::Differs(value) => value != held,
+        let is_legal = match operation.action {
+            Action::Read(value) => value == current,
+            Action::Differs(value) => value != current,
             Action::Write(value) => {
-                held = value;
+                current = value;
                 true
             }
             Action::Cas { from, to } => {
-                let fits = from == held;
-                held = to;
-                fits
+                let is_legal = from == current;
+                current = to;
+                is_legal
             }
         };
-        if !fits {
+        if !is_legal {
             return Err(Flaw::Result(*at));
         }
     }

@@ -13,11 +13,11 @@
 
 use duress_core::history::registers::Action;
 
-use super::prepare::{Problem, Value};
+use super::prepare::{KeyProblem, ValueUsage};
 
 /// Returns a linearization, or `None` if there is none. The order is empty unless `certify` is set. Linear time without
 /// `certify`.
-pub(super) fn order(problem: &Problem, certify: bool) -> Option<Vec<usize>> {
+pub(super) fn order(problem: &KeyProblem, certify: bool) -> Option<Vec<usize>> {
     let zones = || problem.by_return.iter().map(|value| (*value, problem.values[*value as usize]));
     // The bounds of the latest forward zone. Earlier ones end before it starts, so they cannot contain a later first
     // return.
@@ -38,7 +38,7 @@ pub(super) fn order(problem: &Problem, certify: bool) -> Option<Vec<usize>> {
     let forward: Vec<(u32, u32)> =
         zones().filter(|(_, z)| z.first_return < z.last_call).map(|(_, z)| (z.first_return, z.last_call)).collect();
     // A backward cluster goes at its last call, or after the forward zone that contains that call.
-    let place = |(value, zone): (u32, Value)| {
+    let position = |(value, zone): (u32, ValueUsage)| {
         if zone.first_return < zone.last_call {
             return (zone.first_return, true, value);
         }
@@ -46,8 +46,8 @@ pub(super) fn order(problem: &Problem, certify: bool) -> Option<Vec<usize>> {
         let end = around.map(|at| forward[at].1).filter(|end| *end > zone.last_call);
         (end.unwrap_or(zone.last_call), false, value)
     };
-    let mut places: Vec<(u32, bool, u32)> = zones().map(place).collect();
-    places.sort_unstable();
+    let mut positions: Vec<(u32, bool, u32)> = zones().map(position).collect();
+    positions.sort_unstable();
     let mut clusters: Vec<Vec<usize>> = vec![Vec::new(); problem.values.len()];
     for (i, op) in problem.ops.iter().enumerate() {
         match op.action {
@@ -56,5 +56,5 @@ pub(super) fn order(problem: &Problem, certify: bool) -> Option<Vec<usize>> {
             _ => {}
         }
     }
-    Some(places.into_iter().flat_map(|(.., value)| std::mem::take(&mut clusters[value as usize])).collect())
+    Some(positions.into_iter().flat_map(|(.., value)| std::mem::take(&mut clusters[value as usize])).collect())
 }

@@ -27,13 +27,13 @@ pub struct Container {
     discipline: Discipline,
     items: VecDeque<i64>,
     /// A bag's indeterminate removals. They never return, so they are applied only when the bag must be empty.
-    unseen: u32,
+    pending_removals: u32,
 }
 
 impl Container {
     /// Creates an empty container.
     pub fn new(discipline: Discipline) -> Container {
-        Container { discipline, items: VecDeque::new(), unseen: 0 }
+        Container { discipline, items: VecDeque::new(), pending_removals: 0 }
     }
 
     /// The elements: ascending for priority queues and bags, otherwise in insertion order.
@@ -91,7 +91,7 @@ impl SequentialSpec for Container {
                 return ContainerRet::Done;
             }
             ContainerOp::Remove if self.discipline == Discipline::Bag => {
-                self.unseen += 1;
+                self.pending_removals += 1;
                 self.items.front().copied()
             }
             ContainerOp::Remove if !last_first => self.items.pop_front(),
@@ -112,8 +112,8 @@ impl SequentialSpec for Container {
                 found.is_ok()
             }
             (Discipline::Bag, _, ContainerRet::Taken(None)) => {
-                let Some(left) = self.unseen.checked_sub(self.items.len() as u32) else { return false };
-                self.unseen = left;
+                let Some(left) = self.pending_removals.checked_sub(self.items.len() as u32) else { return false };
+                self.pending_removals = left;
                 self.items.clear();
                 true
             }

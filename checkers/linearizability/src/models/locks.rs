@@ -31,7 +31,7 @@ impl Lock {
     }
 
     /// A lock that a process holds, with a last token.
-    pub fn after(discipline: Discipline, holder: u64, last_token: i64) -> Lock {
+    pub fn held_by(discipline: Discipline, holder: u64, last_token: i64) -> Lock {
         Lock { discipline, holder: Some(holder), depth: 1, last_token }
     }
 
@@ -43,6 +43,12 @@ impl Lock {
     /// The last token granted; `None` before the first.
     pub fn last_token(&self) -> Option<i64> {
         (self.last_token != i64::MIN).then_some(self.last_token)
+    }
+
+    /// The released name of [`Self::held_by`].
+    #[doc(hidden)]
+    pub fn after(discipline: Discipline, holder: u64, last_token: i64) -> Lock {
+        Self::held_by(discipline, holder, last_token)
     }
 }
 
@@ -75,8 +81,8 @@ impl SequentialSpec for Lock {
         let owned = self.discipline != Discipline::Anyone;
         match *op {
             LockOp::Acquire(process) => {
-                let again = self.discipline == Discipline::Reentrant && self.holder == Some(process);
-                if self.holder.is_some() && !again {
+                let reenters = self.discipline == Discipline::Reentrant && self.holder == Some(process);
+                if self.holder.is_some() && !reenters {
                     return LockRet::Blocked;
                 }
                 if self.discipline == Discipline::Fenced {
@@ -102,9 +108,9 @@ impl SequentialSpec for Lock {
     fn is_valid_step(&mut self, op: &LockOp, ret: &LockRet) -> bool {
         match ret {
             LockRet::Token(token) => {
-                let fits = *token > self.last_token && matches!(self.invoke(op), LockRet::Token(_));
+                let is_legal = *token > self.last_token && matches!(self.invoke(op), LockRet::Token(_));
                 self.last_token = self.last_token.max(*token);
-                fits
+                is_legal
             }
             ret => self.invoke(op) == *ret,
         }

@@ -9,7 +9,7 @@ use crate::search::SequentialSpec;
 /// The values of a group of registers.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct MultiRegister {
-    held: BTreeMap<u32, u32>,
+    stored: BTreeMap<u32, u32>,
     /// Whether registers missing from the map are unknown rather than `nil`.
     unknown: bool,
 }
@@ -26,44 +26,45 @@ pub enum Step {
 }
 
 /// The result of each read step, or `None` if unknown.
-pub type Seen = Vec<Option<u32>>;
+pub type ReadResults = Vec<Option<u32>>;
 
 impl SequentialSpec for MultiRegister {
     type Op = Vec<Step>;
-    type Ret = Seen;
+    type Ret = ReadResults;
 
-    fn invoke(&mut self, op: &Vec<Step>) -> Seen {
+    fn invoke(&mut self, op: &Vec<Step>) -> ReadResults {
         let mut seen = Vec::new();
         for step in op {
             match step {
-                Step::Read(register) => seen.push(Some(self.held.get(register).copied().unwrap_or(NIL))),
-                Step::Write(register, NIL) if !self.unknown => drop(self.held.remove(register)),
-                Step::Write(register, value) => drop(self.held.insert(*register, *value)),
-                Step::Forget => (self.held, self.unknown) = (BTreeMap::new(), true),
+                Step::Read(register) => seen.push(Some(self.stored.get(register).copied().unwrap_or(NIL))),
+                Step::Write(register, NIL) if !self.unknown => drop(self.stored.remove(register)),
+                Step::Write(register, value) => drop(self.stored.insert(*register, *value)),
+                Step::Forget => (self.stored, self.unknown) = (BTreeMap::new(), true),
             }
         }
         seen
     }
 
-    fn is_valid_step(&mut self, op: &Vec<Step>, ret: &Seen) -> bool {
+    fn is_valid_step(&mut self, op: &Vec<Step>, ret: &ReadResults) -> bool {
         if self.unknown {
             // The first read of an unknown register determines its value.
-            let mut said = ret.iter();
+            let mut observed = ret.iter();
             for step in op {
                 match step {
                     Step::Read(register) => {
-                        let Some(said) = said.next() else { return false };
-                        let held = said.map(|said| *self.held.entry(*register).or_insert(said));
-                        if held != *said {
+                        let Some(observed) = observed.next() else { return false };
+                        let stored = observed.map(|observed| *self.stored.entry(*register).or_insert(observed));
+                        if stored != *observed {
                             return false;
                         }
                     }
                     step => drop(self.invoke(&vec![*step])),
                 }
             }
-            return said.next().is_none();
+            return observed.next().is_none();
         }
         let seen = self.invoke(op);
-        seen.len() == ret.len() && seen.iter().zip(ret).all(|(is, said)| said.is_none() || is == said)
+        seen.len() == ret.len()
+            && seen.iter().zip(ret).all(|(actual, observed)| observed.is_none() || actual == observed)
     }
 }

@@ -77,7 +77,7 @@ impl Set {
     /// Refines unknown contents with a call's result.
     fn learn(&mut self, op: &SetOp, ret: &SetRet) {
         let Some(absent) = &mut self.1 else { return };
-        let held = match (op, ret) {
+        let present = match (op, ret) {
             (SetOp::Add(element), SetRet::Changed(changed)) => Some((element, !changed)),
             (SetOp::Remove(element), SetRet::Changed(changed)) => Some((element, *changed)),
             (SetOp::Contains(element), SetRet::Holds(holds)) => Some((element, *holds)),
@@ -89,10 +89,10 @@ impl Set {
             }
             _ => None,
         };
-        if let Some((element, held)) =
-            held.filter(|(element, _)| !self.0.contains(element) && !absent.contains(element))
+        if let Some((element, present)) =
+            present.filter(|(element, _)| !self.0.contains(element) && !absent.contains(element))
         {
-            if held {
+            if present {
                 self.0.insert(*element)
             } else {
                 absent.insert(*element)

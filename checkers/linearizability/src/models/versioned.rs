@@ -51,9 +51,9 @@ impl SequentialSpec for Versioned {
     }
 
     fn is_valid_step(&mut self, op: &VersionedOp, ret: &VersionedRet) -> bool {
-        let is = self.invoke(op);
-        is.done == ret.done
-            && ret.version.is_none_or(|version| is.version == Some(version))
-            && ret.value.is_none_or(|value| is.value == Some(value))
+        let actual = self.invoke(op);
+        actual.done == ret.done
+            && ret.version.is_none_or(|version| actual.version == Some(version))
+            && ret.value.is_none_or(|value| actual.value == Some(value))
     }
 }

@@ -1,17 +1,20 @@
 //! Intervals during which a container is definitely non-empty.
 
-use super::Item;
+use super::ElementSpan;
 
 /// Finds a call that reported an empty container although some element was definitely present throughout.
-pub(super) fn nonempty(items: &[Item], empties: &[(usize, u64, u64)]) -> Option<(Vec<usize>, &'static str)> {
+pub(super) fn nonempty(items: &[ElementSpan], empties: &[(usize, u64, u64)]) -> Option<(Vec<usize>, &'static str)> {
     if empties.is_empty() {
         return None;
     }
-    let mut solid: Vec<(u64, u64)> =
-        items.iter().filter(|item| item.is_solid()).map(|item| (item.insert_to, item.remove_from)).collect();
-    solid.sort_unstable();
+    let mut present: Vec<(u64, u64)> = items
+        .iter()
+        .filter(|item| item.is_definitely_present())
+        .map(|item| (item.insert_to, item.remove_from))
+        .collect();
+    present.sort_unstable();
     let mut spans: Vec<(u64, u64)> = Vec::new();
-    for (from, to) in solid {
+    for (from, to) in present {
         match spans.last_mut() {
             Some(last) if from < last.1 => last.1 = last.1.max(to),
             _ => spans.push((from, to)),
@@ -21,7 +24,7 @@ pub(super) fn nonempty(items: &[Item], empties: &[(usize, u64, u64)]) -> Option<
         let before = spans.partition_point(|span| span.0 < *from);
         if before.checked_sub(1).is_some_and(|at| spans[at].1 > *to) {
             let covering = chain(items, *from, *to);
-            let calls = covering.iter().flat_map(Item::calls).chain([*call]).collect();
+            let calls = covering.iter().flat_map(ElementSpan::calls).chain([*call]).collect();
             return Some((calls, "a call found nothing although something was inside all the time"));
         }
     }
@@ -29,14 +32,15 @@ pub(super) fn nonempty(items: &[Item], empties: &[(usize, u64, u64)]) -> Option<
 }
 
 /// The fewest items whose presence intervals cover `from..=to`, or as long a prefix of it as possible.
-pub(super) fn chain(items: &[Item], from: u64, to: u64) -> Vec<Item> {
-    let mut solid: Vec<&Item> = items.iter().filter(|item| item.is_solid() && item.remove_from > from).collect();
-    solid.sort_unstable_by_key(|item| item.insert_to);
-    let mut chain: Vec<Item> = Vec::new();
+pub(super) fn chain(items: &[ElementSpan], from: u64, to: u64) -> Vec<ElementSpan> {
+    let mut present: Vec<&ElementSpan> =
+        items.iter().filter(|item| item.is_definitely_present() && item.remove_from > from).collect();
+    present.sort_unstable_by_key(|item| item.insert_to);
+    let mut chain: Vec<ElementSpan> = Vec::new();
     let mut reached = from;
-    let mut next = solid.into_iter().peekable();
+    let mut next = present.into_iter().peekable();
     while reached < to || chain.is_empty() {
-        let mut best: Option<&Item> = None;
+        let mut best: Option<&ElementSpan> = None;
         while let Some(item) = next.next_if(|item| item.insert_to < reached) {
             best = best.filter(|best| best.remove_from >= item.remove_from).or(Some(item));
         }

@@ -18,15 +18,15 @@ mod priority;
 mod queue;
 mod stack;
 
-use duress_checker_api::values::{Index, NONE};
+use duress_checker_api::values::{ItemIndex, NONE};
 
 use crate::models::containers::{Container, ContainerOp, ContainerRet, Discipline};
 use crate::search::Entry;
-use crate::search::entry::{Entries, Found};
+use crate::search::entry::{Entries, MonitorVerdict};
 
 /// An element's insertion and removal intervals.
 #[derive(Clone, Copy, Debug)]
-struct Item {
+struct ElementSpan {
     /// The priority or interned value.
     value: i64,
     /// The insertion's invocation time.
@@ -44,9 +44,9 @@ struct Item {
 /// After everything else.
 const NEVER: u64 = u64::MAX;
 
-impl Item {
+impl ElementSpan {
     /// Whether the element was definitely present at some time.
-    fn is_solid(&self) -> bool {
+    fn is_definitely_present(&self) -> bool {
         self.insert_to < self.remove_from
     }
 
@@ -56,19 +56,19 @@ impl Item {
 }
 
 /// The elements, the empty results as (call, invocation, return), and the indeterminate removals as (invocation, call).
-struct History {
-    items: Vec<Item>,
+struct ContainerHistory {
+    items: Vec<ElementSpan>,
     empties: Vec<(usize, u64, u64)>,
     pending_removals: Vec<(u64, u32)>,
 }
 
-impl History {
+impl ContainerHistory {
     /// Matches indeterminate removals to unremoved elements and returns those elements' calls.
-    fn hand_out(&mut self) -> Vec<usize> {
-        let mut left: Vec<&mut Item> = self.items.iter_mut().filter(|item| item.remove == NONE).collect();
+    fn assign_pending_removals(&mut self) -> Vec<usize> {
+        let mut left: Vec<&mut ElementSpan> = self.items.iter_mut().filter(|item| item.remove == NONE).collect();
         left.sort_unstable_by_key(|item| item.insert_to);
         self.pending_removals.sort_unstable();
-        let take = |(item, removal): (&mut Item, &(u64, u32))| {
+        let take = |(item, removal): (&mut ElementSpan, &(u64, u32))| {
             (item.remove_from, item.remove) = *removal;
             item.calls()
         };
@@ -77,26 +77,26 @@ impl History {
 }
 
 /// Checks one container. Returns `None` if an element is inserted twice or indeterminate calls prevent a decision.
-pub(crate) fn judge(discipline: Discipline, entries: &Entries<Container>) -> Option<Found> {
-    let known = |op: &ContainerOp| matches!(op, ContainerOp::Insert(_) | ContainerOp::Remove);
-    if discipline == Discipline::Deque || !entries.iter().all(|entry| known(&entry.op)) {
+pub(crate) fn check(discipline: Discipline, entries: &Entries<Container>) -> Option<MonitorVerdict> {
+    let is_supported = |op: &ContainerOp| matches!(op, ContainerOp::Insert(_) | ContainerOp::Remove);
+    if discipline == Discipline::Deque || !entries.iter().all(|entry| is_supported(&entry.op)) {
         return None;
     }
-    judge_calls(discipline, entries.len(), entries.iter().cloned().enumerate())
+    check_calls(discipline, entries.len(), entries.iter().cloned().enumerate())
 }
 
-/// [`judge`] for at most `count` insertions and removals, each with the index by which a contradiction names it.
-pub(crate) fn judge_calls(
+/// [`check`] for at most `count` insertions and removals, each with the index by which a contradiction names it.
+pub(crate) fn check_calls(
     discipline: Discipline,
     count: usize,
     calls: impl Iterator<Item = (usize, Entry<ContainerOp, ContainerRet>)> + Clone,
-) -> Option<Found> {
+) -> Option<MonitorVerdict> {
     let mut history = match read(count, calls)? {
         Ok(history) => history,
         Err(found) => return Some(found),
     };
     let empties = std::mem::take(&mut history.empties);
-    let contradiction = |items: &[Item]| {
+    let contradiction = |items: &[ElementSpan]| {
         let found = match discipline {
             Discipline::Queue => queue::contradiction(items),
             Discipline::Stack => stack::contradiction(items),
@@ -113,15 +113,15 @@ pub(crate) fn judge_calls(
     if found.is_some() && !history.pending_removals.is_empty() {
         // Indeterminate removals cannot have taken these elements, and a violation on a subset of the elements is a
         // violation of the whole.
-        let taken: Vec<Item> = history.items.iter().filter(|item| item.remove != NONE).copied().collect();
+        let taken: Vec<ElementSpan> = history.items.iter().filter(|item| item.remove != NONE).copied().collect();
         found = contradiction(&taken);
         if found.is_none() {
-            let handed = history.hand_out();
+            let assigned = history.assign_pending_removals();
             found = contradiction(&history.items);
             match (&mut found, discipline) {
                 (None, _) => {}
                 (Some((calls, rule)), Discipline::Queue | Discipline::Bag) => {
-                    calls.extend(handed);
+                    calls.extend(assigned);
                     *rule = "more elements are gone than calls of unknown outcome can have taken by then";
                 }
                 _ => return None,
@@ -129,11 +129,11 @@ pub(crate) fn judge_calls(
         }
     }
     Some(match found {
-        None => Found::Order,
+        None => MonitorVerdict::Linearizable,
         Some((mut calls, rule)) => {
             calls.sort_unstable();
             calls.dedup();
-            Found::Contradiction { calls, rule }
+            MonitorVerdict::Contradiction { calls, rule }
         }
     })
 }
@@ -141,10 +141,10 @@ pub(crate) fn judge_calls(
 fn read(
     count: usize,
     calls: impl Iterator<Item = (usize, Entry<ContainerOp, ContainerRet>)> + Clone,
-) -> Option<Result<History, Found>> {
-    let mut index = Index::new(count);
-    let mut items: Vec<Item> = Vec::with_capacity(count / 2);
-    let mut history = History { items: Vec::new(), empties: Vec::new(), pending_removals: Vec::new() };
+) -> Option<Result<ContainerHistory, MonitorVerdict>> {
+    let mut index = ItemIndex::new(count);
+    let mut items: Vec<ElementSpan> = Vec::with_capacity(count / 2);
+    let mut history = ContainerHistory { items: Vec::new(), empties: Vec::new(), pending_removals: Vec::new() };
     for (at, entry) in calls.clone() {
         let ContainerOp::Insert(value) = entry.op else { continue };
         let insert_to = entry.returned.as_ref().map_or(NEVER, |(end, _)| *end);
@@ -153,7 +153,7 @@ fn read(
             return None;
         }
         *slot = items.len() as u32;
-        items.push(Item {
+        items.push(ElementSpan {
             value,
             insert_from: entry.invoked,
             insert_to,
@@ -165,7 +165,7 @@ fn read(
     }
     let contradiction = |mut calls: Vec<usize>, rule| {
         calls.sort_unstable();
-        Some(Err(Found::Contradiction { calls, rule }))
+        Some(Err(MonitorVerdict::Contradiction { calls, rule }))
     };
     for (at, entry) in calls {
         match (&entry.op, &entry.returned) {

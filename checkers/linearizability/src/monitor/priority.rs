@@ -2,33 +2,36 @@
 
 use duress_checker_api::values;
 
-use super::{Item, cover};
+use super::{ElementSpan, cover};
 
 /// Checks, in ascending order, that each element can be removed at a time when no smaller one is definitely present.
 /// This suffices: the largest element blocks no other, so its removal behaves like an empty result in the history of
 /// the smaller elements.
-pub(super) fn contradiction(items: &[Item]) -> Option<(Vec<usize>, &'static str)> {
-    let mut ascending: Vec<&Item> = items.iter().collect();
+pub(super) fn contradiction(items: &[ElementSpan]) -> Option<(Vec<usize>, &'static str)> {
+    let mut ascending: Vec<&ElementSpan> = items.iter().collect();
     ascending.sort_unstable_by_key(|item| item.value);
-    let mut edges: Vec<u64> =
-        items.iter().filter(|item| item.is_solid()).flat_map(|item| [item.insert_to, item.remove_from]).collect();
+    let mut edges: Vec<u64> = items
+        .iter()
+        .filter(|item| item.is_definitely_present())
+        .flat_map(|item| [item.insert_to, item.remove_from])
+        .collect();
     edges.sort_unstable();
     edges.dedup();
     // Cell k is the time between edge k - 1 and edge k.
-    let mut free = Free::new(edges.len() + 1);
+    let mut free = FreeCells::new(edges.len() + 1);
     for (rank, item) in ascending.iter().enumerate() {
         if item.remove != values::NONE {
             let earliest = item.insert_from.max(item.remove_from);
             let first = edges.partition_point(|edge| *edge <= earliest);
             let last = edges.partition_point(|edge| *edge < item.remove_to);
             if free.at_or_after(first) > last {
-                let smaller: Vec<Item> = ascending[..rank].iter().map(|item| **item).collect();
+                let smaller: Vec<ElementSpan> = ascending[..rank].iter().map(|item| **item).collect();
                 let blocking = cover::chain(&smaller, earliest, item.remove_to);
-                let calls = blocking.iter().flat_map(Item::calls).chain(item.calls()).collect();
+                let calls = blocking.iter().flat_map(ElementSpan::calls).chain(item.calls()).collect();
                 return Some((calls, "an element was taken while a smaller one was inside all the time"));
             }
         }
-        if item.is_solid() {
+        if item.is_definitely_present() {
             let from = edges.partition_point(|edge| *edge < item.insert_to) + 1;
             let to = edges.partition_point(|edge| *edge < item.remove_from);
             free.cover(from, to);
@@ -38,13 +41,13 @@ pub(super) fn contradiction(items: &[Item]) -> Option<(Vec<usize>, &'static str)
 }
 
 /// A union-find structure that links each covered cell to the next uncovered one.
-struct Free {
+struct FreeCells {
     next: Vec<u32>,
 }
 
-impl Free {
-    fn new(cells: usize) -> Free {
-        Free { next: (0..=cells as u32).collect() }
+impl FreeCells {
+    fn new(cells: usize) -> FreeCells {
+        FreeCells { next: (0..=cells as u32).collect() }
     }
 
     /// The first free cell at or after `cell`, or the cell count if there is none.

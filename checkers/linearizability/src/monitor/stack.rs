@@ -7,27 +7,27 @@
 //!
 //! Each element is visited a constant number of times, at O(log n) each.
 
-use super::Item;
+use super::ElementSpan;
 
 /// Finds a gapless group of elements with no possible bottom element.
-pub(super) fn contradiction(items: &[Item]) -> Option<(Vec<usize>, &'static str)> {
-    let solid: Vec<&Item> = items.iter().filter(|item| item.is_solid()).collect();
-    let mut edges: Vec<u64> = solid.iter().flat_map(|item| [item.insert_to, item.remove_from]).collect();
+pub(super) fn contradiction(items: &[ElementSpan]) -> Option<(Vec<usize>, &'static str)> {
+    let present: Vec<&ElementSpan> = items.iter().filter(|item| item.is_definitely_present()).collect();
+    let mut edges: Vec<u64> = present.iter().flat_map(|item| [item.insert_to, item.remove_from]).collect();
     edges.sort_unstable();
     edges.dedup();
-    let place = |moment: u64| edges.partition_point(|edge| *edge < moment);
+    let edge_index = |moment: u64| edges.partition_point(|edge| *edge < moment);
     // Cell k is the time between edge k and edge k + 1.
     let spans: Vec<(usize, usize)> =
-        solid.iter().map(|item| (place(item.insert_to), place(item.remove_from))).collect();
-    let mut cover = Cover::new(edges.len().saturating_sub(1), &spans);
+        present.iter().map(|item| (edge_index(item.insert_to), edge_index(item.remove_from))).collect();
+    let mut cover = CoverTree::new(edges.len().saturating_sub(1), &spans);
     // Bottom candidates by starting cell: those whose push is still too late (earliest first), and those whose push
     // qualifies but whose pop is too early (latest first).
-    let mut late_pushes = Extremes::new(edges.len());
-    let mut early_pops = Extremes::new(edges.len());
+    let mut late_pushes = MaxTree::new(edges.len());
+    let mut early_pops = MaxTree::new(edges.len());
     let mut at_edge = vec![u32::MAX; edges.len()];
     for (at, (from, _)) in spans.iter().enumerate() {
         at_edge[*from] = at as u32;
-        late_pushes.set(*from, !solid[at].insert_from);
+        late_pushes.set(*from, !present[at].insert_from);
     }
     let mut work = vec![(0, edges.len().saturating_sub(1))];
     while let Some((from, to)) = work.pop() {
@@ -46,7 +46,7 @@ pub(super) fn contradiction(items: &[Item]) -> Option<(Vec<usize>, &'static str)
                 break;
             }
             late_pushes.clear(cell);
-            early_pops.set(cell, solid[at_edge[cell] as usize].remove_to);
+            early_pops.set(cell, present[at_edge[cell] as usize].remove_to);
         }
         let mut removed = false;
         while let Some((cell, pop)) = early_pops.best(from, to) {
@@ -58,7 +58,7 @@ pub(super) fn contradiction(items: &[Item]) -> Option<(Vec<usize>, &'static str)
             removed = true;
         }
         if !removed {
-            let inside = spans.iter().zip(&solid).filter(|((start, _), _)| (from..to).contains(start));
+            let inside = spans.iter().zip(&present).filter(|((start, _), _)| (from..to).contains(start));
             let still = inside.filter(|((start, _), _)| late_pushes.has(*start) || early_pops.has(*start));
             let calls = still.flat_map(|(_, item)| item.calls()).collect();
             return Some((calls, "elements were taken in an order in which no stack gives them"));
@@ -69,22 +69,22 @@ pub(super) fn contradiction(items: &[Item]) -> Option<(Vec<usize>, &'static str)
 }
 
 /// A segment tree (range add, range minimum) that counts the definitely present elements per cell.
-struct Cover {
+struct CoverTree {
     leaves: usize,
     cells: usize,
     /// The amount added to all cells below each node.
     added: Vec<i32>,
     /// The minimum over each node's cells, excluding amounts added at its ancestors.
-    least: Vec<i32>,
+    minimum: Vec<i32>,
 }
 
 /// More than any number of elements, and far from overflow.
 const CLOSED: i32 = i32::MAX / 2;
 
-impl Cover {
-    fn new(cells: usize, spans: &[(usize, usize)]) -> Cover {
+impl CoverTree {
+    fn new(cells: usize, spans: &[(usize, usize)]) -> CoverTree {
         let leaves = cells.next_power_of_two().max(1);
-        let mut cover = Cover { leaves, cells, added: vec![0; leaves * 2], least: vec![0; leaves * 2] };
+        let mut cover = CoverTree { leaves, cells, added: vec![0; leaves * 2], minimum: vec![0; leaves * 2] };
         let mut change = vec![0; cells + 1];
         for (from, to) in spans {
             change[*from] += 1;
@@ -93,10 +93,10 @@ impl Cover {
         let mut inside = 0;
         for cell in 0..leaves {
             inside += change.get(cell).copied().unwrap_or(0);
-            cover.least[leaves + cell] = if cell < cells { inside } else { CLOSED };
+            cover.minimum[leaves + cell] = if cell < cells { inside } else { CLOSED };
         }
         for node in (1..leaves).rev() {
-            cover.least[node] = cover.least[node * 2].min(cover.least[node * 2 + 1]);
+            cover.minimum[node] = cover.minimum[node * 2].min(cover.minimum[node * 2 + 1]);
         }
         cover
     }
@@ -107,7 +107,7 @@ impl Cover {
         while left < right {
             for (node, taken) in [(left, left % 2 == 1), (right - 1, right % 2 == 1)] {
                 if taken {
-                    self.least[node] += amount;
+                    self.minimum[node] += amount;
                     self.added[node] += amount;
                 }
             }
@@ -116,7 +116,7 @@ impl Cover {
         for leaf in [first, last] {
             let mut node = leaf / 2;
             while node > 0 {
-                self.least[node] = self.least[node * 2].min(self.least[node * 2 + 1]) + self.added[node];
+                self.minimum[node] = self.minimum[node * 2].min(self.minimum[node * 2 + 1]) + self.added[node];
                 node /= 2;
             }
         }
@@ -133,7 +133,7 @@ impl Cover {
     }
 
     fn find(&self, node: usize, low: usize, high: usize, from: usize, to: usize, above: i32) -> Option<usize> {
-        if high <= from || to <= low || self.least[node] + above > 0 {
+        if high <= from || to <= low || self.minimum[node] + above > 0 {
             return None;
         }
         if node >= self.leaves {
@@ -146,16 +146,16 @@ impl Cover {
 }
 
 /// A range-maximum tree with at most one number per cell.
-struct Extremes {
+struct MaxTree {
     leaves: usize,
     /// Zero marks an empty cell.
     largest: Vec<u64>,
 }
 
-impl Extremes {
-    fn new(cells: usize) -> Extremes {
+impl MaxTree {
+    fn new(cells: usize) -> MaxTree {
         let leaves = cells.next_power_of_two().max(1);
-        Extremes { leaves, largest: vec![0; leaves * 2] }
+        MaxTree { leaves, largest: vec![0; leaves * 2] }
     }
 
     fn set(&mut self, cell: usize, number: u64) {

@@ -3,38 +3,38 @@
 use std::hash::{Hash, Hasher};
 
 use duress_checker_api::Deadline;
-use duress_checker_api::operation::says_added;
-use duress_checker_api::values::Values;
-use duress_core::history::{Function, Known, Operation, Value};
+use duress_checker_api::operation::validate_add_result;
+use duress_checker_api::values::ValueInterner;
+use duress_core::history::{Function, KnownEffect, Operation, Value};
 
-use super::cannot;
+use super::unsupported;
 use crate::models::counter::{Counter, CounterOp, CounterRet};
-use crate::object::{Call, Object};
-use crate::proofs::{self, Proof};
+use crate::object::{DecodedCall, Object};
+use crate::proofs::{self, ViolationProof};
 use crate::search::entry::Entries;
 use crate::search::{Outcome, SequentialSpec, forward, wgl};
 
 /// A monotonic counter with lookahead: it never passes a count that is still to be read.
 #[derive(Clone, Eq)]
-struct Rising<'r> {
+struct MonotonicCounter<'r> {
     count: i128,
     /// The counts still to be read, ascending. Within one search, the length identifies the slice.
     unseen: &'r [i128],
 }
 
-impl PartialEq for Rising<'_> {
+impl PartialEq for MonotonicCounter<'_> {
     fn eq(&self, other: &Self) -> bool {
         (self.count, self.unseen.len()) == (other.count, other.unseen.len())
     }
 }
 
-impl Hash for Rising<'_> {
+impl Hash for MonotonicCounter<'_> {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
         (self.count, self.unseen.len()).hash(hasher);
     }
 }
 
-impl SequentialSpec for Rising<'_> {
+impl SequentialSpec for MonotonicCounter<'_> {
     type Op = CounterOp;
     type Ret = CounterRet;
 
@@ -80,7 +80,7 @@ impl Object for Counters {
         "counter"
     }
 
-    fn about(&self) -> &'static str {
+    fn description(&self) -> &'static str {
         "linearizable counters, zero at first: add n, increment, decrement, read -> count"
     }
 
@@ -88,21 +88,21 @@ impl Object for Counters {
         Counter::default()
     }
 
-    fn begin(&self, state: &Value, _: &mut Values) -> Result<Vec<CounterOp>, String> {
+    fn setup_ops(&self, state: &Value, _: &mut ValueInterner) -> Result<Vec<CounterOp>, String> {
         let count = state.as_int().ok_or_else(|| format!("{state} is no whole number"))?;
         Ok(vec![CounterOp::Add(count)])
     }
 
-    fn pasts(&self, _: &Entries<Counter>) -> Option<Vec<Vec<CounterOp>>> {
+    fn candidate_prefixes(&self, _: &Entries<Counter>) -> Option<Vec<Vec<CounterOp>>> {
         Some(vec![vec![CounterOp::Forget]])
     }
 
-    fn proof(&self, entries: &Entries<Counter>) -> Option<Proof> {
+    fn proof(&self, entries: &Entries<Counter>) -> Option<ViolationProof> {
         proofs::counter(entries)
     }
 
     fn search(&self, entries: &Entries<Counter>, deadline: Deadline, memory_bytes: usize, certify: bool) -> Outcome {
-        let exact = || forward::either(self.initial(), entries, deadline, memory_bytes, certify);
+        let exact = || forward::search_with_fallback(self.initial(), entries, deadline, memory_bytes, certify);
         // The exact search would try every sum of indeterminate adds at every dead end.
         if entries.iter().all(|entry| entry.returned.is_some())
             || entries.iter().any(|entry| entry.op == CounterOp::Forget)
@@ -114,25 +114,25 @@ impl Object for Counters {
         }
         let Some(unseen) = counts(entries) else { return exact() };
         // The lookahead cannot identify the failing return.
-        let rising = Rising { count: 0, unseen: &unseen };
-        wgl::thrifty_or(rising.clone(), entries, (deadline, memory_bytes), || {
-            match wgl::search_until(rising, entries, deadline, memory_bytes.min(forward::FIRST_TRY)) {
+        let monotonic = MonotonicCounter { count: 0, unseen: &unseen };
+        wgl::approximate_or(monotonic.clone(), entries, (deadline, memory_bytes), || {
+            match wgl::search_until(monotonic, entries, deadline, memory_bytes.min(forward::DEPTH_FIRST_BYTES)) {
                 found @ Outcome::Linearizable { .. } => found,
                 _ => exact(),
             }
         })
     }
 
-    fn learns(&self) -> bool {
+    fn refines_on_read(&self) -> bool {
         true
     }
 
     fn calls(
         &self,
         operation: &Operation,
-        known: Known<'_>,
-        _: &mut Values,
-        calls: &mut Vec<Call<Counter>>,
+        known: KnownEffect<'_>,
+        _: &mut ValueInterner,
+        calls: &mut Vec<DecodedCall<Counter>>,
     ) -> Result<(), String> {
         let amount = |sign: i64| match &operation.op.value {
             Value::Nil => Ok(sign),
@@ -140,11 +140,11 @@ impl Object for Counters {
             other => Err(format!("{other} is no whole number")),
         };
         let amount = match (&operation.op.f, known) {
-            (Function::Read | Function::Get, Known::Happened(count)) => {
+            (Function::Read | Function::Get, KnownEffect::Happened(count)) => {
                 // A counter that was never updated may not exist.
                 let count = if count.is_nil() { Some(0) } else { count.as_int() }
                     .ok_or_else(|| format!("a counter can't read {count}"))?;
-                calls.push(Call::look(CounterOp::Read, CounterRet::Count(count.into())));
+                calls.push(DecodedCall::read_only(CounterOp::Read, CounterRet::Count(count.into())));
                 return Ok(());
             }
             (Function::Read | Function::Get, _) => return Ok(()),
@@ -152,13 +152,13 @@ impl Object for Counters {
             (Function::Add, _) => amount(1)?,
             (Function::Other(name), _) if matches!(name.as_str(), "increment" | "inc") => amount(1)?,
             (Function::Other(name), _) if matches!(name.as_str(), "decrement" | "dec") => amount(-1)?,
-            _ => return cannot(operation, "add, increment, decrement and read"),
+            _ => return unsupported(operation, "add, increment, decrement and read"),
         };
-        let done = matches!(known, Known::Happened(_)).then_some(CounterRet::Done);
+        let done = matches!(known, KnownEffect::Happened(_)).then_some(CounterRet::Done);
         if done.is_some() {
-            says_added(operation)?;
+            validate_add_result(operation)?;
         }
-        calls.push(Call::new(CounterOp::Add(amount), done));
+        calls.push(DecodedCall::new(CounterOp::Add(amount), done));
         Ok(())
     }
 }

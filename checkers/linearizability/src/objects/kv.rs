@@ -5,13 +5,13 @@ use std::collections::HashMap;
 use std::hash::{Hash, Hasher};
 
 use duress_checker_api::Deadline;
-use duress_checker_api::values::Values;
-use duress_core::history::{Function, Known, Operation, Value};
+use duress_checker_api::values::ValueInterner;
+use duress_core::history::{Function, KnownEffect, Operation, Value};
 use smol_str::SmolStr;
 
-use super::cannot;
+use super::unsupported;
 use crate::models::kv::{KvOp, KvRet, Text};
-use crate::object::{CUTS, Call, Object};
+use crate::object::{DecodedCall, MAX_CUTS, Object};
 use crate::search::entry::Entries;
 use crate::search::{Entry, Outcome, SequentialSpec, forward};
 
@@ -26,7 +26,7 @@ impl Object for KeyValue {
         "kv"
     }
 
-    fn about(&self) -> &'static str {
+    fn description(&self) -> &'static str {
         "key-value stores of texts: get k -> text, put k text, append k text, delete k; a missing key reads \"\""
     }
 
@@ -34,7 +34,7 @@ impl Object for KeyValue {
         Text::default()
     }
 
-    fn begin(&self, state: &Value, _: &mut Values) -> Result<Vec<KvOp>, String> {
+    fn setup_ops(&self, state: &Value, _: &mut ValueInterner) -> Result<Vec<KvOp>, String> {
         // `--initial 0` means the text "0".
         let text = state.as_text().cloned().or_else(|| state.as_int().map(|number| number.to_string().into()));
         Ok(vec![KvOp::Put(text.ok_or_else(|| format!("{state} is no text"))?)])
@@ -43,23 +43,25 @@ impl Object for KeyValue {
     fn calls(
         &self,
         operation: &Operation,
-        known: Known<'_>,
-        _: &mut Values,
-        calls: &mut Vec<Call<Text>>,
+        cache: KnownEffect<'_>,
+        _: &mut ValueInterner,
+        calls: &mut Vec<DecodedCall<Text>>,
     ) -> Result<(), String> {
         let text = |value: &Value| match value {
             Value::Text(text) => Ok(text.clone()),
             Value::Nil => Ok(SmolStr::default()),
             other => Err(format!("{other} is no text")),
         };
-        let done = matches!(known, Known::Happened(_)).then_some(KvRet::Done);
-        calls.push(match (&operation.op.f, known) {
-            (Function::Get | Function::Read, Known::Happened(read)) => Call::look(KvOp::Get, KvRet::Text(text(read)?)),
+        let done = matches!(cache, KnownEffect::Happened(_)).then_some(KvRet::Done);
+        calls.push(match (&operation.op.f, cache) {
+            (Function::Get | Function::Read, KnownEffect::Happened(read)) => {
+                DecodedCall::read_only(KvOp::Get, KvRet::Text(text(read)?))
+            }
             (Function::Get | Function::Read, _) => return Ok(()),
-            (Function::Put | Function::Write, _) => Call::new(KvOp::Put(text(&operation.op.value)?), done),
-            (Function::Append, _) => Call::new(KvOp::Append(text(&operation.op.value)?), done),
-            (Function::Other(name), _) if name == "delete" => Call::new(KvOp::Put(SmolStr::default()), done),
-            _ => return cannot(operation, "get, put, append and delete"),
+            (Function::Put | Function::Write, _) => DecodedCall::new(KvOp::Put(text(&operation.op.value)?), done),
+            (Function::Append, _) => DecodedCall::new(KvOp::Append(text(&operation.op.value)?), done),
+            (Function::Other(name), _) if name == "delete" => DecodedCall::new(KvOp::Put(SmolStr::default()), done),
+            _ => return unsupported(operation, "get, put, append and delete"),
         });
         Ok(())
     }
@@ -77,7 +79,7 @@ impl Object for KeyValue {
             };
             Some(calls.iter().copied().filter(after).collect())
         };
-        puts.filter_map(cut).take(CUTS).collect()
+        puts.filter_map(cut).take(MAX_CUTS).collect()
     }
 
     /// Each get is removable. So is an indeterminate append that was never read: if it took effect, a put preceded the
@@ -89,11 +91,11 @@ impl Object for KeyValue {
                 _ => false,
             })
         };
-        let goes = |entry: &Entry<KvOp, KvRet>| match &entry.op {
+        let is_removable = |entry: &Entry<KvOp, KvRet>| match &entry.op {
             KvOp::Append(text) if entry.returned.is_none() => !read(text),
             _ => entry.passive,
         };
-        entries.iter().enumerate().map(|(at, entry)| goes(entry).then_some(at as u64)).collect()
+        entries.iter().enumerate().map(|(at, entry)| is_removable(entry).then_some(at as u64)).collect()
     }
 
     fn looks_ahead(&self) -> bool {
@@ -102,32 +104,32 @@ impl Object for KeyValue {
 
     fn search(&self, entries: &Entries<Text>, deadline: Deadline, memory_bytes: usize, certify: bool) -> Outcome {
         let table = Prefixes::new(entries);
-        let trail = Trail { prefixes: &table, at: table.start };
-        forward::either(trail, &table.entries(entries), deadline, memory_bytes, certify)
+        let initial_state = PrefixState { prefixes: &table, at: table.start };
+        forward::search_with_fallback(initial_state, &table.entries(entries), deadline, memory_bytes, certify)
     }
 }
 
 /// The observable state of a value: a prefix of some get's result, or [`UNSEEN`] until the next put.
-struct Trail<'t> {
+struct PrefixState<'t> {
     prefixes: &'t Prefixes<'t>,
     at: u32,
 }
 
-impl Clone for Trail<'_> {
+impl Clone for PrefixState<'_> {
     fn clone(&self) -> Self {
-        Trail { ..*self }
+        PrefixState { ..*self }
     }
 }
 
-impl PartialEq for Trail<'_> {
+impl PartialEq for PrefixState<'_> {
     fn eq(&self, other: &Self) -> bool {
         self.at == other.at
     }
 }
 
-impl Eq for Trail<'_> {}
+impl Eq for PrefixState<'_> {}
 
-impl Hash for Trail<'_> {
+impl Hash for PrefixState<'_> {
     fn hash<H: Hasher>(&self, state: &mut H) {
         self.at.hash(state);
     }
@@ -138,7 +140,7 @@ const UNSEEN: u32 = 0;
 
 /// An operation with interned strings.
 #[derive(Clone, Copy, PartialEq)]
-enum Move {
+enum PrefixOp {
     Get,
     /// A put or append. The flag is set if a get definitely observes the result.
     Put(u32, bool),
@@ -147,37 +149,39 @@ enum Move {
 
 /// A result with its string as a prefix ID.
 #[derive(Clone, Copy, PartialEq)]
-enum Moved {
+enum PrefixRet {
     Done,
     Text(u32),
 }
 
-impl SequentialSpec for Trail<'_> {
-    type Op = Move;
-    type Ret = Moved;
+impl SequentialSpec for PrefixState<'_> {
+    type Op = PrefixOp;
+    type Ret = PrefixRet;
 
     /// Called only for indeterminate calls. One that leads to an unobservable state has no effect, so the search skips
     /// it.
-    fn invoke(&mut self, op: &Move) -> Moved {
+    fn invoke(&mut self, op: &PrefixOp) -> PrefixRet {
         self.at = Some(self.after(*op)).filter(|at| *at != UNSEEN).unwrap_or(self.at);
-        Moved::Done
+        PrefixRet::Done
     }
 
-    fn is_valid_step(&mut self, op: &Move, ret: &Moved) -> bool {
+    fn is_valid_step(&mut self, op: &PrefixOp, ret: &PrefixRet) -> bool {
         self.at = self.after(*op);
         match op {
-            Move::Get => *ret == Moved::Text(self.at),
-            Move::Put(_, read) | Move::Append(_, read) => *ret == Moved::Done && !(*read && self.at == UNSEEN),
+            PrefixOp::Get => *ret == PrefixRet::Text(self.at),
+            PrefixOp::Put(_, read) | PrefixOp::Append(_, read) => {
+                *ret == PrefixRet::Done && !(*read && self.at == UNSEEN)
+            }
         }
     }
 }
 
-impl Trail<'_> {
-    fn after(&self, op: Move) -> u32 {
+impl PrefixState<'_> {
+    fn after(&self, op: PrefixOp) -> u32 {
         match op {
-            Move::Get => self.at,
-            Move::Put(text, _) => self.prefixes.after(self.prefixes.start, text),
-            Move::Append(text, _) => self.prefixes.after(self.at, text),
+            PrefixOp::Get => self.at,
+            PrefixOp::Put(text, _) => self.prefixes.after(self.prefixes.start, text),
+            PrefixOp::Append(text, _) => self.prefixes.after(self.at, text),
         }
     }
 }
@@ -191,12 +195,12 @@ struct Prefixes<'t> {
     numbers: HashMap<&'t str, u32>,
     /// The empty text.
     start: u32,
-    known: RefCell<Met>,
+    cache: RefCell<PrefixCache>,
 }
 
 /// The prefixes interned so far.
 #[derive(Default)]
-struct Met {
+struct PrefixCache {
     /// Each prefix as the index of the first read result that starts with it, and a length.
     prefixes: Vec<(u32, usize)>,
     numbers: HashMap<(u32, usize), u32>,
@@ -225,23 +229,23 @@ impl<'t> Prefixes<'t> {
         read.push("");
         read.sort_unstable();
         read.dedup();
-        let known = Met { prefixes: vec![(u32::MAX, usize::MAX)], ..Met::default() };
-        let mut prefixes = Prefixes { read, texts, numbers, start: 0, known: RefCell::new(known) };
-        prefixes.start = prefixes.of("");
+        let cache = PrefixCache { prefixes: vec![(u32::MAX, usize::MAX)], ..PrefixCache::default() };
+        let mut prefixes = Prefixes { read, texts, numbers, start: 0, cache: RefCell::new(cache) };
+        prefixes.start = prefixes.intern("");
         prefixes
     }
 
     /// The prefix ID of `text`, or [`UNSEEN`] if no read result starts with it. The empty string always has an ID.
-    fn of(&self, text: &str) -> u32 {
+    fn intern(&self, text: &str) -> u32 {
         let first = self.read.partition_point(|read| *read < text);
         if !self.read.get(first).is_some_and(|read| read.starts_with(text)) {
             return UNSEEN;
         }
-        let known = &mut *self.known.borrow_mut();
+        let cache = &mut *self.cache.borrow_mut();
         let prefix = (first as u32, text.len());
-        *known.numbers.entry(prefix).or_insert_with(|| {
-            known.prefixes.push(prefix);
-            known.prefixes.len() as u32 - 1
+        *cache.numbers.entry(prefix).or_insert_with(|| {
+            cache.prefixes.push(prefix);
+            cache.prefixes.len() as u32 - 1
         })
     }
 
@@ -250,34 +254,34 @@ impl<'t> Prefixes<'t> {
         if prefix == UNSEEN {
             return UNSEEN;
         }
-        if let Some(known) = self.known.borrow().steps.get(&(prefix, text)) {
-            return *known;
+        if let Some(cache) = self.cache.borrow().steps.get(&(prefix, text)) {
+            return *cache;
         }
-        let (first, length) = self.known.borrow().prefixes[prefix as usize];
+        let (first, length) = self.cache.borrow().prefixes[prefix as usize];
         let mut whole = String::from(&self.read[first as usize][..length]);
         whole.push_str(self.texts[text as usize]);
-        let after = self.of(&whole);
-        self.known.borrow_mut().steps.insert((prefix, text), after);
+        let after = self.intern(&whole);
+        self.cache.borrow_mut().steps.insert((prefix, text), after);
         after
     }
 
-    fn entries(&self, entries: &Entries<Text>) -> Vec<Entry<Move, Moved>> {
-        let reading = Reading::new(entries);
+    fn entries(&self, entries: &Entries<Text>) -> Vec<Entry<PrefixOp, PrefixRet>> {
+        let reads = ReadIndex::new(entries);
         let number = |text: &SmolStr| self.numbers.get(text.as_str()).copied().unwrap_or_default();
         entries
             .iter()
             .enumerate()
             .map(|(at, entry)| {
                 let op = match &entry.op {
-                    KvOp::Get => Move::Get,
-                    KvOp::Put(text) => Move::Put(number(text), reading.follows(at, entry)),
-                    KvOp::Append(text) => Move::Append(number(text), reading.follows(at, entry)),
+                    KvOp::Get => PrefixOp::Get,
+                    KvOp::Put(text) => PrefixOp::Put(number(text), reads.is_observed(at, entry)),
+                    KvOp::Append(text) => PrefixOp::Append(number(text), reads.is_observed(at, entry)),
                 };
-                let moved = |ret: &KvRet| match ret {
-                    KvRet::Done => Moved::Done,
-                    KvRet::Text(text) => Moved::Text(self.of(text)),
+                let to_prefix_ret = |ret: &KvRet| match ret {
+                    KvRet::Done => PrefixRet::Done,
+                    KvRet::Text(text) => PrefixRet::Text(self.intern(text)),
                 };
-                let returned = entry.returned.as_ref().map(|(end, ret)| (*end, moved(ret)));
+                let returned = entry.returned.as_ref().map(|(end, ret)| (*end, to_prefix_ret(ret)));
                 Entry { op, invoked: entry.invoked, returned, passive: entry.passive }
             })
             .collect()
@@ -285,15 +289,15 @@ impl<'t> Prefixes<'t> {
 }
 
 /// Determines which updates are definitely read before they can be overwritten.
-struct Reading {
+struct ReadIndex {
     /// Per get, in invocation order: its invocation, and the earliest return among it and all later gets.
     gets: Vec<(u64, u64)>,
     /// Per put, in invocation order: its invocation, and the two latest returns so far with their call indices.
     puts: Vec<(u64, [(u64, usize); 2])>,
 }
 
-impl Reading {
-    fn new(entries: &Entries<Text>) -> Reading {
+impl ReadIndex {
+    fn new(entries: &Entries<Text>) -> ReadIndex {
         let mut gets = Vec::new();
         let mut puts: Vec<(u64, [(u64, usize); 2])> = Vec::new();
         for (at, entry) in entries.iter().enumerate() {
@@ -312,11 +316,11 @@ impl Reading {
         for at in (1..gets.len()).rev() {
             gets[at - 1].1 = gets[at - 1].1.min(gets[at].1);
         }
-        Reading { gets, puts }
+        ReadIndex { gets, puts }
     }
 
     /// Whether some get starts after the call returns, with no other put able to intervene.
-    fn follows(&self, call: usize, entry: &Entry<KvOp, KvRet>) -> bool {
+    fn is_observed(&self, call: usize, entry: &Entry<KvOp, KvRet>) -> bool {
         let Some((end, _)) = &entry.returned else { return false };
         let next = self.gets.partition_point(|(invoked, _)| invoked <= end);
         let Some((_, read)) = self.gets.get(next) else { return false };

@@ -2,18 +2,18 @@
 
 use std::collections::BTreeMap;
 
-use duress_checker_api::operation::{acquires, says_done, token};
-use duress_checker_api::values::Values;
-use duress_core::history::{Known, Operation, Value};
+use duress_checker_api::operation::{acquires, token, validate_lock_result};
+use duress_checker_api::values::ValueInterner;
+use duress_core::history::{KnownEffect, Operation, Value};
 
-use super::cannot;
+use super::unsupported;
 use crate::models::locks::{Discipline, Lock, LockOp, LockRet};
-use crate::object::{CUTS, Call, Object};
-use crate::proofs::{self, Proof};
+use crate::object::{DecodedCall, MAX_CUTS, Object};
+use crate::proofs::{self, ViolationProof};
 use crate::search::entry::Entries;
 
 /// The maximum assumed depth of a reentrant lock at the start of an excerpt.
-const DEEPEST: usize = 8;
+const MAX_INITIAL_DEPTH: usize = 8;
 
 /// One initially free lock per key.
 #[derive(Clone, Copy)]
@@ -31,7 +31,7 @@ impl Object for Locks {
         }
     }
 
-    fn about(&self) -> &'static str {
+    fn description(&self) -> &'static str {
         match self.0 {
             Discipline::Anyone => "mutexes: acquire, release; held by one at a time, released by anyone",
             Discipline::Holder => "mutexes: acquire, release; held by one at a time, released by its holder only",
@@ -57,7 +57,7 @@ impl Object for Locks {
     }
 
     /// The state is the holder's process ID.
-    fn begin(&self, state: &Value, _: &mut Values) -> Result<Vec<LockOp>, String> {
+    fn setup_ops(&self, state: &Value, _: &mut ValueInterner) -> Result<Vec<LockOp>, String> {
         match state {
             Value::Bool(false) => Ok(Vec::new()),
             Value::Bool(true) if self.0 == Discipline::Anyone => Ok(vec![LockOp::Acquire(u64::MAX)]),
@@ -69,7 +69,7 @@ impl Object for Locks {
     }
 
     /// The lock was free or held by a process that releases it. Any other holder would block every operation.
-    fn pasts(&self, entries: &Entries<Lock>) -> Option<Vec<Vec<LockOp>>> {
+    fn candidate_prefixes(&self, entries: &Entries<Lock>) -> Option<Vec<Vec<LockOp>>> {
         if self.0 == Discipline::Anyone {
             return Some(vec![Vec::new(), vec![LockOp::Acquire(u64::MAX)]]);
         }
@@ -79,10 +79,11 @@ impl Object for Locks {
                 *releases.entry(process).or_default() += 1;
             }
         }
-        let deepest = |releases: usize| if self.0 == Discipline::Reentrant { releases.min(DEEPEST) } else { 1 };
+        let max_depth =
+            |releases: usize| if self.0 == Discipline::Reentrant { releases.min(MAX_INITIAL_DEPTH) } else { 1 };
         let held = releases
             .into_iter()
-            .flat_map(|(process, n)| (1..=deepest(n)).map(move |depth| vec![LockOp::Acquire(process); depth]));
+            .flat_map(|(process, n)| (1..=max_depth(n)).map(move |depth| vec![LockOp::Acquire(process); depth]));
         Some(std::iter::once(Vec::new()).chain(held).collect())
     }
 
@@ -94,33 +95,33 @@ impl Object for Locks {
     fn calls(
         &self,
         operation: &Operation,
-        known: Known<'_>,
-        _: &mut Values,
-        calls: &mut Vec<Call<Lock>>,
+        known: KnownEffect<'_>,
+        _: &mut ValueInterner,
+        calls: &mut Vec<DecodedCall<Lock>>,
     ) -> Result<(), String> {
         let process = operation.process.0;
-        let Some(acquires) = acquires(&operation.op.f) else { return cannot(operation, "acquire and release") };
+        let Some(acquires) = acquires(&operation.op.f) else { return unsupported(operation, "acquire and release") };
         let grants_token = acquires && self.0 == Discipline::Fenced;
-        if matches!(known, Known::Happened(_)) && !grants_token {
-            says_done(operation)?;
+        if matches!(known, KnownEffect::Happened(_)) && !grants_token {
+            validate_lock_result(operation)?;
         }
         let (op, ret) = match (acquires, known) {
-            (true, Known::Happened(result)) if grants_token => {
+            (true, KnownEffect::Happened(result)) if grants_token => {
                 let Some(token) = token(result).filter(|token| *token > i64::MIN) else {
                     return Err(format!("an acquire gave {result}, which is no token"));
                 };
                 (LockOp::Acquire(process), Some(LockRet::Token(token)))
             }
-            (true, Known::Happened(_)) => (LockOp::Acquire(process), Some(LockRet::Done)),
+            (true, KnownEffect::Happened(_)) => (LockOp::Acquire(process), Some(LockRet::Done)),
             (true, _) => (LockOp::Acquire(process), None),
-            (false, Known::Happened(_)) => (LockOp::Release(process), Some(LockRet::Done)),
+            (false, KnownEffect::Happened(_)) => (LockOp::Release(process), Some(LockRet::Done)),
             (false, _) => (LockOp::Release(process), None),
         };
-        calls.push(Call::new(op, ret));
+        calls.push(DecodedCall::new(op, ret));
         Ok(())
     }
 
-    fn proof(&self, entries: &Entries<Lock>) -> Option<Proof> {
+    fn proof(&self, entries: &Entries<Lock>) -> Option<ViolationProof> {
         if self.0 == Discipline::Anyone { proofs::lock(entries) } else { None }
     }
 
@@ -128,15 +129,15 @@ impl Object for Locks {
     fn cuts(&self, entries: &Entries<Lock>, calls: &[usize]) -> Vec<Vec<usize>> {
         let mut cuts = Vec::new();
         let (mut held, mut latest) = (0, 0);
-        for (place, at) in calls.iter().enumerate() {
+        for (position, at) in calls.iter().enumerate() {
             let entry = &entries[*at];
-            if held == 0 && latest < entry.invoked && place > 0 {
-                cuts.push(&calls[place..]);
+            if held == 0 && latest < entry.invoked && position > 0 {
+                cuts.push(&calls[position..]);
             }
             held += if matches!(entry.op, LockOp::Acquire(_)) { 1 } else { -1 };
             latest = latest.max(entry.returned.as_ref().map_or(u64::MAX, |(end, _)| *end));
         }
-        let cuts = cuts.into_iter().rev().take(CUTS).map(<[usize]>::to_vec);
+        let cuts = cuts.into_iter().rev().take(MAX_CUTS).map(<[usize]>::to_vec);
         // A cut would lose the last fencing token.
         if self.0 == Discipline::Fenced { Vec::new() } else { cuts.collect() }
     }

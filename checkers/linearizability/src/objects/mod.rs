@@ -14,12 +14,12 @@ pub(crate) mod versioned;
 use duress_core::history::{Operation, Value};
 
 /// The error for an operation that a model does not support.
-fn cannot<T>(operation: &Operation, known: &str) -> Result<T, String> {
-    Err(format!("it is a {}, and only {known} are known", operation.op.f))
+fn unsupported<T>(operation: &Operation, supported: &str) -> Result<T, String> {
+    Err(format!("it is a {}, and only {supported} are known", operation.op.f))
 }
 
 /// The two values of a cas.
-fn pair(operation: &Operation) -> Result<(&Value, &Value), String> {
+fn cas_arguments(operation: &Operation) -> Result<(&Value, &Value), String> {
     match operation.op.value.as_sequence() {
         Some([from, to]) => Ok((from, to)),
         _ => Err(format!("the value of a {}, {}, is not [from to]", operation.op.f, operation.op.value)),

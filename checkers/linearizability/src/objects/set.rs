@@ -6,21 +6,21 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use duress_checker_api::values::{NIL, Values};
+use duress_checker_api::values::{NIL, ValueInterner};
 use duress_checker_api::{Deadline, RegisterOp};
-use duress_core::history::{Function, Known, Operation, Value};
+use duress_core::history::{Function, KnownEffect, Operation, Value};
 
-use super::cannot;
+use super::unsupported;
 use crate::engine;
 use crate::models::register::RegisterRet;
 use crate::models::set::{Set, SetOp, SetRet};
-use crate::object::{Call, Object, Part};
-use crate::proofs::{self, Proof, View};
-use crate::search::entry::{Entries, Found};
+use crate::object::{DecodedCall, Object, ObjectPartition};
+use crate::proofs::{self, RegisterView, ViolationProof};
+use crate::search::entry::{Entries, MonitorVerdict};
 use crate::search::{Entry, Outcome, forward};
 
 /// Skip the proof search if reads times elements exceeds this limit.
-const MOST: usize = 2_000_000;
+const MAX_PROOF_CELLS: usize = 2_000_000;
 
 /// One initially empty set per key.
 #[derive(Clone, Copy)]
@@ -33,7 +33,7 @@ impl Object for Sets {
         "set"
     }
 
-    fn about(&self) -> &'static str {
+    fn description(&self) -> &'static str {
         "linearizable sets, empty at first: add x, remove x, contains x -> true or false, read -> all elements"
     }
 
@@ -41,12 +41,12 @@ impl Object for Sets {
         Set::default()
     }
 
-    fn begin(&self, state: &Value, values: &mut Values) -> Result<Vec<SetOp>, String> {
+    fn setup_ops(&self, state: &Value, values: &mut ValueInterner) -> Result<Vec<SetOp>, String> {
         let elements = state.as_elements().ok_or_else(|| format!("{state} is no collection"))?;
-        Ok(elements.iter().map(|element| SetOp::Add(values.number(element))).collect())
+        Ok(elements.iter().map(|element| SetOp::Add(values.intern(element))).collect())
     }
 
-    fn pasts(&self, entries: &Entries<Set>) -> Option<Vec<Vec<SetOp>>> {
+    fn candidate_prefixes(&self, entries: &Entries<Set>) -> Option<Vec<Vec<SetOp>>> {
         // Without whole-set reads, a partition has one element.
         match entries.first().and_then(|entry| element(&entry.op)) {
             Some(first) if entries.iter().all(|entry| element(&entry.op) == Some(first)) => {
@@ -56,23 +56,23 @@ impl Object for Sets {
         }
     }
 
-    fn learns(&self) -> bool {
+    fn refines_on_read(&self) -> bool {
         true
     }
 
     fn calls(
         &self,
         operation: &Operation,
-        known: Known<'_>,
-        values: &mut Values,
-        calls: &mut Vec<Call<Set>>,
+        known: KnownEffect<'_>,
+        values: &mut ValueInterner,
+        calls: &mut Vec<DecodedCall<Set>>,
     ) -> Result<(), String> {
-        let element = values.number(&operation.op.value);
-        let change = |op, known: Known<'_>| match known {
-            Known::Happened(Value::Bool(false)) => Call::look(op, SetRet::Changed(false)),
-            Known::Happened(Value::Bool(true)) => Call::new(op, Some(SetRet::Changed(true))),
-            Known::Happened(_) => Call::new(op, Some(SetRet::Done)),
-            _ => Call::new(op, None),
+        let element = values.intern(&operation.op.value);
+        let change = |op, known: KnownEffect<'_>| match known {
+            KnownEffect::Happened(Value::Bool(false)) => DecodedCall::read_only(op, SetRet::Changed(false)),
+            KnownEffect::Happened(Value::Bool(true)) => DecodedCall::new(op, Some(SetRet::Changed(true))),
+            KnownEffect::Happened(_) => DecodedCall::new(op, Some(SetRet::Done)),
+            _ => DecodedCall::new(op, None),
         };
         calls.push(match (&operation.op.f, known) {
             (Function::Add, known) => change(SetOp::Add(element), known),
@@ -80,44 +80,48 @@ impl Object for Sets {
                 change(SetOp::Remove(element), known)
             }
             (Function::Other(name), known) if name == "contains" => match known {
-                Known::Happened(Value::Bool(holds)) => Call::look(SetOp::Contains(element), SetRet::Holds(*holds)),
-                Known::Happened(other) => return Err(format!("a contains gave {other}, neither true nor false")),
+                KnownEffect::Happened(Value::Bool(holds)) => {
+                    DecodedCall::read_only(SetOp::Contains(element), SetRet::Holds(*holds))
+                }
+                KnownEffect::Happened(other) => return Err(format!("a contains gave {other}, neither true nor false")),
                 _ => return Ok(()),
             },
-            (Function::Read, Known::Happened(read)) => match read.as_elements().or(read.is_nil().then_some(&[])) {
-                Some(elements) => {
-                    let elements = elements.iter().map(|element| values.number(element)).collect();
-                    Call::look(SetOp::Read, SetRet::Elements(Arc::new(elements)))
+            (Function::Read, KnownEffect::Happened(read)) => {
+                match read.as_elements().or(read.is_nil().then_some(&[])) {
+                    Some(elements) => {
+                        let elements = elements.iter().map(|element| values.intern(element)).collect();
+                        DecodedCall::read_only(SetOp::Read, SetRet::Elements(Arc::new(elements)))
+                    }
+                    None => return Err(format!("a read gave {read}, which is no set")),
                 }
-                None => return Err(format!("a read gave {read}, which is no set")),
-            },
+            }
             (Function::Read, _) => return Ok(()),
-            _ => return cannot(operation, "add, remove, contains and read"),
+            _ => return unsupported(operation, "add, remove, contains and read"),
         });
         Ok(())
     }
 
     /// Treats each element as a Boolean register.
-    fn proof(&self, entries: &Entries<Set>) -> Option<Proof> {
-        const THERE: u32 = NIL + 1;
+    fn proof(&self, entries: &Entries<Set>) -> Option<ViolationProof> {
+        const PRESENT: u32 = NIL + 1;
         let all: BTreeSet<u32> = entries.iter().filter_map(|entry| element(&entry.op)).collect();
         let reads = entries.iter().filter(|entry| entry.op == SetOp::Read).count();
         // The monitor's rule is more informative where it applies.
-        if reads.saturating_mul(all.len()) > MOST || self.monitor(entries).is_some() {
+        if reads.saturating_mul(all.len()) > MAX_PROOF_CELLS || self.monitor(entries).is_some() {
             return None;
         }
-        let holds = |there: bool| (RegisterOp::Read, RegisterRet::Value(if there { THERE } else { NIL }));
+        let holds = |present: bool| (RegisterOp::Read, RegisterRet::Value(if present { PRESENT } else { NIL }));
         let change = |from, to, ret: Option<&SetRet>| match ret {
             Some(SetRet::Changed(true)) => (RegisterOp::Cas { from, to }, RegisterRet::Done),
             Some(SetRet::Changed(false)) => (RegisterOp::Read, RegisterRet::Value(to)),
             _ => (RegisterOp::Write(to), RegisterRet::Done),
         };
-        let found = proofs::side_by_side(entries, |entry| {
+        let found = proofs::per_register(entries, |entry| {
             let ret = entry.returned.as_ref().map(|(_, ret)| ret);
             let seen = match (&entry.op, ret) {
-                (SetOp::Add(element), ret) => vec![(*element, change(NIL, THERE, ret))],
-                (SetOp::Remove(element), ret) => vec![(*element, change(THERE, NIL, ret))],
-                (SetOp::Contains(element), Some(SetRet::Holds(there))) => vec![(*element, holds(*there))],
+                (SetOp::Add(element), ret) => vec![(*element, change(NIL, PRESENT, ret))],
+                (SetOp::Remove(element), ret) => vec![(*element, change(PRESENT, NIL, ret))],
+                (SetOp::Contains(element), Some(SetRet::Holds(present))) => vec![(*element, holds(*present))],
                 (SetOp::Read, Some(SetRet::Elements(read))) => {
                     all.union(read).map(|element| (*element, holds(read.contains(element)))).collect()
                 }
@@ -126,21 +130,24 @@ impl Object for Sets {
             let end = entry.returned.as_ref().map(|(end, _)| *end);
             let view = |(element, (op, ret)): (u32, (RegisterOp<u32>, RegisterRet<u32>))| {
                 let passive = op == RegisterOp::Read;
-                (element, View { op, invoked: entry.invoked, returned: end.map(|end| (end, ret)), passive })
+                (element, RegisterView { op, invoked: entry.invoked, returned: end.map(|end| (end, ret)), passive })
             };
             seen.into_iter().map(view).collect()
         });
-        found.map(|proof| Proof { why: "what was seen of one element doesn't fit what was done to it".into(), ..proof })
+        found.map(|proof| ViolationProof {
+            reason: "what was seen of one element doesn't fit what was done to it".into(),
+            ..proof
+        })
     }
 
-    fn split(&self, part: Part<Set>) -> Vec<Part<Set>> {
+    fn split(&self, part: ObjectPartition<Set>) -> Vec<ObjectPartition<Set>> {
         if part.entries.iter().any(|entry| entry.op == SetOp::Read) {
             return vec![part];
         }
-        let mut parts: BTreeMap<u32, Part<Set>> = BTreeMap::new();
+        let mut parts: BTreeMap<u32, ObjectPartition<Set>> = BTreeMap::new();
         for (entry, source) in part.entries.into_iter().zip(part.sources) {
             let Some(element) = element(&entry.op) else { continue };
-            let empty = || Part { key: part.key.clone(), entries: Vec::new(), sources: Vec::new() };
+            let empty = || ObjectPartition { key: part.key.clone(), entries: Vec::new(), sources: Vec::new() };
             let part = parts.entry(element).or_insert_with(empty);
             part.entries.push(entry);
             part.sources.push(source);
@@ -152,7 +159,7 @@ impl Object for Sets {
     /// which defines layers: the adds in the smallest result, the reads of that result, the further adds in the next
     /// result, and so on, with unobserved adds last. The history is linearizable exactly if no call returned before a
     /// call of an earlier layer was invoked. An indeterminate add took effect if its element was read.
-    fn monitor(&self, entries: &Entries<Set>) -> Option<Found> {
+    fn monitor(&self, entries: &Entries<Set>) -> Option<MonitorVerdict> {
         let mut added: BTreeMap<u32, usize> = BTreeMap::new();
         let mut reads: Vec<(usize, &BTreeSet<u32>)> = Vec::new();
         for (at, entry) in entries.iter().enumerate() {
@@ -167,11 +174,11 @@ impl Object for Sets {
             }
         }
         reads.sort_by_key(|(at, elements)| (elements.len(), *at));
-        let no = |calls: Vec<usize>, rule| {
+        let conflict = |calls: Vec<usize>, rule| {
             let mut calls = calls;
             calls.sort_unstable();
             calls.dedup();
-            Some(Found::Contradiction { calls, rule })
+            Some(MonitorVerdict::Contradiction { calls, rule })
         };
         // The call of an earlier layer that was invoked last.
         let mut latest: Option<usize> = None;
@@ -184,21 +191,21 @@ impl Object for Sets {
                 // The smaller read saw something that the larger one did not.
                 let smaller = reads[..from].iter().rev().find(|(_, read)| read.contains(lost)).map(|(at, _)| *at);
                 let calls = smaller.into_iter().chain([reads[from].0]).chain(added.get(lost).copied()).collect();
-                return no(calls, "two reads each saw an element that the other did not");
+                return conflict(calls, "two reads each saw an element that the other did not");
             }
             let mut layer = Vec::new();
             for element in elements.difference(&seen) {
                 match added.get(element) {
                     Some(add) => layer.push(*add),
-                    None => return no(vec![reads[from].0], "a read saw an element that nobody added"),
+                    None => return conflict(vec![reads[from].0], "a read saw an element that nobody added"),
                 }
             }
             let mut to = from;
             while to < reads.len() && reads[to].1.len() == elements.len() {
                 if reads[to].1 != elements {
-                    let strange = reads[to].1.difference(elements).chain(elements.difference(reads[to].1));
-                    let adds = strange.filter_map(|element| added.get(element).copied()).take(2);
-                    return no(
+                    let differing = reads[to].1.difference(elements).chain(elements.difference(reads[to].1));
+                    let adds = differing.filter_map(|element| added.get(element).copied()).take(2);
+                    return conflict(
                         [reads[from].0, reads[to].0].into_iter().chain(adds).collect(),
                         "two reads each saw an element that the other did not",
                     );
@@ -207,8 +214,8 @@ impl Object for Sets {
                 to += 1;
             }
             for at in &layer {
-                if let Some(calls) = contradicts(entries, latest, *at, &reads, last) {
-                    return no(
+                if let Some(calls) = layer_conflict(entries, latest, *at, &reads, last) {
+                    return conflict(
                         calls,
                         "the order in which reads saw elements is not that in which calls followed each other",
                     );
@@ -219,8 +226,8 @@ impl Object for Sets {
                 layer.iter().partition(|at| entries[**at].op == SetOp::Read);
             let last_add = adds_here.iter().copied().max_by_key(|at| entries[*at].invoked);
             for at in &reads_here {
-                if let Some(calls) = contradicts(entries, last_add, *at, &reads, last) {
-                    return no(calls, "a read saw an element that was added only after it");
+                if let Some(calls) = layer_conflict(entries, last_add, *at, &reads, last) {
+                    return conflict(calls, "a read saw an element that was added only after it");
                 }
             }
             latest = layer.into_iter().chain(latest).max_by_key(|at| entries[*at].invoked);
@@ -231,12 +238,12 @@ impl Object for Sets {
         for (element, at) in &added {
             if entries[*at].returned.is_some()
                 && !seen.contains(element)
-                && let Some(calls) = contradicts(entries, latest, *at, &reads, last)
+                && let Some(calls) = layer_conflict(entries, latest, *at, &reads, last)
             {
-                return no(calls, "a read did not see an element that had been added before it");
+                return conflict(calls, "a read did not see an element that had been added before it");
             }
         }
-        Some(Found::Order)
+        Some(MonitorVerdict::Linearizable)
     }
 
     fn search(&self, entries: &Entries<Set>, deadline: Deadline, memory_bytes: usize, certify: bool) -> Outcome {
@@ -267,12 +274,12 @@ impl Object for Sets {
         {
             return engine::search_until(0, &entries, deadline, memory_bytes, certify);
         }
-        forward::either(self.initial(), entries, deadline, memory_bytes, certify)
+        forward::search_with_fallback(self.initial(), entries, deadline, memory_bytes, certify)
     }
 }
 
 /// If `later` returned before `earlier` was invoked, returns both calls and those that determine their layers.
-fn contradicts(
+fn layer_conflict(
     entries: &Entries<Set>,
     earlier: Option<usize>,
     later: usize,

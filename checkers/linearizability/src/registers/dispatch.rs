@@ -1,24 +1,24 @@
 //! Chooses the register checker that gives the best explanation for a history.
 
 use duress_checker_api::initial::INITIAL;
-use duress_checker_api::{Initial, Judge, RegisterOp, Report, Run, Settings};
+use duress_checker_api::{Checker, Initial, RegisterOp, Report, Run, Settings};
 use duress_core::plugin::{Opt, Opts};
 
 use crate::checker::Linearizable;
-use crate::initial::begun;
+use crate::initial::with_initial;
 use crate::object::Object;
 use crate::objects::register::Registers;
 
 /// Dispatches each history to the register checker that explains it best.
-pub(crate) struct Judged(pub Registers);
+pub(crate) struct RegisterDispatch(pub Registers);
 
-impl Judge for Judged {
+impl Checker for RegisterDispatch {
     fn name(&self) -> &'static str {
         self.0.name()
     }
 
     fn about(&self) -> &'static str {
-        self.0.about()
+        self.0.description()
     }
 
     fn heeds(&self, _: &Initial) -> bool {
@@ -29,18 +29,18 @@ impl Judge for Judged {
         &[INITIAL]
     }
 
-    fn with(&self, options: &Opts) -> Option<Box<dyn Judge>> {
-        begun(Box::new(Judged(self.0)), options)
+    fn with(&self, options: &Opts) -> Option<Box<dyn Checker>> {
+        with_initial(Box::new(RegisterDispatch(self.0)), options)
     }
 
     fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
-        let known = |op| match RegisterOp::of(op) {
+        let is_supported = |op| match RegisterOp::from_op(op) {
             Some(RegisterOp::Cas { .. }) => self.0.cas,
             found => found.is_some(),
         };
         // The generic checker reports unsupported operations consistently across models.
         let unknown = settings.initial == Initial::Any;
-        if run.foreign || unknown || !run.operations.iter().all(|operation| known(&operation.op)) {
+        if run.foreign || unknown || !run.operations.iter().all(|operation| is_supported(&operation.op)) {
             return Linearizable(self.0).judge(run, settings);
         }
         let report = super::Linearizable::default().judge(run, settings);

@@ -3,15 +3,15 @@
 use duress_checker_api::{RegisterOp, Run, text};
 use duress_core::history::{Operation, Outcome, Time, Value};
 
-use super::history::{KeyHistory, Symbol, observes, sets};
+use super::history::{KeyHistory, Symbol, observed_value, written_value};
 use super::shrink::{Member, Window};
 use super::timeline::{self, Row};
 
 /// The maximum number of timeline rows. Only a window whose shrinking timed out exceeds it.
-const SHOWN: usize = 40;
+const MAX_ROWS: usize = 40;
 
 /// A rendered violation.
-pub(super) struct Story {
+pub(super) struct WindowExplanation {
     /// A one-sentence summary.
     pub(super) sentence: String,
     /// The timeline and the active faults.
@@ -19,12 +19,12 @@ pub(super) struct Story {
 }
 
 /// Renders a window as a counterexample.
-pub(super) fn tell(run: &Run<'_>, history: &KeyHistory<'_>, window: &Window) -> Story {
-    let telling = Telling { run, history, window };
-    let sentence = telling.sentence();
-    let mut lines = vec![telling.frame()];
-    let hidden = window.members.len().saturating_sub(SHOWN);
-    let rows: Vec<Row> = window.members[hidden..].iter().map(|member| telling.row(member)).collect();
+pub(super) fn render(run: &Run<'_>, history: &KeyHistory<'_>, window: &Window) -> WindowExplanation {
+    let explainer = WindowExplainer { run, history, window };
+    let sentence = explainer.sentence();
+    let mut lines = vec![explainer.heading()];
+    let hidden = window.members.len().saturating_sub(MAX_ROWS);
+    let rows: Vec<Row> = window.members[hidden..].iter().map(|member| explainer.row(member)).collect();
     if hidden > 0 {
         lines.push(format!("  ({} before these)", text::count(hidden, "operation")));
     }
@@ -36,18 +36,18 @@ pub(super) fn tell(run: &Run<'_>, history: &KeyHistory<'_>, window: &Window) -> 
         lines.push("  * only that it set its new value matters here".into());
     }
     let from = rows.iter().map(|row| row.invoked.1).min().unwrap_or_default();
-    let to = telling.operation(window.stuck).ended().unwrap_or(run.end);
+    let to = explainer.operation(window.stuck).completed_at().unwrap_or(run.end);
     lines.extend(text::faults(run, from, to));
-    Story { sentence, lines }
+    WindowExplanation { sentence, lines }
 }
 
-struct Telling<'t> {
+struct WindowExplainer<'t> {
     run: &'t Run<'t>,
     history: &'t KeyHistory<'t>,
     window: &'t Window,
 }
 
-impl Telling<'_> {
+impl WindowExplainer<'_> {
     fn operation(&self, entry: usize) -> &Operation {
         &self.run.operations[self.history.operations[entry]]
     }
@@ -70,7 +70,7 @@ impl Telling<'_> {
     fn seen(&self, entry: usize) -> Option<Symbol> {
         let members = &self.window.members;
         let blind = members.binary_search_by_key(&entry, |member| member.entry).is_ok_and(|at| members[at].blind);
-        observes(&self.history.entries[entry]).filter(|_| !blind)
+        observed_value(&self.history.entries[entry]).filter(|_| !blind)
     }
 
     fn sentence(&self) -> String {
@@ -78,63 +78,65 @@ impl Telling<'_> {
             || self.members().filter(|e| self.seen(*e).is_some()).max_by_key(|e| self.history.entries[*e].invoked);
         let observer = Some(self.window.stuck).filter(|e| self.seen(*e).is_some()).or_else(last_observer);
         let Some((observer, seen)) = observer.and_then(|e| Some((e, self.seen(e)?))) else {
-            return self.plain();
+            return self.generic_summary();
         };
         self.unwritten(observer, seen)
             .or_else(|| self.overwritten(observer, seen))
-            .or_else(|| self.twice(observer, seen))
-            .or_else(|| self.backwards(observer, seen))
-            .unwrap_or_else(|| self.plain())
+            .or_else(|| self.double_cas(observer, seen))
+            .or_else(|| self.non_monotonic_read(observer, seen))
+            .unwrap_or_else(|| self.generic_summary())
     }
 
     /// "process 4 on c1 read r3 = 5 from n2".
     fn observed(&self, entry: usize, seen: Symbol) -> String {
         let operation = self.operation(entry);
         let at = operation.node.as_ref().map_or(String::new(), |node| format!(" from {node}"));
-        let (who, key, value) = (text::who(operation), self.history.key, self.value(seen));
-        match RegisterOp::of(&operation.op) {
+        let (invoker, key, value) = (text::invoker(operation), self.history.key, self.value(seen));
+        match RegisterOp::from_op(&operation.op) {
             Some(RegisterOp::Cas { to, .. }) if operation.outcome == Outcome::Ok => {
                 let by = operation.node.as_ref().map_or(String::new(), |node| format!(" at {node}"));
-                format!("{who} found {key} = {value}{by} and set it to {to}")
+                format!("{invoker} found {key} = {value}{by} and set it to {to}")
             }
-            _ => format!("{who} read {key} = {value}{at}"),
+            _ => format!("{invoker} read {key} = {value}{at}"),
         }
     }
 
     /// "the write of 7 by process 2 on c1".
-    fn setting(&self, entry: usize) -> String {
+    fn describe_write(&self, entry: usize) -> String {
         let operation = self.operation(entry);
-        let what = match RegisterOp::of(&operation.op) {
+        let update = match RegisterOp::from_op(&operation.op) {
             Some(RegisterOp::Cas { from, to }) => format!("cas {from} -> {to}"),
             Some(RegisterOp::Write(value)) => format!("write of {value}"),
             _ => operation.op.to_string(),
         };
         let by = operation.node.as_ref().map_or(String::new(), |node| format!(" by {node}"));
-        format!("the {what} from {} had been acknowledged{by}", text::who(operation))
+        format!("the {update} from {} had been acknowledged{by}", text::invoker(operation))
     }
 
     /// The time from the end of one operation to the beginning of a later one.
     fn gap(&self, earlier: usize, later: usize) -> String {
-        let end = self.operation(earlier).ended().unwrap_or_default();
-        text::span(text::between(end, self.operation(later).began()))
+        let end = self.operation(earlier).completed_at().unwrap_or_default();
+        text::span(text::between(end, self.operation(later).invoked_at()))
     }
 
     /// Explains a read of a value that was never written.
     fn unwritten(&self, observer: usize, seen: Symbol) -> Option<String> {
         let value = self.value(seen);
-        let before = self.operation(observer).ended().unwrap_or(Time(u64::MAX));
+        let before = self.operation(observer).completed_at().unwrap_or(Time(u64::MAX));
         let setters: Vec<&Operation> = self
             .history
             .all
             .iter()
             .map(|at| &self.run.operations[*at])
-            .filter(|o| RegisterOp::of(&o.op).is_some_and(|op| op.sets() == Some(value)))
+            .filter(|o| RegisterOp::from_op(&o.op).is_some_and(|op| op.written_value() == Some(value)))
             .collect();
-        if seen == self.history.initial || setters.iter().any(|o| o.began() <= before && o.outcome != Outcome::Fail) {
+        if seen == self.history.initial
+            || setters.iter().any(|o| o.invoked_at() <= before && o.outcome != Outcome::Fail)
+        {
             return None;
         }
         let observed = self.observed(observer, seen);
-        Some(if setters.iter().any(|o| o.began() <= before) {
+        Some(if setters.iter().any(|o| o.invoked_at() <= before) {
             format!("{observed}, but the operation that was to set it had definitely failed.")
         } else if setters.is_empty() {
             format!("{observed}, which nobody ever wrote.")
@@ -145,24 +147,24 @@ impl Telling<'_> {
 
     /// Explains a read of a value that an acknowledged update had overwritten.
     fn overwritten(&self, observer: usize, seen: Symbol) -> Option<String> {
-        let setters = self.members().filter(|e| sets(&self.history.entries[*e]) == Some(seen));
+        let setters = self.members().filter(|e| written_value(&self.history.entries[*e]) == Some(seen));
         let last = setters.max_by_key(|e| self.run.spans[self.history.operations[*e]].completed.unwrap_or(usize::MAX));
         let newer = self
             .members()
-            .filter(|w| sets(&self.history.entries[*w]).is_some_and(|value| value != seen))
+            .filter(|w| written_value(&self.history.entries[*w]).is_some_and(|value| value != seen))
             .filter(|w| self.precedes(*w, observer) && last.is_none_or(|last| self.precedes(last, *w)))
-            .max_by_key(|w| self.operation(*w).ended())?;
+            .max_by_key(|w| self.operation(*w).completed_at())?;
         let observed = self.observed(observer, seen);
-        Some(format!("{observed}, {} after {}.", self.gap(newer, observer), self.setting(newer)))
+        Some(format!("{observed}, {} after {}.", self.gap(newer, observer), self.describe_write(newer)))
     }
 
     /// Explains two successful CAS operations from a value that was written once.
-    fn twice(&self, observer: usize, seen: Symbol) -> Option<String> {
-        let is_cas = |e: usize| matches!(RegisterOp::of(&self.operation(e).op), Some(RegisterOp::Cas { .. }));
+    fn double_cas(&self, observer: usize, seen: Symbol) -> Option<String> {
+        let is_cas = |e: usize| matches!(RegisterOp::from_op(&self.operation(e).op), Some(RegisterOp::Cas { .. }));
         let other = self.members().find(|e| {
             *e != observer && is_cas(*e) && self.seen(*e) == Some(seen) && self.operation(*e).outcome == Outcome::Ok
         })?;
-        let once = self.members().filter(|e| sets(&self.history.entries[*e]) == Some(seen)).count()
+        let once = self.members().filter(|e| written_value(&self.history.entries[*e]) == Some(seen)).count()
             + usize::from(seen == self.history.initial)
             == 1;
         if !once || !is_cas(observer) {
@@ -172,21 +174,22 @@ impl Telling<'_> {
         let value = self.value(seen);
         Some(format!(
             "{first} (from {}) and {second} (from {}) both succeeded, though the register was {value} only once.",
-            text::who(self.operation(other)),
-            text::who(self.operation(observer)),
+            text::invoker(self.operation(other)),
+            text::invoker(self.operation(observer)),
         ))
     }
 
     /// Explains a read that reverts an earlier read with no intervening write.
-    fn backwards(&self, observer: usize, seen: Symbol) -> Option<String> {
+    fn non_monotonic_read(&self, observer: usize, seen: Symbol) -> Option<String> {
         let (earlier, other) = self
             .members()
             .filter(|e| {
-                self.precedes(*e, observer) && matches!(RegisterOp::of(&self.operation(*e).op), Some(RegisterOp::Read))
+                self.precedes(*e, observer)
+                    && matches!(RegisterOp::from_op(&self.operation(*e).op), Some(RegisterOp::Read))
             })
             .filter_map(|e| Some((e, self.seen(e)?)))
             .filter(|(_, other)| *other != seen)
-            .max_by_key(|(e, _)| self.operation(*e).ended())?;
+            .max_by_key(|(e, _)| self.operation(*e).completed_at())?;
         let observed = self.observed(observer, seen);
         let gap = self.gap(earlier, observer);
         Some(format!(
@@ -195,12 +198,12 @@ impl Telling<'_> {
         ))
     }
 
-    fn plain(&self) -> String {
+    fn generic_summary(&self) -> String {
         let (n, key) = (text::count(self.window.members.len(), "operation"), self.history.key);
         format!("{n} on {key} contradict each other, whatever their order.")
     }
 
-    fn frame(&self) -> String {
+    fn heading(&self) -> String {
         let (shown, all) = (self.window.members.len(), self.history.all.len());
         let initial = self.value(self.history.initial);
         let key = self.history.key;
@@ -216,8 +219,8 @@ impl Telling<'_> {
         let at = self.history.operations[member.entry];
         let (operation, span) = (&self.run.operations[at], self.run.spans[at]);
         let host = operation.client.as_ref().map_or("-".into(), |client| client.host.to_string());
-        let asked = operation.client.as_ref().map(|client| &client.node);
-        let node = operation.node.as_ref().or(asked).map_or("-".into(), ToString::to_string);
+        let requested = operation.client.as_ref().map(|client| &client.node);
+        let node = operation.node.as_ref().or(requested).map_or("-".into(), ToString::to_string);
         let mut op = operation.op.to_string();
         if member.blind {
             op.push_str(" *");
@@ -226,16 +229,16 @@ impl Telling<'_> {
         let result = match &operation.error {
             Some(_) if indeterminate => format!("unknown: {}", operation.error_name().unwrap_or("unnamed")),
             _ if indeterminate => "unknown".into(),
-            _ => match (&operation.result, RegisterOp::of(&operation.op)) {
+            _ => match (&operation.result, RegisterOp::from_op(&operation.op)) {
                 (Some(value), Some(RegisterOp::Read)) => value.to_string(),
                 _ => "ok".into(),
             },
         };
         // An indeterminate operation may take effect after its process gave up on it.
-        let completed = span.completed.zip(operation.ended()).filter(|_| !indeterminate);
+        let completed = span.completed.zip(operation.completed_at()).filter(|_| !indeterminate);
         Row {
             cells: vec![operation.process.0.to_string(), host, node, op, result],
-            invoked: (span.invoked as u64, operation.began()),
+            invoked: (span.invoked as u64, operation.invoked_at()),
             completed: completed.map(|(at, time)| (at as u64, time)),
         }
     }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use duress_checker_api::{Initial, RegisterOp, Run};
-use duress_core::history::{Known, Value};
+use duress_core::history::{KnownEffect, Value};
 
 use crate::models::register::{Register, RegisterRet};
 use crate::pipeline::KeyIndex;
@@ -53,63 +53,71 @@ impl fmt::Display for Key<'_> {
 }
 
 /// A run's register operations, grouped by key.
-pub(super) struct Registers<'r> {
+pub(super) struct KeyedHistories<'r> {
     /// Sorted by key.
     pub(super) keys: Vec<KeyHistory<'r>>,
     /// The number of operations omitted because their result has the wrong type.
-    pub(super) strange: usize,
+    pub(super) mistyped: usize,
     /// The number of omitted non-register operations, and the index of the first.
-    pub(super) unfit: (usize, Option<usize>),
+    pub(super) unsupported: (usize, Option<usize>),
 }
 
 /// Groups operations by key. Initial values come from `given`, falling back to `model`.
-pub(super) fn by_key<'r>(run: &'r Run<'_>, model: &Register, given: &Initial) -> Registers<'r> {
+pub(super) fn by_key<'r>(run: &'r Run<'_>, model: &Register, given: &Initial) -> KeyedHistories<'r> {
     let (mut index, mut keys) = (KeyIndex::default(), Vec::new());
-    let mut unfit = (0, None);
+    let mut unsupported = (0, None);
     for (at, operation) in run.operations.iter().enumerate() {
-        if RegisterOp::of(&operation.op).is_some() {
+        if RegisterOp::from_op(&operation.op).is_some() {
             let key = operation.op.key.as_ref();
             index.partition(key, &mut keys, || (Key(key), Vec::new())).1.push(at);
         } else {
-            unfit = (unfit.0 + 1, unfit.1.or(Some(at)));
+            unsupported = (unsupported.0 + 1, unsupported.1.or(Some(at)));
         }
     }
     keys.sort_unstable_by_key(|(key, _)| *key);
-    let mut strange = 0;
-    let begins = |key: Key<'_>| given.of(key.0).unwrap_or(&model.0);
-    let keys = keys.into_iter().map(|(key, all)| history(run, begins(key), key, all, &mut strange)).collect();
-    Registers { keys, strange, unfit }
+    let mut mistyped = 0;
+    let initial_value = |key: Key<'_>| given.value_for(key.0).unwrap_or(&model.0);
+    let keys = keys.into_iter().map(|(key, all)| history(run, initial_value(key), key, all, &mut mistyped)).collect();
+    KeyedHistories { keys, mistyped, unsupported }
 }
 
-fn history<'r>(run: &'r Run<'_>, begins: &Value, key: Key<'r>, all: Vec<usize>, strange: &mut usize) -> KeyHistory<'r> {
+fn history<'r>(
+    run: &'r Run<'_>,
+    initial_value: &Value,
+    key: Key<'r>,
+    all: Vec<usize>,
+    mistyped: &mut usize,
+) -> KeyHistory<'r> {
     let mut symbols = Symbols::default();
-    let initial = symbols.of(begins);
+    let initial = symbols.intern(initial_value);
     let mut entries: Vec<KeyEntry> = Vec::new();
     let mut operations = Vec::new();
     let mut indeterminate = 0;
     for &at in &all {
         let operation = &run.operations[at];
-        let op = match RegisterOp::of(&operation.op) {
+        let op = match RegisterOp::from_op(&operation.op) {
             Some(RegisterOp::Read) => RegisterOp::Read,
-            Some(RegisterOp::Write(value)) => RegisterOp::Write(symbols.of(value)),
-            Some(RegisterOp::Cas { from, to }) => RegisterOp::Cas { from: symbols.of(from), to: symbols.of(to) },
+            Some(RegisterOp::Write(value)) => RegisterOp::Write(symbols.intern(value)),
+            Some(RegisterOp::Cas { from, to }) => {
+                RegisterOp::Cas { from: symbols.intern(from), to: symbols.intern(to) }
+            }
             None => continue,
         };
-        let ret = match (operation.known(run.conventions), &op) {
+        let ret = match (operation.effect(run.conventions), &op) {
             // A failed cas may have failed for any reason (a timeout on the way, say), so it doesn't
             // prove that the register held something else, unless the history's convention says so.
-            (Known::NotHeld(_), RegisterOp::Cas { .. }) => Some(RegisterRet::Mismatch),
-            (Known::Nothing | Known::NotHeld(_), _) | (Known::Maybe, RegisterOp::Read) => continue,
-            (Known::Maybe, _) => {
+            (KnownEffect::NotHeld(_), RegisterOp::Cas { .. }) => Some(RegisterRet::Mismatch),
+            (KnownEffect::Nothing | KnownEffect::NotHeld(_), _) | (KnownEffect::Maybe, RegisterOp::Read) => continue,
+            (KnownEffect::Maybe, _) => {
                 indeterminate += 1;
                 None
             }
-            (Known::Happened(value), RegisterOp::Read) => Some(RegisterRet::Value(symbols.of(value))),
-            (Known::Happened(value), _) if *value == operation.op.value || *value == Value::Bool(true) => {
+            (KnownEffect::Happened(value), RegisterOp::Read) => Some(RegisterRet::Value(symbols.intern(value))),
+            (KnownEffect::Happened(value), _) if *value == operation.op.value || *value == Value::Bool(true) => {
                 Some(RegisterRet::Done)
             }
-            (Known::Happened(_), _) => {
-                *strange += 1;
+            (KnownEffect::Happened(_), _) => {
+                *mistyped += 1;
                 continue;
             }
         };
@@ -134,7 +142,7 @@ struct Symbols {
 }
 
 impl Symbols {
-    fn of(&mut self, value: &Value) -> Symbol {
+    fn intern(&mut self, value: &Value) -> Symbol {
         if let Some(symbol) = self.known.get(value) {
             return *symbol;
         }
@@ -146,7 +154,7 @@ impl Symbols {
 }
 
 /// The value that an operation observes when it takes effect.
-pub(super) fn observes(entry: &KeyEntry) -> Option<Symbol> {
+pub(super) fn observed_value(entry: &KeyEntry) -> Option<Symbol> {
     match (&entry.op, &entry.returned) {
         (RegisterOp::Read, Some((_, RegisterRet::Value(value)))) => Some(*value),
         (RegisterOp::Cas { from, .. }, _) => Some(*from),
@@ -155,7 +163,7 @@ pub(super) fn observes(entry: &KeyEntry) -> Option<Symbol> {
 }
 
 /// The value that an operation writes if it takes effect.
-pub(super) fn sets(entry: &KeyEntry) -> Option<Symbol> {
+pub(super) fn written_value(entry: &KeyEntry) -> Option<Symbol> {
     match &entry.op {
         RegisterOp::Write(value) => Some(*value),
         RegisterOp::Cas { to, .. } => Some(*to),
@@ -171,20 +179,21 @@ fn observable(entries: &[KeyEntry]) -> Vec<bool> {
     let mut keep: Vec<bool> = entries.iter().map(|entry| entry.returned.is_some()).collect();
     let mut by_value: BTreeMap<Symbol, Vec<usize>> = BTreeMap::new();
     for (i, entry) in entries.iter().enumerate() {
-        if let (None, Some(value)) = (&entry.returned, sets(entry)) {
+        if let (None, Some(value)) = (&entry.returned, written_value(entry)) {
             by_value.entry(value).or_default().push(i);
         }
     }
     let mut observed: BTreeSet<Symbol> = BTreeSet::new();
-    let mut news: Vec<Symbol> = entries.iter().filter(|entry| entry.returned.is_some()).filter_map(observes).collect();
-    while let Some(value) = news.pop() {
+    let mut worklist: Vec<Symbol> =
+        entries.iter().filter(|entry| entry.returned.is_some()).filter_map(observed_value).collect();
+    while let Some(value) = worklist.pop() {
         if !observed.insert(value) {
             continue;
         }
         for i in by_value.remove(&value).unwrap_or_default() {
             keep[i] = true;
             // An indeterminate cas that is kept may need the value that it starts from.
-            news.extend(observes(&entries[i]));
+            worklist.extend(observed_value(&entries[i]));
         }
     }
     keep

@@ -13,19 +13,21 @@ mod timeline;
 
 use duress_checker_api::initial::INITIAL;
 use duress_checker_api::{
-    Class, DeadEnd, Deadline, Initial, Judge, Report, Run, Settings, Verdict, coverage, nil_reads, text,
+    Checker, Class, DeadEnd, Deadline, Initial, Report, Run, Settings, Verdict, coverage, nil_reads, text,
 };
 use duress_core::plugin::{Opt, Opts};
 
 use self::history::KeyHistory;
 use crate::engine;
-use crate::initial::begun;
+use crate::initial::with_initial;
 use crate::models::register::Register;
 use crate::objects::register::Registers;
-use crate::pipeline::{self, Answer, Checked, Counterexample, Limits, Partitions, Wording};
+use crate::pipeline::{
+    self, PartitionLimits, PartitionVerdict, Partitions, PipelineResult, RenderedViolation, Wording,
+};
 use crate::search::dead_ends::dead_ends;
 
-pub use self::packed::{Long, plain, told};
+pub use self::packed::{PackedVerdict, check_packed, explain_packed};
 
 /// Checks that every register is linearizable.
 #[derive(Clone, Debug, Default)]
@@ -34,7 +36,7 @@ pub struct Linearizable {
     pub model: Register,
 }
 
-impl Judge for Linearizable {
+impl Checker for Linearizable {
     fn name(&self) -> &'static str {
         "linearizable"
     }
@@ -51,37 +53,41 @@ impl Judge for Linearizable {
         &[INITIAL]
     }
 
-    fn with(&self, options: &Opts) -> Option<Box<dyn Judge>> {
-        begun(Box::new(Linearizable::default()), options)
+    fn with(&self, options: &Opts) -> Option<Box<dyn Checker>> {
+        with_initial(Box::new(Linearizable::default()), options)
     }
 
     fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
         if settings.initial == Initial::Any {
             let registers = Registers { cas: true };
-            return Report { checker: self.name().into(), ..dispatch::Judged(registers).judge(run, settings) };
+            return Report {
+                checker: self.name().into(),
+                ..dispatch::RegisterDispatch(registers).judge(run, settings)
+            };
         }
         let deadline = Deadline::after(settings.budget.time);
-        let history::Registers { keys, strange, unfit } = history::by_key(run, &self.model, &settings.initial);
+        let history::KeyedHistories { keys, mistyped, unsupported } =
+            history::by_key(run, &self.model, &settings.initial);
         let partitions = RunRegisters { run, keys: &keys };
-        let Checked { mut report, totals, invalid, .. } =
-            pipeline::check(self.name(), &partitions, Wording::Registers, run.shows_something(), deadline, settings);
+        let PipelineResult { mut report, totals, invalid, .. } =
+            pipeline::check(self.name(), &partitions, Wording::Registers, run.observes_state(), deadline, settings);
         if report.verdict != Verdict::Invalid && report.class != Some(Class::Infrastructure) && !report.gave_up() {
-            if strange > 0 {
+            if mistyped > 0 {
                 let summary =
-                    format!("{} came back with results of the wrong type.", text::count(strange, "operation"));
+                    format!("{} came back with results of the wrong type.", text::count(mistyped, "operation"));
                 report = Report::unknown(self.name(), Class::Inconclusive, summary);
-            } else if let (n, Some(first)) = unfit {
-                let summary = text::unfit("registers", n, &run.operations[first]);
+            } else if let (n, Some(first)) = unsupported {
+                let summary = text::unsupported("registers", n, &run.operations[first]);
                 report = Report::unknown(self.name(), Class::Inconclusive, summary);
             }
         }
         nil_reads::account(run, &mut report);
-        report.cover(coverage::OPERATIONS, totals.checked(), totals.completed + strange + unfit.0);
-        report.figure("registers", keys.len() as f64);
-        report.figure("operations", totals.completed as f64);
-        report.figure("indeterminate", keys.iter().map(|key| key.indeterminate).sum::<usize>() as f64);
-        report.figure("invalid_registers", invalid.len() as f64);
-        report.figure("undecided_registers", totals.undecided.len() as f64);
+        report.cover(coverage::OPERATIONS, totals.checked(), totals.completed + mistyped + unsupported.0);
+        report.set_metric("registers", keys.len() as f64);
+        report.set_metric("operations", totals.completed as f64);
+        report.set_metric("indeterminate", keys.iter().map(|key| key.indeterminate).sum::<usize>() as f64);
+        report.set_metric("invalid_registers", invalid.len() as f64);
+        report.set_metric("undecided_registers", totals.undecided.len() as f64);
         report
     }
 }
@@ -105,10 +111,19 @@ impl Partitions for RunRegisters<'_> {
         (self.keys[partition].entries.len(), self.keys[partition].completed())
     }
 
-    fn search(&self, partition: usize, Limits { deadline, memory, certify }: Limits) -> (Answer, bool) {
+    fn search(
+        &self,
+        partition: usize,
+        PartitionLimits { deadline, memory, certify }: PartitionLimits,
+    ) -> (PartitionVerdict, bool) {
         let KeyHistory { initial, entries, .. } = &self.keys[partition];
         let outcome = engine::search_until(*initial, entries, deadline, memory, certify);
-        (Answer::of(outcome, certify, |order| crate::search::certify::flaw(Register(*initial), entries, order)), false)
+        (
+            PartitionVerdict::from_outcome(outcome, certify, |order| {
+                crate::search::certify::flaw(Register(*initial), entries, order)
+            }),
+            false,
+        )
     }
 
     fn returned_at(&self, partition: usize, call: usize) -> Option<u64> {
@@ -118,32 +133,32 @@ impl Partitions for RunRegisters<'_> {
     fn explain(
         &self,
         partition: usize,
-        answer: &Answer,
-        Limits { deadline, memory, certify }: Limits,
-    ) -> Counterexample {
+        answer: &PartitionVerdict,
+        PartitionLimits { deadline, memory, certify }: PartitionLimits,
+    ) -> RenderedViolation {
         let history = &self.keys[partition];
-        let Answer::Invalid { stuck: Some(stuck), .. } = answer else {
+        let PartitionVerdict::Invalid { stuck: Some(stuck), .. } = answer else {
             unreachable!("registers have no monitor, so a search found the violation")
         };
-        let window = shrink::smallest(history, *stuck, deadline, memory);
+        let window = shrink::minimize(history, *stuck, deadline, memory);
         let verify = || {
             let entries: Vec<_> = window.members.iter().map(|member| history.entry(member)).collect();
             certify::has_order(history.initial, &entries, deadline, memory)
         };
-        let explain::Story { sentence, lines } = explain::tell(self.run, history, &window);
+        let explain::WindowExplanation { sentence, lines } = explain::render(self.run, history, &window);
         let mut operations: Vec<usize> = window.members.iter().map(|member| history.operations[member.entry]).collect();
         operations.sort_unstable();
         let has_order = certify.then(verify).flatten();
-        Counterexample { sentence, lines, operations, orders: orders(history, &window), has_order }
+        RenderedViolation { sentence, lines, operations, orders: orders(history, &window), has_order }
     }
 }
 
 /// The attempted linearizations of a window's operations.
 fn orders(history: &KeyHistory<'_>, window: &shrink::Window) -> Vec<DeadEnd> {
     let entries: Vec<_> = window.members.iter().map(|member| history.entry(member)).collect();
-    let held =
+    let describe_state =
         |state: Register<u32>, _: &_| Some(format!("{} holds {}", history.key, history.values[state.0 as usize]));
-    let found = dead_ends(Register(history.initial), &entries, held);
+    let found = dead_ends(Register(history.initial), &entries, describe_state);
     let name = |at: usize| window.members.get(at).map(|member| history.operations[member.entry]);
-    found.into_iter().filter_map(|one| one.renamed(name)).collect()
+    found.into_iter().filter_map(|one| one.map_indices(name)).collect()
 }

@@ -1,8 +1,8 @@
 //! Checks long register histories in packed form.
 
 use duress_checker_api::nil_reads::Reads;
-use duress_checker_api::{Initial, Judge, Report, Run, Settings, Verdict, coverage, text};
-use duress_core::history::packed::{Numbers, Part, Plain};
+use duress_checker_api::{Checker, Initial, Report, Run, Settings, Verdict, coverage, text};
+use duress_core::history::packed::{HistorySubset, NumericHistory, NumericOperations};
 use duress_core::history::registers::{Action, History, PENDING};
 use duress_core::history::{Function, NilRead};
 
@@ -10,48 +10,55 @@ use crate::checker::Linearizable;
 use crate::engine;
 use crate::object::Object;
 use crate::objects::register::Registers;
-use crate::pipeline::{Totals, Wording};
+use crate::pipeline::{PartitionTotals, Wording};
 use crate::search::Outcome;
 
 /// The result of checking a packed history.
-pub enum Long {
+pub enum PackedVerdict {
     /// Valid or out of budget. The report equals the ordinary checker's, except that it names no keys.
     Told(Box<Report>),
-    /// The IDs of the non-linearizable registers. [`told`] explains them from their expanded operations.
+    /// The IDs of the non-linearizable registers. [`explain_packed`] explains them from their expanded operations.
     Invalid(Vec<u32>),
 }
 
 /// Checks a packed history against the named register model. Returns `None` if the model or settings need the expanded
 /// history.
-pub fn plain(name: &str, packed: &Plain, settings: &Settings) -> Option<Long> {
+pub fn check_packed(name: &str, packed: &NumericHistory, settings: &Settings) -> Option<PackedVerdict> {
     let cas = packed.examples.operations.iter().any(|operation| operation.op.f == Function::Cas);
-    let judges = name == Registers { cas: true }.name() || (name == Registers { cas: false }.name() && !cas);
-    if !judges || settings.certify || settings.initial != Initial::Usual {
+    let is_supported = name == Registers { cas: true }.name() || (name == Registers { cas: false }.name() && !cas);
+    if !is_supported || settings.certify || settings.initial != Initial::Usual {
         return None;
     }
-    let Numbers::Registers(history) = &packed.history else { return None };
+    let NumericOperations::Registers(history) = &packed.history else { return None };
     let answers = engine::check(history, &settings.budget, false);
     let invalid = (0..).zip(&answers).filter(|(_, answer)| matches!(answer.outcome, Outcome::NotLinearizable { .. }));
     let invalid: Vec<u32> = invalid.map(|(key, _)| key).collect();
     if !invalid.is_empty() {
-        return Some(Long::Invalid(invalid));
+        return Some(PackedVerdict::Invalid(invalid));
     }
     let completed = answers.iter().map(|answer| answer.completed).sum();
     let undecided = answers.iter().filter_map(|answer| match answer.outcome {
         Outcome::Unknown { valid_up_to, limit } => Some((limit, answer.completed.saturating_sub(valid_up_to))),
         _ => None,
     });
-    let observed = history.operations.iter().any(|call| call.returned != PENDING && call.action.needs().is_some());
+    let observed =
+        history.operations.iter().any(|call| call.returned != PENDING && call.action.required_value().is_some());
     let is_blank = |action| matches!(action, Action::Read(value) | Action::Write(value) if value == history.initial);
     let observed = observed && !history.operations.iter().all(|call| is_blank(call.action));
-    let totals = Totals { partitions: packed.parts, completed, undecided: undecided.collect(), observed };
+    let totals = PartitionTotals { partitions: packed.parts, completed, undecided: undecided.collect(), observed };
     let mut report = totals.report(name, Wording::Parts { already_valid: 0 });
     figures(&mut report, packed, history, completed);
-    Some(Long::Told(Box::new(report)))
+    Some(PackedVerdict::Told(Box::new(report)))
 }
 
 /// Explains the `invalid` registers whose operations are in `part`, as the named checker would for the whole history.
-pub fn told(name: &str, part: &Part, packed: &Plain, invalid: usize, settings: &Settings) -> Report {
+pub fn explain_packed(
+    name: &str,
+    part: &HistorySubset,
+    packed: &NumericHistory,
+    invalid: usize,
+    settings: &Settings,
+) -> Report {
     let run = Run { besides: packed.parts.saturating_sub(invalid), ..Run::imported(&part.history) };
     let mut report = Linearizable(Registers { cas: name == Registers { cas: true }.name() }).judge(&run, settings);
     if report.gave_up() {
@@ -62,15 +69,15 @@ pub fn told(name: &str, part: &Part, packed: &Plain, invalid: usize, settings: &
     }
     let number = |at: usize| part.numbers.get(at).copied();
     report.core = report.core.into_iter().filter_map(number).collect();
-    report.orders = report.orders.into_iter().filter_map(|one| one.renamed(number)).collect();
-    if let Numbers::Registers(history) = &packed.history {
+    report.orders = report.orders.into_iter().filter_map(|one| one.map_indices(number)).collect();
+    if let NumericOperations::Registers(history) = &packed.history {
         let completed = history.operations.iter().filter(|operation| operation.returned != PENDING).count();
         figures(&mut report, packed, history, completed);
     }
     report
 }
 
-fn figures(report: &mut Report, packed: &Plain, history: &History, completed: usize) {
+fn figures(report: &mut Report, packed: &NumericHistory, history: &History, completed: usize) {
     if packed.examples.conventions.nil_read == NilRead::Unknown {
         // A successful operation is missing from the compact history only if it read nil.
         let returned = history.operations.iter().filter(|call| call.returned != PENDING);
@@ -83,9 +90,9 @@ fn figures(report: &mut Report, packed: &Plain, history: &History, completed: us
         report.cover(coverage::OPERATIONS, completed, completed);
     }
     report.cover_operations(completed);
-    report.figure("parts", packed.parts as f64);
-    report.figure("parts_monitored", 0.0);
-    report.figure("operations", completed as f64);
-    report.figure("indeterminate", (history.operations.len() - completed) as f64);
-    report.figure("without_information", packed.silent as f64);
+    report.set_metric("parts", packed.parts as f64);
+    report.set_metric("parts_monitored", 0.0);
+    report.set_metric("operations", completed as f64);
+    report.set_metric("indeterminate", (history.operations.len() - completed) as f64);
+    report.set_metric("without_information", packed.silent as f64);
 }

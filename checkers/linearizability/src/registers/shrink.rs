@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 
 use duress_checker_api::{Deadline, RegisterOp};
 
-use super::history::{KeyEntry, KeyHistory, Symbol, observes, sets};
+use super::history::{KeyEntry, KeyHistory, Symbol, observed_value, written_value};
 use crate::engine;
 use crate::search::Outcome;
 
@@ -38,16 +38,16 @@ pub(super) struct Member {
 }
 
 /// The smallest window that could be found before the deadline.
-pub(super) fn smallest(history: &KeyHistory<'_>, stuck: usize, deadline: Deadline, memory_bytes: usize) -> Window {
+pub(super) fn minimize(history: &KeyHistory<'_>, stuck: usize, deadline: Deadline, memory_bytes: usize) -> Window {
     let all: Vec<Member> =
         (0..history.entries.len()).map(|entry| Member { entry, blind: false, open: false }).collect();
     let window = Window { members: all, stuck, minimal: false };
     let mut shrinker = Shrinker { history, deadline, memory_bytes, window };
-    shrinker.cut_off(stuck);
+    shrinker.truncate(stuck);
     // Each round may enable further reductions. The window shrinks strictly, so the loop terminates.
     loop {
         let before = shrinker.size();
-        shrinker.leave_out();
+        shrinker.remove_chunks();
         shrinker.blind();
         let passed = deadline.passed();
         if shrinker.size() == before || passed {
@@ -82,8 +82,8 @@ struct Shrinker<'k, 'r> {
 
 impl Shrinker<'_, '_> {
     fn size(&self) -> (usize, usize) {
-        let sighted = self.window.members.iter().filter(|m| !m.blind).count();
-        (self.window.members.len(), sighted)
+        let unweakened = self.window.members.iter().filter(|m| !m.blind).count();
+        (self.window.members.len(), unweakened)
     }
 
     /// Replaces the window with `members` if they are not linearizable.
@@ -103,7 +103,7 @@ impl Shrinker<'_, '_> {
     }
 
     /// Drops operations invoked after the failing return, and treats later returns as pending.
-    fn cut_off(&mut self, stuck: usize) {
+    fn truncate(&mut self, stuck: usize) {
         let entries = &self.history.entries;
         let Some((end, _)) = entries[stuck].returned else { return };
         let members = self.window.members.iter().filter(|member| entries[member.entry].invoked < end);
@@ -119,42 +119,42 @@ impl Shrinker<'_, '_> {
     }
 
     /// Removes chunks of decreasing size, oldest first.
-    fn leave_out(&mut self) {
-        let mut piece = self.window.members.len().div_ceil(2);
-        while piece > 0 {
+    fn remove_chunks(&mut self) {
+        let mut chunk = self.window.members.len().div_ceil(2);
+        while chunk > 0 {
             let mut from = 0;
             while from < self.window.members.len() {
                 if self.deadline.passed() {
                     return;
                 }
-                let to = (from + piece).min(self.window.members.len());
+                let to = (from + chunk).min(self.window.members.len());
                 let rest = self.without(from..to);
                 if rest.is_empty() || !self.adopt(rest) {
                     from = to;
                 }
             }
-            piece = if piece == 1 { 0 } else { piece.div_ceil(2) };
+            chunk = if chunk == 1 { 0 } else { chunk.div_ceil(2) };
         }
     }
 
     /// The members without a chunk and, transitively, without the observers of removed writes.
-    fn without(&self, piece: std::ops::Range<usize>) -> Vec<Member> {
+    fn without(&self, chunk: std::ops::Range<usize>) -> Vec<Member> {
         let entries: Vec<KeyEntry> = self.window.members.iter().map(|member| self.history.entry(member)).collect();
-        let mut gone: Vec<bool> = (0..entries.len()).map(|i| piece.contains(&i)).collect();
+        let mut removed: Vec<bool> = (0..entries.len()).map(|i| chunk.contains(&i)).collect();
         let mut observers: BTreeMap<Symbol, Vec<usize>> = BTreeMap::new();
         for (i, entry) in entries.iter().enumerate() {
-            if let Some(value) = observes(entry) {
+            if let Some(value) = observed_value(entry) {
                 observers.entry(value).or_default().push(i);
             }
         }
-        let mut unset: Vec<Symbol> = piece.filter_map(|i| sets(&entries[i])).collect();
+        let mut unset: Vec<Symbol> = chunk.filter_map(|i| written_value(&entries[i])).collect();
         while let Some(value) = unset.pop() {
             for i in observers.remove(&value).unwrap_or_default() {
-                gone[i] = true;
-                unset.extend(sets(&entries[i]));
+                removed[i] = true;
+                unset.extend(written_value(&entries[i]));
             }
         }
-        self.window.members.iter().zip(gone).filter(|(_, gone)| !gone).map(|(member, _)| *member).collect()
+        self.window.members.iter().zip(removed).filter(|(_, removed)| !removed).map(|(member, _)| *member).collect()
     }
 
     fn blind(&mut self) {
@@ -188,12 +188,12 @@ mod tests {
     use crate::search::certify::flaw;
 
     /// Generates a linearizable history by widening each operation of a sequential one around its linearization point.
-    fn possible(seed: Seed, key: &Value) -> KeyHistory<'_> {
+    fn valid_history(seed: Seed, key: &Value) -> KeyHistory<'_> {
         let mut register = Register(0);
         let mut entries: Vec<KeyEntry> = Vec::new();
         for n in 0..12 {
-            let draw = |what, below| seed.decide(&[n, what]).below(below);
-            let value = |what| draw(what, 4) as Symbol;
+            let draw = |field, below| seed.decide(&[n, field]).below(below);
+            let value = |field| draw(field, 4) as Symbol;
             let op = match draw(0, 5) {
                 0 | 1 => RegisterOp::Read,
                 2 | 3 => RegisterOp::Write(value(1)),
@@ -214,11 +214,11 @@ mod tests {
 
     /// Otherwise a counterexample could blame a correct target.
     #[test]
-    fn what_has_an_order_keeps_it() {
+    fn reductions_preserve_linearizability() {
         let key = Value::from("");
         let deadline = Deadline::after(std::time::Duration::from_secs(3600));
         for seed in 0..300 {
-            let history = possible(Seed(seed), &key);
+            let history = valid_history(Seed(seed), &key);
             let members = (0..12).map(|entry| Member { entry, blind: false, open: false }).collect();
             let mut shrinker = Shrinker {
                 history: &history,
@@ -254,7 +254,7 @@ mod tests {
         let deadline = Deadline::after(std::time::Duration::from_secs(3600));
         let mut cores = 0;
         for seed in 0..400 {
-            let mut history = possible(Seed(seed), &key);
+            let mut history = valid_history(Seed(seed), &key);
             let victim = Seed(seed).decide(&[77]).below(12) as usize;
             if let Some((_, RegisterRet::Value(value))) = &mut history.entries[victim].returned {
                 *value = (*value + 1) % 4;
@@ -268,7 +268,7 @@ mod tests {
                 Outcome::NotLinearizable { stuck } => stuck,
                 Outcome::Unknown { .. } => panic!("seed {seed}: a small history must be decided"),
             };
-            let window = smallest(&history, stuck, deadline, 1 << 20);
+            let window = minimize(&history, stuck, deadline, 1 << 20);
             assert!(window.minimal, "seed {seed}");
             let entries = |members: &[Member]| members.iter().map(|m| history.entry(m)).collect::<Vec<_>>();
             let has_order = |members: &[Member]| certify::has_order(0, &entries(members), deadline, 1 << 20);

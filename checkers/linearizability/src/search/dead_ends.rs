@@ -11,13 +11,13 @@ use super::entry::Entry;
 use super::spec::SequentialSpec;
 
 /// Larger counterexamples have too many orders to be readable.
-const MOST: usize = 12;
+const MAX_ENTRIES: usize = 12;
 
 /// The maximum number of dead ends reported, longest first.
-const TOLD: usize = 8;
+const MAX_REPORTED: usize = 8;
 
 /// The maximum number of steps tried.
-const STEPS: usize = 1 << 16;
+const MAX_STEPS: usize = 1 << 16;
 
 /// Returns the dead ends, one per distinct operation set and state. Empty if the entries are linearizable or a limit is
 /// exceeded. `instead` describes the state in which an operation is impossible.
@@ -31,7 +31,7 @@ pub(crate) fn dead_ends<S>(
 where
     S: SequentialSpec + Clone + Eq + Hash,
 {
-    if entries.len() > MOST {
+    if entries.len() > MAX_ENTRIES {
         return Vec::new();
     }
     let mut seen = HashSet::new();
@@ -42,11 +42,11 @@ where
         let left = || (0..entries.len()).filter(|at| !order.contains(at));
         let ends = left().filter_map(|at| entries[at].returned.as_ref().map(|(end, _)| (*end, at)));
         let Some((first_end, due)) = ends.min() else { return Vec::new() };
-        let mut further = false;
+        let mut extended = false;
         for at in left().filter(|at| entries[*at].invoked <= first_end) {
             steps += 1;
             let mut after = state.clone();
-            let fits = match &entries[at].returned {
+            let is_legal = match &entries[at].returned {
                 Some((_, ret)) => after.is_valid_step(&entries[at].op, ret),
                 // An indeterminate operation is tried only if it changes the state.
                 None => {
@@ -54,8 +54,8 @@ where
                     after != state
                 }
             };
-            if fits {
-                further = true;
+            if is_legal {
+                extended = true;
                 let order: Vec<usize> = order.iter().copied().chain([at]).collect();
                 let mut members = order.clone();
                 members.sort_unstable();
@@ -64,10 +64,10 @@ where
                 }
             }
         }
-        if steps > STEPS {
+        if steps > MAX_STEPS {
             return Vec::new();
         }
-        if !further {
+        if !extended {
             let instead = instead(state, &entries[due].op);
             found.push(DeadEnd { order, impossible: due, instead });
         }
@@ -78,7 +78,7 @@ where
 /// Not generic, so that the sort is compiled once.
 fn longest(mut found: Vec<DeadEnd>) -> Vec<DeadEnd> {
     found.sort_by(|a, b| b.order.len().cmp(&a.order.len()).then_with(|| a.order.cmp(&b.order)));
-    found.truncate(TOLD);
+    found.truncate(MAX_REPORTED);
     found
 }
 
@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn every_order_is_told_with_what_is_impossible() {
+    fn reports_each_order_with_its_blocking_operation() {
         let entries = [
             entry(RegisterOp::Write(1), 0, 3, RegisterRet::Done),
             entry(RegisterOp::Write(2), 1, 2, RegisterRet::Done),
@@ -107,12 +107,13 @@ mod tests {
         ];
         let value = |mut state: Register<u32>, op: &_| Some(format!("{:?}", state.invoke(op)));
         let found = dead_ends(Register(0), &entries, value);
-        let told: Vec<_> = found.iter().map(|one| (&one.order[..], one.impossible, one.instead.as_deref())).collect();
-        assert_eq!(told, [(&[1, 0, 2][..], 3, Some("Value(1)")), (&[0, 1], 2, Some("Value(2)"))]);
+        let reported: Vec<_> =
+            found.iter().map(|one| (&one.order[..], one.impossible, one.instead.as_deref())).collect();
+        assert_eq!(reported, [(&[1, 0, 2][..], 3, Some("Value(1)")), (&[0, 1], 2, Some("Value(2)"))]);
     }
 
     #[test]
-    fn what_has_an_order_has_no_dead_ends() {
+    fn linearizable_history_has_no_dead_ends() {
         let entries = [
             entry(RegisterOp::Write(1), 0, 3, RegisterRet::Done),
             entry(RegisterOp::Read, 1, 2, RegisterRet::Value(0)),

@@ -9,9 +9,9 @@ pub(crate) type Entries<S> = [Entry<<S as SequentialSpec>::Op, <S as SequentialS
 
 /// The result of a model-specific monitor.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Found {
+pub(crate) enum MonitorVerdict {
     /// The calls are linearizable.
-    Order,
+    Linearizable,
     /// The calls are not linearizable.
     Contradiction {
         /// The indices of calls that are non-linearizable on their own.

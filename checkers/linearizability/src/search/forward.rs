@@ -16,14 +16,14 @@ use super::spec::SequentialSpec;
 use super::wgl;
 
 /// The memory, in bytes, that a depth-first search may use before it gives way to a forward one.
-pub(crate) const FIRST_TRY: usize = 64 << 20;
+pub(crate) const DEPTH_FIRST_BYTES: usize = 64 << 20;
 
 /// The number of expansions between deadline checks.
 const CLOCK_INTERVAL: u32 = 256;
 
 /// Searches depth-first, which is fastest on valid histories, and falls back to the forward search if that needs too
 /// much memory. A linearization is guaranteed only with `certify`.
-pub(crate) fn either<S>(
+pub(crate) fn search_with_fallback<S>(
     initial: S,
     entries: &[Entry<S::Op, S::Ret>],
     deadline: Deadline,
@@ -33,10 +33,10 @@ pub(crate) fn either<S>(
 where
     S: SequentialSpec<Op: PartialEq> + Clone + Hash + Eq,
 {
-    if certify || memory_bytes <= FIRST_TRY {
+    if certify || memory_bytes <= DEPTH_FIRST_BYTES {
         return wgl::search_until(initial, entries, deadline, memory_bytes);
     }
-    let first = wgl::search_until(initial.clone(), entries, deadline, FIRST_TRY);
+    let first = wgl::search_until(initial.clone(), entries, deadline, DEPTH_FIRST_BYTES);
     let Outcome::Unknown { valid_up_to, limit: Limit::Memory } = first else { return first };
     match run(initial.clone(), entries, deadline, memory_bytes) {
         Some(Outcome::Unknown { valid_up_to: other, limit }) => {
@@ -67,18 +67,18 @@ struct Configuration<S> {
 }
 
 /// Configurations, each with its minimal sets of consumed pending operations.
-struct Known<S> {
-    known: HashMap<Configuration<S>, Vec<Mask>>,
+struct ConfigurationSet<S> {
+    used_sets: HashMap<Configuration<S>, Vec<Mask>>,
     list: Vec<(Configuration<S>, Mask)>,
 }
 
-impl<S: Clone + Hash + Eq> Known<S> {
+impl<S: Clone + Hash + Eq> ConfigurationSet<S> {
     fn new() -> Self {
-        Known { known: HashMap::new(), list: Vec::new() }
+        ConfigurationSet { used_sets: HashMap::new(), list: Vec::new() }
     }
 
     fn add(&mut self, configuration: Configuration<S>, used: Mask) {
-        let sets = self.known.entry(configuration.clone()).or_default();
+        let sets = self.used_sets.entry(configuration.clone()).or_default();
         if sets.iter().any(|set| set & !used == 0) {
             return;
         }
@@ -103,42 +103,42 @@ where
         events.extend(entry.returned.as_ref().map(|(end, _)| (entry.invoked.max(*end), true, at)));
     }
     events.sort_unstable();
-    let mut moment = Moment { entries, open: vec![None; 128], pending: Vec::new() };
+    let mut in_flight = InFlightOps { entries, open: vec![None; 128], pending: Vec::new() };
     let mut slots = vec![0; entries.len()];
     let mut now = vec![(Configuration { done: 0, state: initial }, 0)];
     let (mut returned, mut until_clock) = (0, CLOCK_INTERVAL);
     for (_, returns, at) in events {
         if !returns && entries[at].returned.is_none() {
-            moment.pending.push(at);
-            if moment.pending.len() > 128 {
+            in_flight.pending.push(at);
+            if in_flight.pending.len() > 128 {
                 return None;
             }
             continue;
         }
         if !returns {
-            slots[at] = moment.open.iter().position(Option::is_none)?;
-            moment.open[slots[at]] = Some(at);
+            slots[at] = in_flight.open.iter().position(Option::is_none)?;
+            in_flight.open[slots[at]] = Some(at);
             continue;
         }
         let last: Mask = 1 << slots[at];
-        let (mut between, mut next) = (Known::new(), Known::new());
+        let (mut intermediate, mut next) = (ConfigurationSet::new(), ConfigurationSet::new());
         for (mut configuration, used) in now {
-            moment.settle(&mut configuration);
-            between.add(configuration, used);
+            in_flight.apply_passive(&mut configuration);
+            intermediate.add(configuration, used);
         }
-        let mut followed = 0;
-        while let Some((configuration, used)) = between.list.get(followed).cloned() {
-            followed += 1;
+        let mut expanded = 0;
+        while let Some((configuration, used)) = intermediate.list.get(expanded).cloned() {
+            expanded += 1;
             if configuration.done & last != 0 {
                 next.add(Configuration { done: configuration.done & !last, ..configuration }, used);
                 continue;
             }
-            moment.follow(&configuration, used, |configuration, used| between.add(configuration, used));
+            in_flight.successors(&configuration, used, |configuration, used| intermediate.add(configuration, used));
             until_clock -= 1;
-            let over = between.bytes() + next.bytes() > memory_bytes;
-            if over || until_clock == 0 {
+            let over_budget = intermediate.bytes() + next.bytes() > memory_bytes;
+            if over_budget || until_clock == 0 {
                 until_clock = CLOCK_INTERVAL;
-                let limit = if over { Some(Limit::Memory) } else { deadline.passed().then_some(Limit::Time) };
+                let limit = if over_budget { Some(Limit::Memory) } else { deadline.passed().then_some(Limit::Time) };
                 if let Some(limit) = limit {
                     return Some(Outcome::Unknown { valid_up_to: returned, limit });
                 }
@@ -147,7 +147,7 @@ where
         if next.list.is_empty() {
             return Some(Outcome::NotLinearizable { stuck: at });
         }
-        moment.open[slots[at]] = None;
+        in_flight.open[slots[at]] = None;
         now = next.list;
         returned += 1;
     }
@@ -155,7 +155,7 @@ where
 }
 
 /// The operations in flight at the current event.
-struct Moment<'e, S: SequentialSpec> {
+struct InFlightOps<'e, S: SequentialSpec> {
     entries: &'e [Entry<S::Op, S::Ret>],
     /// Operations that will return, by their slots.
     open: Vec<Option<usize>>,
@@ -163,12 +163,12 @@ struct Moment<'e, S: SequentialSpec> {
     pending: Vec<usize>,
 }
 
-impl<S> Moment<'_, S>
+impl<S> InFlightOps<'_, S>
 where
     S: SequentialSpec<Op: PartialEq> + Clone + Hash + Eq,
 {
     /// Applies every passive operation that is legal in this state.
-    fn settle(&self, configuration: &mut Configuration<S>) {
+    fn apply_passive(&self, configuration: &mut Configuration<S>) {
         for (slot, at) in self.open.iter().enumerate() {
             let Some(entry) = at.map(|at| &self.entries[at]).filter(|entry| entry.passive) else { continue };
             let bit = 1 << slot;
@@ -186,7 +186,7 @@ where
     }
 
     /// Emits every configuration reachable by one more operation.
-    fn follow(&self, from: &Configuration<S>, used: Mask, mut to: impl FnMut(Configuration<S>, Mask)) {
+    fn successors(&self, from: &Configuration<S>, used: Mask, mut to: impl FnMut(Configuration<S>, Mask)) {
         for (slot, at) in self.open.iter().enumerate() {
             let Some(entry) = at.map(|at| &self.entries[at]) else { continue };
             let bit = 1 << slot;
@@ -195,7 +195,7 @@ where
                 && let Some(state) = self.step(entry, &from.state)
             {
                 let mut configuration = Configuration { done: from.done | bit, state };
-                self.settle(&mut configuration);
+                self.apply_passive(&mut configuration);
                 to(configuration, used);
             }
         }
@@ -213,7 +213,7 @@ where
             // Save an operation that has no effect here for later.
             if state != from.state {
                 let mut configuration = Configuration { done: from.done, state };
-                self.settle(&mut configuration);
+                self.apply_passive(&mut configuration);
                 to(configuration, used | bit);
             }
         }

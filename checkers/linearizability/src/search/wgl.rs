@@ -43,13 +43,13 @@ pub(crate) fn search_until<S>(
 where
     S: SequentialSpec<Op: PartialEq> + Clone + Hash + Eq,
 {
-    Search::new(initial, operations).run(deadline, memory_bytes)
+    WglSearch::new(initial, operations).run(deadline, memory_bytes)
 }
 
 /// Spends up to half of the remaining time on an incomplete search that merges configurations differing only in their
 /// consumed indeterminate operations. Those dominate the cost when many operations are alike. Falls back to `exact` if
 /// no linearization is found.
-pub(crate) fn thrifty_or<S>(
+pub(crate) fn approximate_or<S>(
     initial: S,
     operations: &[Entry<S::Op, S::Ret>],
     (deadline, memory_bytes): (Deadline, usize),
@@ -58,7 +58,7 @@ pub(crate) fn thrifty_or<S>(
 where
     S: SequentialSpec<Op: PartialEq> + Clone + Hash + Eq,
 {
-    let mut search = Search { thrifty: true, ..Search::new(initial, operations) };
+    let mut search = WglSearch { approximate: true, ..WglSearch::new(initial, operations) };
     if let found @ Outcome::Linearizable { .. } = search.run(deadline.halfway(), memory_bytes) {
         return found;
     }
@@ -78,7 +78,7 @@ const CLOCK_INTERVAL: u32 = 256;
 const CONFIGURATION_OVERHEAD: usize = 128;
 
 /// How far back to look for an identical indeterminate operation.
-const TWIN_WITHIN: usize = 256;
+const DUPLICATE_LOOKBACK: usize = 256;
 
 /// A step of the order being built.
 #[derive(Clone, Copy)]
@@ -116,7 +116,7 @@ struct Configuration<S> {
     state: S,
 }
 
-struct Search<'a, S: SequentialSpec> {
+struct WglSearch<'a, S: SequentialSpec> {
     entries: &'a [Entry<S::Op, S::Ret>],
     /// Determinate operations in the order of their invocations, as indices of entries.
     returned: Vec<usize>,
@@ -125,8 +125,8 @@ struct Search<'a, S: SequentialSpec> {
     /// Indeterminate operations in the order of their invocations, as indices of entries.
     indeterminate: Vec<usize>,
     /// For each indeterminate operation, an earlier identical one.
-    twin: Vec<Option<usize>>,
-    list: List,
+    duplicate: Vec<Option<usize>>,
+    list: EventList,
     linearized: Bits,
     used: Bits,
     state: S,
@@ -136,12 +136,12 @@ struct Search<'a, S: SequentialSpec> {
     seen: HashMap<Configuration<S>, Vec<Box<[u64]>>, BuildHasherDefault<DefaultHasher>>,
     seen_bytes: usize,
     /// Whether `seen` ignores the sets of consumed indeterminate operations.
-    thrifty: bool,
+    approximate: bool,
     /// The furthest blocking return reached, as (return rank, operation). The history is linearizable before it.
     furthest: (usize, usize),
 }
 
-impl<'a, S> Search<'a, S>
+impl<'a, S> WglSearch<'a, S>
 where
     S: SequentialSpec<Op: PartialEq> + Clone + Hash + Eq,
 {
@@ -164,11 +164,14 @@ where
         for (r, (_, _, i)) in events.iter().filter(|(_, is_return, _)| *is_return).enumerate() {
             rank[*i] = r;
         }
-        let asks = |i: usize| &entries[indeterminate[i]].op;
-        let twin = |i: usize| (0..i).rev().take(TWIN_WITHIN).find(|earlier| asks(*earlier) == asks(i));
-        Search {
-            twin: (0..indeterminate.len()).map(twin).collect(),
-            list: List::new(returned.len(), events.iter().map(|(_, is_return, i)| i * 2 + usize::from(*is_return))),
+        let op_at = |i: usize| &entries[indeterminate[i]].op;
+        let duplicate = |i: usize| (0..i).rev().take(DUPLICATE_LOOKBACK).find(|earlier| op_at(*earlier) == op_at(i));
+        WglSearch {
+            duplicate: (0..indeterminate.len()).map(duplicate).collect(),
+            list: EventList::new(
+                returned.len(),
+                events.iter().map(|(_, is_return, i)| i * 2 + usize::from(*is_return)),
+            ),
             linearized: Bits::new(returned.len()),
             used: Bits::new(indeterminate.len()),
             entries,
@@ -180,13 +183,13 @@ where
             branches: Vec::new(),
             seen: HashMap::default(),
             seen_bytes: 0,
-            thrifty: false,
+            approximate: false,
             furthest: (0, 0),
         }
     }
 
     fn run(&mut self, deadline: Deadline, memory_bytes: usize) -> Outcome {
-        if self.settle() {
+        if self.apply_passive() {
             return self.found();
         }
         self.remember();
@@ -194,7 +197,7 @@ where
         let mut until_clock = CLOCK_INTERVAL;
         loop {
             let Some((step, next)) = self.candidate(cursor) else {
-                match self.retreat() {
+                match self.backtrack() {
                     Some(after) => cursor = after,
                     None => return Outcome::NotLinearizable { stuck: self.returned[self.furthest.1] },
                 }
@@ -203,14 +206,14 @@ where
             let before = std::mem::replace(&mut self.state, next);
             self.branches.push(Branch { chosen: step, state: before, length: self.order.len() });
             self.take(step);
-            if self.settle() {
+            if self.apply_passive() {
                 return self.found();
             }
             cursor = if self.remember() {
                 Cursor::Returned(0)
             } else {
                 // Just pushed, so there is a branch to retreat from.
-                self.retreat().unwrap_or(Cursor::Returned(0))
+                self.backtrack().unwrap_or(Cursor::Returned(0))
             };
             if self.seen_bytes > memory_bytes {
                 return Outcome::Unknown { valid_up_to: self.furthest.0, limit: Limit::Memory };
@@ -248,7 +251,7 @@ where
             if entry.invoked > horizon {
                 break;
             }
-            if self.used.has(i) || self.twin[i].is_some_and(|twin| !self.used.has(twin)) {
+            if self.used.has(i) || self.duplicate[i].is_some_and(|duplicate| !self.used.has(duplicate)) {
                 continue;
             }
             let mut state = self.state.clone();
@@ -270,14 +273,14 @@ where
     }
 
     /// Applies every eligible passive operation. Returns whether the linearization is complete.
-    fn settle(&mut self) -> bool {
+    fn apply_passive(&mut self) -> bool {
         let mut node = self.list.first();
         while let Some(i) = self.list.call(node) {
             let next = self.list.next[node];
             let entry = &self.entries[self.returned[i]];
             let mut state = self.state.clone();
-            let fits = entry.returned.as_ref().is_some_and(|(_, ret)| state.is_valid_step(&entry.op, ret));
-            if fits && entry.passive && state == self.state {
+            let is_legal = entry.returned.as_ref().is_some_and(|(_, ret)| state.is_valid_step(&entry.op, ret));
+            if is_legal && entry.passive && state == self.state {
                 // The next node may be this operation's return, which is lifted too.
                 let next = if self.list.returns(next) == Some(i) { self.list.next[next] } else { next };
                 self.take(Step::Returned(i));
@@ -307,7 +310,7 @@ where
     }
 
     /// Undoes the last choice and its consequences, and returns the cursor to resume from.
-    fn retreat(&mut self) -> Option<Cursor> {
+    fn backtrack(&mut self) -> Option<Cursor> {
         let branch = self.branches.pop()?;
         for step in self.order.drain(branch.length..).rev() {
             match step {
@@ -329,7 +332,7 @@ where
     fn remember(&mut self) -> bool {
         let (skipped, words) = self.linearized.window();
         let key = Configuration { skipped, words: words.into(), state: self.state.clone() };
-        let used = if self.thrifty { &[] } else { self.used.trimmed() };
+        let used = if self.approximate { &[] } else { self.used.trimmed() };
         let key_bytes =
             words.len() * 8 + size_of::<Configuration<S>>() + self.state.heap_bytes() + CONFIGURATION_OVERHEAD;
         let sets = self.seen.entry(key).or_default();
@@ -350,21 +353,21 @@ where
     }
 }
 
-fn is_subset(of: &[u64], whole: &[u64]) -> bool {
-    of.len() <= whole.len() && of.iter().zip(whole).all(|(a, b)| a & !b == 0)
+fn is_subset(subset: &[u64], whole: &[u64]) -> bool {
+    subset.len() <= whole.len() && subset.iter().zip(whole).all(|(a, b)| a & !b == 0)
 }
 
 /// Calls (even nodes) and returns (odd nodes) in time order, in a circular list with a sentinel.
-struct List {
+struct EventList {
     next: Vec<usize>,
     previous: Vec<usize>,
     end: usize,
 }
 
-impl List {
-    fn new(operations: usize, order: impl Iterator<Item = usize>) -> List {
+impl EventList {
+    fn new(operations: usize, order: impl Iterator<Item = usize>) -> EventList {
         let end = operations * 2;
-        let mut list = List { next: vec![end; end + 1], previous: vec![end; end + 1], end };
+        let mut list = EventList { next: vec![end; end + 1], previous: vec![end; end + 1], end };
         let mut last = end;
         for node in order {
             list.next[last] = node;
@@ -402,7 +405,7 @@ impl List {
         }
     }
 
-    /// Undoes the last [`List::lift`] that has not been undone.
+    /// Undoes the last [`EventList::lift`] that has not been undone.
     fn put_back(&mut self, operation: usize) {
         for node in [operation * 2 + 1, operation * 2] {
             self.next[self.previous[node]] = node;

@@ -1,10 +1,10 @@
 //! Every history in `histories/` gets its expected verdict, and a snapshot pins its report.
 
-use duress_checker_api::Judge;
+use duress_checker_api::Checker;
 use duress_checker_fixtures::check_cases;
 use duress_linearizability::registers::Linearizable;
 
-fn checker(name: &str) -> Box<dyn Judge> {
+fn checker(name: &str) -> Box<dyn Checker> {
     match name {
         "linearizable" => Box::new(Linearizable::default()),
         other => panic!("there is no checker {other}"),

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use duress_checker_api::{Judge, Run, Settings};
+use duress_checker_api::{Checker, Run, Settings};
 use duress_checker_fixtures::parse;
 use duress_core::history::Function;
 use duress_core::seed::Seed;

@@ -1,6 +1,6 @@
 //! Long histories are decided within the budget, independently of the thread count.
 
-use duress_checker_api::{Judge, RegisterOp, Report, Run, Settings, Verdict};
+use duress_checker_api::{Checker, RegisterOp, Report, Run, Settings, Verdict};
 use duress_core::history::{Client, Completion, Event, EventKind, Function, Invocation, Outcome, Process, Time, Value};
 use duress_core::seed::Seed;
 use duress_linearizability::registers::Linearizable;
@@ -8,18 +8,18 @@ use duress_linearizability::registers::Linearizable;
 /// Generates a linearizable history of `processes` clients on `keys` registers, which are used in turn. A few
 /// operations are indeterminate.
 fn history(seed: Seed, operations: u64, keys: u64, processes: u64, corrupt: Option<u64>) -> Vec<Event> {
-    struct Busy {
+    struct ClientSlot {
         process: u64,
         free_at: u64,
     }
     let mut events = Vec::with_capacity(operations as usize * 2);
-    let mut busy: Vec<Busy> = (0..processes).map(|process| Busy { process, free_at: process }).collect();
+    let mut busy: Vec<ClientSlot> = (0..processes).map(|process| ClientSlot { process, free_at: process }).collect();
     // Operations in the order in which they take effect: (effect, invoked, returned, slot, n).
     let mut plan = Vec::new();
     let mut next = processes;
     for n in 0..operations {
         let slot = (0..busy.len()).min_by_key(|slot| busy[*slot].free_at).unwrap();
-        let draw = |what| seed.decide(&[n, what]);
+        let draw = |field| seed.decide(&[n, field]);
         let invoked = busy[slot].free_at + 1 + draw(0).below(200);
         let length = 100 + draw(1).below(1_000);
         let indeterminate = draw(2).chance(0.01);
@@ -34,23 +34,23 @@ fn history(seed: Seed, operations: u64, keys: u64, processes: u64, corrupt: Opti
     plan.sort_unstable();
     let mut registers = vec![0i64; keys as usize];
     for (_, n, invoked, returned, process, indeterminate) in plan {
-        let draw = |what| seed.decide(&[n, what]);
+        let draw = |field| seed.decide(&[n, field]);
         // Neighbours in time share keys, so that they contend.
         let key = (n * keys / operations + draw(5).below(4)).min(keys - 1);
         let register = &mut registers[key as usize];
         let name = Value::Text(format!("r{key:04}").into());
         let value = n as i64 + 1;
-        let held = |v: i64| if v == 0 { Value::Nil } else { Value::Int(v) };
+        let to_value = |v: i64| if v == 0 { Value::Nil } else { Value::Int(v) };
         let (op, result) = match draw(6).below(10) {
-            0..5 => (RegisterOp::Read.on(name), held(*register)),
+            0..5 => (RegisterOp::Read.on(name), to_value(*register)),
             5..8 => {
                 *register = value;
-                (RegisterOp::Write(held(value)).on(name), Value::Nil)
+                (RegisterOp::Write(to_value(value)).on(name), Value::Nil)
             }
             _ => {
-                let from = held(*register);
+                let from = to_value(*register);
                 *register = value;
-                (RegisterOp::Cas { from, to: held(value) }.on(name), Value::Nil)
+                (RegisterOp::Cas { from, to: to_value(value) }.on(name), Value::Nil)
             }
         };
         let result = if corrupt == Some(n) && op.f == Function::Read { Value::Int(-1) } else { result };
@@ -92,7 +92,7 @@ fn one_register_with_a_very_long_history() {
 }
 
 #[test]
-fn a_needle_in_a_haystack_is_found_and_shrunk() {
+fn finds_and_shrinks_one_corrupt_read() {
     let clean = history(Seed(2), 20_000, 100, 10, None);
     let read = (10_000..).find(|n| Seed(2).decide(&[*n, 6]).below(10) < 5 && !Seed(2).decide(&[*n, 2]).chance(0.01));
     let events = history(Seed(2), 20_000, 100, 10, read);
@@ -105,7 +105,7 @@ fn a_needle_in_a_haystack_is_found_and_shrunk() {
 }
 
 #[test]
-fn the_number_of_threads_changes_nothing() {
+fn report_is_independent_of_thread_count() {
     let read = (3_000..).find(|n| Seed(3).decide(&[*n, 6]).below(10) < 5 && !Seed(3).decide(&[*n, 2]).chance(0.01));
     let events = history(Seed(3), 10_000, 50, 10, read);
     let with = |threads| {

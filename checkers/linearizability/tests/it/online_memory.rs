@@ -4,7 +4,7 @@ use duress_checker_api::{Budget, RegisterOp};
 use duress_linearizability::engine::online::{Online, State};
 
 #[test]
-fn values_are_told_apart_after_old_ones_were_forgotten() {
+fn values_stay_distinct_after_id_reuse() {
     let mut online = Online::new(0, Budget::default());
     // This write stays in flight, so that the key's state is never reset.
     online.invoke(0, 0, RegisterOp::Write(1_000_000));

@@ -1,6 +1,6 @@
 //! The search against two naive ones, on many tiny histories, valid and corrupted.
 
-use duress_checker_api::{Budget, Judge, Limit, RegisterOp, Run, Settings, Verdict};
+use duress_checker_api::{Budget, Checker, Limit, RegisterOp, Run, Settings, Verdict};
 use duress_core::history::{Completion, Event, EventKind, Invocation, Outcome as Ended, Process, Time, Value};
 use duress_core::seed::Seed;
 use duress_linearizability::models::register::{Register, RegisterRet};
@@ -13,29 +13,29 @@ type RegisterEntry = Entry<RegisterOp<u8>, RegisterRet<u8>>;
 
 /// One operation of a tiny history, with its process.
 #[derive(Clone, Debug)]
-struct Tiny {
+struct TinyOp {
     process: u64,
     entry: RegisterEntry,
 }
 
 /// A history that a real register could have had, by letting each operation take effect at some
 /// moment between its invocation and its return; then, for odd seeds, with one result changed.
-fn tiny(seed: Seed) -> Vec<Tiny> {
+fn tiny(seed: Seed) -> Vec<TinyOp> {
     let decide = |key: &[u64]| seed.decide(key);
     let processes = 2 + decide(&[0]).below(3);
     let per_process = 1 + decide(&[1]).below(3);
     // (moment, tie-breaker)
-    let mut found: Vec<(Tiny, u64)> = Vec::new();
+    let mut found: Vec<(TinyOp, u64)> = Vec::new();
     for process in 0..processes {
         let mut now = decide(&[2, process]).below(20);
         for n in 0..per_process {
-            let draw = |what: u64| decide(&[3, process, n, what]);
+            let draw = |field: u64| decide(&[3, process, n, field]);
             let invoked = now * 16 + process * 2;
             let length = 1 + draw(0).below(25);
             let effect = invoked + draw(1).below(length * 16);
             now += length + 1;
             let returned = (invoked + length * 16) | 1;
-            let value = |what: u64| draw(what).below(3) as u8;
+            let value = |field: u64| draw(field).below(3) as u8;
             let op = match draw(2).below(4) {
                 0 | 1 => RegisterOp::Read,
                 2 => RegisterOp::Write(value(4)),
@@ -43,7 +43,7 @@ fn tiny(seed: Seed) -> Vec<Tiny> {
             };
             // Placeholder result, replaced below.
             let entry = Entry { op, invoked, returned: Some((returned, RegisterRet::Done)), passive: false };
-            found.push((Tiny { process, entry }, effect));
+            found.push((TinyOp { process, entry }, effect));
             if draw(7).chance(0.2) {
                 let last = found.last_mut().unwrap();
                 last.0.entry.returned = None;
@@ -64,7 +64,7 @@ fn tiny(seed: Seed) -> Vec<Tiny> {
             returned.1 = ret;
         }
     }
-    let mut history: Vec<Tiny> = found.into_iter().map(|(tiny, _)| tiny).collect();
+    let mut history: Vec<TinyOp> = found.into_iter().map(|(tiny, _)| tiny).collect();
     if seed.0 % 2 == 1 {
         let victim = decide(&[4]).below(history.len() as u64) as usize;
         if let Some((_, RegisterRet::Value(v))) = &mut history[victim].entry.returned {
@@ -101,9 +101,9 @@ impl stateright::semantics::SequentialSpec for StaterightRegister {
     }
 }
 
-fn stateright(history: &[Tiny]) -> bool {
+fn stateright(history: &[TinyOp]) -> bool {
     let mut tester = LinearizabilityTester::new(StaterightRegister(Register(0)));
-    let mut events: Vec<(u64, &Tiny, bool)> = Vec::new();
+    let mut events: Vec<(u64, &TinyOp, bool)> = Vec::new();
     for tiny in history {
         events.push((tiny.entry.invoked, tiny, false));
         if let Some((at, _)) = tiny.entry.returned {
@@ -122,7 +122,7 @@ fn stateright(history: &[Tiny]) -> bool {
 }
 
 /// The same history as events, as the checker takes it. A cas that didn't match is `fail` there.
-fn events(history: &[Tiny]) -> Vec<Event> {
+fn events(history: &[TinyOp]) -> Vec<Event> {
     let value = |v: u8| if v == 0 { Value::Nil } else { Value::Int(v.into()) };
     let mut events = Vec::new();
     for tiny in history {
@@ -152,10 +152,10 @@ fn events(history: &[Tiny]) -> Vec<Event> {
 /// Whether an order explains every result and agrees with real time.
 fn assert_order(entries: &[RegisterEntry], order: &[usize]) {
     let mut state = Register(0);
-    for (place, i) in order.iter().enumerate() {
+    for (position, i) in order.iter().enumerate() {
         let ret = state.invoke(&entries[*i].op);
         assert!(entries[*i].returned.as_ref().is_none_or(|(_, expected)| *expected == ret), "{entries:?} {order:?}");
-        for later in &order[place + 1..] {
+        for later in &order[position + 1..] {
             let before = entries[*later].returned.as_ref().is_some_and(|(end, _)| *end < entries[*i].invoked);
             assert!(!before, "{later} returned before {i} was invoked: {entries:?} {order:?}");
         }
@@ -283,6 +283,6 @@ fn running_out_of_time_is_unknown() {
 }
 
 #[test]
-fn no_operations_have_an_order() {
+fn empty_history_is_linearizable() {
     assert_eq!(search(Register(0u8), &[], &Budget::default()), Outcome::Linearizable { order: vec![] });
 }

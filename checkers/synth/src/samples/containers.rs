@@ -4,13 +4,13 @@ use duress_core::history::{Function, Value};
 use duress_linearizability::models::containers::{self, Container, ContainerOp, ContainerRet};
 
 use super::other;
-use crate::Named;
-use crate::client::{Draws, FOREIGN, Sample, Written};
-use crate::proof::{self, First, Ops};
+use crate::AnomalyInfo;
+use crate::client::{Draws, EncodedOp, ModelSampler, PHANTOM_VALUE};
+use crate::proof::{self, KeyOperations, RemovalOrder};
 
 pub(super) struct Containers(pub(super) containers::Discipline);
 
-impl Sample for Containers {
+impl ModelSampler for Containers {
     type Spec = Container;
 
     fn model(&self) -> &'static str {
@@ -24,7 +24,7 @@ impl Sample for Containers {
         }
     }
 
-    fn anomalies(&self) -> &'static [Named] {
+    fn anomalies(&self) -> &'static [AnomalyInfo] {
         &[
             ("reordered", "an element is taken though another was to come first"),
             ("duplicate", "an element is taken and stays inside"),
@@ -52,7 +52,7 @@ impl Sample for Containers {
         }
     }
 
-    fn write(&self, op: &ContainerOp, ret: Option<&ContainerRet>) -> Written {
+    fn encode(&self, op: &ContainerOp, ret: Option<&ContainerRet>) -> EncodedOp {
         let taken = match ret {
             Some(ContainerRet::Taken(Some(item))) => Value::Int(*item),
             _ => Value::Nil,
@@ -66,14 +66,14 @@ impl Sample for Containers {
                     containers::Discipline::Deque => other("push-back"),
                     containers::Discipline::Bag => Function::Add,
                 };
-                Written::new(function, Value::Int(*item), Value::Int(*item))
+                EncodedOp::new(function, Value::Int(*item), Value::Int(*item))
             }
-            (_, containers::Discipline::Queue) => Written::new(Function::Dequeue, Value::Nil, taken),
-            (_, containers::Discipline::Stack) => Written::new(other("pop"), Value::Nil, taken),
-            (_, containers::Discipline::Priority) => Written::new(other("extract-min"), Value::Nil, taken),
-            (_, containers::Discipline::Greatest) => Written::new(other("extract-max"), Value::Nil, taken),
-            (_, containers::Discipline::Deque) => Written::new(other("pop-front"), Value::Nil, taken),
-            (_, containers::Discipline::Bag) => Written::new(other("take"), Value::Nil, taken),
+            (_, containers::Discipline::Queue) => EncodedOp::new(Function::Dequeue, Value::Nil, taken),
+            (_, containers::Discipline::Stack) => EncodedOp::new(other("pop"), Value::Nil, taken),
+            (_, containers::Discipline::Priority) => EncodedOp::new(other("extract-min"), Value::Nil, taken),
+            (_, containers::Discipline::Greatest) => EncodedOp::new(other("extract-max"), Value::Nil, taken),
+            (_, containers::Discipline::Deque) => EncodedOp::new(other("pop-front"), Value::Nil, taken),
+            (_, containers::Discipline::Bag) => EncodedOp::new(other("take"), Value::Nil, taken),
         }
     }
 
@@ -99,16 +99,16 @@ impl Sample for Containers {
                 Some(ContainerRet::Taken(Some(item)))
             }
             ("false-empty", ContainerOp::Remove) if items > 0 => Some(ContainerRet::Taken(None)),
-            ("phantom", ContainerOp::Remove) => Some(ContainerRet::Taken(Some(FOREIGN + 1))),
+            ("phantom", ContainerOp::Remove) => Some(ContainerRet::Taken(Some(PHANTOM_VALUE + 1))),
             _ => None,
         }
     }
 
-    fn proves(&self, anomaly: &str, ops: &Ops<'_>, planted: usize) -> bool {
+    fn proves(&self, anomaly: &str, ops: &KeyOperations<'_>, planted: usize) -> bool {
         let first = match self.0 {
-            containers::Discipline::Queue | containers::Discipline::Deque => First::Earlier,
-            containers::Discipline::Stack => First::Later,
-            containers::Discipline::Priority => First::Smaller,
+            containers::Discipline::Queue | containers::Discipline::Deque => RemovalOrder::Earlier,
+            containers::Discipline::Stack => RemovalOrder::Later,
+            containers::Discipline::Priority => RemovalOrder::Smaller,
             containers::Discipline::Greatest | containers::Discipline::Bag => return anomaly == "phantom",
         };
         anomaly == "phantom" || proof::misplaced(ops, planted, first)

@@ -4,20 +4,20 @@ use duress_core::history::{Function, Value};
 use duress_linearizability::models::counter::{Counter, CounterOp, CounterRet};
 
 use super::STALE;
-use crate::Named;
-use crate::client::{Draws, FOREIGN, Sample, Written};
-use crate::proof::{self, Ops};
+use crate::AnomalyInfo;
+use crate::client::{Draws, EncodedOp, ModelSampler, PHANTOM_VALUE};
+use crate::proof::{self, KeyOperations};
 
 pub(super) struct Counters;
 
-impl Sample for Counters {
+impl ModelSampler for Counters {
     type Spec = Counter;
 
     fn model(&self) -> &'static str {
         "counter"
     }
 
-    fn anomalies(&self) -> &'static [Named] {
+    fn anomalies(&self) -> &'static [AnomalyInfo] {
         &[("lost-update", "a confirmed add has no effect"), STALE, ("phantom", "a count that nobody added up to")]
     }
 
@@ -29,14 +29,14 @@ impl Sample for Counters {
         if draws.below(1, 3) == 0 { CounterOp::Add(draws.below(2, 9) as i64 + 1) } else { CounterOp::Read }
     }
 
-    fn write(&self, op: &CounterOp, ret: Option<&CounterRet>) -> Written {
+    fn encode(&self, op: &CounterOp, ret: Option<&CounterRet>) -> EncodedOp {
         let count = match ret {
             Some(CounterRet::Count(count)) => Value::Int(i64::try_from(*count).unwrap_or(i64::MAX)),
             _ => Value::Nil,
         };
         match op {
-            CounterOp::Add(amount) => Written::new(Function::Add, Value::Int(*amount), Value::Int(*amount)),
-            CounterOp::Read | CounterOp::Forget => Written::new(Function::Read, Value::Nil, count),
+            CounterOp::Add(amount) => EncodedOp::new(Function::Add, Value::Int(*amount), Value::Int(*amount)),
+            CounterOp::Read | CounterOp::Forget => EncodedOp::new(Function::Read, Value::Nil, count),
         }
     }
 
@@ -52,12 +52,12 @@ impl Sample for Counters {
             ("stale-read", CounterOp::Read) => {
                 older.filter(|older| *older != state).map(|older| CounterRet::Count(older.0))
             }
-            ("phantom", CounterOp::Read) => Some(CounterRet::Count(FOREIGN.into())),
+            ("phantom", CounterOp::Read) => Some(CounterRet::Count(PHANTOM_VALUE.into())),
             _ => None,
         }
     }
 
-    fn proves(&self, _: &str, ops: &Ops<'_>, planted: usize) -> bool {
+    fn proves(&self, _: &str, ops: &KeyOperations<'_>, planted: usize) -> bool {
         proof::miscounted(ops, planted)
     }
 

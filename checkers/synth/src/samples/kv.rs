@@ -3,20 +3,20 @@
 use duress_core::history::{Format, Function, Value};
 use duress_linearizability::models::kv::{KvOp, KvRet, Text};
 
-use crate::Named;
-use crate::client::{Draws, Sample, Written};
-use crate::proof::{self, Ops};
+use crate::AnomalyInfo;
+use crate::client::{Draws, EncodedOp, ModelSampler};
+use crate::proof::{self, KeyOperations};
 
 pub(super) struct KeyValue;
 
-impl Sample for KeyValue {
+impl ModelSampler for KeyValue {
     type Spec = Text;
 
     fn model(&self) -> &'static str {
         "kv"
     }
 
-    fn anomalies(&self) -> &'static [Named] {
+    fn anomalies(&self) -> &'static [AnomalyInfo] {
         &[
             ("stale-get", "a get returns what had been replaced before"),
             ("lost-append", "a confirmed append has no effect"),
@@ -43,16 +43,16 @@ impl Sample for KeyValue {
         }
     }
 
-    fn write(&self, op: &KvOp, ret: Option<&KvRet>) -> Written {
+    fn encode(&self, op: &KvOp, ret: Option<&KvRet>) -> EncodedOp {
         let text = |text: &smol_str::SmolStr| Value::Text(text.clone());
         let read = match ret {
             Some(KvRet::Text(read)) => text(read),
             _ => Value::Nil,
         };
         match op {
-            KvOp::Get => Written::new(Function::Get, Value::Nil, read),
-            KvOp::Put(written) => Written::new(Function::Put, text(written), text(written)),
-            KvOp::Append(written) => Written::new(Function::Append, text(written), text(written)),
+            KvOp::Get => EncodedOp::new(Function::Get, Value::Nil, read),
+            KvOp::Put(written) => EncodedOp::new(Function::Put, text(written), text(written)),
+            KvOp::Append(written) => EncodedOp::new(Function::Append, text(written), text(written)),
         }
     }
 
@@ -67,7 +67,7 @@ impl Sample for KeyValue {
         }
     }
 
-    fn proves(&self, anomaly: &str, ops: &Ops<'_>, planted: usize) -> bool {
+    fn proves(&self, anomaly: &str, ops: &KeyOperations<'_>, planted: usize) -> bool {
         anomaly == "phantom" || proof::unread_append(ops, planted)
     }
 

@@ -3,16 +3,16 @@
 use duress_core::history::{Function, Value};
 use duress_linearizability::models::locks::{self, Lock, LockOp, LockRet};
 
-use crate::Named;
-use crate::client::{Draws, Sample, Written};
-use crate::proof::{self, Ops};
+use crate::AnomalyInfo;
+use crate::client::{Draws, EncodedOp, ModelSampler};
+use crate::proof::{self, KeyOperations};
 
 pub(super) struct Locks(pub(super) locks::Discipline);
 
-const DOUBLE_GRANT: Named = ("double-grant", "a lock is granted to one while another holds it");
-const FOREIGN_RELEASE: Named = ("foreign-release", "a lock is released by one who does not hold it");
+const DOUBLE_GRANT: AnomalyInfo = ("double-grant", "a lock is granted to one while another holds it");
+const FOREIGN_RELEASE: AnomalyInfo = ("foreign-release", "a lock is released by one who does not hold it");
 
-impl Sample for Locks {
+impl ModelSampler for Locks {
     type Spec = Lock;
 
     fn model(&self) -> &'static str {
@@ -24,7 +24,7 @@ impl Sample for Locks {
         }
     }
 
-    fn anomalies(&self) -> &'static [Named] {
+    fn anomalies(&self) -> &'static [AnomalyInfo] {
         match self.0 {
             locks::Discipline::Anyone => &[DOUBLE_GRANT],
             locks::Discipline::Holder | locks::Discipline::Reentrant => &[DOUBLE_GRANT, FOREIGN_RELEASE],
@@ -48,19 +48,19 @@ impl Sample for Locks {
         if (held > 0 && !again) || blunders { LockOp::Release(process) } else { LockOp::Acquire(process) }
     }
 
-    fn write(&self, op: &LockOp, ret: Option<&LockRet>) -> Written {
+    fn encode(&self, op: &LockOp, ret: Option<&LockRet>) -> EncodedOp {
         let result = match ret {
             // Tokens count from one, whatever the lowest is.
             Some(LockRet::Token(token)) => Value::Int(token.wrapping_sub(i64::MIN)),
             _ => Value::Nil,
         };
         match op {
-            LockOp::Acquire(_) => Written::new(Function::Acquire, Value::Nil, result),
-            LockOp::Release(_) => Written::new(Function::Release, Value::Nil, Value::Nil),
+            LockOp::Acquire(_) => EncodedOp::new(Function::Acquire, Value::Nil, result),
+            LockOp::Release(_) => EncodedOp::new(Function::Release, Value::Nil, Value::Nil),
         }
     }
 
-    fn waits(&self, ret: &LockRet) -> bool {
+    fn blocks(&self, ret: &LockRet) -> bool {
         *ret == LockRet::Blocked
     }
 
@@ -88,11 +88,11 @@ impl Sample for Locks {
                 Some(match (self.0, state.last_token()) {
                     // The process becomes the holder, with a new token.
                     (locks::Discipline::Fenced, Some(last)) => {
-                        *state = Lock::after(self.0, process, last + 1);
+                        *state = Lock::held_by(self.0, process, last + 1);
                         LockRet::Token(last + 1)
                     }
                     _ => {
-                        *state = Lock::after(self.0, process, i64::MIN);
+                        *state = Lock::held_by(self.0, process, i64::MIN);
                         LockRet::Done
                     }
                 })
@@ -107,7 +107,7 @@ impl Sample for Locks {
         }
     }
 
-    fn proves(&self, anomaly: &str, ops: &Ops<'_>, planted: usize) -> bool {
+    fn proves(&self, anomaly: &str, ops: &KeyOperations<'_>, planted: usize) -> bool {
         match anomaly {
             "double-grant" => proof::held(ops, planted, self.0 != locks::Discipline::Anyone),
             "foreign-release" => proof::not_held(ops, planted),

@@ -4,21 +4,21 @@ use duress_core::history::{Function, Value};
 use duress_linearizability::models::log::{Log, LogOp, LogRet};
 
 use super::set::READ_WHOLE;
-use super::{FOREIGN_NUMBER, PHANTOM, STALE};
-use crate::Named;
-use crate::client::{Draws, Sample, Written};
-use crate::proof::{self, Ops};
+use super::{PHANTOM, PHANTOM_NUMBER, STALE};
+use crate::AnomalyInfo;
+use crate::client::{Draws, EncodedOp, ModelSampler};
+use crate::proof::{self, KeyOperations};
 
 pub(super) struct Logs;
 
-impl Sample for Logs {
+impl ModelSampler for Logs {
     type Spec = Log;
 
     fn model(&self) -> &'static str {
         "append-log"
     }
 
-    fn anomalies(&self) -> &'static [Named] {
+    fn anomalies(&self) -> &'static [AnomalyInfo] {
         &[
             ("lost-append", "a confirmed append has no effect"),
             STALE,
@@ -42,7 +42,7 @@ impl Sample for Logs {
         }
     }
 
-    fn write(&self, op: &LogOp, ret: Option<&LogRet>) -> Written {
+    fn encode(&self, op: &LogOp, ret: Option<&LogRet>) -> EncodedOp {
         let element = |number: &u32| Value::Int((*number).into());
         let offset = |offset: u64| Value::Int(offset.try_into().unwrap_or(i64::MAX));
         match op {
@@ -51,21 +51,21 @@ impl Sample for Logs {
                     Some(LogRet::Offset(at)) => Value::Vector(vec![offset(*at), element(number)]),
                     _ => element(number),
                 };
-                Written::new(Function::Append, element(number), result)
+                EncodedOp::new(Function::Append, element(number), result)
             }
             LogOp::Read => {
                 let read = match ret {
                     Some(LogRet::Elements(elements)) => Value::Vector(elements.iter().map(element).collect()),
                     _ => Value::Nil,
                 };
-                Written::new(Function::Read, Value::Nil, read)
+                EncodedOp::new(Function::Read, Value::Nil, read)
             }
             LogOp::Get(at) => {
                 let got = match ret {
                     Some(LogRet::Element(Some(number))) => element(number),
                     _ => Value::Nil,
                 };
-                Written::new(Function::Get, offset(*at), got)
+                EncodedOp::new(Function::Get, offset(*at), got)
             }
         }
     }
@@ -87,12 +87,12 @@ impl Sample for Logs {
                 state.invoke(op);
                 Some(LogRet::Offset(length as u64 - 1))
             }
-            ("phantom", LogOp::Get(at)) if *at < length as u64 => Some(LogRet::Element(Some(FOREIGN_NUMBER))),
+            ("phantom", LogOp::Get(at)) if *at < length as u64 => Some(LogRet::Element(Some(PHANTOM_NUMBER))),
             _ => None,
         }
     }
 
-    fn proves(&self, anomaly: &str, ops: &Ops<'_>, planted: usize) -> bool {
+    fn proves(&self, anomaly: &str, ops: &KeyOperations<'_>, planted: usize) -> bool {
         anomaly == "phantom" || proof::unlogged(ops, planted)
     }
 }

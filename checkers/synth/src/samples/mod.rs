@@ -18,11 +18,11 @@ use self::locks::Locks;
 use self::log::Logs;
 use self::registers::{MultiRegisters, Registers};
 use self::set::Sets;
-use crate::Named;
-use crate::client::Maker;
+use crate::AnomalyInfo;
+use crate::client::ErasedSampler;
 
 /// Every sample, in the order of [`duress_linearizability::all`].
-pub(crate) const ALL: &[&dyn Maker] = &[
+pub(crate) const ALL: &[&dyn ErasedSampler] = &[
     &Registers { cas: false },
     &Registers { cas: true },
     &MultiRegisters,
@@ -48,9 +48,9 @@ fn value(number: u32) -> Value {
     if number == 0 { Value::Nil } else { Value::Int(number.into()) }
 }
 
-/// [`FOREIGN`](crate::client::FOREIGN) as a number of the size that most objects hold.
-const FOREIGN_NUMBER: u32 = u32::MAX - 1;
+/// [`PHANTOM_VALUE`](crate::client::PHANTOM_VALUE) as a number of the size that most objects hold.
+const PHANTOM_NUMBER: u32 = u32::MAX - 1;
 
-const STALE: Named = ("stale-read", "a read returns what had been overwritten before");
-const LOST_WRITE: Named = ("lost-write", "a confirmed write has no effect");
-const PHANTOM: Named = ("phantom", "a value is returned that nobody wrote");
+const STALE: AnomalyInfo = ("stale-read", "a read returns what had been overwritten before");
+const LOST_WRITE: AnomalyInfo = ("lost-write", "a confirmed write has no effect");
+const PHANTOM: AnomalyInfo = ("phantom", "a value is returned that nobody wrote");

@@ -2,26 +2,26 @@
 
 use duress_checker_api::RegisterOp;
 use duress_core::history::{Function, Value};
-use duress_linearizability::models::multi_register::{MultiRegister, Seen, Step};
+use duress_linearizability::models::multi_register::{MultiRegister, ReadResults, Step};
 use duress_linearizability::models::register::{Register, RegisterRet};
 
-use super::{FOREIGN_NUMBER, LOST_WRITE, PHANTOM, STALE, value};
-use crate::Named;
-use crate::client::{Draws, Sample, Written};
-use crate::proof::{self, Ops};
+use super::{LOST_WRITE, PHANTOM, PHANTOM_NUMBER, STALE, value};
+use crate::AnomalyInfo;
+use crate::client::{Draws, EncodedOp, ModelSampler};
+use crate::proof::{self, KeyOperations};
 
 pub(super) struct Registers {
     pub(super) cas: bool,
 }
 
-impl Sample for Registers {
+impl ModelSampler for Registers {
     type Spec = Register<u32>;
 
     fn model(&self) -> &'static str {
         if self.cas { "cas-register" } else { "register" }
     }
 
-    fn anomalies(&self) -> &'static [Named] {
+    fn anomalies(&self) -> &'static [AnomalyInfo] {
         &[STALE, LOST_WRITE, PHANTOM]
     }
 
@@ -38,21 +38,21 @@ impl Sample for Registers {
         }
     }
 
-    fn write(&self, op: &RegisterOp<u32>, ret: Option<&RegisterRet<u32>>) -> Written {
+    fn encode(&self, op: &RegisterOp<u32>, ret: Option<&RegisterRet<u32>>) -> EncodedOp {
         let read = match ret {
             Some(RegisterRet::Value(number)) => value(*number),
             _ => Value::Nil,
         };
-        let same = |function, argument: Value| Written::new(function, argument.clone(), argument);
+        let same = |function, argument: Value| EncodedOp::new(function, argument.clone(), argument);
         match op {
-            RegisterOp::Read => Written::new(Function::Read, Value::Nil, read),
+            RegisterOp::Read => EncodedOp::new(Function::Read, Value::Nil, read),
             RegisterOp::Write(number) => same(Function::Write, value(*number)),
             RegisterOp::Cas { from, to } => same(Function::Cas, Value::Vector(vec![value(*from), value(*to)])),
         }
     }
 
     /// A cas that no longer matches blocks, and eventually fails.
-    fn waits(&self, ret: &RegisterRet<u32>) -> bool {
+    fn blocks(&self, ret: &RegisterRet<u32>) -> bool {
         *ret == RegisterRet::Mismatch
     }
 
@@ -67,13 +67,13 @@ impl Sample for Registers {
             ("stale-read", RegisterOp::Read) => {
                 older.filter(|older| older.0 != 0 && *older != state).map(|older| RegisterRet::Value(older.0))
             }
-            ("phantom", RegisterOp::Read) => Some(RegisterRet::Value(FOREIGN_NUMBER)),
+            ("phantom", RegisterOp::Read) => Some(RegisterRet::Value(PHANTOM_NUMBER)),
             ("lost-write", RegisterOp::Write(_)) => Some(RegisterRet::Done),
             _ => None,
         }
     }
 
-    fn proves(&self, anomaly: &str, ops: &Ops<'_>, planted: usize) -> bool {
+    fn proves(&self, anomaly: &str, ops: &KeyOperations<'_>, planted: usize) -> bool {
         anomaly == "phantom" || proof::overwritten(ops, planted, proof::register)
     }
 }
@@ -83,14 +83,14 @@ pub(super) struct MultiRegisters;
 /// How many registers are read and written together.
 const REGISTERS: u64 = 3;
 
-impl Sample for MultiRegisters {
+impl ModelSampler for MultiRegisters {
     type Spec = MultiRegister;
 
     fn model(&self) -> &'static str {
         "multi-register"
     }
 
-    fn anomalies(&self) -> &'static [Named] {
+    fn anomalies(&self) -> &'static [AnomalyInfo] {
         &[STALE, LOST_WRITE, ("torn-read", "a read of several registers sees only a part of a write"), PHANTOM]
     }
 
@@ -113,22 +113,22 @@ impl Sample for MultiRegisters {
         registers.into_iter().map(step).collect()
     }
 
-    fn write(&self, op: &Vec<Step>, ret: Option<&Seen>) -> Written {
+    fn encode(&self, op: &Vec<Step>, ret: Option<&ReadResults>) -> EncodedOp {
         let mut seen = ret.into_iter().flatten().copied();
-        let step = |what: &str, register: u32, value: Value| {
-            Value::Vector(vec![Value::Keyword(what.into()), Value::Int(register.into()), value])
+        let step = |kind: &str, register: u32, value: Value| {
+            Value::Vector(vec![Value::Keyword(kind.into()), Value::Int(register.into()), value])
         };
-        let asked = op.iter().filter_map(|op| match op {
+        let invoked = op.iter().filter_map(|op| match op {
             Step::Read(register) => Some(step("r", *register, Value::Nil)),
             Step::Write(register, number) => Some(step("w", *register, value(*number))),
             Step::Forget => None,
         });
-        let answered = op.iter().filter_map(|op| match op {
+        let completed = op.iter().filter_map(|op| match op {
             Step::Read(register) => Some(step("r", *register, seen.next().flatten().map_or(Value::Nil, value))),
             Step::Write(register, number) => Some(step("w", *register, value(*number))),
             Step::Forget => None,
         });
-        Written::new(Function::Txn, Value::Vector(asked.collect()), Value::Vector(answered.collect()))
+        EncodedOp::new(Function::Txn, Value::Vector(invoked.collect()), Value::Vector(completed.collect()))
     }
 
     fn deviate(
@@ -137,13 +137,13 @@ impl Sample for MultiRegisters {
         state: &mut MultiRegister,
         older: Option<&MultiRegister>,
         op: &Vec<Step>,
-    ) -> Option<Seen> {
+    ) -> Option<ReadResults> {
         use duress_linearizability::search::SequentialSpec as _;
         let reads = op.iter().all(|step| matches!(step, Step::Read(_)));
         let now = state.clone().invoke(op);
         match anomaly {
             "lost-write" if !reads => Some(Vec::new()),
-            "phantom" if reads => Some(now.iter().map(|_| Some(FOREIGN_NUMBER)).collect()),
+            "phantom" if reads => Some(now.iter().map(|_| Some(PHANTOM_NUMBER)).collect()),
             "stale-read" | "torn-read" if reads => {
                 let then = older?.clone().invoke(op);
                 if then == now || then.contains(&Some(0)) {
@@ -162,7 +162,7 @@ impl Sample for MultiRegisters {
         }
     }
 
-    fn proves(&self, anomaly: &str, ops: &Ops<'_>, planted: usize) -> bool {
+    fn proves(&self, anomaly: &str, ops: &KeyOperations<'_>, planted: usize) -> bool {
         anomaly == "phantom" || proof::overwritten(ops, planted, proof::transaction)
     }
 }

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use duress_core::history::{Function, Value};
 use duress_linearizability::models::set::{Set, SetOp, SetRet};
 
-use super::{FOREIGN_NUMBER, STALE, other};
-use crate::Named;
-use crate::client::{Draws, Sample, Written};
-use crate::proof::{self, Ops};
+use super::{PHANTOM_NUMBER, STALE, other};
+use crate::AnomalyInfo;
+use crate::client::{Draws, EncodedOp, ModelSampler};
+use crate::proof::{self, KeyOperations};
 
 pub(super) struct Sets;
 
@@ -16,14 +16,14 @@ pub(super) struct Sets;
 pub(super) const READ_WHOLE: usize = 64;
 const SMALL: u32 = 10_000;
 
-impl Sample for Sets {
+impl ModelSampler for Sets {
     type Spec = Set;
 
     fn model(&self) -> &'static str {
         "set"
     }
 
-    fn anomalies(&self) -> &'static [Named] {
+    fn anomalies(&self) -> &'static [AnomalyInfo] {
         &[("lost-add", "a confirmed add has no effect"), STALE, ("phantom", "an element is seen that nobody added")]
     }
 
@@ -43,7 +43,7 @@ impl Sample for Sets {
         }
     }
 
-    fn write(&self, op: &SetOp, ret: Option<&SetRet>) -> Written {
+    fn encode(&self, op: &SetOp, ret: Option<&SetRet>) -> EncodedOp {
         let result = match ret {
             Some(SetRet::Holds(holds)) => Value::Bool(*holds),
             Some(SetRet::Changed(changed)) => Value::Bool(*changed),
@@ -52,10 +52,10 @@ impl Sample for Sets {
         };
         let element = |element: &u32| Value::Int((*element).into());
         match op {
-            SetOp::Add(e) => Written::new(Function::Add, element(e), element(e)),
-            SetOp::Remove(e) => Written::new(other("remove"), element(e), result),
-            SetOp::Contains(e) => Written::new(other("contains"), element(e), result),
-            SetOp::Read | SetOp::Forget => Written::new(Function::Read, Value::Nil, result),
+            SetOp::Add(e) => EncodedOp::new(Function::Add, element(e), element(e)),
+            SetOp::Remove(e) => EncodedOp::new(other("remove"), element(e), result),
+            SetOp::Contains(e) => EncodedOp::new(other("contains"), element(e), result),
+            SetOp::Read | SetOp::Forget => EncodedOp::new(Function::Read, Value::Nil, result),
         }
     }
 
@@ -69,14 +69,14 @@ impl Sample for Sets {
             }
             ("phantom", SetOp::Read) => {
                 let mut elements = state.0.clone();
-                elements.insert(FOREIGN_NUMBER);
+                elements.insert(PHANTOM_NUMBER);
                 Some(SetRet::Elements(Arc::new(elements)))
             }
             _ => None,
         }
     }
 
-    fn proves(&self, anomaly: &str, ops: &Ops<'_>, planted: usize) -> bool {
+    fn proves(&self, anomaly: &str, ops: &KeyOperations<'_>, planted: usize) -> bool {
         anomaly == "phantom" || proof::wrong_element(ops, planted)
     }
 }

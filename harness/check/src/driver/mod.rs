@@ -6,11 +6,11 @@ mod tests;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use duress_checker_api::{Budget, Class, Initial, Judge, Limit, Report, Results, Run, Settings, Verdict};
-use duress_core::history::packed::Compact;
+use duress_checker_api::{Budget, Checker, Class, Initial, Limit, Report, Results, Run, Settings, Verdict};
+use duress_core::history::packed::CompactHistory;
 use duress_core::history::{Format, Imported};
-use duress_detect::{Guess, ambiguity};
-use duress_linearizability::registers::{self, Long};
+use duress_detect::{ModelInference, ambiguity};
+use duress_linearizability::registers::{self, PackedVerdict};
 
 use crate::combine::combine;
 use crate::timer::Timer;
@@ -43,23 +43,27 @@ pub fn check_detailed(input: Input, options: &Options) -> Result<CheckedHistory,
     let timer = Timer::start(settings.budget.time);
     let (name, reading) = (input.name(), options.reading.clone());
     let Some(read) = timer.run(move || input.read_compact(&reading))? else {
-        let read = ReadHistory { name, history: None, bytes: None, took: timer.elapsed() };
+        let read = ReadHistory { name, history: None, bytes: None, elapsed: timer.elapsed() };
         let report = untimed(out_of_time("history", "while reading the history"));
         return Ok(CheckedHistory::new(read, vec![report], settings.budget));
     };
-    let ReadHistory { name, history, bytes, took } = read?;
+    let ReadHistory { name, history, bytes, elapsed: took } = read?;
     let mut checked = match &options.models[..] {
-        [] => vec![check_by_guess(&history, settings, timer)?],
-        chosen => check_by(chosen, None, &history, settings, timer)?,
+        [] => vec![check_inferred(&history, settings, timer)?],
+        chosen => check_models(chosen, None, &history, settings, timer)?,
     };
     checked.extend(unfinished(history.sample()).map(untimed));
-    Ok(CheckedHistory::new(ReadHistory { name, history: Some(history), bytes, took }, checked, settings.budget))
+    Ok(CheckedHistory::new(
+        ReadHistory { name, history: Some(history), bytes, elapsed: took },
+        checked,
+        settings.budget,
+    ))
 }
 
 /// Pairs a report that no model produced with an empty [`ModelCheck`].
 fn untimed(report: Report) -> (Report, ModelCheck) {
-    let judgement = ModelCheck { model: report.checker.to_string(), guess: None, took: Duration::ZERO };
-    (report, judgement)
+    let model_check = ModelCheck { model: report.checker.to_string(), guess: None, elapsed: Duration::ZERO };
+    (report, model_check)
 }
 
 fn out_of_time(checker: &str, during: &str) -> Report {
@@ -82,41 +86,53 @@ pub(crate) fn unfinished(history: &Imported) -> Option<Report> {
 }
 
 /// Checks a history against every model that fits it, and merges their reports into one.
-fn check_by_guess(history: &Arc<Compact>, settings: &Settings, timer: Timer) -> Result<(Report, ModelCheck), Error> {
+fn check_inferred(
+    history: &Arc<CompactHistory>,
+    settings: &Settings,
+    timer: Timer,
+) -> Result<(Report, ModelCheck), Error> {
     let shared = history.clone();
     let inspect = move || {
         let sample = shared.sample();
-        (Guess::of(sample), ambiguity::refused_adds(sample).map(Compact::from), ambiguity::drains_out_of_order(sample))
+        (
+            ModelInference::infer(sample),
+            ambiguity::refused_adds(sample).map(CompactHistory::from),
+            ambiguity::drains_out_of_order(sample),
+        )
     };
     let Some((guess, with_refused_adds, drains_out_of_order)) = timer.run(inspect)? else {
         return Ok(untimed(out_of_time("history", "while inferring the model")));
     };
-    let guess = guess.map_err(Error::Usage)?.given(settings);
+    let guess = guess.map_err(Error::Usage)?.with_settings(settings);
     applicable::require_obeyed(&guess.models, settings)?;
     let models: Vec<Model> = guess.models.iter().copied().map(Model::built_in).collect();
-    let check = |history: &Arc<Compact>| {
-        check_by(&models, Some(&guess.why), history, settings, timer).map(|checked| combine(&guess, checked))
+    let check = |history: &Arc<CompactHistory>| {
+        check_models(&models, Some(&guess.reason), history, settings, timer).map(|checked| combine(&guess, checked))
     };
-    let (mut report, judgement) = check(history)?;
+    let (mut report, model_check) = check(history)?;
     if let Some(other) = with_refused_adds {
         let (other, _) = check(&Arc::new(other))?;
         report = match other.gave_up() {
             true => other,
-            false => ambiguity::unless(report, "an element was not added where an add answered false", other.verdict),
+            false => ambiguity::unknown_if_ambiguous(
+                report,
+                "an element was not added where an add answered false",
+                other.verdict,
+            ),
         };
     }
     if report.checker == "queue" && drains_out_of_order {
-        let what = "a drain lists elements in the order in which they came out";
-        report = ambiguity::unless(report, what, Verdict::Invalid);
+        let assumption = "a drain lists elements in the order in which they came out";
+        report = ambiguity::unknown_if_ambiguous(report, assumption, Verdict::Invalid);
     }
-    Ok((report, judgement))
+    Ok((report, model_check))
 }
 
 /// Checks a history against each model in turn. Each gets what is left of the time budget.
-fn check_by(
+fn check_models(
     models: &[Model],
     guess: Option<&str>,
-    history: &Arc<Compact>,
+    history: &Arc<CompactHistory>,
     settings: &Settings,
     timer: Timer,
 ) -> Result<Vec<(Report, ModelCheck)>, Error> {
@@ -134,7 +150,7 @@ fn check_by(
         let report = report.unwrap_or_else(|| out_of_time(model.name(), &format!("in the {} checker", model.name())));
         Ok((
             report,
-            ModelCheck { model: model.name().to_string(), guess: guess.map(String::from), took: start.elapsed() },
+            ModelCheck { model: model.name().to_string(), guess: guess.map(String::from), elapsed: start.elapsed() },
         ))
     };
     models.iter().map(check).collect()
@@ -145,30 +161,30 @@ fn with_time(settings: &Settings, time: Duration) -> Settings {
 }
 
 /// The report of a model that works on packed histories. `None` if the history has to be expanded.
-fn check_packed(model: &str, history: &Compact, settings: &Settings, timer: Timer) -> Option<Report> {
+fn check_packed(model: &str, history: &CompactHistory, settings: &Settings, timer: Timer) -> Option<Report> {
     let remaining = || with_time(settings, timer.remaining());
-    if let Some(plain) = history.transactions() {
-        return duress_isolation::checker::plain(model, plain, &remaining()).map(|(report, _)| report);
+    if let Some(view) = history.transactions() {
+        return duress_isolation::checker::plain(model, view, &remaining()).map(|(report, _)| report);
     }
-    let Some(plain) = history.registers() else {
+    let Some(view) = history.registers() else {
         return duress_catalog::models::check_packed(model, history, &remaining());
     };
-    Some(match registers::plain(model, &plain, &remaining())? {
-        Long::Told(report) => *report,
-        Long::Invalid(keys) => {
+    Some(match registers::check_packed(model, &view, &remaining())? {
+        PackedVerdict::Told(report) => *report,
+        PackedVerdict::Invalid(keys) => {
             let part = history.select(history.table()?.on_keys(&keys));
             let settings = with_time(settings, timer.remaining().max(MIN_EXPLAIN_TIME));
-            registers::told(model, &part, &plain, keys.len(), &settings)
+            registers::explain_packed(model, &part, &view, keys.len(), &settings)
         }
     })
 }
 
 /// A model that needs to know the initial state can only raise doubts about a history whose initial state is unknown.
-fn check_expanded(model: &dyn Judge, history: &Compact, settings: &Settings, timer: Timer) -> Report {
+fn check_expanded(model: &dyn Checker, history: &CompactHistory, settings: &Settings, timer: Timer) -> Report {
     let history = history.expanded();
     let account = &history.account;
     let run = Run { excerpt: account.excerpt, before: account.before.clone(), ..Run::imported(history) };
-    let report = duress_checker_api::judge(model, &run, &with_time(settings, timer.remaining()));
+    let report = duress_checker_api::run_checker(model, &run, &with_time(settings, timer.remaining()));
     if settings.initial != Initial::Any || model.heeds(&Initial::Any) || report.verdict != Verdict::Invalid {
         return report;
     }

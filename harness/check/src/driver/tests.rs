@@ -4,13 +4,13 @@ use duress_catalog::models;
 use duress_checker_api::isolation::{Level, Levels};
 use duress_core::seed::Seed;
 use duress_formats::compact;
-use duress_synth::Request;
+use duress_synth::HistoryRequest;
 
 use super::*;
 use crate::ReadOptions;
 
 /// A generated history in a text that is long enough to be packed.
-fn packed(model: &str, request: &Request, format: Format) -> Compact {
+fn packed(model: &str, request: &HistoryRequest, format: Format) -> CompactHistory {
     let mut text = Vec::new();
     duress_formats::write(&duress_synth::imported(model, Seed(1), request).unwrap().history, format, &mut text)
         .unwrap();
@@ -20,14 +20,14 @@ fn packed(model: &str, request: &Request, format: Format) -> Compact {
 
 #[test]
 fn packed_histories_get_the_reports_of_their_operations() {
-    let request = |keys, anomaly: Option<&str>| Request {
+    let request = |keys, anomaly: Option<&str>| HistoryRequest {
         operations: 200,
         keys,
         indeterminate: 0.03,
         anomaly: anomaly.map(String::from),
-        ..Request::default()
+        ..HistoryRequest::default()
     };
-    let transactions = |level| Request { level: Some(level), clients: 8, ..request(3, None) };
+    let transactions = |level| HistoryRequest { level: Some(level), clients: 8, ..request(3, None) };
     for (model, request, format, verdict) in [
         ("cas-register", request(3, None), Format::JepsenLog, Verdict::Valid),
         ("cas-register", request(3, Some("stale-read")), Format::Edn, Verdict::Invalid),
@@ -38,12 +38,14 @@ fn packed_histories_get_the_reports_of_their_operations() {
         ("list-append", transactions(Level::ReadCommitted), Format::Edn, Verdict::Invalid),
     ] {
         let history = packed(model, &request, format);
-        let isolation = request.level.map_or(Levels::default(), |_| Levels::of(Level::Causal));
+        let isolation = request.level.map_or(Levels::default(), |_| Levels::single(Level::Causal));
         let (settings, timer) = (Settings { isolation, ..Settings::default() }, Timer::start(Duration::from_secs(60)));
         let report = check_packed(model, &history, &settings, timer).unwrap_or_else(|| panic!("{model} in {format:?}"));
         assert_eq!(report, check_expanded(models::named(model).unwrap(), &history, &settings, timer), "{format:?}");
         assert_eq!(report.verdict, verdict, "{model} in {format:?}");
-        let guess = |history| Guess::of(history).unwrap().models.iter().map(|model| model.name()).collect::<Vec<_>>();
+        let guess = |history| {
+            ModelInference::infer(history).unwrap().models.iter().map(|model| model.name()).collect::<Vec<_>>()
+        };
         assert_eq!(guess(history.sample()), guess(history.expanded()), "{model} in {format:?}");
     }
 }
@@ -100,7 +102,7 @@ fn malformed_operations_and_ineffective_options_are_refused() {
 fn a_custom_checker_runs_even_if_it_has_a_built_in_name() {
     struct RejectAll;
 
-    impl Judge for RejectAll {
+    impl Checker for RejectAll {
         fn name(&self) -> &'static str {
             "cas-register"
         }
@@ -114,7 +116,7 @@ fn a_custom_checker_runs_even_if_it_has_a_built_in_name() {
         }
     }
 
-    let history = packed("cas-register", &Request { operations: 200, ..Request::default() }, Format::Edn);
+    let history = packed("cas-register", &HistoryRequest { operations: 200, ..HistoryRequest::default() }, Format::Edn);
     assert!(history.is_packed());
     let options = Options { models: vec![Model::new(RejectAll)], ..Options::default() };
     assert_eq!(check(Input::History(history.into()), &options).unwrap().verdict, Verdict::Invalid);

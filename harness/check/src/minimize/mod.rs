@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use duress_checker_api::Verdict;
 use duress_core::history::Imported;
-use duress_detect::Guess;
+use duress_detect::ModelInference;
 
-use self::reduction::{Reduction, judged};
+use self::reduction::{Reduction, check_verdict};
 use self::rename::renamed;
 use crate::driver::unfinished;
 use crate::{Error, Model};
@@ -62,10 +62,10 @@ pub fn minimize(history: &Imported, options: &MinimizeOptions) -> Result<Minimiz
     let verdict = unfinished(history).map_or(verdict, |report| verdict.merge(report.verdict));
     let counterexample = (verdict == Verdict::Invalid).then(|| {
         let mut reduction = Reduction::new(&model, history, options.time);
-        let complete = reduction.all();
+        let complete = reduction.run();
         let reduced = reduction.history();
         let renamed = (reduction.opaque && !options.keep_values).then(|| renamed(&reduced));
-        let renamed = renamed.filter(|renamed| judged(&model, renamed, options.time) == Verdict::Invalid);
+        let renamed = renamed.filter(|renamed| check_verdict(&model, renamed, options.time) == Verdict::Invalid);
         Counterexample { history: renamed.unwrap_or(reduced), complete, tries: reduction.tries }
     });
     Ok(Minimized { model: model.name(), verdict, counterexample })
@@ -75,11 +75,11 @@ pub fn minimize(history: &Imported, options: &MinimizeOptions) -> Result<Minimiz
 fn choose_model(history: &Imported, options: &MinimizeOptions) -> Result<(Model, Verdict), Error> {
     let candidates = match &options.model {
         Some(model) => vec![model.clone()],
-        None => Guess::of(history).map_err(Error::Usage)?.models.into_iter().map(Model::built_in).collect(),
+        None => ModelInference::infer(history).map_err(Error::Usage)?.models.into_iter().map(Model::built_in).collect(),
     };
     let mut first = None;
     for model in candidates {
-        let verdict = judged(&model, history, options.time);
+        let verdict = check_verdict(&model, history, options.time);
         if verdict == Verdict::Invalid {
             return Ok((model, verdict));
         }
@@ -92,15 +92,15 @@ fn choose_model(history: &Imported, options: &MinimizeOptions) -> Result<(Model,
 mod tests {
     use duress_core::seed::Seed;
     use duress_formats::{Options, read};
-    use duress_synth::Request;
+    use duress_synth::HistoryRequest;
 
     use super::*;
 
     fn reduced(text: &str, name: &str) -> Vec<String> {
         let history = read(text.as_bytes(), &Options::default()).unwrap();
-        let judge = &Model::named(name).unwrap();
-        let mut work = Reduction::new(judge, &history, Duration::from_secs(60));
-        assert!(work.all());
+        let checker = &Model::named(name).unwrap();
+        let mut work = Reduction::new(checker, &history, Duration::from_secs(60));
+        assert!(work.run());
         renamed(&work.history())
             .operations
             .iter()
@@ -115,37 +115,38 @@ mod tests {
     #[test]
     fn no_step_makes_a_valid_history_invalid() {
         let others = [("queue", "total-queue"), ("counter", "counter-bounds"), ("register", "sequential")];
-        for (model, judge) in duress_synth::models().into_iter().map(|model| (model, model)).chain(others) {
-            let (judge, time) = (&Model::named(judge).unwrap(), Duration::from_secs(60));
+        for (model, checker) in duress_synth::models().into_iter().map(|model| (model, model)).chain(others) {
+            let (checker, time) = (&Model::named(checker).unwrap(), Duration::from_secs(60));
             let mut valid = 0;
             for seed in 0..20 {
-                let request = Request { operations: 10 + 2 * seed as u32, failed: 0.05, ..Request::default() };
+                let request =
+                    HistoryRequest { operations: 10 + 2 * seed as u32, failed: 0.05, ..HistoryRequest::default() };
                 let history = duress_synth::imported(model, Seed(seed), &request).unwrap().history;
-                if judged(judge, &history, time) == Verdict::Valid {
-                    let mut work = Reduction::new(judge, &history, time);
-                    work.all();
-                    assert_eq!(work.history().operations, history.operations, "{} seed {seed}", judge.name());
+                if check_verdict(checker, &history, time) == Verdict::Valid {
+                    let mut work = Reduction::new(checker, &history, time);
+                    work.run();
+                    assert_eq!(work.history().operations, history.operations, "{} seed {seed}", checker.name());
                     valid += 1;
                 }
             }
-            assert!(valid > 0, "{}", judge.name());
+            assert!(valid > 0, "{}", checker.name());
         }
     }
 
     #[test]
-    fn what_is_left_is_the_contradiction_and_not_one_that_was_made() {
+    fn preserves_the_original_violation() {
         let mut text = String::new();
-        let mut does = |process, f: &str, asked: &str, told: &str| {
-            text.push_str(&line(process, "invoke", f, asked));
-            text.push_str(&line(process, "ok", f, told));
+        let mut record = |process, f: &str, argument: &str, result: &str| {
+            text.push_str(&line(process, "invoke", f, argument));
+            text.push_str(&line(process, "ok", f, result));
         };
         for value in 10..40 {
-            does(0, "write", &value.to_string(), &value.to_string());
-            does(1, "read", "nil", &value.to_string());
+            record(0, "write", &value.to_string(), &value.to_string());
+            record(1, "read", "nil", &value.to_string());
         }
         // A stale read: the current value is 39.
-        does(1, "read", "nil", "20");
-        does(1, "read", "nil", "39");
+        record(1, "read", "nil", "20");
+        record(1, "read", "nil", "39");
         let left = reduced(&text, "register");
         assert_eq!(left.len(), 3, "{left:?}");
         assert!(

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use duress_checker_api::{Budget, Run, Settings, Verdict};
-use duress_core::history::{EventKind, Failed, Imported, Operation, Outcome, Value};
+use duress_core::history::{EventKind, FailureSemantics, Imported, Operation, Outcome, Value};
 
 use crate::Model;
 
@@ -17,54 +17,54 @@ const OPAQUE: [&str; 7] =
     ["register", "cas-register", "multi-register", "linearizable", "set", "list-append", "rw-register"];
 
 /// The model whose reads return concatenated strings.
-const TEXTS: &str = "kv";
+const STRING_MODEL: &str = "kv";
 
 /// Models with eventual properties, for which a prefix of a valid history may be invalid.
 const EVENTUAL: [&str; 8] =
     ["set-final", "set-full", "set-replicas", "pn-counter", "total-queue", "exactly-once-queue", "kafka", "mutex-fair"];
 
-pub(super) fn judged(judge: &Model, history: &Imported, time: Duration) -> Verdict {
+pub(super) fn check_verdict(model: &Model, history: &Imported, time: Duration) -> Verdict {
     let settings = Settings { budget: Budget { time, ..Budget::default() }, ..Settings::default() };
-    duress_checker_api::judge(judge.checker(), &Run::imported(history), &settings).verdict
+    duress_checker_api::run_checker(model.checker(), &Run::imported(history), &settings).verdict
 }
 
 pub(super) struct Reduction<'a> {
-    judge: &'a Model,
-    whole: &'a Imported,
+    model: &'a Model,
+    original: &'a Imported,
     /// Whether the model only compares values for equality.
     pub(super) opaque: bool,
     /// For each operation, whether it is retained.
     kept: Vec<bool>,
     /// Completions at or after this entry index are dropped.
     cut: u64,
-    until: Instant,
+    deadline: Instant,
     pub(super) tries: u64,
 }
 
 impl<'a> Reduction<'a> {
-    pub(super) fn new(judge: &'a Model, whole: &'a Imported, time: Duration) -> Self {
+    pub(super) fn new(model: &'a Model, original: &'a Imported, time: Duration) -> Self {
         let (opaque, kept) =
-            (judge.built_in_name().is_some_and(|name| OPAQUE.contains(&name)), vec![true; whole.operations.len()]);
-        Reduction { judge, whole, opaque, kept, cut: u64::MAX, until: Instant::now() + time, tries: 0 }
+            (model.built_in_name().is_some_and(|name| OPAQUE.contains(&name)), vec![true; original.operations.len()]);
+        Reduction { model, original, opaque, kept, cut: u64::MAX, deadline: Instant::now() + time, tries: 0 }
     }
 
     /// Runs all reduction passes. Returns whether they finished before the deadline.
-    pub(super) fn all(&mut self) -> bool {
+    pub(super) fn run(&mut self) -> bool {
         self.keys();
-        if EVENTUAL.contains(&self.judge.name()) {
+        if EVENTUAL.contains(&self.model.name()) {
             return true;
         }
-        self.end();
+        self.truncate_suffix();
         let count = self.kept.len();
         let mut size = count.div_ceil(2).max(1);
         loop {
             let mut smaller = false;
             // Go backwards: removing a read makes earlier writes removable.
             for from in (0..count).step_by(size).collect::<Vec<_>>().into_iter().rev() {
-                if Instant::now() >= self.until {
+                if Instant::now() >= self.deadline {
                     return false;
                 }
-                smaller |= self.without(from..(from + size).min(count));
+                smaller |= self.try_remove(from..(from + size).min(count));
             }
             if size == 1 && !smaller {
                 return true;
@@ -75,13 +75,13 @@ impl<'a> Reduction<'a> {
 
     /// Bisects the keys to find one that is invalid on its own.
     fn keys(&mut self) {
-        let operations = &self.whole.operations;
+        let operations = &self.original.operations;
         if operations.iter().any(|operation| operation.op.key.is_none()) {
             return;
         }
         let keys: BTreeSet<&Value> = operations.iter().filter_map(|operation| operation.op.key.as_ref()).collect();
         let mut keys: Vec<&Value> = keys.into_iter().collect();
-        while keys.len() > 1 && Instant::now() < self.until {
+        while keys.len() > 1 && Instant::now() < self.deadline {
             let half = keys.split_off(keys.len() / 2);
             let on = |keys: &[&Value]| -> Vec<bool> {
                 operations
@@ -100,34 +100,35 @@ impl<'a> Reduction<'a> {
     }
 
     /// Removes the suffix after the violation.
-    fn end(&mut self) {
-        let (mut low, mut high) = (0, self.whole.entries + 1);
-        while high - low > 1 && Instant::now() < self.until {
+    fn truncate_suffix(&mut self) {
+        let (mut low, mut high) = (0, self.original.entries + 1);
+        while high - low > 1 && Instant::now() < self.deadline {
             let middle = low + (high - low) / 2;
-            let kept = self.whole.operations.iter().zip(&self.kept);
+            let kept = self.original.operations.iter().zip(&self.kept);
             let kept = kept.map(|(operation, kept)| *kept && operation.invoked.index < middle).collect();
             if self.attempt(kept, middle) { high = middle } else { low = middle }
         }
     }
 
     /// Removes the removable operations in `range`, provided that the history stays invalid.
-    fn without(&mut self, range: std::ops::Range<usize>) -> bool {
+    fn try_remove(&mut self, range: std::ops::Range<usize>) -> bool {
         let mut kept = self.kept.clone();
-        let free = |operation: &Operation| {
-            let looks = operation.op.f.reads() || matches!(operation.op.f.name(), "contains" | "peek" | "size");
-            looks || operation.outcome == Outcome::Fail
+        let is_removable = |operation: &Operation| {
+            let is_read_only =
+                operation.op.f.is_read() || matches!(operation.op.f.name(), "contains" | "peek" | "size");
+            is_read_only || operation.outcome == Outcome::Fail
         };
-        range.clone().filter(|at| free(&self.whole.operations[*at])).for_each(|at| kept[at] = false);
+        range.clone().filter(|at| is_removable(&self.original.operations[*at])).for_each(|at| kept[at] = false);
         // A failure that asserts the absence of one value may have observed any other.
         let asserts = |(operation, kept): (&Operation, &bool)| *kept && operation.outcome == Outcome::Fail;
-        let asserted =
-            self.whole.conventions.failed == Failed::Assert && self.whole.operations.iter().zip(&kept).any(asserts);
-        let texts = self.judge.built_in_name() == Some(TEXTS);
+        let asserted = self.original.conventions.failed == FailureSemantics::Assert
+            && self.original.operations.iter().zip(&kept).any(asserts);
+        let texts = self.model.built_in_name() == Some(STRING_MODEL);
         if (self.opaque || texts) && !asserted {
             // Go backwards, because a cas observes earlier writes.
             let mut seen = self.seen(&kept);
             for at in range.clone().rev().filter(|at| self.kept[*at]) {
-                let operation = &self.whole.operations[at];
+                let operation = &self.original.operations[at];
                 // Empty reads observe removals implicitly.
                 if !kept[at] || matches!(operation.op.name(), "remove" | "delete") {
                     continue;
@@ -139,7 +140,7 @@ impl<'a> Reduction<'a> {
                     && written.iter().all(|value| {
                         if let (true, Value::Text(part)) = (texts, value) {
                             let shows =
-                                |whole: &Value| matches!(whole, Value::Text(whole) if whole.contains(part.as_str()));
+                                |original: &Value| matches!(original, Value::Text(original) if original.contains(part.as_str()));
                             return !part.is_empty() && !seen.keys().any(shows);
                         }
                         let own = own.iter().filter(|one| *one == value).count();
@@ -157,7 +158,7 @@ impl<'a> Reduction<'a> {
     /// The number of times that the retained operations observed each value.
     fn seen(&self, kept: &[bool]) -> BTreeMap<Value, usize> {
         let mut seen = BTreeMap::new();
-        for (operation, _) in self.whole.operations.iter().zip(kept).filter(|(_, kept)| **kept) {
+        for (operation, _) in self.original.operations.iter().zip(kept).filter(|(_, kept)| **kept) {
             observed(operation, self.cut).into_iter().for_each(|value| *seen.entry(value).or_default() += 1);
         }
         seen
@@ -166,8 +167,8 @@ impl<'a> Reduction<'a> {
     fn attempt(&mut self, kept: Vec<bool>, cut: u64) -> bool {
         let before = (std::mem::replace(&mut self.kept, kept), std::mem::replace(&mut self.cut, cut));
         self.tries += 1;
-        let left = self.until.saturating_duration_since(Instant::now());
-        let invalid = judged(self.judge, &self.history(), left) == Verdict::Invalid;
+        let left = self.deadline.saturating_duration_since(Instant::now());
+        let invalid = check_verdict(self.model, &self.history(), left) == Verdict::Invalid;
         if !invalid {
             (self.kept, self.cut) = before;
         }
@@ -178,35 +179,35 @@ impl<'a> Reduction<'a> {
     pub(super) fn history(&self) -> Imported {
         let cut = |operation: &Operation| {
             let mut operation = operation.clone();
-            if operation.completed.is_some_and(|end| end.index >= self.cut) {
+            if operation.completed.is_some_and(|completion| completion.index >= self.cut) {
                 (operation.completed, operation.outcome, operation.result) = (None, Outcome::Info, None);
             }
             operation
         };
-        let kept = self.whole.operations.iter().zip(&self.kept).filter(|(_, kept)| **kept);
+        let kept = self.original.operations.iter().zip(&self.kept).filter(|(_, kept)| **kept);
         let operations: Vec<Operation> = kept.map(|(operation, _)| cut(operation)).collect();
-        let places =
+        let indices =
             operations.iter().flat_map(|o| [Some(o.invoked), o.completed]).flatten().map(|moment| moment.index);
-        let places: BTreeSet<u64> = places.collect();
+        let indices: BTreeSet<u64> = indices.collect();
         let stays = |(at, event): (usize, &duress_core::history::Event)| {
-            let ours = matches!(event.kind, EventKind::Invoke(_) | EventKind::Complete(_));
-            let stays = if ours {
-                places.contains(&(at as u64))
+            let is_operation = matches!(event.kind, EventKind::Invoke(_) | EventKind::Complete(_));
+            let stays = if is_operation {
+                indices.contains(&(at as u64))
             } else {
                 matches!(event.kind, EventKind::Header(_) | EventKind::Phase { .. })
             };
             stays.then(|| event.clone())
         };
         Imported {
-            format: self.whole.format,
-            conventions: self.whole.conventions,
+            format: self.original.format,
+            conventions: self.original.conventions,
             operations,
             nemesis: Vec::new(),
-            entries: self.whole.entries,
-            independent: self.whole.independent,
-            events: self.whole.events.iter().enumerate().filter_map(stays).collect(),
-            truncated: self.whole.truncated,
-            account: self.whole.account.clone(),
+            entries: self.original.entries,
+            independent: self.original.independent,
+            events: self.original.events.iter().enumerate().filter_map(stays).collect(),
+            truncated: self.original.truncated,
+            account: self.original.account.clone(),
         }
     }
 }
@@ -235,9 +236,9 @@ fn written(operation: &Operation) -> Vec<Value> {
 /// The values that an operation observed: its result, and the expected value of a cas.
 fn observed(operation: &Operation, cut: u64) -> Vec<Value> {
     let mut found = Vec::new();
-    let over = operation.completed.is_some_and(|end| end.index < cut);
-    let looked = operation.op.f.reads() || operation.result.as_ref() != Some(&operation.op.value);
-    if let (true, true, Some(result)) = (over, looked, &operation.result) {
+    let is_complete = operation.completed.is_some_and(|completion| completion.index < cut);
+    let observes = operation.op.f.is_read() || operation.result.as_ref() != Some(&operation.op.value);
+    if let (true, true, Some(result)) = (is_complete, observes, &operation.result) {
         // A boolean result is an observation of the argument.
         if matches!(result, Value::Bool(_)) {
             leaves(&operation.op.value, &mut found);

@@ -32,7 +32,7 @@ const STALE: &str = "\
 
 /// Each case is (arguments, input, exit code, expected text).
 #[test]
-fn histories_are_judged_and_refused_in_words() {
+fn checks_or_rejects_histories_with_a_message() {
     let fresh = STALE.replace(":value 1}\n", ":value 2}\n");
     let json =
         "[{\"type\":\"invoke\",\"process\":0,\"f\":\"acquire\"},{\"type\":\"ok\",\"process\":0,\"f\":\"acquire\"},
@@ -79,12 +79,12 @@ fn histories_are_judged_and_refused_in_words() {
         (&["generate", "--anomaly", "nothing"], "", 255, &["stale-read"]),
         (&["generate", "--indeterminate", "101%"], "", 255, &["0% to 100%"]),
     ];
-    for (args, input, code, words) in table {
+    for (args, input, code, tokens) in table {
         let output = run_with_input(args, input.as_bytes());
-        let said = out(&output) + &err(&output);
-        assert_eq!(output.status.code(), Some(*code), "{args:?}: {said}");
-        for word in *words {
-            assert!(said.contains(word), "{args:?} does not say {word:?}: {said}");
+        let text = out(&output) + &err(&output);
+        assert_eq!(output.status.code(), Some(*code), "{args:?}: {text}");
+        for word in *tokens {
+            assert!(text.contains(word), "{args:?} does not say {word:?}: {text}");
         }
     }
 }
@@ -116,7 +116,7 @@ fn stores_compressed_files_and_pages() {
 }
 
 #[test]
-fn converting_keeps_verdicts_or_says_what_is_lost() {
+fn conversion_preserves_verdicts_or_reports_losses() {
     let directory = tempfile::tempdir().unwrap();
     let (json, text) = (directory.path().join("h.json"), directory.path().join("h.txt"));
     let (json, text) = (json.to_str().unwrap(), text.to_str().unwrap());
@@ -140,7 +140,7 @@ fn converting_keeps_verdicts_or_says_what_is_lost() {
 }
 
 #[test]
-fn generated_histories_are_judged_as_their_label_says() {
+fn generated_histories_match_their_labels() {
     let mut formats = ["json", "edn", "jsonl"].into_iter().cycle();
     for model in duress_synth::models() {
         let anomalies = duress_synth::anomalies(model).unwrap();
@@ -172,7 +172,7 @@ fn generated_histories_are_judged_as_their_label_says() {
 
 /// A long history has the same results with and without an HTML report.
 #[test]
-fn long_histories_are_judged_as_short_ones() {
+fn long_histories_have_consistent_results() {
     let folder = tempfile::tempdir().unwrap();
     let (file, page) = (folder.path().join("h.edn"), folder.path().join("page.html"));
     let on = |args: &[&str]| binary().args(args).arg(&file).output().unwrap();
@@ -186,17 +186,17 @@ fn long_histories_are_judged_as_short_ones() {
     ] {
         let made = on(&[&["generate", "--model", model, "--ops", "20000", "--seed", "3"], with, &["-o"]].concat());
         assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
-        let said = |more: &[&str]| {
+        let text = |more: &[&str]| {
             let output = on(&[&["check", "--json", "--explain"], more].concat());
-            let mut said: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
+            let mut text: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
             // Ignore timings.
-            for (place, name) in [("/history", "read_seconds"), ("/models/0", "seconds")] {
-                said.pointer_mut(place).unwrap().as_object_mut().unwrap().remove(name).unwrap();
+            for (location, name) in [("/history", "read_seconds"), ("/models/0", "seconds")] {
+                text.pointer_mut(location).unwrap().as_object_mut().unwrap().remove(name).unwrap();
             }
-            (output.status.code(), said)
+            (output.status.code(), text)
         };
-        let by_numbers = said(&[]);
-        assert_eq!(by_numbers, said(&["--html", page.to_str().unwrap()]), "{model}");
+        let by_numbers = text(&[]);
+        assert_eq!(by_numbers, text(&["--html", page.to_str().unwrap()]), "{model}");
         assert_eq!(by_numbers.0, Some(code), "{model} {with:?}");
     }
 }
@@ -204,7 +204,7 @@ fn long_histories_are_judged_as_short_ones() {
 #[test]
 fn a_long_history_is_unknown_when_the_budget_is_spent() {
     let made = run_with_input(&["generate", "--ops", "20000", "--clients", "30", "--values", "5", "--seed", "1"], b"");
-    let judged = run_with_input(&["check", "-", "--budget-time", "0s"], &made.stdout);
-    assert_eq!(judged.status.code(), Some(2), "{}", out(&judged));
-    assert!(out(&judged).contains("The search ran out of time: valid up to operation "), "{}", out(&judged));
+    let checked = run_with_input(&["check", "-", "--budget-time", "0s"], &made.stdout);
+    assert_eq!(checked.status.code(), Some(2), "{}", out(&checked));
+    assert!(out(&checked).contains("The search ran out of time: valid up to operation "), "{}", out(&checked));
 }

@@ -50,8 +50,8 @@ fn workflows_fit_their_hosts() {
         let text = std::fs::read_to_string(root().join(file)).unwrap();
         let workflow: Value = serde_yaml::from_str(&text).unwrap();
         let validator = jsonschema::validator_for(&schema).unwrap();
-        let wrong: Vec<String> =
+        let failures: Vec<String> =
             validator.iter_errors(&workflow).map(|e| format!("{}: {e}", e.instance_path())).collect();
-        assert!(wrong.is_empty(), "{file}: {}", wrong.join("\n"));
+        assert!(failures.is_empty(), "{file}: {}", failures.join("\n"));
     }
 }

@@ -4,7 +4,7 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};
 
-use duress_local::{Identity, MARK};
+use duress_local::{CONTROLLER_VARIABLE, ProcessIdentity};
 use duress_testkit::requires;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
@@ -49,26 +49,26 @@ impl Killed {
 /// A command with a private undo journal and no container engine.
 fn with_journal(args: &[&str], journal: &Path) -> Command {
     let mut command = binary();
-    command.args(args).env("XDG_RUNTIME_DIR", journal).env_remove(MARK).env("DURESS_ENGINE", "false");
+    command.args(args).env("XDG_RUNTIME_DIR", journal).env_remove(CONTROLLER_VARIABLE).env("DURESS_ENGINE", "false");
     command
 }
 
-fn said(args: &[&str], journal: &Path) -> (Option<i32>, String) {
+fn run_command(args: &[&str], journal: &Path) -> (Option<i32>, String) {
     let Output { status, stdout, stderr } = with_journal(args, journal).output().unwrap();
     (status.code(), String::from_utf8_lossy(&stdout).into_owned() + &String::from_utf8_lossy(&stderr))
 }
 
 fn sleeper(mark: Option<&str>) -> Killed {
     let mut command = Command::new("sleep");
-    command.arg("60").env_remove(MARK).process_group(0);
+    command.arg("60").env_remove(CONTROLLER_VARIABLE).process_group(0);
     if let Some(mark) = mark {
-        command.env(MARK, mark);
+        command.env(CONTROLLER_VARIABLE, mark);
     }
     Killed(command.spawn().unwrap())
 }
 
 fn skewed(process: &Killed, journal: &Path) -> bool {
-    let (_, text) = said(&["clock", &process.pid(), "--json"], journal);
+    let (_, text) = run_command(&["clock", &process.pid(), "--json"], journal);
     text.contains("\"replaced\":true")
 }
 
@@ -87,12 +87,12 @@ fn a_skew_whose_holders_are_both_killed_is_undone() {
         for process in [&victim, &other] {
             wait_until("the clocks are skewed", || skewed(process, journal));
         }
-        let (code, text) = said(&["cleanup"], journal);
+        let (code, text) = run_command(&["cleanup"], journal);
         assert_eq!((code, text.matches("is at work").count()), (Some(0), 2), "{text}");
         // Stop both first, so that neither notices the other's death. Kill the watchdog first, because the kernel would
         // resume it if it were orphaned.
-        let keeper = std::fs::read_to_string(format!("/proc/{0}/task/{0}/children", doomed.pid())).unwrap();
-        let both = [keeper.trim().parse().unwrap(), doomed.0.id() as i32].map(Pid::from_raw);
+        let watchdog = std::fs::read_to_string(format!("/proc/{0}/task/{0}/children", doomed.pid())).unwrap();
+        let both = [watchdog.trim().parse().unwrap(), doomed.0.id() as i32].map(Pid::from_raw);
         for signal in [Signal::SIGSTOP, Signal::SIGKILL] {
             both.iter().for_each(|pid| kill(*pid, signal).unwrap());
         }
@@ -103,15 +103,15 @@ fn a_skew_whose_holders_are_both_killed_is_undone() {
         });
         assert!(skewed(&victim, journal), "nobody was left to reset it");
 
-        let (code, text) = said(&["cleanup", "--dry-run"], journal);
+        let (code, text) = run_command(&["cleanup", "--dry-run"], journal);
         assert!(code == Some(0) && text.contains("would undo"), "{text}");
         assert!(skewed(&victim, journal), "a dry run does nothing");
-        let (code, text) = said(&["cleanup"], journal);
+        let (code, text) = run_command(&["cleanup"], journal);
         let line = format!("undone: skewed clocks (realtime) of process {}", victim.pid());
         assert!(code == Some(0) && text.contains(&line), "{text}");
         assert!(!skewed(&victim, journal));
         assert!(skewed(&other, journal), "that of a living controller stays");
-        let (code, text) = said(&["cleanup"], journal);
+        let (code, text) = run_command(&["cleanup"], journal);
         assert!(code == Some(0) && text.contains("nothing is left"), "{text}");
         drop(healthy);
         wait_until("the other is true again", || !skewed(&other, journal));
@@ -124,18 +124,18 @@ fn processes_of_a_dead_controller_are_ended_and_no_others() {
     in_pid_namespace(|| {
         let journal = tempfile::tempdir().unwrap();
         let controller = sleeper(None);
-        let of_dead = Identity::of(controller.0.id()).unwrap().to_string();
+        let of_dead = ProcessIdentity::from_pid(controller.0.id()).unwrap().to_string();
         drop(controller);
-        let own = Identity::own().unwrap().to_string();
+        let own = ProcessIdentity::current().unwrap().to_string();
         let (mut left, mut working, mut foreign) = (sleeper(Some(&of_dead)), sleeper(Some(&own)), sleeper(None));
-        let (code, text) = said(&["cleanup", "--dry-run"], journal.path());
+        let (code, text) = run_command(&["cleanup", "--dry-run"], journal.path());
         let line = format!("process {} (sleep 60)", left.pid());
         assert!(code == Some(0) && text.contains(&format!("would undo: {line}")), "{text}");
         assert!(left.0.try_wait().unwrap().is_none());
-        let (code, text) = said(&["cleanup"], journal.path());
+        let (code, text) = run_command(&["cleanup"], journal.path());
         assert!(code == Some(0) && text.contains(&format!("undone: {line}")), "{text}");
         assert!(left.0.try_wait().unwrap().is_some());
-        let (code, text) = said(&["cleanup"], journal.path());
+        let (code, text) = run_command(&["cleanup"], journal.path());
         assert!(code == Some(0) && !text.contains(&line), "{text}");
         assert!(working.0.try_wait().unwrap().is_none() && foreign.0.try_wait().unwrap().is_none());
     });
@@ -143,7 +143,7 @@ fn processes_of_a_dead_controller_are_ended_and_no_others() {
 
 #[requires("userns")]
 #[test]
-fn what_is_not_ours_is_left_alone() {
+fn ignores_foreign_files() {
     in_pid_namespace(|| {
         let parent = tempfile::tempdir().unwrap();
         let precious = parent.path().join("duress-precious");
@@ -152,7 +152,7 @@ fn what_is_not_ours_is_left_alone() {
         std::fs::DirBuilder::new().create(&journal).unwrap();
         std::fs::set_permissions(&journal, std::os::unix::fs::PermissionsExt::from_mode(0o700)).unwrap();
         let controller = sleeper(None);
-        let dead = Identity::of(controller.0.id()).unwrap().to_string();
+        let dead = ProcessIdentity::from_pid(controller.0.id()).unwrap().to_string();
         drop(controller);
         let entry = |name: &str, undo: &str| {
             let text = format!("{{\"version\":1,\"controller\":\"{dead}\",\"undo\":{undo}}}");
@@ -162,7 +162,7 @@ fn what_is_not_ours_is_left_alone() {
         entry("b.json", &json!({ "cgroup": { "path": parent.path() } }).to_string());
         entry("c.json", "{\"clocks\":{\"process\":\"1\",\"clocks\":[\"realtime\"]}}");
         entry("d.json", &json!({ "rm": { "path": precious } }).to_string());
-        let (code, text) = said(&["cleanup"], parent.path());
+        let (code, text) = run_command(&["cleanup"], parent.path());
         assert_eq!((code, text.matches("left alone").count()), (Some(0), 4), "{text}");
         assert!(
             precious.exists() && text.contains("no control group") && text.contains("doesn't bear our name"),
@@ -170,7 +170,7 @@ fn what_is_not_ours_is_left_alone() {
         );
         // A journal in a world-writable directory is not trusted.
         std::fs::set_permissions(&journal, std::os::unix::fs::PermissionsExt::from_mode(0o777)).unwrap();
-        let (code, text) = said(&["cleanup"], parent.path());
+        let (code, text) = run_command(&["cleanup"], parent.path());
         assert!(code == Some(254) && text.contains("open to others"), "{text}");
     });
 }

@@ -45,8 +45,8 @@ fn held(sleeper: &Sleeper) -> (Child, Pid) {
     let holding = holding.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("duress clock");
     wait_until("the clock is skewed", || sleeper.skewed());
     let children = format!("/proc/{0}/task/{0}/children", holding.id());
-    let keeper = std::fs::read_to_string(children).expect("its children");
-    (holding, Pid::from_raw(keeper.trim().parse().expect("one child")))
+    let watchdog = std::fs::read_to_string(children).expect("its children");
+    (holding, Pid::from_raw(watchdog.trim().parse().expect("one child")))
 }
 
 #[requires("ptrace")]
@@ -55,9 +55,9 @@ fn a_skew_ends_with_its_time() {
     let sleeper = Sleeper::start();
     let output = finished(&["clock", &sleeper.pid(), "--jump=-1h", "--for", "50ms"]);
     assert!(output.status.success(), "{output:?}");
-    let said = String::from_utf8_lossy(&output.stdout);
+    let text = String::from_utf8_lossy(&output.stdout);
     assert_eq!(String::from_utf8_lossy(&output.stderr).matches("timed waits may hang").count(), 1, "{output:?}");
-    assert!(said.contains("-3600000.0") && said.ends_with("true time\n"), "{said}");
+    assert!(text.contains("-3600000.0") && text.ends_with("true time\n"), "{text}");
     assert!(!sleeper.skewed());
 }
 
@@ -88,19 +88,19 @@ fn a_child_that_is_forked_during_a_skew_has_it_once_and_is_reset() {
 #[test]
 fn a_skew_ends_when_its_controller_is_killed() {
     let sleeper = Sleeper::start();
-    let (mut holding, keeper) = held(&sleeper);
+    let (mut holding, watchdog) = held(&sleeper);
     holding.kill().expect("SIGKILL");
     holding.wait().expect("it is gone");
     wait_until("the clock is true again", || !sleeper.skewed());
-    wait_until("the process that held it is gone", || kill(keeper, None).is_err());
+    wait_until("the process that held it is gone", || kill(watchdog, None).is_err());
 }
 
 #[requires("ptrace")]
 #[test]
-fn a_skew_ends_when_its_keeper_is_killed() {
+fn a_skew_ends_when_its_watchdog_is_killed() {
     let sleeper = Sleeper::start();
-    let (mut holding, keeper) = held(&sleeper);
-    kill(keeper, Signal::SIGKILL).expect("SIGKILL");
+    let (mut holding, watchdog) = held(&sleeper);
+    kill(watchdog, Signal::SIGKILL).expect("SIGKILL");
     let status = holding.wait().expect("it ends");
     assert_eq!(status.code(), Some(254));
     assert!(!sleeper.skewed());

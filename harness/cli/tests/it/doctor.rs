@@ -7,7 +7,7 @@ use duress_testkit::requires;
 use crate::support::duress;
 
 #[test]
-fn the_doctor_says_what_it_found_for_people_and_programs() {
+fn reports_checks_as_text_and_json() {
     let directory = tempfile::tempdir().unwrap();
     let run = |args: &[&str]| {
         duress(args).env("XDG_RUNTIME_DIR", directory.path()).current_dir(directory.path()).output().unwrap()
@@ -37,7 +37,7 @@ fn the_doctor_says_what_it_found_for_people_and_programs() {
 
 #[requires("userns")]
 #[test]
-fn the_doctor_knows_a_machine_that_lacks_something() {
+fn detects_a_missing_requirement() {
     let directory = tempfile::tempdir().unwrap();
     let mut command = duress(&["doctor"]);
     command.env("XDG_RUNTIME_DIR", directory.path());

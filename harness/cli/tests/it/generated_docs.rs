@@ -4,21 +4,23 @@ use std::path::Path;
 
 use duress_core::plugin::docs;
 
-use crate::support::{binary, root, with_plugs};
+use crate::support::{binary, root, with_plugins};
 
 #[test]
-fn the_reference_is_what_the_plugs_declare() {
+fn the_plugin_reference_is_up_to_date() {
     let file = root().join("docs/reference.md");
     let written = std::fs::read_to_string(&file).unwrap();
-    let fresh = docs::filled(&written, "plugs", &with_plugs(docs::reference)).expect("the marks of the generated part");
-    let fresh = docs::filled(&fresh, "scenario", &duress_scenario::reference()).expect("the marks of the other part");
+    let fresh = docs::replace_generated(&written, "plugs", &with_plugins(docs::reference))
+        .expect("the marks of the generated part");
+    let fresh = docs::replace_generated(&fresh, "scenario", &duress_scenario::reference())
+        .expect("the marks of the other part");
     assert_fresh(&file, &written, fresh);
 }
 
 #[test]
-fn the_page_of_commands_is_what_they_say() {
-    let help = |words: &[&str]| {
-        let output = binary().arg("help").args(words).output().unwrap();
+fn the_command_reference_is_up_to_date() {
+    let help = |tokens: &[&str]| {
+        let output = binary().arg("help").args(tokens).output().unwrap();
         String::from_utf8(output.stdout).unwrap()
     };
     let all = help(&[]);
@@ -36,7 +38,7 @@ fn the_page_of_commands_is_what_they_say() {
 }
 
 #[test]
-fn the_table_of_worlds_is_what_they_declare() {
+fn the_backend_table_is_up_to_date() {
     let listed = |what: &str| -> Vec<serde_json::Value> {
         let output = binary().args(["list", what, "--json"]).output().unwrap();
         let lists: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
@@ -62,7 +64,7 @@ fn the_table_of_worlds_is_what_they_declare() {
     fresh.push_str(&format!("| {} | {nothing} | the process is gone, and answers again |\n", kinds.join(", ")));
     let file = root().join("docs/worlds.md");
     let written = std::fs::read_to_string(&file).unwrap();
-    assert_fresh(&file, &written, docs::filled(&written, "worlds", &fresh).expect("the marks of the table"));
+    assert_fresh(&file, &written, docs::replace_generated(&written, "worlds", &fresh).expect("the marks of the table"));
 }
 
 /// The targets that have a message chart, each with the workload that produces it.
@@ -123,8 +125,8 @@ fn the_table_of_suspicions_is_measured() {
             .current_dir(root())
             .output()
             .unwrap();
-        let said: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
-        let reports = said["results"]["reports"].as_array().unwrap();
+        let text: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
+        let reports = text["results"]["reports"].as_array().unwrap();
         let figures = &reports.iter().find(|report| report["checker"] == "detection").unwrap()["figures"];
         let figure = |name: &str| figures[name].as_f64().unwrap();
         assert_eq!((figure("detections"), figure("misses")), (3.0, 0.0), "{timeout}: {figures}");
@@ -133,7 +135,7 @@ fn the_table_of_suspicions_is_measured() {
     }
     let file = root().join("docs/targets.md");
     let written = std::fs::read_to_string(&file).unwrap();
-    let fresh = docs::filled(&written, "suspicions", &table).expect("the marks of the table");
+    let fresh = docs::replace_generated(&written, "suspicions", &table).expect("the marks of the table");
     assert_fresh(&file, &written, fresh);
 }
 

@@ -8,16 +8,16 @@ use serde_json::{Value, json};
 
 use crate::support::{SCHEMA, Workspace, assert_matches_schema, binary, root, share_machine};
 
-fn run_json(folder: &Path, words: &[&str]) -> (Option<i32>, Value) {
+fn run_json(folder: &Path, tokens: &[&str]) -> (Option<i32>, Value) {
     let mut command = binary();
-    let output = command.args(words).current_dir(folder).stdin(Stdio::null()).output().unwrap();
+    let output = command.args(tokens).current_dir(folder).stdin(Stdio::null()).output().unwrap();
     // Results go to standard output, and errors to standard error.
-    let said = if output.stdout.is_empty() { &output.stderr } else { &output.stdout };
-    (output.status.code(), serde_json::from_slice(said).unwrap_or_else(|e| panic!("{words:?}: {e}")))
+    let json = if output.stdout.is_empty() { &output.stderr } else { &output.stdout };
+    (output.status.code(), serde_json::from_slice(json).unwrap_or_else(|e| panic!("{tokens:?}: {e}")))
 }
 
 #[test]
-fn every_command_says_what_the_schema_says() {
+fn commands_match_the_schema() {
     let folder = tempfile::tempdir().unwrap();
     let out = folder.path().to_str().unwrap();
     let history = folder.path().join("h.edn");
@@ -101,22 +101,22 @@ fn every_command_says_what_the_schema_says() {
     commands.push(("bundle", vec!["bundle", run.to_str().unwrap(), "--dry-run"]));
     commands.push(("init", vec!["init", "exec", "--dir", out]));
     let mut seen = vec!["replay".to_owned(), "bisect".to_owned(), served(out)];
-    for (name, mut words) in commands {
-        words.push("--json");
-        let (_, said) = run_json(&root(), &words);
-        assert_eq!(said["command"], name, "{said}");
-        assert_matches_schema(&said);
+    for (name, mut tokens) in commands {
+        tokens.push("--json");
+        let (_, json) = run_json(&root(), &tokens);
+        assert_eq!(json["command"], name, "{json}");
+        assert_matches_schema(&json);
         seen.push(name.into());
-        if let Some(repro) = said["findings"][0]["repro"].as_str() {
-            let (code, said) = run_json(&root(), &["replay", repro, "--json"]);
-            assert_eq!((code, &said["same_run"], &said["outcome"]), (Some(1), &true.into(), &"bug".into()));
-            assert_matches_schema(&said);
+        if let Some(repro) = json["findings"][0]["repro"].as_str() {
+            let (code, json) = run_json(&root(), &["replay", repro, "--json"]);
+            assert_eq!((code, &json["same_run"], &json["outcome"]), (Some(1), &true.into(), &"bug".into()));
+            assert_matches_schema(&json);
         }
     }
     seen.extend(CLUSTER_COMMANDS.map(String::from));
-    let wrong = run_json(&root(), &["run", "none.yaml", "--json"]);
-    assert_eq!((wrong.0, &wrong.1["error"]["kind"]), (Some(255), &"usage".into()));
-    assert_matches_schema(&wrong.1);
+    let failures = run_json(&root(), &["run", "none.yaml", "--json"]);
+    assert_eq!((failures.0, &failures.1["error"]["kind"]), (Some(255), &"usage".into()));
+    assert_matches_schema(&failures.1);
     let known = SCHEMA.0["$defs"]["made"]["properties"]["command"]["enum"].as_array().unwrap();
     let untried: Vec<&Value> = known.iter().filter(|name| !seen.iter().any(|seen| *name == seen)).collect();
     assert!(untried.is_empty(), "{untried:?}");
@@ -127,12 +127,12 @@ fn served(runs: &str) -> String {
     let mut command = binary();
     let mut server =
         command.args(["serve", runs, "--listen", "127.0.0.1:0", "--json"]).stdout(Stdio::piped()).spawn().unwrap();
-    let said = serde_json::Deserializer::from_reader(server.stdout.take().unwrap()).into_iter::<Value>().next();
+    let json = serde_json::Deserializer::from_reader(server.stdout.take().unwrap()).into_iter::<Value>().next();
     server.kill().unwrap();
     server.wait().unwrap();
-    let said = said.unwrap().unwrap();
-    assert_matches_schema(&said);
-    said["command"].as_str().unwrap().into()
+    let json = json.unwrap().unwrap();
+    assert_matches_schema(&json);
+    json["command"].as_str().unwrap().into()
 }
 
 /// The values of `command` that need a running cluster.
@@ -146,7 +146,7 @@ fn cluster_commands_match_the_schema() {
     let workspace = Workspace::new();
     let folder = &workspace.path("");
     let mut seen = Vec::new();
-    for words in [
+    for tokens in [
         "up -d --nodes 1",
         "ps",
         "status",
@@ -163,13 +163,14 @@ fn cluster_commands_match_the_schema() {
         "down",
     ] {
         let mut command = binary();
-        let (before, after) = words.split_once(" -- ").map_or((words, None), |(before, after)| (before, Some(after)));
+        let (before, after) = tokens.split_once(" -- ").map_or((tokens, None), |(before, after)| (before, Some(after)));
         command.args(before.split(' ')).arg("--json").args(after.iter().flat_map(|after| ["--", after]));
         let output = command.current_dir(folder).env("XDG_RUNTIME_DIR", folder).stdin(Stdio::null()).output().unwrap();
-        let said: Value = serde_json::from_slice(&output.stdout).unwrap_or_else(|e| panic!("{words}: {e}: {output:?}"));
-        assert_eq!(output.status.code(), Some(0), "{said}");
-        assert_matches_schema(&said);
-        seen.push(said["command"].clone());
+        let json: Value =
+            serde_json::from_slice(&output.stdout).unwrap_or_else(|e| panic!("{tokens}: {e}: {output:?}"));
+        assert_eq!(output.status.code(), Some(0), "{json}");
+        assert_matches_schema(&json);
+        seen.push(json["command"].clone());
     }
     seen.dedup();
     assert_eq!(seen, CLUSTER_COMMANDS);
@@ -178,13 +179,13 @@ fn cluster_commands_match_the_schema() {
 /// Of seven commits, the fourth lowers the write quorum and the third does not build.
 #[requires("git")]
 #[test]
-fn the_commit_that_broke_it_is_found() {
+fn bisect_finds_the_first_bad_commit() {
     let folder = tempfile::tempdir().unwrap();
-    let git = |words: &[&str]| {
+    let git = |tokens: &[&str]| {
         let mut git = Command::new("git");
         git.args(["-c", "user.name=a", "-c", "user.email=a@example.org", "-c", "init.defaultBranch=main"]);
-        let output = git.args(words).current_dir(folder.path()).output().unwrap();
-        assert!(output.status.success(), "{words:?}: {output:?}");
+        let output = git.args(tokens).current_dir(folder.path()).output().unwrap();
+        assert!(output.status.success(), "{tokens:?}: {output:?}");
     };
     let write = |name: &str, text: &str| std::fs::write(folder.path().join(name), text).unwrap();
     let scenario = |write_quorum: u8| {
@@ -201,17 +202,17 @@ fn the_commit_that_broke_it_is_found() {
     write("suite.yaml", "runs: [{scenario: made.yaml, hunt: 2s, seed: 1}]");
     write("made.yaml", &scenario(2));
     let build = ["--", "sh", "-c", "grep -q yes builds && cp program.yaml made.yaml"];
-    let asked = ["suite", "suite.yaml", "--json", "--out", "runs", "--bisect", "HEAD~6", "HEAD"];
-    let (code, said) = run_json(folder.path(), &[&asked[..], &build].concat());
-    assert_matches_schema(&said);
-    assert_eq!((code, &said["first_bad"]["subject"]), (Some(2), &Value::Null), "change 2 might be it: {said:#}");
+    let requested = ["suite", "suite.yaml", "--json", "--out", "runs", "--bisect", "HEAD~6", "HEAD"];
+    let (code, json) = run_json(folder.path(), &[&requested[..], &build].concat());
+    assert_matches_schema(&json);
+    assert_eq!((code, &json["first_bad"]["subject"]), (Some(2), &Value::Null), "change 2 might be it: {json:#}");
     write("builds", "yes");
     let anyway = ["--", "cp", "program.yaml", "made.yaml"];
-    let (code, said) = run_json(folder.path(), &[&asked[..], &anyway].concat());
-    assert_matches_schema(&said);
-    assert_eq!((code, &said["first_bad"]["subject"]), (Some(0), &"change 3".into()), "{said:#}");
+    let (code, json) = run_json(folder.path(), &[&requested[..], &anyway].concat());
+    assert_matches_schema(&json);
+    assert_eq!((code, &json["first_bad"]["subject"]), (Some(0), &"change 3".into()), "{json:#}");
     assert!(!folder.path().join("runs/suite-bisect/latest/tree").exists(), "the work tree is gone");
-    let (code, said) = run_json(folder.path(), &[&asked[..6], &["HEAD", "HEAD~6"], &anyway[..]].concat());
-    assert_matches_schema(&said);
-    assert_eq!(code, Some(255), "the good one is bad: {said}");
+    let (code, json) = run_json(folder.path(), &[&requested[..6], &["HEAD", "HEAD~6"], &anyway[..]].concat());
+    assert_matches_schema(&json);
+    assert_eq!(code, Some(255), "the good one is bad: {json}");
 }

@@ -9,62 +9,62 @@ use crate::support::{binary, printed};
 
 fn model(args: &[&str]) -> (Option<i32>, String) {
     let output: Output = binary().arg("model").args(args).output().unwrap();
-    let said = printed(&output);
-    (output.status.code(), said)
+    let text = printed(&output);
+    (output.status.code(), text)
 }
 
 #[test]
 fn every_state_of_a_sound_cluster_is_reached() {
-    let (code, said) = model(&["paxos", "--nodes", "2", "--crashes", "1"]);
-    assert_eq!(code, Some(0), "{said}");
-    for words in ["4,207 states", "complete: every state", "\nVALID", "1 timeout, 1 crash"] {
-        assert!(said.contains(words), "{words:?} is missing in: {said}");
+    let (code, output) = model(&["paxos", "--nodes", "2", "--crashes", "1"]);
+    assert_eq!(code, Some(0), "{output}");
+    for tokens in ["4,207 states", "complete: every state", "\nVALID", "1 timeout, 1 crash"] {
+        assert!(output.contains(tokens), "{tokens:?} is missing in: {output}");
     }
 }
 
 #[test]
-fn a_counterexample_is_a_story_and_a_chart() {
+fn a_counterexample_has_steps_and_a_chart() {
     let split = ["primary-backup", "--set", "target.failover=timeout", "--threads", "1"];
-    let (code, said) = model(&[&split[..], &["--chart"]].concat());
-    assert_eq!(code, Some(1), "{said}");
-    for words in ["INVALID", "1. n2 has heard from no primary", "No order of the operations", "step       n1"] {
-        assert!(said.contains(words), "{words:?} is missing in: {said}");
+    let (code, output) = model(&[&split[..], &["--chart"]].concat());
+    assert_eq!(code, Some(1), "{output}");
+    for tokens in ["INVALID", "1. n2 has heard from no primary", "No order of the operations", "step       n1"] {
+        assert!(output.contains(tokens), "{tokens:?} is missing in: {output}");
     }
-    let (code, said) = model(&[&split[..], &["--json"]].concat());
-    let results: serde_json::Value = serde_json::from_str(&said).unwrap();
-    assert_eq!((code, results["verdict"].as_str()), (Some(1), Some("invalid")), "{said}");
-    assert_eq!(results["counterexample"]["steps"].as_array().unwrap().len(), 3, "{said}");
-    assert_eq!(results["complete"], false, "{said}");
+    let (code, output) = model(&[&split[..], &["--json"]].concat());
+    let results: serde_json::Value = serde_json::from_str(&output).unwrap();
+    assert_eq!((code, results["verdict"].as_str()), (Some(1), Some("invalid")), "{output}");
+    assert_eq!(results["counterexample"]["steps"].as_array().unwrap().len(), 3, "{output}");
+    assert_eq!(results["complete"], false, "{output}");
 }
 
 #[test]
 fn a_planted_bug_is_named_and_found() {
-    let (code, said) = model(&["paxos", "--nodes", "2", "--bug", "off-by-one-majority", "--threads", "1"]);
-    assert_eq!(code, Some(1), "{said}");
-    assert!(said.contains("planted bug: off-by-one-majority") && said.contains("5. "), "{said}");
+    let (code, output) = model(&["paxos", "--nodes", "2", "--bug", "off-by-one-majority", "--threads", "1"]);
+    assert_eq!(code, Some(1), "{output}");
+    assert!(output.contains("planted bug: off-by-one-majority") && output.contains("5. "), "{output}");
 }
 
 #[test]
-fn what_is_cut_short_is_unknown() {
-    for (bound, words) in [(["--max-states", "2000"], "raise --max-states"), (["--time", "0s"], "raise --time")] {
-        let (code, said) = model(&[&["paxos", "--timeouts", "2"][..], &bound].concat());
-        assert_eq!(code, Some(2), "{said}");
-        assert!(said.contains("bounded: not all states") && said.contains(words), "{said}");
-        assert!(said.contains("UNKNOWN") && !said.contains("VALID:"), "{said}");
+fn an_incomplete_search_is_unknown() {
+    for (bound, tokens) in [(["--max-states", "2000"], "raise --max-states"), (["--time", "0s"], "raise --time")] {
+        let (code, output) = model(&[&["paxos", "--timeouts", "2"][..], &bound].concat());
+        assert_eq!(code, Some(2), "{output}");
+        assert!(output.contains("bounded: not all states") && output.contains(tokens), "{output}");
+        assert!(output.contains("UNKNOWN") && !output.contains("VALID:"), "{output}");
     }
 }
 
 #[test]
 fn clients_can_be_scripted() {
-    let (code, said) = model(&["quorum", "--nodes", "2", "--client", "write,read", "--client", "write", "--json"]);
-    let results: serde_json::Value = serde_json::from_str(&said).unwrap();
-    assert_eq!(code, Some(0), "{said}");
-    assert!(results["bounds"].as_str().unwrap().contains("2 clients (write then read | write)"), "{said}");
-    assert!(results["states_per_second"].as_u64().unwrap() > 0 && results["depth"].as_u64().unwrap() > 5, "{said}");
+    let (code, output) = model(&["quorum", "--nodes", "2", "--client", "write,read", "--client", "write", "--json"]);
+    let results: serde_json::Value = serde_json::from_str(&output).unwrap();
+    assert_eq!(code, Some(0), "{output}");
+    assert!(results["bounds"].as_str().unwrap().contains("2 clients (write then read | write)"), "{output}");
+    assert!(results["states_per_second"].as_u64().unwrap() > 0 && results["depth"].as_u64().unwrap() > 5, "{output}");
 }
 
 #[test]
-fn what_makes_no_sense_is_a_usage_error() {
+fn rejects_invalid_arguments() {
     for (args, word) in [
         (&["pacsos"][..], "paxos"),
         (&["paxos", "--nodes", "99"], "nodes"),
@@ -76,9 +76,9 @@ fn what_makes_no_sense_is_a_usage_error() {
         (&["paxos", "--explore", "nowhere"], "127.0.0.1:3000"),
         (&[], "TARGET"),
     ] {
-        let (code, said) = model(args);
-        assert_eq!(code, Some(255), "{args:?}: {said}");
-        assert!(said.contains(word), "{args:?} does not mention {word}: {said}");
+        let (code, output) = model(args);
+        assert_eq!(code, Some(255), "{args:?}: {output}");
+        assert!(output.contains(word), "{args:?} does not mention {word}: {output}");
     }
 }
 

@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use crate::support::{BINARY, duress, finish, root};
 
-fn words(bytes: &[u8]) -> String {
+fn lossy_text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
@@ -26,17 +26,17 @@ fn lists_are_not_padded_in_a_pipe() {
 }
 
 #[test]
-fn nobody_panics_where_nobody_reads() {
+fn a_closed_pipe_causes_no_panic() {
     for args in [&["list"][..], &["list", "--json"], &["schedule", "--seed", "1"], &["--help"]] {
         let (reader, writer) = std::io::pipe().unwrap();
         drop(reader);
         let output = duress(args).stdout(writer).stderr(Stdio::piped()).output().unwrap();
-        assert_eq!((output.status.code(), words(&output.stderr)), (Some(0), String::new()), "{args:?}");
+        assert_eq!((output.status.code(), lossy_text(&output.stderr)), (Some(0), String::new()), "{args:?}");
     }
 }
 
 #[test]
-fn what_cannot_be_written_is_said() {
+fn reports_write_errors() {
     let folder = tempfile::tempdir().unwrap();
     let out = folder.path().to_str().unwrap();
     for args in [
@@ -45,14 +45,14 @@ fn what_cannot_be_written_is_said() {
         &["run", "--world", "sim", "--seed", "1", "--out", out],
     ] {
         let output = to_full_disk(args);
-        let said = words(&output.stderr);
-        assert_eq!(output.status.code(), Some(254), "{args:?}: {said}");
-        assert!(said.contains("standard output can't be written"), "{args:?}: {said}");
+        let text = lossy_text(&output.stderr);
+        assert_eq!(output.status.code(), Some(254), "{args:?}: {text}");
+        assert!(text.contains("standard output can't be written"), "{args:?}: {text}");
     }
 }
 
 #[test]
-fn every_json_says_what_made_it() {
+fn json_names_the_command_and_version() {
     let folder = tempfile::tempdir().unwrap();
     let out = folder.path().to_str().unwrap();
     for (args, scenario) in [
@@ -71,22 +71,22 @@ fn every_json_says_what_made_it() {
             assert!(output.stdout.is_empty() && error["error"]["message"].as_str().unwrap().contains("none.edn"));
             continue;
         }
-        let said: Value = serde_json::from_slice(&output.stdout).unwrap_or_else(|e| panic!("{args:?}: {e}"));
-        assert_eq!(said["command"], args[0], "{args:?}");
-        assert_eq!(said["version"], env!("CARGO_PKG_VERSION"), "{args:?}");
-        assert!(said.get("commit").is_some(), "{args:?}");
+        let text: Value = serde_json::from_slice(&output.stdout).unwrap_or_else(|e| panic!("{args:?}: {e}"));
+        assert_eq!(text["command"], args[0], "{args:?}");
+        assert_eq!(text["version"], env!("CARGO_PKG_VERSION"), "{args:?}");
+        assert!(text.get("commit").is_some(), "{args:?}");
         if scenario {
-            assert_eq!((said["seed"].as_u64(), said["scenario"].is_string()), (Some(7), true), "{args:?}");
+            assert_eq!((text["seed"].as_u64(), text["scenario"].is_string()), (Some(7), true), "{args:?}");
         }
     }
 }
 
 #[test]
-fn wrong_command_lines_are_told_as_they_are_asked_for() {
+fn usage_errors_follow_the_output_format() {
     let refused = |args: &[&str]| {
         let output = duress(args).output().unwrap();
         assert_eq!(output.status.code(), Some(255), "{args:?}");
-        words(&output.stderr)
+        lossy_text(&output.stderr)
     };
     let seed = refused(&["run", "--seed", "-1"]);
     assert!(seed.contains("a whole number from 0") && !seed.contains("-- -1"), "{seed}");
@@ -118,10 +118,10 @@ fn wrong_command_lines_are_told_as_they_are_asked_for() {
 fn edited_findings_are_known(repro: &str) {
     let replay = |file: &str| {
         let output = duress(&["replay", file, "--search", "200ms"]).output().unwrap();
-        (output.status.code(), words(&output.stdout))
+        (output.status.code(), lossy_text(&output.stdout))
     };
-    let (code, said) = replay(repro);
-    assert!(code == Some(1) && said.contains("repeated exactly"), "{said}");
+    let (code, actual) = replay(repro);
+    assert!(code == Some(1) && actual.contains("repeated exactly"), "{actual}");
     let text = std::fs::read_to_string(repro).unwrap();
     assert!(text.starts_with("# ") && text.contains("duress replay"), "{text}");
     let other = format!("{repro}.other.yaml");
@@ -129,9 +129,9 @@ fn edited_findings_are_known(repro: &str) {
     let edited = text.replace("read_quorum: 1", "read_quorum: 2").replace("write_quorum: 1", "write_quorum: 2");
     assert_ne!(edited, text);
     std::fs::write(&other, edited).unwrap();
-    let (code, said) = replay(&other);
-    assert!(code == Some(2) && said.contains("THE RUN DIFFERS") && said.contains("was edited"), "{said}");
-    assert!(said.contains("The violation no longer occurs"), "{said}");
+    let (code, actual) = replay(&other);
+    assert!(code == Some(2) && actual.contains("THE RUN DIFFERS") && actual.contains("was edited"), "{actual}");
+    assert!(actual.contains("The violation no longer occurs"), "{actual}");
 }
 
 #[test]
@@ -145,7 +145,7 @@ fn a_history_cannot_control_the_terminal_or_the_ci_log() {
     std::fs::write(&file, history).unwrap();
     for (flags, code) in [(&["--explain"][..], 1), (&["--json"], 1), (&["--format", "csv"], 255)] {
         let output = duress(&["check", "--model", "register"]).arg(&file).args(flags).output().unwrap();
-        let text = words(&output.stdout) + &words(&output.stderr);
+        let text = lossy_text(&output.stdout) + &lossy_text(&output.stderr);
         assert_eq!(output.status.code(), Some(code), "{text}");
         assert!(!text.contains(['\x1b', '\x07']), "{text:?}");
         assert!(!text.lines().any(|line| line.trim_start().starts_with("::")), "{text}");
@@ -180,11 +180,11 @@ fn commands_work_in_a_directory_whose_name_is_not_utf8() {
         ("init exec --force --dir @/new", 0),
     ] {
         let output = run(&format!("{line} --json"));
-        assert_eq!(output.status.code(), Some(code), "{line}: {}", words(&output.stderr));
+        assert_eq!(output.status.code(), Some(code), "{line}: {}", lossy_text(&output.stderr));
         assert!(serde_json::from_slice::<Value>(&output.stdout).is_ok(), "{line}");
     }
 
-    let printed = words(&run("bundle @/runs/s/latest -o @/s.zip").stdout);
+    let printed = lossy_text(&run("bundle @/runs/s/latest -o @/s.zip").stdout);
     let arguments = printed.lines().find_map(|line| line.strip_prefix("replay: duress ")).unwrap();
     let mut shell = Command::new("sh");
     shell.args(["-c", &format!("\"$0\" {arguments}"), BINARY]).current_dir(folder.path());
@@ -192,7 +192,7 @@ fn commands_work_in_a_directory_whose_name_is_not_utf8() {
 }
 
 #[test]
-fn malformed_scenarios_are_refused_with_their_place() {
+fn malformed_scenarios_get_located_errors() {
     let folder = root().join("harness/scenario/tests/malformed");
     let mut count = 0;
     for entry in std::fs::read_dir(&folder).unwrap() {
@@ -201,10 +201,10 @@ fn malformed_scenarios_are_refused_with_their_place() {
             continue;
         }
         let output = finish(duress(&["run", path.to_str().unwrap()]));
-        let said = String::from_utf8_lossy(&output.stderr);
-        assert_eq!(output.status.code(), Some(255), "{}: {said}", path.display());
+        let text = String::from_utf8_lossy(&output.stderr);
+        assert_eq!(output.status.code(), Some(255), "{}: {text}", path.display());
         let name = path.file_name().unwrap().to_str().unwrap();
-        assert!(said.contains(name) && !said.contains("panicked"), "{}: {said}", path.display());
+        assert!(text.contains(name) && !text.contains("panicked"), "{}: {text}", path.display());
         count += 1;
     }
     assert!(count >= 50, "only {count} malformed scenarios were found");
@@ -224,9 +224,9 @@ fn usage_errors_are_255_and_say_what_to_do() {
         (&["frobnicate"], "frobnicate"),
     ] {
         let output = finish(duress(args));
-        let said = String::from_utf8_lossy(&output.stderr);
-        assert_eq!(output.status.code(), Some(255), "{args:?}: {said}");
-        assert!(said.contains(word), "{args:?} does not mention {word}: {said}");
+        let text = String::from_utf8_lossy(&output.stderr);
+        assert_eq!(output.status.code(), Some(255), "{args:?}: {text}");
+        assert!(text.contains(word), "{args:?} does not mention {word}: {text}");
     }
 }
 

@@ -9,13 +9,14 @@ fn said(args: &[&str]) -> String {
 }
 
 #[test]
-fn triggers_stand_in_the_timetable_as_such() {
-    let said = said(&["schedule", "examples/takeover-cut.yaml", "--seed", "7"]);
-    for words in ["2s", "1500ms", "crash: primary", "when any node becomes primary + 200ms", "partition: primary-alone"]
+fn lists_triggers() {
+    let output = said(&["schedule", "examples/takeover-cut.yaml", "--seed", "7"]);
+    for tokens in
+        ["2s", "1500ms", "crash: primary", "when any node becomes primary + 200ms", "partition: primary-alone"]
     {
-        assert!(said.contains(words), "{words:?} is missing in:\n{said}");
+        assert!(output.contains(tokens), "{tokens:?} is missing in:\n{output}");
     }
-    assert!(said.contains("at 9s everything is healed"), "{said}");
+    assert!(output.contains("at 9s everything is healed"), "{output}");
 }
 
 #[test]
@@ -35,18 +36,18 @@ fn a_seed_has_one_timetable() {
 }
 
 #[test]
-fn what_follows_what_is_said_with_its_earliest_time() {
+fn dependent_faults_show_their_earliest_time() {
     let steps = "faults=[{at: 2s, sequence: [{lasts: 3s, crash: n1}, {after: 500ms, lasts: 1s, pause: n2}]}]";
-    let said = said(&["schedule", "--target", "paxos", "--seed", "1", "--set", steps, "--set", "limits.heal=quorum"]);
-    assert!(said.contains("when fault 1 ends + 500ms (5500ms at the earliest)"), "{said}");
-    assert!(said.contains("at 30s 3 of 5 nodes are healed, and must serve within 20s; then everything"), "{said}");
+    let output = said(&["schedule", "--target", "paxos", "--seed", "1", "--set", steps, "--set", "limits.heal=quorum"]);
+    assert!(output.contains("when fault 1 ends + 500ms (5500ms at the earliest)"), "{output}");
+    assert!(output.contains("at 30s 3 of 5 nodes are healed, and must serve within 20s; then everything"), "{output}");
 }
 
 #[test]
-fn a_scenario_that_makes_no_sense_has_no_timetable() {
+fn rejects_an_invalid_scenario() {
     let output =
         duress(&["schedule", "--set", "faults=[{when: {ends: nothing}, lasts: 1s, crash: one}]"]).output().unwrap();
     assert_eq!(output.status.code(), Some(255));
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert!(said.contains("there is no fault named `nothing`"), "{said}");
+    let text = String::from_utf8_lossy(&output.stderr);
+    assert!(text.contains("there is no fault named `nothing`"), "{text}");
 }

@@ -8,11 +8,11 @@ use crate::support::printed;
 fn the_map_of_quorums_is_right() {
     let out = tempfile::tempdir().unwrap();
     let matrix = ["--matrix", "read_quorum=1..3,write_quorum=1..3"];
-    let asked = ["validate", "--target", "quorum", "--nodes", "3", "--seed", "1", "--time", "1s", "--json"];
-    let output = run_into(&[&asked[..], &matrix].concat(), out.path());
-    let said: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
-    let cells = said["cells"].as_array().unwrap();
-    assert_eq!((cells.len(), output.status.code()), (9, Some(0)), "{said:#}");
+    let requested = ["validate", "--target", "quorum", "--nodes", "3", "--seed", "1", "--time", "1s", "--json"];
+    let output = run_into(&[&requested[..], &matrix].concat(), out.path());
+    let text: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
+    let cells = text["cells"].as_array().unwrap();
+    assert_eq!((cells.len(), output.status.code()), (9, Some(0)), "{text:#}");
     for cell in cells {
         let quorum = |name: &str| cell["settings"][name].as_str().unwrap().parse::<u64>().unwrap();
         let safe = quorum("read_quorum") + quorum("write_quorum") > 3;
@@ -24,13 +24,13 @@ fn the_map_of_quorums_is_right() {
 #[test]
 fn configurations_stand_where_theory_puts_them() {
     let class = |settings: &[&str]| {
-        let asked = ["classify", "--seed", "1", "--json"];
+        let requested = ["classify", "--seed", "1", "--json"];
         let settings = settings.iter().flat_map(|set| ["--set", set]);
         let out = tempfile::tempdir().unwrap();
-        let output = run_into(&asked.into_iter().chain(settings).collect::<Vec<_>>(), out.path());
-        let said: serde_json::Value =
+        let output = run_into(&requested.into_iter().chain(settings).collect::<Vec<_>>(), out.path());
+        let text: serde_json::Value =
             serde_json::from_slice(&output.stdout).unwrap_or_else(|_| printed(&output).into());
-        said["class"].as_str().unwrap_or_else(|| panic!("{said:#}")).to_owned()
+        text["class"].as_str().unwrap_or_else(|| panic!("{text:#}")).to_owned()
     };
     assert_eq!(class(&["target.kind=paxos"]), "PC/EC");
     assert_eq!(class(&["target.kind=paxos", "target.reads=local"]), "PC/EL");

@@ -4,13 +4,13 @@ use std::path::Path;
 
 use clap::Args;
 use duress_check::{Input, Location, locate};
-use duress_core::history::{Failed, NilRead};
+use duress_core::history::{FailureSemantics, NilRead};
 use duress_engine::Failure;
 use duress_formats::{Columns, Field, Format, Keys, Options, Order};
 
 // Options for parsing a history.
 #[derive(Clone, Debug, Args)]
-pub(crate) struct Reading {
+pub(crate) struct InputArgs {
     /// Input format: auto, jsonl, json, edn, jepsen-log, history-text, porcupine, records, csv, calls, intervals; a
     /// tool's name (jepsen, maelstrom, knossos, elle, limo, violat, polylin) selects that tool's format
     #[arg(long, value_name = "FORMAT", default_value = "auto", value_parser = format)]
@@ -21,13 +21,13 @@ pub(crate) struct Reading {
     /// Meaning of a failed operation: drop (ignore it) or assert (a cas saw another value) [default: depends on the
     /// format]
     #[arg(long, value_name = "MEANING", value_parser = failed)]
-    failed: Option<Failed>,
+    failed: Option<FailureSemantics>,
     /// Whether values are [key value] tuples: auto, single, or independent
     #[arg(long, value_name = "KEYS", default_value = "auto", value_parser = keys)]
     keys: Keys,
     /// Map process, f, key, value, result, call, return, type or error to a column (by number or name) or record field,
     /// such as process=2,f=3,call=start_ns. Histories with one entry per event accept only time=FIELD
-    #[arg(long, value_name = "FIELD=COLUMN", value_delimiter = ',', value_parser = mapped)]
+    #[arg(long, value_name = "FIELD=COLUMN", value_delimiter = ',', value_parser = column_mapping)]
     map: Vec<(Field, String)>,
     /// Event order: text (as in the file) or time (by timestamp; needed if clients wrote separate logs) [default: text,
     /// and contradicting timestamps are an error]
@@ -41,7 +41,7 @@ pub(crate) struct Reading {
     max_bytes: u64,
 }
 
-impl Reading {
+impl InputArgs {
     pub(crate) fn options(&self) -> Options {
         Options {
             columns: Columns(self.map.clone()),
@@ -69,7 +69,7 @@ pub(crate) fn format(name: &str) -> Result<Named<Option<Format>>, String> {
         "polylin" => Ok(Named(Some(Format::Intervals))),
         "polysi" | "cobra" => Ok(Named(Some(Format::Plume))),
         "awdit" => Ok(Named(Some(Format::Sessions))),
-        _ => Format::named(name).map(|format| Named(Some(format))).ok_or_else(|| {
+        _ => Format::from_name(name).map(|format| Named(Some(format))).ok_or_else(|| {
             let names: Vec<&str> = Format::ALL.into_iter().map(Format::name).collect();
             format!("there are auto, {}, jepsen, maelstrom, knossos and elle", names.join(", "))
         }),
@@ -84,15 +84,15 @@ fn nil_read(name: &str) -> Result<NilRead, String> {
     }
 }
 
-fn failed(name: &str) -> Result<Failed, String> {
+fn failed(name: &str) -> Result<FailureSemantics, String> {
     match name {
-        "drop" => Ok(Failed::Drop),
-        "assert" => Ok(Failed::Assert),
+        "drop" => Ok(FailureSemantics::Drop),
+        "assert" => Ok(FailureSemantics::Assert),
         _ => Err("it is drop or assert".to_string()),
     }
 }
 
-fn mapped(text: &str) -> Result<(Field, String), String> {
+fn column_mapping(text: &str) -> Result<(Field, String), String> {
     let known = || format!("there are {}", Field::names().collect::<Vec<_>>().join(", "));
     let (field, column) = text.split_once('=').ok_or_else(|| format!("{text} is no field=column; {}", known()))?;
     let field = Field::named(field).ok_or_else(|| format!("{field} is no field; {}", known()))?;

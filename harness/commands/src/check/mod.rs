@@ -78,7 +78,7 @@ pub(crate) fn check(args: &CheckArgs) -> Result<ExitCode, Failure> {
     let options = options.resolve()?;
     if let Some(directory) = input.run_directory().filter(|_| options.models.is_empty()) {
         let run = check_run(engine(), &directory, &options)?;
-        warn_if_uncertified(options.certify, &run.judged.results);
+        warn_if_uncertified(options.certify, &run.checked.results);
         return Ok(output.run(&run, options.follow_scenario()));
     }
     // Freeing millions of operations would only delay the end of the process.

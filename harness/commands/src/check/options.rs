@@ -7,7 +7,7 @@ use duress_checker_api::Initial;
 use duress_checker_api::isolation::{AnomalyName, KeyOrder, Levels};
 use duress_engine::Failure;
 
-use super::input::Reading;
+use super::input::InputArgs;
 use super::{consistency_model, input, model};
 
 // Every option that can affect the results.
@@ -18,7 +18,7 @@ pub(super) struct Options {
     #[arg(long, value_name = "MODEL", value_delimiter = ',')]
     model: Vec<String>,
     #[command(flatten)]
-    reading: Reading,
+    reading: InputArgs,
     /// Time limit for checking [default: 60s, or the scenario's limit]
     #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
     budget_time: Option<Duration>,
@@ -72,7 +72,7 @@ impl Isolation {
             Isolation { wfr_keys: true, .. } => KeyOrder::WritesFollowReads,
             _ => KeyOrder::Unknown,
         };
-        let levels = self.level.iter().copied().fold(Levels::default(), Levels::or);
+        let levels = self.level.iter().copied().fold(Levels::default(), Levels::union);
         let levels = self.anomalies.iter().copied().fold(levels, Levels::prohibiting);
         self.allow.iter().copied().fold(levels, Levels::allowing).assuming(keys)
     }

@@ -6,15 +6,15 @@ use std::time::Duration;
 
 use clap::Args;
 use duress_artifacts::ci;
-use duress_artifacts::html::{render_page, stored_page};
+use duress_artifacts::html::{render_report, stored_report};
 use duress_artifacts::messages::violation_diagram;
 use duress_check::{CheckedHistory, ModelCheck};
 use duress_checker_api::Results;
 use duress_engine::check::CheckedRun;
 use duress_engine::{check, program};
 use duress_hunt::Case;
-use duress_report::checked::{Checked, Judgement};
-use duress_report::ci::{Promise, Told};
+use duress_report::checked::{HistoryReport, ModelSummary};
+use duress_report::ci::{CiCheck, CiRun};
 use duress_report::html;
 use duress_report::text::shell_path;
 
@@ -47,17 +47,20 @@ impl Output {
 
     /// Reports a checked history and returns the exit code.
     pub(super) fn history(&self, history: &CheckedHistory) -> ExitCode {
-        let CheckedHistory { results, read, places, models, budget, .. } = history;
-        let judgements: Vec<_> =
-            models.iter().cloned().map(|ModelCheck { model, guess, took }| Judgement { model, guess, took }).collect();
-        let checked = Checked {
+        let CheckedHistory { results, read, cited_indices: places, models, budget, .. } = history;
+        let model_checks: Vec<_> = models
+            .iter()
+            .cloned()
+            .map(|ModelCheck { model, guess, elapsed: took }| ModelSummary { model, guess, elapsed: took })
+            .collect();
+        let checked = HistoryReport {
             name: &read.name,
             bytes: read.bytes,
             whole: read.history.as_deref(),
             history: history.cited(),
-            places,
-            read: read.took,
-            judgements: &judgements,
+            cited_indices: places,
+            read: read.elapsed,
+            model_summaries: &model_checks,
             budget: *budget,
             results,
         };
@@ -67,17 +70,17 @@ impl Output {
         } else {
             print!("{}", checked.text(self.explain, console::options()));
         }
-        let checking: Duration = checked.judgements.iter().map(|judgement| judgement.took).sum();
-        let told = Told {
+        let checking: Duration = checked.model_summaries.iter().map(|summary| summary.elapsed).sum();
+        let ci_report = CiRun {
             name: checked.name.to_owned(),
             file: checked.name.to_owned(),
-            words: checked.verdict(),
-            promises: Promise::of(checked.results),
+            summary: checked.verdict(),
+            checks: CiCheck::from_results(checked.results),
             attachments: self.html.iter().map(|file| file.display().to_string()).collect(),
             seconds: (checked.read + checking).as_secs_f64(),
-            ..Told::default()
+            ..CiRun::default()
         };
-        let written = reports::publish(&self.reports, &[told], self.json) && written;
+        let written = reports::publish(&self.reports, &[ci_report], self.json) && written;
         report_files::exit_code(history.results.verdict, written)
     }
 
@@ -86,33 +89,34 @@ impl Output {
     /// A stored run is evidence, so none of its files is overwritten. If `as_recorded` is set, the check followed the
     /// scenario, and it adds the results and the page where the run lacks them.
     pub(super) fn run(&self, run: &CheckedRun, as_recorded: bool) -> ExitCode {
-        let CheckedRun { directory, scenario, judged } = run;
+        let CheckedRun { directory, scenario, checked } = run;
         let world = if directory.is_simulated() { " --world sim" } else { "" };
-        let again = format!("{} run {}{world}", program::name(), shell_path(&directory.scenario()));
+        let rerun_command = format!("{} run {}{world}", program::name(), shell_path(&directory.scenario()));
         let page = || {
-            let diagram = directory.is_simulated().then(|| violation_diagram(engine(), judged, &Case::of(scenario)));
-            render_page(engine(), judged, directory, scenario, again.clone(), diagram.unwrap_or_default())
+            let diagram =
+                directory.is_simulated().then(|| violation_diagram(engine(), checked, &Case::from_scenario(scenario)));
+            render_report(engine(), checked, directory, scenario, rerun_command.clone(), diagram.unwrap_or_default())
         };
         let is_missing = |path: PathBuf| path.symlink_metadata().is_err();
         if as_recorded && is_missing(directory.results()) {
-            check::store(engine(), directory, &judged.results);
+            check::store(engine(), directory, &checked.results);
         }
-        let agrees = check::stored(directory).is_some_and(|stored| same_verdicts(&stored, &judged.results));
+        let agrees = check::stored(directory).is_some_and(|stored| same_verdicts(&stored, &checked.results));
         if as_recorded && agrees && !self.reports.no_report && is_missing(directory.report()) {
             report_files::succeeded(&directory.report(), report_files::write(&directory.report(), &page(), false));
         }
         let written = self.write_page(page);
         // The stored page is of no use if it shows another verdict.
-        let stored_page = stored_page(directory).filter(|_| agrees);
+        let stored_page = stored_report(directory).filter(|_| agrees);
         let page = self.html.clone().filter(|_| written).or(stored_page);
         if self.explain && !self.json {
-            print!("{}", reports::explanation(judged));
+            print!("{}", reports::explanation(checked));
         }
-        reports::show_with(judged, directory, scenario, &again, self.json, page.as_deref());
+        reports::show_with(checked, directory, scenario, &rerun_command, self.json, page.as_deref());
         let attachments = page.iter().map(|file| file.display().to_string()).collect();
-        let told = Told { attachments, ..ci::told(judged, directory, scenario, None, &again) };
-        let written = reports::publish(&self.reports, &[told], self.json) && written;
-        report_files::exit_code(judged.results.verdict, written)
+        let ci_report = CiRun { attachments, ..ci::summarize(checked, directory, scenario, None, &rerun_command) };
+        let written = reports::publish(&self.reports, &[ci_report], self.json) && written;
+        report_files::exit_code(checked.results.verdict, written)
     }
 }
 

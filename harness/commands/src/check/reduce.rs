@@ -10,7 +10,7 @@ use duress_checker_api::Verdict;
 use duress_engine::{Failure, exit};
 use duress_formats::{Format, write};
 
-use super::input::Reading;
+use super::input::InputArgs;
 use super::{input, model};
 use crate::console;
 use crate::json;
@@ -44,11 +44,11 @@ pub(crate) struct ReduceArgs {
     #[arg(long)]
     json: bool,
     #[command(flatten)]
-    reading: Reading,
+    reading: InputArgs,
 }
 
 pub(crate) fn reduce(args: &ReduceArgs) -> Result<ExitCode, Failure> {
-    console::apart(args.json, &args.output)?;
+    console::check_stdout_conflict(args.json, &args.output)?;
     let read = input::find(&args.history)?.read(&args.reading.options())?;
     let model = args.model.as_deref().map(model).transpose()?;
     let options = MinimizeOptions { model, time: args.time, keep_values: args.keep_values };
@@ -67,12 +67,12 @@ pub(crate) fn reduce(args: &ReduceArgs) -> Result<ExitCode, Failure> {
     let Some(Counterexample { history: small, complete, tries }) = counterexample else {
         if args.json {
             console::json(None, &output);
-            return Ok(exit::of(verdict));
+            return Ok(exit::code_for(verdict));
         }
         eprintln!("{} is {verdict} for {model}: there is nothing to reduce", read.name);
-        return Ok(exit::of(verdict));
+        return Ok(exit::code_for(verdict));
     };
-    let format = if small.format.can_be_written() { small.format } else { Format::Json };
+    let format = if small.format.is_writable() { small.format } else { Format::Json };
     let failed = |e| Failure::infrastructure(&format!("can't write {}", args.output.display()), e);
     let mut bytes = Vec::new();
     let lost = write(&small, format, &mut bytes).map_err(failed)?;
@@ -91,7 +91,7 @@ pub(crate) fn reduce(args: &ReduceArgs) -> Result<ExitCode, Failure> {
             ..output
         };
         console::json(None, &output);
-        return Ok(exit::of(Verdict::Invalid));
+        return Ok(exit::code_for(Verdict::Invalid));
     }
     for loss in lost.iter().filter(|loss| loss.grave) {
         eprintln!("{} can't say {}: {}", format.name(), loss.what, loss.count);
@@ -104,5 +104,5 @@ pub(crate) fn reduce(args: &ReduceArgs) -> Result<ExitCode, Failure> {
         model,
         tries
     );
-    Ok(exit::of(Verdict::Invalid))
+    Ok(exit::code_for(Verdict::Invalid))
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use duress_engine::Failure;
-use duress_operate::registry::Kept;
+use duress_operate::registry::RegisteredCluster;
 
 use crate::console;
 use crate::json;
@@ -15,27 +15,27 @@ pub(super) const FOLLOW_INTERVAL: Duration = Duration::from_millis(250);
 
 // The cluster to act on, and the output format.
 #[derive(Clone, Debug, Default, Args)]
-pub(crate) struct Which {
+pub(crate) struct ClusterArgs {
     /// The cluster's name [default: $DURESS_CONTEXT, else the one set by `context use`, else the only one]
     #[arg(long, short = 'c', value_name = "NAME")]
     pub(crate) cluster: Option<String>,
     #[command(flatten)]
-    pub(crate) form: Form,
+    pub(crate) format: OutputArgs,
 }
 
 // The output format.
 #[derive(Clone, Debug, Default, Args)]
-pub(crate) struct Form {
+pub(crate) struct OutputArgs {
     /// Output format
     #[arg(long, short = 'o', value_name = "FORMAT", value_enum, default_value_t)]
-    pub(crate) output: Format,
+    pub(crate) output: OutputFormat,
     /// The same as -o json
     #[arg(long)]
     pub(crate) json: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Format {
+pub(crate) enum OutputFormat {
     /// A table
     #[default]
     Table,
@@ -47,27 +47,31 @@ pub(crate) enum Format {
     Yaml,
 }
 
-impl Which {
+impl ClusterArgs {
     /// The selected cluster, which must be running.
-    pub(crate) fn cluster(&self) -> Result<Kept, Failure> {
-        Kept::meant(self.cluster.as_deref())
+    pub(crate) fn cluster(&self) -> Result<RegisteredCluster, Failure> {
+        RegisteredCluster::resolve(self.cluster.as_deref())
     }
 }
 
-impl Form {
+impl OutputArgs {
     pub(crate) fn is_wide(&self) -> bool {
-        self.output == Format::Wide
+        self.output == OutputFormat::Wide
     }
 
     /// Prints `object` as JSON or YAML, or calls `print_text` for the table formats.
-    pub(crate) fn tell(&self, object: &impl json::CommandOutput, words: impl FnOnce()) -> Result<ExitCode, Failure> {
+    pub(crate) fn print(
+        &self,
+        object: &impl json::CommandOutput,
+        print_text: impl FnOnce(),
+    ) -> Result<ExitCode, Failure> {
         match self.output {
-            Format::Yaml => {
+            OutputFormat::Yaml => {
                 let text = serde_yaml::to_string(&console::object(None, object));
                 print!("{}", text.map_err(|e| Failure::infrastructure("that can't be written as YAML", e))?);
             }
-            _ if self.json || self.output == Format::Json => console::json(None, object),
-            _ => words(),
+            _ if self.json || self.output == OutputFormat::Json => console::json(None, object),
+            _ => print_text(),
         }
         Ok(ExitCode::SUCCESS)
     }

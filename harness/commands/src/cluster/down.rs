@@ -5,11 +5,11 @@ use std::process::ExitCode;
 use clap::Args;
 use duress_checker_api::{Results, Verdict};
 use duress_engine::{Failure, exit};
-use duress_operate::registry::Kept;
+use duress_operate::registry::RegisteredCluster;
 use duress_operate::{daemon, registry};
 use duress_report::terminal;
 
-use super::args::Form;
+use super::args::OutputArgs;
 use crate::console;
 use crate::frontend::engine;
 use crate::json;
@@ -25,48 +25,53 @@ pub(crate) struct DownArgs {
     #[arg(long, conflicts_with_all = ["name", "cluster"])]
     all: bool,
     #[command(flatten)]
-    form: Form,
+    format: OutputArgs,
 }
 
 pub(crate) fn down(args: &DownArgs) -> Result<ExitCode, Failure> {
     let clusters = match (args.all, args.name.as_ref().or(args.cluster.as_ref())) {
-        (true, _) => Kept::all()?,
-        (_, Some(name)) => Kept::named(name)?.into_iter().collect(),
+        (true, _) => RegisteredCluster::all()?,
+        (_, Some(name)) => RegisteredCluster::named(name)?.into_iter().collect(),
         // Having no running cluster is not an error, but clusters that exited on their own are reported.
-        (_, None) if registry::chosen().is_none() && !Kept::all()?.iter().any(Kept::is_up) => Kept::all()?,
-        (_, None) => vec![Kept::meant(None)?],
+        (_, None)
+            if registry::current_context().is_none()
+                && !RegisteredCluster::all()?.iter().any(RegisteredCluster::is_up) =>
+        {
+            RegisteredCluster::all()?
+        }
+        (_, None) => vec![RegisteredCluster::resolve(None)?],
     };
     let mut code = ExitCode::SUCCESS;
-    let mut ended = Vec::new();
-    for kept in clusters {
-        let results = daemon::stop(engine(), &kept)?;
-        let own = exit::of(results.as_ref().map_or(Verdict::Unknown, daemon::shutdown_verdict));
+    let mut stopped = Vec::new();
+    for cluster in clusters {
+        let results = daemon::stop(engine(), &cluster)?;
+        let own = exit::code_for(results.as_ref().map_or(Verdict::Unknown, daemon::shutdown_verdict));
         // An invalid verdict takes precedence.
-        if own != ExitCode::SUCCESS && code != exit::of(Verdict::Invalid) {
+        if own != ExitCode::SUCCESS && code != exit::code_for(Verdict::Invalid) {
             code = own;
         }
-        ended.push((kept, results));
+        stopped.push((cluster, results));
     }
-    let object = |(kept, results): &(Kept, Option<Results>)| {
+    let object = |(cluster, results): &(RegisteredCluster, Option<Results>)| {
         let verdict = results.as_ref().map(|results| results.verdict);
         json::StoppedRow {
-            name: kept.name.to_string(),
-            run: kept.directory.to_string_lossy().into_owned(),
+            name: cluster.name.to_string(),
+            run: cluster.directory.to_string_lossy().into_owned(),
             verdict,
             results: results.clone(),
         }
     };
-    args.form.tell(&json::DownOutput { clusters: ended.iter().map(object).collect() }, || {
-        for (kept, results) in &ended {
+    args.format.print(&json::DownOutput { clusters: stopped.iter().map(object).collect() }, || {
+        for (cluster, results) in &stopped {
             if let Some(results) = results {
                 print!("{}", terminal::summary(results, &[], None, console::options()));
             }
-            if results.is_none() || !kept.came_to_its_end() {
-                println!("{}: {}", kept.name, kept.fate());
+            if results.is_none() || !cluster.has_completed() {
+                println!("{}: {}", cluster.name, cluster.exit_reason());
             }
-            println!("{} is down; what happened is in {}", kept.name, kept.directory.display());
+            println!("{} is down; what happened is in {}", cluster.name, cluster.directory.display());
         }
-        if ended.is_empty() {
+        if stopped.is_empty() {
             println!("there is none");
         }
     })?;

@@ -8,7 +8,7 @@ use duress_core::history::{EventKind, Phase, Stage, jsonl};
 use duress_engine::Failure;
 use duress_operate::tail::Tail;
 
-use super::args::{FOLLOW_INTERVAL, Which};
+use super::args::{ClusterArgs, FOLLOW_INTERVAL};
 
 use crate::json;
 
@@ -18,24 +18,29 @@ pub(crate) struct EventsArgs {
     #[arg(long, short)]
     follow: bool,
     #[command(flatten)]
-    which: Which,
+    cluster_args: ClusterArgs,
 }
 
 pub(crate) fn events(args: &EventsArgs) -> Result<ExitCode, Failure> {
-    let kept = args.which.cluster()?;
-    let mut tail = Tail::of(&kept.run()?.history())?;
+    let cluster = args.cluster_args.cluster()?;
+    let mut tail = Tail::open(&cluster.run()?.history())?;
     loop {
         let mut text = Vec::new();
-        tail.read_on(&mut text)?;
+        tail.read_new_lines(&mut text)?;
         let events = text.split(|byte| *byte == b'\n').filter_map(|line| jsonl::event(line).ok());
-        let told: Vec<_> = events.filter_map(|event| Some((words(&event.kind)?, event))).collect();
-        if !told.is_empty() {
-            let events: Vec<_> = told.iter().map(|(_, event)| Event::clone(event)).collect();
-            args.which.form.tell(&json::EventsOutput { cluster: kept.name.to_string(), events }, || {
-                told.iter().for_each(|(words, event)| println!("{:>9}  {words}", event.time.to_string()));
-            })?;
+        let described: Vec<_> = events.filter_map(|event| Some((describe(&event.kind)?, event))).collect();
+        if !described.is_empty() {
+            let events: Vec<_> = described.iter().map(|(_, event)| Event::clone(event)).collect();
+            args.cluster_args.format.print(
+                &json::EventsOutput { cluster: cluster.name.to_string(), events },
+                || {
+                    described
+                        .iter()
+                        .for_each(|(description, event)| println!("{:>9}  {description}", event.time.to_string()));
+                },
+            )?;
         }
-        if !args.follow || !kept.is_up() {
+        if !args.follow || !cluster.is_up() {
             return Ok(ExitCode::SUCCESS);
         }
         std::thread::sleep(FOLLOW_INTERVAL);
@@ -43,7 +48,7 @@ pub(crate) fn events(args: &EventsArgs) -> Result<ExitCode, Failure> {
 }
 
 /// Describes an event. `None` for events that are not shown, such as operations.
-fn words(event: &EventKind) -> Option<String> {
+fn describe(event: &EventKind) -> Option<String> {
     Some(match event {
         EventKind::Fault(fault) => {
             let word = if fault.stage == Stage::Start { "begins" } else { "is healed" };

@@ -8,9 +8,9 @@ use std::process::{ExitCode, ExitStatus};
 
 use clap::Args;
 use duress_engine::Failure;
-use duress_operate::protocol::Wanted;
+use duress_operate::protocol::ClusterRequest;
 
-use super::args::Which;
+use super::args::ClusterArgs;
 
 use crate::json;
 
@@ -22,20 +22,20 @@ pub(crate) struct ExecArgs {
     #[arg(last = true, required = true, value_name = "CMD")]
     command: Vec<String>,
     #[command(flatten)]
-    which: Which,
+    cluster_args: ClusterArgs,
 }
 
 /// Runs a program on a host, and returns its exit code.
 pub(crate) fn exec(args: &ExecArgs) -> Result<ExitCode, Failure> {
-    let wanted = Wanted::Execute { host: args.node.as_str().into(), command: args.command.clone() };
-    let (status, log): (i32, Vec<u8>) = args.which.cluster()?.want(&wanted)?;
-    let said =
+    let request = ClusterRequest::Execute { host: args.node.as_str().into(), command: args.command.clone() };
+    let (status, log): (i32, Vec<u8>) = args.cluster_args.cluster()?.request(&request)?;
+    let output =
         std::fs::read(OsString::from_vec(log)).map_err(|e| Failure::infrastructure("what it said is lost", e))?;
     let status = ExitStatus::from_raw(status);
     let code = status.code().or(status.signal().map(|signal| 128 + signal)).unwrap_or(1);
-    let object = json::ExecOutput { exit: code, said: String::from_utf8_lossy(&said).into_owned() };
-    args.which.form.tell(&object, || {
-        let _ = std::io::stdout().write_all(&said);
+    let object = json::ExecOutput { exit: code, said: String::from_utf8_lossy(&output).into_owned() };
+    args.cluster_args.format.print(&object, || {
+        let _ = std::io::stdout().write_all(&output);
     })?;
     Ok(ExitCode::from(code as u8))
 }

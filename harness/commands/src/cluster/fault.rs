@@ -5,14 +5,14 @@ use std::process::ExitCode;
 use clap::{Args, Subcommand};
 use duress_engine::{Failure, program, scenario};
 use duress_fault::Kind;
-use duress_operate::faults::{described, written};
-use duress_operate::protocol::{Standing, Wanted};
-use duress_operate::registry::Kept;
-use duress_run::Shown;
+use duress_operate::faults::{from_arguments, to_inline_yaml};
+use duress_operate::protocol::{ClusterRequest, StatusReply};
+use duress_operate::registry::RegisteredCluster;
+use duress_run::FaultEvidence;
 use duress_scenario::Scenario;
 use serde_json::{Value, json};
 
-use super::args::Which;
+use super::args::ClusterArgs;
 use crate::frontend::engine;
 use crate::json;
 
@@ -29,15 +29,15 @@ Kinds and whom they hit are those of scenarios: `duress list faults`, `selectors
 ends by itself after --for, also if nobody is there any more.";
 
 /// By default a manual fault heals after this time, even if the user has disconnected.
-const LASTS: &str = "5m";
+const DEFAULT_DURATION: &str = "5m";
 
 #[derive(Debug, Subcommand)]
-pub(crate) enum Faults {
+pub(crate) enum FaultSubcommand {
     /// Inject a fault and verify that it took effect
     #[command(after_help = EXAMPLES)]
     Add(AddArgs),
     /// List active faults
-    Ls(Which),
+    Ls(ClusterArgs),
 }
 
 #[derive(Debug, Args)]
@@ -52,108 +52,115 @@ pub(crate) struct AddArgs {
     #[arg(long, value_name = "KEY=VALUE")]
     set: Vec<String>,
     #[command(flatten)]
-    how: How,
+    options: InjectArgs,
 }
 
 // Options shared by the commands that inject faults.
 #[derive(Debug, Args)]
-pub(crate) struct How {
+pub(crate) struct InjectArgs {
     /// Heal the fault after this time
-    #[arg(long = "for", value_name = "DURATION", default_value = LASTS)]
+    #[arg(long = "for", value_name = "DURATION", default_value = DEFAULT_DURATION)]
     lasts: String,
     /// Show the fault without injecting it
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
-    which: Which,
+    cluster_args: ClusterArgs,
 }
 
-pub(crate) fn faults(asked: &Faults) -> Result<ExitCode, Failure> {
-    match asked {
-        Faults::Add(args) => {
-            let nodes = scenario(&args.how.which)?.1.node_names();
-            harm(&described(&args.kind, args.whom.as_deref(), &args.set, &nodes)?, &args.how)
+pub(crate) fn faults(command: &FaultSubcommand) -> Result<ExitCode, Failure> {
+    match command {
+        FaultSubcommand::Add(args) => {
+            let nodes = scenario(&args.options.cluster_args)?.1.node_names();
+            inject(&from_arguments(&args.kind, args.whom.as_deref(), &args.set, &nodes)?, &args.options)
         }
-        Faults::Ls(which) => {
-            let Standing { look, .. } = which.cluster()?.want(&Wanted::Look)?;
-            let words = || {
-                for fault in &look.faults {
+        FaultSubcommand::Ls(cluster_args) => {
+            let StatusReply { look: status, .. } = cluster_args.cluster()?.request(&ClusterRequest::Look)?;
+            let print_text = || {
+                for fault in &status.faults {
                     println!("{:>4}  {}", fault.number, fault.what);
                 }
-                if look.faults.is_empty() {
+                if status.faults.is_empty() {
                     println!("none");
                 }
             };
-            which.form.tell(&json::FaultOutput { in_force: Some(look.faults.clone()), ..Default::default() }, words)
+            cluster_args
+                .format
+                .print(&json::FaultOutput { in_force: Some(status.faults.clone()), ..Default::default() }, print_text)
         }
     }
 }
 
 /// The selected cluster and its scenario.
-fn scenario(which: &Which) -> Result<(Kept, Scenario), Failure> {
-    let kept = which.cluster()?;
-    let scenario = scenario::stored(engine(), &kept.run()?)?;
-    Ok((kept, scenario))
+fn scenario(cluster_args: &ClusterArgs) -> Result<(RegisteredCluster, Scenario), Failure> {
+    let cluster = cluster_args.cluster()?;
+    let scenario = scenario::stored(engine(), &cluster.run()?)?;
+    Ok((cluster, scenario))
 }
 
-fn harm(fault: &Value, how: &How) -> Result<ExitCode, Failure> {
-    let lasts = scenario::duration("--for", &how.lasts)?;
-    let (kept, scenario) = scenario(&how.which)?;
-    let text = written(fault);
+fn inject(fault: &Value, options: &InjectArgs) -> Result<ExitCode, Failure> {
+    let duration = scenario::duration("--for", &options.lasts)?;
+    let (cluster, scenario) = scenario(&options.cluster_args)?;
+    let text = to_inline_yaml(fault);
     // Validate locally, so that reporting an error needs no request to the cluster.
     let checked = scenario.fault(&text, "the fault").map_err(|error| Failure::Usage(error.to_string()))?;
-    if how.dry_run {
-        println!("would have {} suffer {} for {}: {text}", kept.name, checked.kind().name(), how.lasts);
+    if options.dry_run {
+        println!("would have {} suffer {} for {}: {text}", cluster.name, checked.kind().name(), options.lasts);
         return Ok(ExitCode::SUCCESS);
     }
-    let shown: Shown = kept.want(&Wanted::Harm { fault: text, lasts })?;
-    let heals = format!("heals in {}, or with `{} heal {}`", how.lasts, program::name(), shown.number);
-    tell(&how.which, &json::FaultOutput { faults: Some(vec![shown.clone()]), in_force: None }, &[shown], &heals)
+    let injected: FaultEvidence = cluster.request(&ClusterRequest::Inject { fault: text, lasts: duration })?;
+    let heals = format!("heals in {}, or with `{} heal {}`", options.lasts, program::name(), injected.number);
+    print_evidence(
+        &options.cluster_args,
+        &json::FaultOutput { faults: Some(vec![injected.clone()]), in_force: None },
+        &[injected],
+        &heals,
+    )
 }
 
 /// Prints each fault's evidence. The exit code is a failure if any fault is unverified.
-pub(super) fn tell(
-    which: &Which,
+pub(super) fn print_evidence(
+    cluster_args: &ClusterArgs,
     output: &impl json::CommandOutput,
-    shown: &[Shown],
-    last: &str,
+    results: &[FaultEvidence],
+    footer: &str,
 ) -> Result<ExitCode, Failure> {
-    which.form.tell(output, || {
-        for Shown { number, proven, what } in shown {
-            println!("{number:>4}  {}: {what}", if *proven { "proven" } else { "NOT PROVEN" });
+    cluster_args.format.print(output, || {
+        for FaultEvidence { number, proven: verified, what: description } in results {
+            println!("{number:>4}  {}: {description}", if *verified { "proven" } else { "NOT PROVEN" });
         }
-        println!("{last}");
+        println!("{footer}");
     })?;
-    Ok(if shown.iter().all(|one| one.proven) { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    Ok(if results.iter().all(|one| one.proven) { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
 // Arguments of `kill`, `pause` and `power`.
 #[derive(Debug, Args)]
-pub(crate) struct Hit {
+pub(crate) struct HostFaultArgs {
     /// Hosts, such as n1 or n1,n2, or a selector such as primary
     #[arg(value_name = "NODE")]
     who: String,
     #[command(flatten)]
-    how: How,
+    options: InjectArgs,
 }
 
 /// Injects a fault of this kind on the selected hosts.
-pub(crate) fn hit(kind: Kind, args: &Hit) -> Result<ExitCode, Failure> {
-    let who: Vec<&str> = args.who.split(',').collect();
-    let who = if let [one] = who[..] { one.into() } else { json!(who) };
-    harm(&json!({ kind.name(): who }), &args.how)
+pub(crate) fn inject_on_hosts(kind: Kind, args: &HostFaultArgs) -> Result<ExitCode, Failure> {
+    let hosts: Vec<&str> = args.who.split(',').collect();
+    let hosts = if let [one] = hosts[..] { one.into() } else { json!(hosts) };
+    inject(&json!({ kind.name(): hosts }), &args.options)
 }
 
 #[derive(Debug, Args)]
-pub(crate) struct Leave {
+pub(crate) struct LeaveArgs {
     /// The node to stop
     node: String,
     #[command(flatten)]
-    which: Which,
+    cluster_args: ClusterArgs,
 }
 
 /// Stops a node until it rejoins. No target supports membership changes, so the other nodes see it as crashed.
-pub(crate) fn leave(args: &Leave) -> Result<ExitCode, Failure> {
-    let how = How { lasts: "24h".into(), dry_run: false, which: args.which.clone() };
-    harm(&json!({ Kind::Crash.name(): args.node }), &how)
+pub(crate) fn leave(args: &LeaveArgs) -> Result<ExitCode, Failure> {
+    let options = InjectArgs { lasts: "24h".into(), dry_run: false, cluster_args: args.cluster_args.clone() };
+    inject(&json!({ Kind::Crash.name(): args.node }), &options)
 }

@@ -6,11 +6,11 @@ use clap::Args;
 use duress_engine::Failure;
 use duress_fault::Kind;
 use duress_operate::faults::{Recovery, recovery};
-use duress_operate::protocol::{Standing, Wanted};
-use duress_run::Shown;
+use duress_operate::protocol::{ClusterRequest, StatusReply};
+use duress_run::FaultEvidence;
 
-use super::args::Which;
-use super::fault::tell;
+use super::args::ClusterArgs;
+use super::fault::print_evidence;
 use crate::frontend::engine;
 use crate::json;
 
@@ -23,47 +23,54 @@ pub(crate) struct HealArgs {
     #[arg(long, conflicts_with = "faults")]
     all: bool,
     #[command(flatten)]
-    which: Which,
+    cluster_args: ClusterArgs,
 }
 
 pub(crate) fn heal(args: &HealArgs) -> Result<ExitCode, Failure> {
-    let kept = args.which.cluster()?;
-    let healed: Vec<Shown> = kept.want(&Wanted::Heal { faults: args.faults.clone() })?;
-    let last = match healed.len() {
+    let cluster = args.cluster_args.cluster()?;
+    let healed: Vec<FaultEvidence> = cluster.request(&ClusterRequest::Heal { faults: args.faults.clone() })?;
+    let footer = match healed.len() {
         0 => "nothing of that was in force".to_owned(),
-        _ => match recovery(engine(), &kept)? {
+        _ => match recovery(engine(), &cluster)? {
             Recovery::NotProbed => "healed".into(),
             Recovery::Recovered(after) => format!("it serves: a write was answered {after:.1?} after the heal"),
             Recovery::TimedOut => "it does not serve yet, after 10 s".into(),
         },
     };
-    tell(&args.which, &json::HealOutput { faults: healed.clone() }, &healed, &last)
+    print_evidence(&args.cluster_args, &json::HealOutput { faults: healed.clone() }, &healed, &footer)
 }
 
 // Arguments of `restart`, `join` and `resume`.
 #[derive(Debug, Args)]
-pub(crate) struct Help {
+pub(crate) struct HealNodeArgs {
     /// The node's name
     node: String,
     #[command(flatten)]
-    which: Which,
+    cluster_args: ClusterArgs,
 }
 
 /// Heals the faults of these kinds that affect a node.
-pub(crate) fn help(kinds: &[Kind], args: &Help) -> Result<ExitCode, Failure> {
-    let kept = args.which.cluster()?;
-    let Standing { look, .. } = kept.want(&Wanted::Look)?;
-    if !look.nodes.iter().any(|node| node.name == args.node) {
-        return Err(Failure::Usage(format!("{} has no node {}", kept.name, args.node)));
+pub(crate) fn heal_node(kinds: &[Kind], args: &HealNodeArgs) -> Result<ExitCode, Failure> {
+    let cluster = args.cluster_args.cluster()?;
+    let StatusReply { look: status, .. } = cluster.request(&ClusterRequest::Look)?;
+    if !status.nodes.iter().any(|node| node.name == args.node) {
+        return Err(Failure::Usage(format!("{} has no node {}", cluster.name, args.node)));
     }
-    let of_these = |kind: &str| kinds.iter().any(|one| one.name() == kind);
-    let hits =
-        look.faults.iter().filter(|fault| of_these(&fault.kind) && fault.hosts.iter().any(|host| *host == args.node));
+    let is_selected = |kind: &str| kinds.iter().any(|one| one.name() == kind);
+    let hits = status
+        .faults
+        .iter()
+        .filter(|fault| is_selected(&fault.kind) && fault.hosts.iter().any(|host| *host == args.node));
     let faults: Vec<u64> = hits.map(|fault| fault.number).collect();
     if faults.is_empty() {
-        let words = format!("{} is not held down by hand", args.node);
-        return args.which.form.tell(&json::HealOutput { faults: Vec::new() }, || println!("{words}"));
+        let message = format!("{} is not held down by hand", args.node);
+        return args.cluster_args.format.print(&json::HealOutput { faults: Vec::new() }, || println!("{message}"));
     }
-    let healed: Vec<Shown> = kept.want(&Wanted::Heal { faults })?;
-    tell(&args.which, &json::HealOutput { faults: healed.clone() }, &healed, &format!("{} is back", args.node))
+    let healed: Vec<FaultEvidence> = cluster.request(&ClusterRequest::Heal { faults })?;
+    print_evidence(
+        &args.cluster_args,
+        &json::HealOutput { faults: healed.clone() },
+        &healed,
+        &format!("{} is back", args.node),
+    )
 }

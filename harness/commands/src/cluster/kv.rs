@@ -8,15 +8,15 @@ use duress_checker_api::RegisterOp;
 use duress_core::history::Value;
 use duress_engine::Failure;
 
-use super::operation::{Asked, told};
+use super::operation::{OperationArgs, format_completion};
 
 #[derive(Debug, Subcommand)]
-pub(crate) enum Kv {
+pub(crate) enum KvCommand {
     /// Read a register
     Get {
         key: String,
         #[command(flatten)]
-        asked: Asked,
+        args: OperationArgs,
     },
     /// Write a value: an integer, or any other text exactly as given
     Put {
@@ -24,7 +24,7 @@ pub(crate) enum Kv {
         #[arg(value_parser = value, allow_negative_numbers = true)]
         value: Value,
         #[command(flatten)]
-        asked: Asked,
+        args: OperationArgs,
     },
     /// Write TO if the register holds FROM
     Cas {
@@ -38,13 +38,13 @@ pub(crate) enum Kv {
         #[arg(long)]
         literal: bool,
         #[command(flatten)]
-        asked: Asked,
+        args: OperationArgs,
     },
     /// Poll a register and print each change, until Ctrl-C
     Watch {
         key: String,
         #[command(flatten)]
-        asked: Asked,
+        args: OperationArgs,
     },
 }
 
@@ -55,27 +55,27 @@ fn value(text: &str) -> Result<Value, String> {
 }
 
 /// The interval between reads of a watched register.
-const WATCHED: Duration = Duration::from_millis(200);
+const WATCH_INTERVAL: Duration = Duration::from_millis(200);
 
-pub(crate) fn kv(asked: &Kv) -> Result<ExitCode, Failure> {
-    match asked {
-        Kv::Get { key, asked } => asked.ask(RegisterOp::Read.on(key.as_str())),
-        Kv::Put { key, value, asked } => asked.ask(RegisterOp::Write(value.clone()).on(key.as_str())),
-        Kv::Cas { key, from, to, literal, asked } => {
+pub(crate) fn kv(args: &KvCommand) -> Result<ExitCode, Failure> {
+    match args {
+        KvCommand::Get { key, args } => args.invoke_and_print(RegisterOp::Read.on(key.as_str())),
+        KvCommand::Put { key, value, args } => args.invoke_and_print(RegisterOp::Write(value.clone()).on(key.as_str())),
+        KvCommand::Cas { key, from, to, literal, args } => {
             let is_unset = !literal && matches!(from, Value::Text(text) if text == "nil");
             let from = if is_unset { Value::Nil } else { from.clone() };
-            asked.ask(RegisterOp::Cas { from, to: to.clone() }.on(key.as_str()))
+            args.invoke_and_print(RegisterOp::Cas { from, to: to.clone() }.on(key.as_str()))
         }
-        Kv::Watch { key, asked } => {
+        KvCommand::Watch { key, args } => {
             let mut last = None;
             loop {
-                let read = asked.completion(RegisterOp::Read.on(key.as_str()))?;
-                let now = told(&read);
+                let read = args.completion(RegisterOp::Read.on(key.as_str()))?;
+                let now = format_completion(&read);
                 if last.as_ref() != Some(&now) {
                     println!("{now}");
                     last = Some(now);
                 }
-                std::thread::sleep(WATCHED);
+                std::thread::sleep(WATCH_INTERVAL);
             }
         }
     }

@@ -4,24 +4,24 @@ use std::process::ExitCode;
 
 use clap::Subcommand;
 use duress_engine::Failure;
-use duress_operate::protocol::Wanted;
+use duress_operate::protocol::ClusterRequest;
 
-use super::args::Which;
+use super::args::ClusterArgs;
 
 use crate::json;
 
 #[derive(Debug, Subcommand)]
-pub(crate) enum Load {
+pub(crate) enum LoadCommand {
     /// Start the scenario's workload
     Start {
         /// Total operations per second [default: unlimited]
         #[arg(long, value_name = "N", value_parser = rate)]
         rate: Option<f64>,
         #[command(flatten)]
-        which: Which,
+        cluster_args: ClusterArgs,
     },
     /// Stop the workload
-    Stop(Which),
+    Stop(ClusterArgs),
 }
 
 fn rate(text: &str) -> Result<f64, String> {
@@ -29,11 +29,11 @@ fn rate(text: &str) -> Result<f64, String> {
     rate.ok_or_else(|| "a rate is a number above 0, at most a million".into())
 }
 
-pub(crate) fn load(asked: &Load) -> Result<ExitCode, Failure> {
-    let (which, rate, words) = match asked {
-        Load::Start { rate, which } => (which, Some(rate.unwrap_or(0.0)), "clients are at work"),
-        Load::Stop(which) => (which, None, "clients have stopped"),
+pub(crate) fn load(command: &LoadCommand) -> Result<ExitCode, Failure> {
+    let (cluster_args, rate, message) = match command {
+        LoadCommand::Start { rate, cluster_args } => (cluster_args, Some(rate.unwrap_or(0.0)), "clients are at work"),
+        LoadCommand::Stop(cluster_args) => (cluster_args, None, "clients have stopped"),
     };
-    which.cluster()?.want::<()>(&Wanted::Load { rate })?;
-    which.form.tell(&json::LoadOutput { rate }, || println!("{words}"))
+    cluster_args.cluster()?.request::<()>(&ClusterRequest::Load { rate })?;
+    cluster_args.format.print(&json::LoadOutput { rate }, || println!("{message}"))
 }

@@ -8,10 +8,10 @@ use duress_checker_api::LockOp;
 use duress_core::history::Outcome;
 use duress_engine::{Failure, scenario, signals};
 
-use super::operation::{Asked, told};
+use super::operation::{OperationArgs, format_completion};
 
 #[derive(Debug, Subcommand)]
-pub(crate) enum Lock {
+pub(crate) enum LockCommand {
     /// Acquire a lock and print its fencing token
     Acquire {
         lock: String,
@@ -19,7 +19,7 @@ pub(crate) enum Lock {
         #[arg(long, value_name = "DURATION", default_value = "10s")]
         lease: String,
         #[command(flatten)]
-        asked: Asked,
+        args: OperationArgs,
     },
     /// Acquire a lock, renew it until Ctrl-C, then release it
     Hold {
@@ -28,7 +28,7 @@ pub(crate) enum Lock {
         #[arg(long, value_name = "DURATION", default_value = "2s")]
         lease: String,
         #[command(flatten)]
-        asked: Asked,
+        args: OperationArgs,
     },
     /// Release a lock
     Release {
@@ -36,19 +36,23 @@ pub(crate) enum Lock {
         /// The fencing token of the grant
         token: u64,
         #[command(flatten)]
-        asked: Asked,
+        args: OperationArgs,
     },
 }
 
-pub(crate) fn lock(asked: &Lock) -> Result<ExitCode, Failure> {
+pub(crate) fn lock(args: &LockCommand) -> Result<ExitCode, Failure> {
     let ms = |lease: &str| Ok::<_, Failure>(scenario::duration("--lease", lease)?.as_millis() as u64);
-    match asked {
-        Lock::Acquire { lock, lease, asked } => asked.ask(LockOp::Acquire { lease_ms: ms(lease)? }.on(lock.as_str())),
-        Lock::Release { lock, token, asked } => asked.ask(LockOp::Release { token: *token }.on(lock.as_str())),
-        Lock::Hold { lock, lease, asked } => {
+    match args {
+        LockCommand::Acquire { lock, lease, args } => {
+            args.invoke_and_print(LockOp::Acquire { lease_ms: ms(lease)? }.on(lock.as_str()))
+        }
+        LockCommand::Release { lock, token, args } => {
+            args.invoke_and_print(LockOp::Release { token: *token }.on(lock.as_str()))
+        }
+        LockCommand::Hold { lock, lease, args } => {
             let lease_ms = ms(lease)?;
-            let granted = asked.completion(LockOp::Acquire { lease_ms }.on(lock.as_str()))?;
-            println!("{}", told(&granted));
+            let granted = args.completion(LockOp::Acquire { lease_ms }.on(lock.as_str()))?;
+            println!("{}", format_completion(&granted));
             let (Outcome::Ok, Some(token)) = (granted.outcome, granted.result.as_u64()) else {
                 return Ok(ExitCode::FAILURE);
             };
@@ -58,13 +62,13 @@ pub(crate) fn lock(asked: &Lock) -> Result<ExitCode, Failure> {
                 let _ = stop.send(());
             })?;
             while stopped.recv_timeout(Duration::from_millis(lease_ms / 2)).is_err() {
-                let renewed = asked.completion(LockOp::Renew { token, lease_ms }.on(lock.as_str()))?;
+                let renewed = args.completion(LockOp::Renew { token, lease_ms }.on(lock.as_str()))?;
                 if renewed.outcome != Outcome::Ok {
-                    println!("lost: {}", told(&renewed));
+                    println!("lost: {}", format_completion(&renewed));
                     return Ok(ExitCode::FAILURE);
                 }
             }
-            asked.ask(LockOp::Release { token }.on(lock.as_str()))
+            args.invoke_and_print(LockOp::Release { token }.on(lock.as_str()))
         }
     }
 }

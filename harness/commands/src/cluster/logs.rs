@@ -7,7 +7,7 @@ use clap::Args;
 use duress_engine::{Failure, scenario};
 use duress_operate::tail::Tail;
 
-use super::args::{FOLLOW_INTERVAL, Which};
+use super::args::{ClusterArgs, FOLLOW_INTERVAL};
 use crate::frontend::engine;
 use crate::json;
 
@@ -25,16 +25,17 @@ pub(crate) struct LogsArgs {
     #[arg(long, value_name = "N")]
     tail: Option<usize>,
     #[command(flatten)]
-    which: Which,
+    cluster_args: ClusterArgs,
 }
 
 pub(crate) fn logs(args: &LogsArgs) -> Result<ExitCode, Failure> {
-    let kept = args.which.cluster()?;
-    let nodes = scenario::stored(engine(), &kept.run()?)?.node_names();
-    let wanted = nodes.iter().filter(|name| args.node.as_ref().is_none_or(|node| node == *name));
-    let path =
-        |name: &duress_core::history::Host| -> PathBuf { kept.directory.join("nodes").join(name.as_str()).join("log") };
-    let mut tails = wanted.map(|name| Ok((name, Tail::of(&path(name))?))).collect::<Result<Vec<_>, Failure>>()?;
+    let cluster = args.cluster_args.cluster()?;
+    let nodes = scenario::stored(engine(), &cluster.run()?)?.node_names();
+    let selected = nodes.iter().filter(|name| args.node.as_ref().is_none_or(|node| node == *name));
+    let path = |name: &duress_core::history::Host| -> PathBuf {
+        cluster.directory.join("nodes").join(name.as_str()).join("log")
+    };
+    let mut tails = selected.map(|name| Ok((name, Tail::open(&path(name))?))).collect::<Result<Vec<_>, Failure>>()?;
     if tails.is_empty() {
         return Err(Failure::Usage(format!("there is no node {}", args.node.as_deref().unwrap_or_default())));
     }
@@ -46,27 +47,27 @@ pub(crate) fn logs(args: &LogsArgs) -> Result<ExitCode, Failure> {
     loop {
         for (name, tail) in &mut tails {
             let mut text = Vec::new();
-            tail.read_on(&mut text)?;
+            tail.read_new_lines(&mut text)?;
             let text = String::from_utf8_lossy(&text);
-            let skipped = last.map_or(0, |most| text.lines().count().saturating_sub(most));
-            let late = |line: &&str| since.as_ref().is_none_or(|since| *line >= since.as_str());
-            let lines: Vec<&str> = text.lines().skip(skipped).filter(late).collect();
+            let skipped = last.map_or(0, |max| text.lines().count().saturating_sub(max));
+            let is_recent = |line: &&str| since.as_ref().is_none_or(|since| *line >= since.as_str());
+            let lines: Vec<&str> = text.lines().skip(skipped).filter(is_recent).collect();
             if lines.is_empty() {
                 continue;
             }
             let object = json::LogsOutput {
-                cluster: kept.name.to_string(),
+                cluster: cluster.name.to_string(),
                 node: name.to_string(),
                 lines: lines.iter().map(ToString::to_string).collect(),
             };
-            args.which.form.tell(&object, || {
+            args.cluster_args.format.print(&object, || {
                 for line in &lines {
                     if several { println!("{name}  {line}") } else { println!("{line}") }
                 }
             })?;
         }
         last = None;
-        if !args.follow || !kept.is_up() {
+        if !args.follow || !cluster.is_up() {
             return Ok(ExitCode::SUCCESS);
         }
         std::thread::sleep(FOLLOW_INTERVAL);

@@ -5,17 +5,17 @@ use std::process::ExitCode;
 use clap::Args;
 use duress_core::history::{Completion, Op, Outcome};
 use duress_engine::{Failure, exit};
-use duress_operate::protocol::Wanted;
+use duress_operate::protocol::ClusterRequest;
 
-use super::args::Which;
+use super::args::ClusterArgs;
 
 use crate::json;
 
 // The client and node of an operation.
 #[derive(Debug, Args)]
-pub(crate) struct Asked {
+pub(crate) struct OperationArgs {
     #[command(flatten)]
-    which: Which,
+    cluster_args: ClusterArgs,
     /// Contact this node first
     #[arg(long)]
     node: Option<String>,
@@ -24,18 +24,18 @@ pub(crate) struct Asked {
     who: String,
 }
 
-impl Asked {
+impl OperationArgs {
     pub(super) fn completion(&self, op: Op) -> Result<Completion, Failure> {
         let node = self.node.as_ref().map(Into::into);
-        self.which.cluster()?.want(&Wanted::Ask { op, who: self.who.clone(), node })
+        self.cluster_args.cluster()?.request(&ClusterRequest::Invoke { op, who: self.who.clone(), node })
     }
 
     /// Invokes an operation and prints its result. The exit code is 0 only if it completes with `ok`.
-    pub(super) fn ask(&self, op: Op) -> Result<ExitCode, Failure> {
+    pub(super) fn invoke_and_print(&self, op: Op) -> Result<ExitCode, Failure> {
         let completion = self.completion(op)?;
-        self.which
-            .form
-            .tell(&json::OperationOutput { completion: completion.clone() }, || println!("{}", told(&completion)))?;
+        self.cluster_args.format.print(&json::OperationOutput { completion: completion.clone() }, || {
+            println!("{}", format_completion(&completion))
+        })?;
         Ok(match completion.outcome {
             Outcome::Ok => ExitCode::SUCCESS,
             Outcome::Fail => ExitCode::FAILURE,
@@ -44,13 +44,13 @@ impl Asked {
     }
 }
 
-pub(super) fn told(completion: &Completion) -> String {
-    let why = completion.error.as_deref().unwrap_or("no reason given");
+pub(super) fn format_completion(completion: &Completion) -> String {
+    let reason = completion.error.as_deref().unwrap_or("no reason given");
     let by = completion.node.as_ref().map_or(String::new(), |node| format!(" (from {node})"));
     match completion.outcome {
-        Outcome::Ok if completion.result.is_nil() && !completion.op.f.reads() => format!("ok{by}"),
+        Outcome::Ok if completion.result.is_nil() && !completion.op.f.is_read() => format!("ok{by}"),
         Outcome::Ok => format!("{}{by}", completion.result),
-        Outcome::Fail => format!("it did not happen: {why}{by}"),
-        Outcome::Info => format!("nobody knows whether it happened: {why}{by}"),
+        Outcome::Fail => format!("it did not happen: {reason}{by}"),
+        Outcome::Info => format!("nobody knows whether it happened: {reason}{by}"),
     }
 }

@@ -4,34 +4,34 @@ use std::process::ExitCode;
 
 use duress_engine::{Failure, program};
 use duress_operate::registry;
-use duress_operate::registry::Kept;
+use duress_operate::registry::RegisteredCluster;
 use tabled::builder::Builder;
 use tabled::settings::Style;
 
-use super::args::Form;
+use super::args::OutputArgs;
 
 use crate::json;
 
-pub(crate) fn ps(form: &Form) -> Result<ExitCode, Failure> {
-    let all = Kept::all()?;
-    let chosen = registry::chosen();
-    let state = |kept: &Kept| if kept.is_up() { "up".to_owned() } else { kept.fate() };
-    let object = |kept: &Kept| json::ClusterRow {
-        name: kept.name.to_string(),
-        up: kept.is_up(),
-        state: state(kept).to_string(),
-        scenario: kept.scenario.to_string(),
-        run: kept.directory.to_string_lossy().into_owned(),
+pub(crate) fn ps(format: &OutputArgs) -> Result<ExitCode, Failure> {
+    let all = RegisteredCluster::all()?;
+    let context = registry::current_context();
+    let state = |cluster: &RegisteredCluster| if cluster.is_up() { "up".to_owned() } else { cluster.exit_reason() };
+    let object = |cluster: &RegisteredCluster| json::ClusterRow {
+        name: cluster.name.to_string(),
+        up: cluster.is_up(),
+        state: state(cluster).to_string(),
+        scenario: cluster.scenario.to_string(),
+        run: cluster.directory.to_string_lossy().into_owned(),
     };
-    form.tell(&json::PsOutput { clusters: all.iter().map(object).collect() }, || {
+    format.print(&json::PsOutput { clusters: all.iter().map(object).collect() }, || {
         if all.is_empty() {
             return println!("no cluster is kept; `{} up -d` starts one", program::name());
         }
         let mut table = Builder::default();
         table.push_record(["", "name", "scenario", "state"]);
-        for kept in &all {
-            let mark = if chosen.as_deref() == Some(&kept.name) { "*" } else { "" };
-            table.push_record([mark.to_owned(), kept.name.clone(), kept.scenario.clone(), state(kept)]);
+        for cluster in &all {
+            let mark = if context.as_deref() == Some(&cluster.name) { "*" } else { "" };
+            table.push_record([mark.to_owned(), cluster.name.clone(), cluster.scenario.clone(), state(cluster)]);
         }
         println!("{}", table.build().with(Style::blank()));
     })

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 use duress_engine::{Failure, RunDir};
-use duress_operate::registry::Kept;
+use duress_operate::registry::RegisteredCluster;
 
 use crate::frontend::engine;
 use crate::json;
@@ -26,7 +26,7 @@ pub(crate) struct RecordArgs {
 pub(crate) fn record(args: &RecordArgs) -> Result<ExitCode, Failure> {
     let directory = match &args.run {
         Some(path) => RunDir::open(path).map_err(|e| Failure::Usage(format!("{} is no run: {e}", path.display())))?,
-        None => Kept::meant(args.cluster.as_deref())?.run()?,
+        None => RegisteredCluster::resolve(args.cluster.as_deref())?.run()?,
     };
     let scenario = duress_operate::recording::to_scenario(engine(), &directory)?;
     match args.json {

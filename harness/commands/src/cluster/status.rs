@@ -5,19 +5,19 @@ use std::time::Duration;
 
 use clap::Args;
 use duress_engine::Failure;
-use duress_operate::protocol::{Standing, Wanted};
-use duress_operate::registry::Kept;
+use duress_operate::protocol::{ClusterRequest, StatusReply};
+use duress_operate::registry::RegisteredCluster;
 use duress_operate::status::{HEADINGS, cells, rate};
-use duress_run::Look;
+use duress_run::RunStatus;
 use tabled::builder::Builder;
 use tabled::settings::Style;
 
-use super::args::{Form, Which};
+use super::args::{ClusterArgs, OutputArgs};
 
 use crate::json;
 
 /// The refresh interval of `--watch`.
-const AGAIN: Duration = Duration::from_secs(1);
+const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Args)]
 pub(crate) struct StatusArgs {
@@ -30,57 +30,57 @@ pub(crate) struct StatusArgs {
     #[arg(long, short)]
     watch: bool,
     #[command(flatten)]
-    form: Form,
+    format: OutputArgs,
 }
 
 pub(crate) fn status(args: &StatusArgs) -> Result<ExitCode, Failure> {
-    let kept = Kept::meant(args.name.as_deref().or(args.cluster.as_deref()))?;
-    let mut before: Option<Look> = None;
+    let cluster = RegisteredCluster::resolve(args.name.as_deref().or(args.cluster.as_deref()))?;
+    let mut before: Option<RunStatus> = None;
     loop {
-        let Standing { look, violated } = kept.want(&Wanted::Look)?;
-        let rate = before.as_ref().map(|before| rate(before, &look));
-        let object = json::StatusOutput { cluster: kept.name.to_string(), look: look.clone(), violated };
-        args.form.tell(&object, || {
+        let StatusReply { look: snapshot, violated } = cluster.request(&ClusterRequest::Look)?;
+        let rate = before.as_ref().map(|before| rate(before, &snapshot));
+        let object = json::StatusOutput { cluster: cluster.name.to_string(), look: snapshot.clone(), violated };
+        args.format.print(&object, || {
             if args.watch {
                 // Move the cursor home and clear the screen.
                 crate::console::write(b"\x1b[H\x1b[J");
             }
-            print!("{}", told(&kept.name, &look, violated, rate, args.form.is_wide()));
+            print!("{}", render(&cluster.name, &snapshot, violated, rate, args.format.is_wide()));
         })?;
         if !args.watch {
             return Ok(ExitCode::SUCCESS);
         }
-        before = Some(look);
-        std::thread::sleep(AGAIN);
+        before = Some(snapshot);
+        std::thread::sleep(WATCH_INTERVAL);
     }
 }
 
-pub(crate) fn top(which: &Which) -> Result<ExitCode, Failure> {
-    duress_operate::top::run(which.cluster()?).map(|()| ExitCode::SUCCESS)
+pub(crate) fn top(cluster_args: &ClusterArgs) -> Result<ExitCode, Failure> {
+    duress_operate::top::run(cluster_args.cluster()?).map(|()| ExitCode::SUCCESS)
 }
 
-fn told(name: &str, look: &Look, violated: bool, rate: Option<f64>, wide: bool) -> String {
+fn render(name: &str, snapshot: &RunStatus, violated: bool, rate: Option<f64>, wide: bool) -> String {
     let mut table = Builder::default();
     table.push_record(HEADINGS.into_iter().take(if wide { 9 } else { 7 }));
-    look.nodes.iter().for_each(|node| table.push_record(cells(node, wide)));
+    snapshot.nodes.iter().for_each(|node| table.push_record(cells(node, wide)));
     let rate = rate.map_or(String::new(), |rate| format!(", {rate:.0}/s now"));
-    let clients = match look.load {
+    let clients = match snapshot.load {
         None => "no clients at work".to_owned(),
         Some(0.0) => "clients at work".into(),
         Some(rate) => format!("clients at work, {rate} operations/s wanted"),
     };
     let mut text = format!(
         "{name}: up for {:.0} s; {} operations ok, {} failed, {} unknown{rate}; {clients}\n\n{}\n\n",
-        look.seconds,
-        look.ok,
-        look.fail,
-        look.info,
+        snapshot.seconds,
+        snapshot.ok,
+        snapshot.fail,
+        snapshot.info,
         table.build().with(Style::blank())
     );
-    for fault in &look.faults {
+    for fault in &snapshot.faults {
         text += &format!("fault {}: {}\n", fault.number, fault.what);
     }
-    if look.faults.is_empty() {
+    if snapshot.faults.is_empty() {
         text += "no fault in force\n";
     }
     if violated {

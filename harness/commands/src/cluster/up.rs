@@ -6,8 +6,8 @@ use std::process::ExitCode;
 
 use clap::Args;
 use duress_engine::{Failure, RunDir, exit, program, real, scenario};
-use duress_operate::daemon::Keeper;
-use duress_operate::registry::Kept;
+use duress_operate::daemon::DaemonMode;
+use duress_operate::registry::RegisteredCluster;
 use duress_operate::{daemon, registry};
 use duress_report::terminal;
 
@@ -29,7 +29,7 @@ happens is recorded, and judged when it goes down.";
 #[derive(Debug, Args)]
 pub(crate) struct UpArgs {
     #[command(flatten)]
-    asked: ScenarioArgs,
+    scenario_args: ScenarioArgs,
     /// The cluster's name [default: the scenario's name]
     #[arg(long, value_parser = registry::name)]
     name: Option<String>,
@@ -48,12 +48,12 @@ pub(crate) struct UpArgs {
 }
 
 /// Requires confirmation before starting a cluster on other machines, interactively or with `--yes`.
-fn agreed(beyond: Option<String>, yes: bool) -> Result<(), Failure> {
-    let Some(beyond) = beyond.filter(|_| !yes) else { return Ok(()) };
+fn confirm(remote_effects: Option<String>, yes: bool) -> Result<(), Failure> {
+    let Some(remote_effects) = remote_effects.filter(|_| !yes) else { return Ok(()) };
     if !std::io::stdin().is_terminal() {
-        return Err(Failure::Usage(format!("this {beyond}; say --yes if it may")));
+        return Err(Failure::Usage(format!("this {remote_effects}; say --yes if it may")));
     }
-    eprint!("This {beyond}, until `{} down`. Go on? [y/N] ", program::name());
+    eprint!("This {remote_effects}, until `{} down`. Go on? [y/N] ", program::name());
     let mut answer = String::new();
     std::io::stdin().read_line(&mut answer).map_err(|e| Failure::infrastructure("can't read the answer", e))?;
     if answer.trim().to_lowercase().starts_with('y') {
@@ -65,7 +65,7 @@ fn agreed(beyond: Option<String>, yes: bool) -> Result<(), Failure> {
 
 // Arguments of the background daemon.
 #[derive(Debug, Args)]
-pub(crate) struct KeepArgs {
+pub(crate) struct DaemonArgs {
     #[arg(long)]
     run: PathBuf,
     #[arg(long)]
@@ -75,18 +75,18 @@ pub(crate) struct KeepArgs {
 }
 
 pub(crate) fn up(args: &UpArgs) -> Result<ExitCode, Failure> {
-    let mut scenario = options::scenario(&args.asked, None)?;
+    let mut scenario = options::scenario(&args.scenario_args, None)?;
     daemon::make_interactive(&mut scenario);
     let name = args.name.clone().map_or_else(|| registry::name(&scenario.name).map_err(Failure::Usage), Ok)?;
-    let told = json::UpOutput { name: name.to_string() };
-    if let Some(there) = Kept::named(&name)? {
-        if there.is_up() && there.scenario != scenario.name {
-            let message = format!("{name} is up already, of {}; choose another --name", there.scenario);
+    let output = json::UpOutput { name: name.to_string() };
+    if let Some(existing) = RegisteredCluster::named(&name)? {
+        if existing.is_up() && existing.scenario != scenario.name {
+            let message = format!("{name} is up already, of {}; choose another --name", existing.scenario);
             return Err(Failure::Usage(message));
         }
-        if there.is_up() {
-            if args.asked.json {
-                console::json(Some(&scenario), &told)
+        if existing.is_up() {
+            if args.scenario_args.json {
+                console::json(Some(&scenario), &output)
             } else {
                 println!("{name} is up already")
             }
@@ -95,23 +95,28 @@ pub(crate) fn up(args: &UpArgs) -> Result<ExitCode, Failure> {
     }
     let backend = real::backend(engine(), &args.world)?;
     real::check(engine(), backend, &scenario)?;
-    let words = scenario::describe_with(&scenario, "faults by hand");
+    let description = scenario::describe_with(&scenario, "faults by hand");
     if args.dry_run {
-        println!("would start {name}: {words}");
+        println!("would start {name}: {description}");
         return Ok(ExitCode::SUCCESS);
     }
-    agreed(backend.beyond(&scenario.hosts), args.yes)?;
-    let directory = daemon::create_run(engine(), &scenario, &args.asked.out)?;
-    if !args.asked.json {
-        println!("{words}\nkept in {}", directory.path().display());
+    confirm(backend.beyond(&scenario.hosts), args.yes)?;
+    let directory = daemon::create_run(engine(), &scenario, &args.scenario_args.out)?;
+    if !args.scenario_args.json {
+        println!("{description}\nkept in {}", directory.path().display());
     }
     if !args.detach {
         println!("{name} goes down with Ctrl-C or `{} down`", program::name());
-        return keep(&directory, &name, &args.world, Keeper::Foreground { quiet: args.asked.json });
+        return run_until_stopped(
+            &directory,
+            &name,
+            &args.world,
+            DaemonMode::Foreground { quiet: args.scenario_args.json },
+        );
     }
     daemon::start(engine(), &directory, &name, &args.world)?;
-    if args.asked.json {
-        console::json(Some(&scenario), &told);
+    if args.scenario_args.json {
+        console::json(Some(&scenario), &output);
     } else {
         println!("{name} serves; `{} down` ends it", program::name());
     }
@@ -119,16 +124,16 @@ pub(crate) fn up(args: &UpArgs) -> Result<ExitCode, Failure> {
 }
 
 /// The entry point of the background daemon.
-pub(crate) fn kept(args: &KeepArgs) -> Result<ExitCode, Failure> {
+pub(crate) fn run_daemon(args: &DaemonArgs) -> Result<ExitCode, Failure> {
     let directory = RunDir::open(&args.run).map_err(|e| Failure::infrastructure("there is no such run", e))?;
     // Start a new session, so that the daemon survives the user's logout.
     let _ = nix::unistd::setsid();
-    keep(&directory, &args.name, &args.world, Keeper::Background)
+    run_until_stopped(&directory, &args.name, &args.world, DaemonMode::Background)
 }
 
 /// Runs the cluster until it is stopped, and prints its verdict.
-fn keep(directory: &RunDir, name: &str, world: &str, keeper: Keeper) -> Result<ExitCode, Failure> {
-    let judged = daemon::keep(engine(), directory, name, world, keeper)?;
-    print!("{}", terminal::summary(&judged.results, &judged.facts, None, console::options()));
-    Ok(exit::of(daemon::shutdown_verdict(&judged.results)))
+fn run_until_stopped(directory: &RunDir, name: &str, world: &str, mode: DaemonMode) -> Result<ExitCode, Failure> {
+    let checked = daemon::run_cluster(engine(), directory, name, world, mode)?;
+    print!("{}", terminal::summary(&checked.results, &checked.facts, None, console::options()));
+    Ok(exit::code_for(daemon::shutdown_verdict(&checked.results)))
 }

@@ -8,7 +8,7 @@ use crate::list;
 pub(super) type Pages = &'static [(&'static str, &'static str)];
 
 /// The page of all options.
-const OPTIONS: &str = "reference";
+const REFERENCE_PAGE: &str = "reference";
 
 /// The name of the best page for a lowercase `topic`, and the text to show.
 pub(super) fn lookup(pages: Pages, topic: &str) -> Option<(&'static str, String)> {
@@ -17,10 +17,12 @@ pub(super) fn lookup(pages: Pages, topic: &str) -> Option<(&'static str, String)
         exact(pages, topic).or_else(entry).or_else(|| find(pages, topic).map(|(page, text)| (page, text.to_owned())));
     let (page, mut text) = found?;
     // Append a target's options, which are on the reference page.
-    let options =
-        pages.iter().filter(|(name, _)| *name == OPTIONS && page != OPTIONS).flat_map(|(_, text)| parts(text));
-    if let Some((_, part)) = options.into_iter().find(|(heading, _)| *heading == topic) {
-        text = format!("{}\n\n{part}", text.trim_end());
+    let options = pages
+        .iter()
+        .filter(|(name, _)| *name == REFERENCE_PAGE && page != REFERENCE_PAGE)
+        .flat_map(|(_, text)| sections(text));
+    if let Some((_, section)) = options.into_iter().find(|(heading, _)| *heading == topic) {
+        text = format!("{}\n\n{section}", text.trim_end());
     }
     // Strip a leading HTML comment, which is meant for the page's editors.
     let text = match text.split_once("-->\n") {
@@ -40,16 +42,16 @@ fn exact(pages: Pages, topic: &str) -> Option<(&'static str, String)> {
         return Some((page, (*text).to_owned()));
     }
     let is = |heading: &str| heading.to_lowercase().replace('`', "") == topic;
-    let part = |(page, text): &(&'static str, &'static str)| {
-        parts(text).into_iter().find(|(heading, _)| is(heading)).map(|(_, part)| (*page, part.to_owned()))
+    let section = |(page, text): &(&'static str, &'static str)| {
+        sections(text).into_iter().find(|(heading, _)| is(heading)).map(|(_, section)| (*page, section.to_owned()))
     };
     // Prefer a target's description to its options, which `lookup` appends.
-    pages.iter().filter(|(name, _)| *name != OPTIONS).find_map(part)
+    pages.iter().filter(|(name, _)| *name != REFERENCE_PAGE).find_map(section)
 }
 
 /// The description that `list` gives for a name, with the matching row of a documentation table.
 fn listed(pages: Pages, topic: &str) -> Option<(&'static str, String)> {
-    let about = list::about(topic)?;
+    let description = list::description(topic)?;
     let first = |line: &str| line.strip_prefix('|')?.split('|').next().map(|cell| cell.trim().replace('`', ""));
     let row = |(page, text): &(&'static str, &'static str)| {
         let row = text.lines().find(|line| first(line).as_deref() == Some(topic))?;
@@ -58,11 +60,11 @@ fn listed(pages: Pages, topic: &str) -> Option<(&'static str, String)> {
     };
     // Skip overview pages, whose rows have little detail.
     let tables =
-        pages.iter().filter(|(name, text)| ![OPTIONS, "bugs"].contains(name) && !text.starts_with("# Faults\n"));
+        pages.iter().filter(|(name, text)| ![REFERENCE_PAGE, "bugs"].contains(name) && !text.starts_with("# Faults\n"));
     // The first matching row on a page is the description.
     let (page, more) = tables.filter_map(row).next().unwrap_or(("checkers", String::new()));
     let more = if more.is_empty() { more } else { format!("\n\n{more}") };
-    Some((page, format!("# {topic}\n\n{about}{more}\n\nMore: {} explain {page}", program::name())))
+    Some((page, format!("# {topic}\n\n{description}{more}\n\nMore: {} explain {page}", program::name())))
 }
 
 /// Finds a page by its name, or a section whose heading contains the topic.
@@ -72,18 +74,19 @@ fn find(pages: Pages, topic: &str) -> Option<(&'static str, &'static str)> {
     }
     let plain = |text: &str| text.to_lowercase().replace(['-', '`', '*'], " ");
     let (words, topic) = (plain(topic), topic.replace(' ', "-"));
-    let parts: Vec<_> =
-        pages.iter().flat_map(|(name, text)| parts(text).into_iter().map(move |part| (*name, part))).collect();
-    let fits = |text: &str| plain(text).contains(&words) || text.to_lowercase().contains(&topic);
+    let sections: Vec<_> =
+        pages.iter().flat_map(|(name, text)| sections(text).into_iter().map(move |section| (*name, section))).collect();
+    let matches = |text: &str| plain(text).contains(&words) || text.to_lowercase().contains(&topic);
     // Prefer the shortest matching heading, then the shortest section that mentions the topic.
-    let about = |(page, (heading, _)): &&(&str, (&str, &str))| (heading.len(), *page == OPTIONS);
-    let named = parts.iter().filter(|(_, (heading, _))| fits(heading)).min_by_key(about);
-    let told = || parts.iter().filter(|(_, (_, part))| fits(part)).min_by_key(|(_, (_, part))| part.len());
-    named.or_else(told).map(|(name, (_, part))| (*name, *part))
+    let rank = |(page, (heading, _)): &&(&str, (&str, &str))| (heading.len(), *page == REFERENCE_PAGE);
+    let named = sections.iter().filter(|(_, (heading, _))| matches(heading)).min_by_key(rank);
+    let mentioned =
+        || sections.iter().filter(|(_, (_, section))| matches(section)).min_by_key(|(_, (_, section))| section.len());
+    named.or_else(mentioned).map(|(name, (_, section))| (*name, *section))
 }
 
 /// The sections of a page with their headings. Each extends to the next heading of the same or a higher level.
-fn parts(text: &'static str) -> Vec<(&'static str, &'static str)> {
+fn sections(text: &'static str) -> Vec<(&'static str, &'static str)> {
     let mut headings: Vec<(usize, usize)> = Vec::new();
     let (mut at, mut code) = (0, false);
     for line in text.split_inclusive('\n') {
@@ -94,12 +97,12 @@ fn parts(text: &'static str) -> Vec<(&'static str, &'static str)> {
         }
         at += line.len();
     }
-    let part = |(number, (start, level)): (usize, &(usize, usize))| {
+    let section = |(number, (start, level)): (usize, &(usize, usize))| {
         let end = headings[number + 1..].iter().find(|(_, next)| next <= level).map_or(text.len(), |(at, _)| *at);
-        let part = &text[*start..end];
-        (part.lines().next().unwrap_or_default().trim_start_matches('#').trim(), part)
+        let section = &text[*start..end];
+        (section.lines().next().unwrap_or_default().trim_start_matches('#').trim(), section)
     };
-    headings.iter().enumerate().map(part).collect()
+    headings.iter().enumerate().map(section).collect()
 }
 
 #[cfg(test)]
@@ -128,8 +131,8 @@ mod tests {
         assert!(pages.len() > 15 && pages.iter().all(|(_, text)| !title(text).is_empty()));
         assert!(find(pages, "checkers").unwrap().1.contains("# Checkers"));
         assert!(find(pages, "disks").is_some() && find(pages, "faults").is_some());
-        let part = find(pages, "exit codes").unwrap().1;
-        assert!(part.starts_with("## Exit codes") && part.contains("254"), "{part}");
+        let section = find(pages, "exit codes").unwrap().1;
+        assert!(section.starts_with("## Exit codes") && section.contains("254"), "{section}");
         assert!(find(pages, "split-brain").unwrap().1.to_lowercase().contains("split-brain"), "it has no heading");
         assert_eq!(find(pages, "ring").unwrap().0, "targets");
         assert!(find(pages, "no such thing at all").is_none());

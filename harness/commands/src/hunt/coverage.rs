@@ -11,7 +11,7 @@ use crate::console;
 use crate::json;
 
 /// Maximum number of untested situations that are named.
-const NAMED: usize = 5;
+const MAX_LISTED: usize = 5;
 
 /// Coverage tables with a row per fault and affected role, and a column per cluster state. A zero marks an untested
 /// situation, and a dash one that is impossible or not tracked.
@@ -21,24 +21,24 @@ const NAMED: usize = 5;
 pub(super) fn matrices(counts: &BTreeMap<Situation, u64>) -> Vec<Vec<Vec<String>>> {
     /// (fault, role) → cluster state → count.
     type Rows<'a> = BTreeMap<(&'a str, &'a str), BTreeMap<&'a str, u64>>;
-    let group = |what: &str| match what {
+    let group = |fault: &str| match fault {
         "restart" => 1,
         "connection broken" | "fence" | "stopped by a full disk" => 2,
         _ => 0,
     };
     let mut groups: BTreeMap<u8, Rows<'_>> = BTreeMap::new();
     for (situation, count) in counts {
-        let rows = groups.entry(group(situation.what)).or_default();
-        rows.entry((situation.what, situation.whom)).or_default().insert(situation.when, *count);
+        let rows = groups.entry(group(situation.event)).or_default();
+        rows.entry((situation.event, situation.role)).or_default().insert(situation.context, *count);
     }
     let matrix = |rows: &Rows<'_>| {
         let columns: BTreeSet<&str> = rows.values().flat_map(|row| row.keys().copied()).collect();
         let name = |column: &&str| if column.is_empty() { "times".to_owned() } else { (*column).to_owned() };
         let headings = ["tested", "whom"].into_iter().map(str::to_owned).chain(columns.iter().map(name));
         let mut matrix = vec![headings.collect()];
-        for ((what, whom), row) in rows {
+        for ((fault, role), row) in rows {
             let cells = columns.iter().map(|column| row.get(column).map_or_else(|| "-".into(), |n| n.to_string()));
-            matrix.push([what.to_string(), whom.to_string()].into_iter().chain(cells).collect());
+            matrix.push([fault.to_string(), role.to_string()].into_iter().chain(cells).collect());
         }
         matrix
     };
@@ -51,15 +51,16 @@ pub(super) fn table(counts: &BTreeMap<Situation, u64>) -> String {
         return "\nNothing was done to the cluster: there is no coverage.\n".into();
     }
     let table =
-        |matrix: Vec<Vec<String>>| format!("\n{}\n", terminal::drawn(Builder::from(matrix), console::options()));
+        |matrix: Vec<Vec<String>>| format!("\n{}\n", terminal::rendered(Builder::from(matrix), console::options()));
     let mut text: String = matrices(counts).into_iter().map(table).collect();
-    let never: Vec<&Situation> = counts.iter().filter(|(_, count)| **count == 0).map(|(one, _)| one).collect();
-    if !never.is_empty() {
-        let first: Vec<String> = never.iter().take(NAMED).map(|one| format!("{}: 0 times", words(one))).collect();
-        let more = if never.len() > NAMED { ", ..." } else { "" };
+    let untested: Vec<&Situation> = counts.iter().filter(|(_, count)| **count == 0).map(|(one, _)| one).collect();
+    if !untested.is_empty() {
+        let first: Vec<String> =
+            untested.iter().take(MAX_LISTED).map(|one| format!("{}: 0 times", describe(one))).collect();
+        let more = if untested.len() > MAX_LISTED { ", ..." } else { "" };
         text.push_str(&format!(
             "{} of {} situations were never tested: {}{more}\n",
-            never.len(),
+            untested.len(),
             statistics::grouped(counts.len() as u64),
             first.join(", ")
         ));
@@ -68,21 +69,21 @@ pub(super) fn table(counts: &BTreeMap<Situation, u64>) -> String {
 }
 
 /// Describes a situation, as in `leader isolated during an election`.
-fn words(situation: &Situation) -> String {
-    let Situation { what, whom, when } = situation;
-    match *what {
-        "isolated" => format!("{whom} isolated {when}"),
-        "restart" => format!("restart {when}"),
-        _ => format!("{what} of {whom} {when}"),
+fn describe(situation: &Situation) -> String {
+    let Situation { event: fault, role, context: state } = situation;
+    match *fault {
+        "isolated" => format!("{role} isolated {state}"),
+        "restart" => format!("restart {state}"),
+        _ => format!("{fault} of {role} {state}"),
     }
 }
 
 /// The coverage as JSON rows.
-pub(super) fn stored(counts: &BTreeMap<Situation, u64>) -> Vec<json::CoverageRow> {
+pub(super) fn json_rows(counts: &BTreeMap<Situation, u64>) -> Vec<json::CoverageRow> {
     let row = |(one, count): (&Situation, &u64)| json::CoverageRow {
-        what: one.what.to_string(),
-        whom: one.whom.to_string(),
-        when: one.when.to_string(),
+        what: one.event.to_string(),
+        whom: one.role.to_string(),
+        when: one.context.to_string(),
         count: *count,
     };
     counts.iter().map(row).collect()
@@ -94,7 +95,7 @@ mod tests {
 
     #[test]
     fn zeros_are_shown_and_named() {
-        let situation = |what, whom, when| Situation { what, whom, when };
+        let situation = |fault, role, state| Situation { event: fault, role, context: state };
         let counts = BTreeMap::from([
             (situation("isolated", "leader", "during an election"), 0),
             (situation("isolated", "follower", "during an election"), 3),

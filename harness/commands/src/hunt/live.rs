@@ -6,14 +6,14 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use duress_engine::{Failure, signals};
-use duress_hunt::{Progress, statistics};
+use duress_hunt::{HuntProgress, statistics};
 use indicatif::{ProgressBar, ProgressStyle};
 
 use crate::frontend::exit_interrupted;
 
 /// The first Ctrl-C stops the hunt, which still reports its findings. The second exits without a verdict. No signal is
 /// missed once this returns.
-pub(crate) fn stop_on_signal(progress: Arc<Progress>) -> Result<(), Failure> {
+pub(crate) fn stop_on_signal(progress: Arc<HuntProgress>) -> Result<(), Failure> {
     signals::watch(move |count| {
         progress.stop.store(true, Ordering::Relaxed);
         if count > 1 {
@@ -25,10 +25,10 @@ pub(crate) fn stop_on_signal(progress: Arc<Progress>) -> Result<(), Failure> {
 /// Prints only the first panic, because a target that panics does so in many runs.
 pub(crate) fn show_one_panic() {
     static SHOWN: AtomicBool = AtomicBool::new(false);
-    let usual = std::panic::take_hook();
+    let previous_hook = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
         if !SHOWN.swap(true, Ordering::Relaxed) {
-            usual(panic);
+            previous_hook(panic);
         }
     }));
 }
@@ -40,7 +40,7 @@ pub(super) struct Spinner {
 }
 
 impl Spinner {
-    pub(super) fn start(progress: Arc<Progress>) -> Spinner {
+    pub(super) fn start(progress: Arc<HuntProgress>) -> Spinner {
         let stop = Arc::new(AtomicBool::new(false));
         let stopped = stop.clone();
         Spinner { stop, thread: Some(std::thread::spawn(move || show(&progress, &stopped))) }
@@ -57,11 +57,11 @@ impl Drop for Spinner {
 }
 
 /// Redraws the progress line until `stopped` is set.
-fn show(progress: &Progress, over: &AtomicBool) {
+fn show(progress: &HuntProgress, stopped: &AtomicBool) {
     let bar = ProgressBar::new_spinner();
     bar.set_style(ProgressStyle::with_template("{spinner} {msg}").unwrap_or_else(|_| ProgressStyle::default_spinner()));
     let began = Instant::now();
-    while !over.load(Ordering::Relaxed) {
+    while !stopped.load(Ordering::Relaxed) {
         bar.set_message(line(progress, began.elapsed()));
         bar.tick();
         std::thread::sleep(Duration::from_millis(100));
@@ -69,7 +69,7 @@ fn show(progress: &Progress, over: &AtomicBool) {
     bar.finish_and_clear();
 }
 
-fn line(progress: &Progress, elapsed: Duration) -> String {
+fn line(progress: &HuntProgress, elapsed: Duration) -> String {
     let elapsed = elapsed.as_secs_f64().max(0.001);
     let get = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
     let simulated = get(&progress.simulated_us) as f64 / 1e6;
@@ -89,8 +89,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_line_says_how_far_it_is() {
-        let progress = Progress::default();
+    fn formats_progress_line() {
+        let progress = HuntProgress::default();
         progress.runs.store(12_345, Ordering::Relaxed);
         progress.simulated_us.store(50_000_000, Ordering::Relaxed);
         progress.events.store(3_000_000, Ordering::Relaxed);

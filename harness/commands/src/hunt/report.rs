@@ -2,16 +2,16 @@
 
 use std::path::Path;
 
-use duress_artifacts::ci::{from_here, line_of};
+use duress_artifacts::ci::{relative_path, target_line};
 use duress_artifacts::html;
 use duress_artifacts::html::html_finding;
 use duress_checker_api::{Class, Report, Results, Run, Table, Verdict};
 use duress_engine::hunt::{Finding, HuntReport};
 use duress_engine::scenario::describe;
 use duress_engine::{RunDir, program};
-use duress_hunt::{Growth, Hunted, statistics};
-use duress_report::ci::{Promise, Told};
-use duress_report::html::{Curve, Page};
+use duress_hunt::{HuntSummary, ProgressSample, statistics};
+use duress_report::ci::{CiCheck, CiRun};
+use duress_report::html::{Curve, HtmlReport};
 use duress_report::text::shell_path;
 use duress_scenario::Scenario;
 
@@ -19,59 +19,59 @@ use super::coverage::matrices;
 use crate::frontend::engine;
 
 /// A finished hunt with its scenario.
-pub(super) struct Outcome<'a> {
+pub(super) struct HuntReporter<'a> {
     pub(super) scenario: &'a Scenario,
     pub(super) report: &'a HuntReport,
 }
 
-impl Outcome<'_> {
+impl HuntReporter<'_> {
     /// Writes the HTML report: each finding's counterexample and messages, the first finding's run, and the coverage.
     pub(super) fn page(&self, directory: &RunDir) {
-        let Outcome { scenario, report: HuntReport { stats: hunted, findings: kept, .. } } = self;
+        let HuntReporter { scenario, report: HuntReport { stats, findings, .. } } = self;
         let facts = scenario.target.facts();
         // The timeline shows the first finding's run.
-        let run = kept.first().and_then(|first| Run::new(&first.shrunk.run.events, false).ok());
-        let mut reports: Vec<Report> = kept.iter().map(|one| one.report(run.as_ref())).collect();
+        let run = findings.first().and_then(|first| Run::new(&first.shrunk.run.events, false).ok());
+        let mut reports: Vec<Report> = findings.iter().map(|one| one.report(run.as_ref())).collect();
         reports.push(self.coverage());
-        let results = Results::of(reports);
-        let page = Page {
+        let results = Results::from_reports(reports);
+        let page = HtmlReport {
             name: &format!("{}, hunted", scenario.name),
-            verdict: match kept.first() {
+            verdict: match findings.first() {
                 Some(first) => format!("Invalid: {}", first.shrunk.violation.summary),
                 None => self.report.conclusion().lines().next().unwrap_or_default().to_owned(),
             },
             subject: format!(
                 "{}; {} runs in {:.1} s",
                 describe(scenario),
-                statistics::grouped(hunted.runs),
-                hunted.elapsed.as_secs_f64()
+                statistics::grouped(stats.runs),
+                stats.elapsed.as_secs_f64()
             ),
-            promised: [facts.promises.to_string(), facts.assumes.to_string()]
+            guarantees: [facts.promises.to_string(), facts.assumes.to_string()]
                 .into_iter()
                 .filter(|one| !one.is_empty())
                 .collect(),
-            commands: vec![("hunts again", self.again(&directory.scenario()))],
-            findings: kept.iter().map(|one| html_finding(engine(), one, hunted.runs)).collect(),
-            curves: curves(hunted),
+            commands: vec![("hunts again", self.rerun_command(&directory.scenario()))],
+            findings: findings.iter().map(|one| html_finding(engine(), one, stats.runs)).collect(),
+            curves: curves(stats),
             results: Some(&results),
             run: run.as_ref(),
             facts: self.report.conclusion().lines().map(|line| (String::new(), line.to_owned())).collect(),
             scenario: scenario.to_yaml(),
-            ..Page::default()
+            ..HtmlReport::default()
         };
-        html::keep(engine(), &page, directory);
+        html::store(engine(), &page, directory);
     }
 
-    fn again(&self, file: &Path) -> String {
+    fn rerun_command(&self, file: &Path) -> String {
         let seed = self.scenario.seed.unwrap_or_default();
         format!("{} hunt {} --seed {seed} --seeds {}", program::name(), shell_path(file), self.report.stats.runs)
     }
 
     /// The coverage tables as a report.
     fn coverage(&self) -> Report {
-        let never = self.report.coverage.values().filter(|count| **count == 0).count();
+        let untested = self.report.coverage.values().filter(|count| **count == 0).count();
         let all = self.report.coverage.len();
-        let mut report = Report::valid("coverage", format!("{} of {all} situations were tested.", all - never));
+        let mut report = Report::valid("coverage", format!("{} of {all} situations were tested.", all - untested));
         for mut rows in matrices(&self.report.coverage) {
             let columns = rows.remove(0);
             report.tables.push(Table { title: "How often what was tested".into(), columns, rows });
@@ -80,14 +80,16 @@ impl Outcome<'_> {
     }
 
     /// Describes the hunt for CI reports: one test case per finding, or a single one if there are none.
-    pub(super) fn told(&self, asked: Option<&Path>, directory: &RunDir) -> Told {
+    pub(super) fn told(&self, source: Option<&Path>, directory: &RunDir) -> CiRun {
         let stored = directory.scenario();
-        let file = asked.unwrap_or(&stored);
-        let Outcome { scenario, report: HuntReport { stats: hunted, findings: kept, verdict, .. } } = self;
-        let mut promises: Vec<Promise> =
-            kept.iter().map(|one| Promise::of(&Results::of(vec![one.report(None)])).remove(0)).collect();
-        if promises.is_empty() {
-            promises.push(Promise {
+        let file = source.unwrap_or(&stored);
+        let HuntReporter { scenario, report: HuntReport { stats, findings, verdict, .. } } = self;
+        let mut guarantees: Vec<CiCheck> = findings
+            .iter()
+            .map(|one| CiCheck::from_results(&Results::from_reports(vec![one.report(None)])).remove(0))
+            .collect();
+        if guarantees.is_empty() {
+            guarantees.push(CiCheck {
                 name: "hunt".into(),
                 verdict: *verdict,
                 class: (*verdict == Verdict::Unknown).then_some(Class::Inconclusive),
@@ -95,29 +97,31 @@ impl Outcome<'_> {
                 explanation: Vec::new(),
             });
         }
-        let first = kept.first();
+        let first = findings.first();
         let page = directory.report();
-        let files =
-            kept.iter().flat_map(|one| one.path.iter().chain(&one.history_path)).map(|path| path.display().to_string());
-        Told {
+        let files = findings
+            .iter()
+            .flat_map(|one| one.path.iter().chain(&one.history_path))
+            .map(|path| path.display().to_string());
+        CiRun {
             name: scenario.name.clone(),
-            line: line_of(file),
-            file: from_here(file),
+            line: target_line(file),
+            file: relative_path(file),
             seed: scenario.seed,
-            words: promises[0].summary.clone(),
-            promises,
-            story: first.map(Finding::story).unwrap_or_default(),
-            replay: first.map_or_else(|| self.again(file), |finding| finding.replay(engine())),
+            summary: guarantees[0].summary.clone(),
+            checks: guarantees,
+            counterexample: first.map(Finding::counterexample).unwrap_or_default(),
+            replay: first.map_or_else(|| self.rerun_command(file), |finding| finding.replay(engine())),
             attachments: files.chain(page.is_file().then(|| page.display().to_string())).collect(),
-            seconds: hunted.elapsed.as_secs_f64(),
+            seconds: stats.elapsed.as_secs_f64(),
         }
     }
 }
 
-fn curves(hunted: &Hunted) -> Vec<Curve> {
-    let curve = |name, value: fn(&Growth) -> f64| Curve {
+fn curves(stats: &HuntSummary) -> Vec<Curve> {
+    let curve = |name, value: fn(&ProgressSample) -> f64| Curve {
         name,
-        points: hunted.growth.iter().map(|moment| (moment.after.as_secs_f64(), value(moment))).collect(),
+        points: stats.samples.iter().map(|moment| (moment.after.as_secs_f64(), value(moment))).collect(),
     };
     vec![
         curve("runs", |moment| moment.runs as f64),

@@ -2,7 +2,7 @@
 
 use duress_checker_api::{Results, Verdict};
 use duress_core::history::{Completion, Event};
-use duress_run::{FaultLook, Look, Shown};
+use duress_run::{FaultEvidence, FaultStatus, RunStatus};
 use serde::Serialize;
 
 /// The output of `up`.
@@ -54,7 +54,7 @@ pub(crate) struct ClusterRow {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct StatusOutput {
     pub(crate) cluster: String,
-    pub(crate) look: Look,
+    pub(crate) look: RunStatus,
     /// Whether the history so far contains a violation.
     pub(crate) violated: bool,
 }
@@ -110,17 +110,17 @@ pub(crate) struct LogsOutput {
 pub(crate) struct FaultOutput {
     /// The injected faults.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) faults: Option<Vec<Shown>>,
+    pub(crate) faults: Option<Vec<FaultEvidence>>,
     /// The active faults.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) in_force: Option<Vec<FaultLook>>,
+    pub(crate) in_force: Option<Vec<FaultStatus>>,
 }
 
 /// The output of commands that heal faults.
 #[derive(Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct HealOutput {
-    pub(crate) faults: Vec<Shown>,
+    pub(crate) faults: Vec<FaultEvidence>,
 }
 
 /// The output of `record`.

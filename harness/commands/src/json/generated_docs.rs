@@ -1,7 +1,7 @@
 //! Generates `docs/schema/output.json`. The test rewrites the file if `DURESS_WRITE_DOCS` is set.
 
 use duress_checker_api::{Report, Results};
-use duress_run::{FaultLook, Shown};
+use duress_run::{FaultEvidence, FaultStatus};
 use schemars::JsonSchema;
 use schemars::generate::SchemaSettings;
 use serde_json::{Value, json};
@@ -33,8 +33,8 @@ fn generate() -> Value {
     }
     let released_names = [
         ("entry", generator.subschema_for::<ListRow>()),
-        ("faults-in-force", generator.subschema_for::<Vec<FaultLook>>()),
-        ("faults-measured", generator.subschema_for::<Vec<Shown>>()),
+        ("faults-in-force", generator.subschema_for::<Vec<FaultStatus>>()),
+        ("faults-measured", generator.subschema_for::<Vec<FaultEvidence>>()),
         ("finding", generator.subschema_for::<FindingRow>()),
         ("lost", generator.subschema_for::<Vec<LossRow>>()),
         ("report", generator.subschema_for::<Report>()),

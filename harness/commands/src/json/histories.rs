@@ -1,10 +1,10 @@
 //! Outputs of commands that read or write history files.
 
 use duress_checker_api::{Results, Verdict};
-use duress_core::history::{Failed, Name, NilRead, Outcome, Remark};
-use duress_formats::Loss;
+use duress_core::history::{FailureSemantics, ImportNote, NilRead, Outcome, ProcessName};
+use duress_formats::ConversionLoss;
 use duress_isolation::checker::AnomalyRecord;
-use duress_report::checked::{Checked, Counts};
+use duress_report::checked::{Counts, HistoryReport};
 use serde::Serialize;
 
 /// The output of `check` on a history.
@@ -154,17 +154,17 @@ pub(crate) struct LossRow {
     pub(crate) grave: bool,
 }
 
-impl From<&Checked<'_>> for CheckOutput {
-    fn from(checked: &Checked<'_>) -> CheckOutput {
+impl From<&HistoryReport<'_>> for CheckOutput {
+    fn from(checked: &HistoryReport<'_>) -> CheckOutput {
         let anomalies = checked.results.reports.iter().flat_map(duress_isolation::checker::anomalies).collect();
         let counts = checked.counts();
         let models: Vec<_> = checked
-            .judgements
+            .model_summaries
             .iter()
-            .map(|judgement| ModelRow {
-                model: judgement.model.to_string(),
-                guessed_because: judgement.guess.as_ref().map(ToString::to_string),
-                seconds: judgement.took.as_secs_f64(),
+            .map(|check| ModelRow {
+                model: check.model.to_string(),
+                guessed_because: check.guess.as_ref().map(ToString::to_string),
+                seconds: check.elapsed.as_secs_f64(),
             })
             .collect();
         let core = |report: &duress_checker_api::Report| -> Vec<_> {
@@ -172,7 +172,7 @@ impl From<&Checked<'_>> for CheckOutput {
             rows.map(|row| OperationRow {
                 process: row.process,
                 key: row.key.to_string(),
-                operation: row.words.to_string(),
+                operation: row.label.to_string(),
                 outcome: row.outcome,
                 invoked_line: row.lines.0,
                 completed_line: row.lines.1,
@@ -182,8 +182,8 @@ impl From<&Checked<'_>> for CheckOutput {
         let cores: Vec<_> = checked.results.reports.iter().map(core).collect();
         let account = &checked.history.account;
         let remark =
-            |remark: &Remark| NoteRow { what: remark.what.to_string(), count: remark.count, line: remark.line };
-        let name = |name: &Name| ProcessRow { process: name.process.0, name: name.name.to_string() };
+            |remark: &ImportNote| NoteRow { what: remark.what.to_string(), count: remark.count, line: remark.line };
+        let name = |name: &ProcessName| ProcessRow { process: name.process.0, name: name.name.to_string() };
         CheckOutput {
             history: HistoryRow {
                 name: checked.name.to_string(),
@@ -200,8 +200,8 @@ impl From<&Checked<'_>> for CheckOutput {
                 }
                 .to_string(),
                 failed: match checked.history.conventions.failed {
-                    Failed::Drop => "drop",
-                    Failed::Assert => "assert",
+                    FailureSemantics::Drop => "drop",
+                    FailureSemantics::Assert => "assert",
                 }
                 .to_string(),
             },
@@ -214,6 +214,6 @@ impl From<&Checked<'_>> for CheckOutput {
     }
 }
 
-pub(crate) fn losses(losses: &[Loss]) -> Vec<LossRow> {
+pub(crate) fn losses(losses: &[ConversionLoss]) -> Vec<LossRow> {
     losses.iter().map(|loss| LossRow { what: loss.what.clone(), count: loss.count, grave: loss.grave }).collect()
 }

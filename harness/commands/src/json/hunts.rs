@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use duress_checker_api::{Class, Verdict};
 use duress_engine::hunt::Finding;
-use duress_hunt::Size;
+use duress_hunt::CaseSize;
 use serde::Serialize;
 use smol_str::SmolStr;
 
@@ -247,21 +247,21 @@ pub(crate) struct ModelStep {
 
 impl From<&Finding> for FindingRow {
     fn from(finding: &Finding) -> FindingRow {
-        let duress_hunt::Shrunk { violation, run, before, after, tried, complete, took, .. } = &finding.shrunk;
-        let size = |size: &Size| SizeRow {
+        let duress_hunt::Shrunk { violation, run, before, after, tried, complete, elapsed: took, .. } = &finding.shrunk;
+        let size = |size: &CaseSize| SizeRow {
             faults: size.faults,
             nodes: size.nodes,
             clients: size.clients,
             keys: size.keys,
             operations: size.operations,
-            messages_left_to_chance: size.chance,
+            messages_left_to_chance: size.random_messages,
         };
         FindingRow {
             property: finding.property.name().to_string(),
             class: finding.class(),
             summary: violation.summary.to_string(),
             explanation: violation.explanation.clone(),
-            story: finding.story(),
+            story: finding.counterexample(),
             runs: finding.count,
             seed: finding.seed,
             faults: after.faults,

@@ -2,8 +2,8 @@
 
 use duress_checker_api::{Results, Verdict};
 use duress_isolation::checker::AnomalyRecord;
-use duress_suite::Done;
-use duress_suite::bisect::Tried;
+use duress_suite::EntryResult;
+use duress_suite::bisect::TestedCommit;
 use serde::Serialize;
 
 /// The output of `run`, and of `check` on a run directory.
@@ -87,7 +87,7 @@ pub(crate) struct SuiteOutput {
     pub(crate) run: String,
     pub(crate) verdict: Verdict,
     pub(crate) outcome: String,
-    pub(crate) entries: Vec<Done>,
+    pub(crate) entries: Vec<EntryResult>,
 }
 
 /// The output of `suite --bisect`.
@@ -99,7 +99,7 @@ pub(crate) struct BisectOutput {
     pub(crate) bad: String,
     /// Null if skipped commits leave it undetermined.
     pub(crate) first_bad: Option<CommitRow>,
-    pub(crate) tried: Vec<Tried>,
+    pub(crate) tried: Vec<TestedCommit>,
 }
 
 /// A git commit.

@@ -42,7 +42,7 @@ pub(crate) fn maelstrom(args: &MaelstromArgs) -> Result<ExitCode, Failure> {
         return Err(Failure::Usage("this program was built without the maelstrom target".into()));
     }
     let (run, notes) = translate::translate(args)?;
-    let name = options::scenario(&run.asked, run.time.as_deref())?.name;
+    let name = options::scenario(&run.scenario_args, run.time.as_deref())?.name;
     for note in notes {
         eprintln!("duress: {note}");
     }

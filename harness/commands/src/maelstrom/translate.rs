@@ -35,7 +35,7 @@ pub(super) fn translate(args: &TestArgs) -> Result<(RunArgs, Vec<String>), Failu
         Failure::Usage(format!("--concurrency {}: expected a number, or one per node such as 4n", args.concurrency))
     })?;
     let run = RunArgs {
-        asked: ScenarioArgs {
+        scenario_args: ScenarioArgs {
             scenario: None,
             target: Some("maelstrom".into()),
             bug: None,
@@ -147,7 +147,7 @@ impl Translation<'_> {
         let names = kinds.iter().map(|kind| kind.name()).collect::<Vec<_>>().join(", ");
         let mut plan = format!("kinds: [{names}], interval: {cycle_ms}ms, duration: {}ms", cycle_ms / 2);
         if nodes > 1 && kinds.iter().any(|kind| kind.on() == On::Links) {
-            let possible = GRUDGES.iter().filter(|grudge| grudge.least_nodes() <= nodes);
+            let possible = GRUDGES.iter().filter(|grudge| grudge.min_nodes() <= nodes);
             plan += &format!(", grudges: [{}]", possible.map(Grudge::name).collect::<Vec<_>>().join(", "));
         }
         self.set("faults", format!("{{{plan}}}"));
@@ -227,8 +227,8 @@ impl Translation<'_> {
                 "kafka"
             }
             "lin-kv" => {
-                if let Some(most) = args.max_writes_per_key {
-                    self.set("workload.ops_per_key", most);
+                if let Some(max_writes) = args.max_writes_per_key {
+                    self.set("workload.ops_per_key", max_writes);
                 }
                 "register"
             }
@@ -264,7 +264,7 @@ fn isolation_levels(names: &[String]) -> Result<Vec<Level>, Failure> {
             let known = Level::ALL.map(Level::name).join(", ");
             Failure::Usage(format!("--consistency-models: unsupported model {name:?}; choose from {known}"))
         })?;
-        levels = levels.or(Levels::of(level));
+        levels = levels.union(Levels::single(level));
     }
     Ok(levels.strongest())
 }

@@ -2,10 +2,10 @@
 
 use std::process::ExitCode;
 
-use duress_engine::replay::{ReplayOptions, Search, Source};
+use duress_engine::replay::{NearbyReport, ReplayOptions, ReproSource};
 use duress_engine::scenario::duration;
 use duress_engine::{Failure, exit, replay};
-use duress_hunt::{Repro, Step, trace};
+use duress_hunt::{Repro, TraceStep, trace};
 
 use super::ReplayArgs;
 use crate::console;
@@ -15,7 +15,7 @@ use crate::json;
 /// Maximum number of steps in the sequence chart of `--trace`.
 const MAX_CHARTED: usize = 2_000;
 
-pub(super) fn replay(repro: &Repro, source: Source, args: &ReplayArgs) -> Result<ExitCode, Failure> {
+pub(super) fn replay(repro: &Repro, source: ReproSource, args: &ReplayArgs) -> Result<ExitCode, Failure> {
     args.require_stored_times()?;
     let search = args.search.as_ref().map_or(Ok(ReplayOptions::default().search), |text| duration("--search", text))?;
     let options = ReplayOptions { times: args.times, trace: args.trace, search, out: Some(args.out.clone()) };
@@ -43,10 +43,10 @@ pub(super) fn replay(repro: &Repro, source: Source, args: &ReplayArgs) -> Result
     } else {
         println!("{report}");
     }
-    Ok(exit::of(report.verdict))
+    Ok(exit::code_for(report.verdict))
 }
 
-fn search_json(search: &Search) -> json::SearchRow {
+fn search_json(search: &NearbyReport) -> json::SearchRow {
     json::SearchRow {
         runs: search.nearby.runs,
         other: search.nearby.other,
@@ -57,7 +57,7 @@ fn search_json(search: &Search) -> json::SearchRow {
     }
 }
 
-fn show_trace(repro: &Repro, steps: &[Step]) {
+fn show_trace(repro: &Repro, steps: &[TraceStep]) {
     for step in steps {
         println!("{}", trace::line(step));
     }

@@ -7,10 +7,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use duress_artifacts::messages::violation_diagram;
 use duress_artifacts::{ci, html};
 use duress_engine::scenario::describe;
-use duress_engine::simulation::{keep, simulator};
+use duress_engine::simulation::{simulator, store};
 use duress_engine::{Failure, RunDir, assemble, check, signals};
 use duress_hunt::Case;
-use duress_sim::Ended;
+use duress_sim::SimOutcome;
 
 use crate::args::RunArgs;
 use crate::frontend::{engine, exit_interrupted};
@@ -25,53 +25,56 @@ pub(super) fn run(args: &RunArgs) -> Result<ExitCode, Failure> {
             "--pcap is for real runs: a simulated one has no frames; see --trace of replay".into(),
         ));
     }
-    let asked = &args.asked;
-    let scenario = options::scenario(asked, args.time.as_deref())?;
-    assemble::can_be_simulated(engine(), &scenario)?;
-    let directory = RunDir::with_scenario(engine(), &asked.out, &scenario.name, &scenario)?;
-    if !asked.json {
+    let scenario_args = &args.scenario_args;
+    let scenario = options::scenario(scenario_args, args.time.as_deref())?;
+    assemble::require_simulatable(engine(), &scenario)?;
+    let directory = RunDir::with_scenario(engine(), &scenario_args.out, &scenario.name, &scenario)?;
+    if !scenario_args.json {
         println!("{}\nsimulated", describe(&scenario));
     }
-    let case = Case { weighs: true, ..Case::of(&scenario) };
+    let case = Case { counts_bytes: true, ..Case::from_scenario(&scenario) };
     let simulated = Arc::new(AtomicBool::new(false));
-    let (over, unfinished) = (simulated.clone(), directory.clone());
+    let (finished, unfinished) = (simulated.clone(), directory.clone());
     signals::watch(move |_| {
         // After the simulation, ignore signals: the remaining work is short and yields a verdict.
-        if !over.load(Ordering::SeqCst) {
-            unfinished.withdraw();
+        if !finished.load(Ordering::SeqCst) {
+            unfinished.discard();
             exit_interrupted("the simulated run was interrupted: it has no verdict, and isn't kept".into());
         }
     })?;
     let run = simulator(engine()).simulate(&case);
     simulated.store(true, Ordering::SeqCst);
-    keep(&run, &directory)?;
-    if !asked.json {
+    store(&run, &directory)?;
+    if !scenario_args.json {
         println!("kept in {}\n", directory.path().display());
     }
-    let judged = check::judge(engine(), &directory, &scenario)?;
-    let again = options::again(&scenario, args);
+    let checked = check::check_and_store(engine(), &directory, &scenario)?;
+    let rerun_command = options::rerun_command(&scenario, args);
     if !args.reports.no_report {
         html::page(
             engine(),
-            &judged,
+            &checked,
             &directory,
             &scenario,
-            again.clone(),
-            violation_diagram(engine(), &judged, &case),
+            rerun_command.clone(),
+            violation_diagram(engine(), &checked, &case),
         );
     }
-    let traced = reports::trace(&judged, args.perfetto.as_deref());
-    reports::show(&judged, &directory, &scenario, &again, asked.json);
-    if !asked.json {
+    let traced = reports::trace(&checked, args.perfetto.as_deref());
+    reports::show(&checked, &directory, &scenario, &rerun_command, scenario_args.json);
+    if !scenario_args.json {
         let simulated = run.stats.simulated.as_secs_f64();
         println!("simulated {simulated:.2} s in {} events; trace hash {:016x}", run.stats.events, run.trace_hash);
     }
     match &run.ended {
-        Ended::Panicked { node: None, said } => Err(Failure::Infrastructure(format!("the simulator panicked: {said}"))),
+        SimOutcome::Panicked { node: None, message } => {
+            Err(Failure::Infrastructure(format!("the simulator panicked: {message}")))
+        }
         _ => {
-            let told = ci::told(&judged, &directory, &scenario, asked.scenario.as_deref(), &again);
-            let written = reports::publish(&args.reports, &[told], asked.json);
-            Ok(report_files::exit_code(judged.results.verdict, written && traced))
+            let ci_report =
+                ci::summarize(&checked, &directory, &scenario, scenario_args.scenario.as_deref(), &rerun_command);
+            let written = reports::publish(&args.reports, &[ci_report], scenario_args.json);
+            Ok(report_files::exit_code(checked.results.verdict, written && traced))
         }
     }
 }

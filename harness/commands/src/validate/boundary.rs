@@ -4,9 +4,9 @@ use std::process::ExitCode;
 
 use duress_artifacts::html::html_finding;
 use duress_engine::{Failure, scenario};
-use duress_report::html::Page;
+use duress_report::html::HtmlReport;
 use duress_validate::boundary::{Boundary, search};
-use duress_validate::{Came, Trials};
+use duress_validate::{SafetyVerdict, TrialRunner};
 
 use super::ValidateArgs;
 use super::output::{finish, trial_json, trial_text};
@@ -17,16 +17,16 @@ use crate::json;
 pub(super) fn boundary(
     args: &ValidateArgs,
     seed: Option<u64>,
-    asked: &str,
-    trials: &Trials,
+    spec: &str,
+    trials: &TrialRunner,
 ) -> Result<ExitCode, Failure> {
-    let show = |key: &str, value: &str, came: Came| {
-        if !args.asked.json {
-            println!("{key}={value:<10} {}", came.word());
+    let show = |key: &str, value: &str, safety: SafetyVerdict| {
+        if !args.scenario_args.json {
+            println!("{key}={value:<10} {}", safety.label());
         }
     };
-    let Boundary { key, came, summary: words, safe, broken, tried, counterexample, scenario } =
-        search(asked, &|set| args.variant(seed, set), trials, &show)?;
+    let Boundary { key, safety, summary, safe, unsafe_value: broken, tried, counterexample, scenario } =
+        search(spec, &|set| args.variant(seed, set), trials, &show)?;
     let steps: Vec<_> = tried
         .iter()
         .map(|(value, trial)| json::BoundaryRow { value: value.to_string(), trial: trial_json(trial) })
@@ -39,21 +39,21 @@ pub(super) fn boundary(
         ..Default::default()
     };
     let counterexample = counterexample.map(|index| &tried[index]);
-    if let Some((value, trial)) = counterexample.filter(|_| !args.asked.json) {
+    if let Some((value, trial)) = counterexample.filter(|_| !args.scenario_args.json) {
         println!("\n{key}={value}:\n{}", trial_text(trial));
     }
-    let findings = counterexample
-        .into_iter()
-        .flat_map(|(_, trial)| trial.kept.iter().map(|one| html_finding(engine(), one, trial.hunted.runs)));
-    let page = Page {
+    let findings = counterexample.into_iter().flat_map(|(_, trial)| {
+        trial.findings.iter().map(|finding| html_finding(engine(), finding, trial.hunt_result.runs))
+    });
+    let page = HtmlReport {
         name: &scenario.name,
-        verdict: words.clone(),
-        outcome: Some(came.verdict()),
+        verdict: summary.clone(),
+        outcome: Some(safety.verdict()),
         subject: scenario::describe(&scenario),
         findings: findings.collect(),
-        facts: tried.iter().map(|(value, trial)| (value.clone(), trial.came().word().to_owned())).collect(),
+        facts: tried.iter().map(|(value, trial)| (value.clone(), trial.safety().label().to_owned())).collect(),
         scenario: scenario.to_yaml(),
-        ..Page::default()
+        ..HtmlReport::default()
     };
-    finish(args, &scenario, &trials.directory, came, &words, page, &[], result)
+    finish(args, &scenario, &trials.directory, safety, &summary, page, &[], result)
 }

@@ -5,10 +5,10 @@ use std::process::ExitCode;
 
 use duress_artifacts::html::html_finding;
 use duress_engine::{Failure, files, scenario};
-use duress_report::html::{Listed, Page, escape};
+use duress_report::html::{HtmlReport, ListedRun, escape};
 use duress_scenario::Scenario;
 use duress_validate::matrix::{Axis, Cell, cell_count, explore, parse};
-use duress_validate::{Came, Trial, Trials};
+use duress_validate::{SafetyVerdict, Trial, TrialRunner};
 use tabled::builder::Builder;
 use tabled::settings::Style;
 
@@ -21,11 +21,11 @@ pub(super) fn matrix(
     args: &ValidateArgs,
     scenario: &Scenario,
     axes: &[String],
-    trials: &Trials,
+    trials: &TrialRunner,
 ) -> Result<ExitCode, Failure> {
     let axes = parse(axes)?;
     let count = cell_count(&axes);
-    if !args.asked.json {
+    if !args.scenario_args.json {
         println!(
             "{}\n{count} settings, {:.0} s for each at most\n",
             scenario::describe(scenario),
@@ -36,8 +36,8 @@ pub(super) fn matrix(
     let text = table(&axes, &cells);
     let drawn = svg(&axes, &cells);
     files::write(&trials.directory.path().join("matrix.svg"), drawn.as_bytes())?;
-    let count = |word| cells.iter().filter(|cell| cell.word() == word).count();
-    let words = format!(
+    let count = |word| cells.iter().filter(|cell| cell.label() == word).count();
+    let summary = format!(
         "{} safe, {} unsafe, {} unavailable, {} unknown, {} not possible",
         count("safe"),
         count("unsafe"),
@@ -45,75 +45,82 @@ pub(super) fn matrix(
         count("unknown"),
         count("-")
     );
-    if !args.asked.json {
+    if !args.scenario_args.json {
         println!("{text}\n");
-        for cell in cells.iter().filter(|cell| cell.word() == "unsafe") {
-            if let Ok((trial, _)) = &cell.came {
-                println!("{}:\n{}", named(&axes, cell), broken(trial));
+        for cell in cells.iter().filter(|cell| cell.label() == "unsafe") {
+            if let Ok((trial, _)) = &cell.result {
+                println!("{}:\n{}", cell_name(&axes, cell), findings_text(trial));
             }
         }
     }
-    let known = cells.iter().filter_map(|cell| cell.came.as_ref().ok());
+    let known = cells.iter().filter_map(|cell| cell.result.as_ref().ok());
     // Unsafe cells are a valid answer for a matrix. Only an unknown cell makes it inconclusive.
-    let came = if known.clone().any(|(trial, _)| trial.came() == Came::Unknown) { Came::Unknown } else { Came::Safe };
-    let listed = |cell: &Cell| Listed {
-        name: named(&axes, cell),
-        verdict: cell.came.as_ref().map_or(duress_checker_api::Verdict::Unknown, |(trial, _)| trial.came().verdict()),
-        outcome: cell.word().into(),
-        words: cell.words(),
-        seconds: cell.came.as_ref().map_or(0.0, |(trial, _)| trial.hunted.elapsed.as_secs_f64()),
+    let safety = if known.clone().any(|(trial, _)| trial.safety() == SafetyVerdict::Unknown) {
+        SafetyVerdict::Unknown
+    } else {
+        SafetyVerdict::Safe
+    };
+    let listed = |cell: &Cell| ListedRun {
+        name: cell_name(&axes, cell),
+        verdict: cell
+            .result
+            .as_ref()
+            .map_or(duress_checker_api::Verdict::Unknown, |(trial, _)| trial.safety().verdict()),
+        outcome: cell.label().into(),
+        summary: cell.summary(),
+        seconds: cell.result.as_ref().map_or(0.0, |(trial, _)| trial.hunt_result.elapsed.as_secs_f64()),
         page: String::new(),
     };
-    let page = Page {
+    let page = HtmlReport {
         name: &scenario.name,
-        verdict: words.clone(),
-        outcome: Some(came.verdict()),
+        verdict: summary.clone(),
+        outcome: Some(safety.verdict()),
         subject: scenario::describe(scenario),
         listed: cells.iter().map(listed).collect(),
         findings: known
-            .flat_map(|(trial, _)| trial.kept.iter().map(|one| html_finding(engine(), one, trial.hunted.runs)))
+            .flat_map(|(trial, _)| trial.findings.iter().map(|one| html_finding(engine(), one, trial.hunt_result.runs)))
             .collect(),
         scenario: scenario.to_yaml(),
-        ..Page::default()
+        ..HtmlReport::default()
     };
-    let cells: Vec<_> = cells.iter().map(|cell| json_of(&axes, cell)).collect();
+    let cells: Vec<_> = cells.iter().map(|cell| cell_json(&axes, cell)).collect();
     finish(
         args,
         scenario,
         &trials.directory,
-        came,
-        &words,
+        safety,
+        &summary,
         page,
         &[],
         json::ValidateDetails { cells: Some(cells), ..Default::default() },
     )
 }
 
-fn named(axes: &[Axis], cell: &Cell) -> String {
+fn cell_name(axes: &[Axis], cell: &Cell) -> String {
     let one = |(axis, value): (&Axis, &String)| format!("{}={value}", axis.name);
     axes.iter().zip(&cell.settings).map(one).collect::<Vec<_>>().join(" ")
 }
 
 /// A trial's findings with their counterexamples.
-fn broken(trial: &Trial) -> String {
+fn findings_text(trial: &Trial) -> String {
     let mut text = String::new();
-    for one in &trial.kept {
+    for one in &trial.findings {
         let _ = writeln!(text, "  {}: {}", one.property, one.summary());
-        one.story().iter().for_each(|line| text.push_str(&format!("    {line}\n")));
+        one.counterexample().iter().for_each(|line| text.push_str(&format!("    {line}\n")));
         let _ = writeln!(text, "    again: {}", one.replay(engine()));
     }
     text
 }
 
-fn json_of(axes: &[Axis], cell: &Cell) -> json::CellRow {
+fn cell_json(axes: &[Axis], cell: &Cell) -> json::CellRow {
     let settings = axes.iter().zip(&cell.settings).map(|(axis, value)| (axis.name.clone(), value.clone())).collect();
-    let costs = cell.came.as_ref().ok().map(|(_, costs)| json::CostRow {
+    let costs = cell.result.as_ref().ok().map(|(_, costs)| json::CostRow {
         read_ms: costs.read_ms,
-        change_ms: costs.change_ms,
+        change_ms: costs.write_ms,
         longest_outage_ms: costs.outage_ms,
     });
-    let trial = cell.came.as_ref().ok().map(|(trial, _)| trial_json(trial));
-    json::CellRow { settings, came: cell.word().to_string(), words: cell.words().to_string(), costs, trial }
+    let trial = cell.result.as_ref().ok().map(|(trial, _)| trial_json(trial));
+    json::CellRow { settings, came: cell.label().to_string(), words: cell.summary().to_string(), costs, trial }
 }
 
 fn table(axes: &[Axis], cells: &[Cell]) -> String {
@@ -122,14 +129,18 @@ fn table(axes: &[Axis], cells: &[Cell]) -> String {
     let more = ["", "read", "write", "longest outage", "tried in runs"].map(str::to_owned);
     builder.push_record(names.chain(more));
     for cell in cells {
-        let more = match &cell.came {
-            Err(why) => ["-".into(), String::new(), String::new(), String::new(), why.chars().take(60).collect()],
+        let more = match &cell.result {
+            Err(reason) => ["-".into(), String::new(), String::new(), String::new(), reason.chars().take(60).collect()],
             Ok((trial, costs)) => [
-                if trial.came() == Came::Safe { "safe".into() } else { trial.came().word().to_uppercase() },
+                if trial.safety() == SafetyVerdict::Safe {
+                    "safe".into()
+                } else {
+                    trial.safety().label().to_uppercase()
+                },
                 format!("{:.1} ms", costs.read_ms),
-                format!("{:.1} ms", costs.change_ms),
+                format!("{:.1} ms", costs.write_ms),
                 format!("{:.0} ms", costs.outage_ms),
-                duress_hunt::statistics::grouped(trial.hunted.runs),
+                duress_hunt::statistics::grouped(trial.hunt_result.runs),
             ],
         };
         builder.push_record(cell.settings.iter().cloned().chain(more));
@@ -139,26 +150,26 @@ fn table(axes: &[Axis], cells: &[Cell]) -> String {
 
 /// Draws the matrix as a grid, with the last axis as columns and the others as rows.
 fn svg(axes: &[Axis], cells: &[Cell]) -> String {
-    const WIDE: usize = 120;
-    const HIGH: usize = 34;
-    const LEFT: usize = 260;
+    const CELL_WIDTH: usize = 120;
+    const CELL_HEIGHT: usize = 34;
+    const LABEL_WIDTH: usize = 260;
     let columns = axes.last().map_or(1, |axis| axis.values.len());
-    let (width, height) = (LEFT + columns * WIDE + 10, (cells.len() / columns + 1) * HIGH + 10);
+    let (width, height) = (LABEL_WIDTH + columns * CELL_WIDTH + 10, (cells.len() / columns + 1) * CELL_HEIGHT + 10);
     let mut text = format!(
         "<svg xmlns=\"http://www.w3.org/2000/svg\" width=\"{width}\" height=\"{height}\" font-family=\"system-ui, sans-serif\" font-size=\"13\">\n"
     );
-    let mut word = |x: usize, y: usize, fill: &str, words: &str| {
-        let _ = writeln!(text, "<text x=\"{x}\" y=\"{y}\" fill=\"{fill}\">{}</text>", escape(words));
+    let mut draw_text = |x: usize, y: usize, fill: &str, label: &str| {
+        let _ = writeln!(text, "<text x=\"{x}\" y=\"{y}\" fill=\"{fill}\">{}</text>", escape(label));
     };
     if let Some(axis) = axes.last() {
         for (column, value) in axis.values.iter().enumerate() {
-            word(LEFT + column * WIDE + 6, 22, "#5b636e", &format!("{}={value}", axis.name));
+            draw_text(LABEL_WIDTH + column * CELL_WIDTH + 6, 22, "#5b636e", &format!("{}={value}", axis.name));
         }
     }
     let mut rects = String::new();
     for (at, cell) in cells.iter().enumerate() {
-        let (x, y) = (LEFT + at % columns * WIDE, (at / columns + 1) * HIGH);
-        let fill = match cell.word() {
+        let (x, y) = (LABEL_WIDTH + at % columns * CELL_WIDTH, (at / columns + 1) * CELL_HEIGHT);
+        let fill = match cell.label() {
             "safe" => "#12805c",
             "unsafe" => "#c0262d",
             "unavailable" => "#b45f06",
@@ -167,15 +178,15 @@ fn svg(axes: &[Axis], cells: &[Cell]) -> String {
         let _ = writeln!(
             rects,
             "<rect x=\"{x}\" y=\"{y}\" width=\"{}\" height=\"{}\" rx=\"3\" fill=\"{fill}\"/>",
-            WIDE - 4,
-            HIGH - 4
+            CELL_WIDTH - 4,
+            CELL_HEIGHT - 4
         );
         if at % columns == 0 {
             let row: Vec<String> =
                 axes.iter().zip(&cell.settings).take(axes.len() - 1).map(|(a, v)| format!("{}={v}", a.name)).collect();
-            word(6, y + 20, "#5b636e", &row.join(" "));
+            draw_text(6, y + 20, "#5b636e", &row.join(" "));
         }
-        let _ = writeln!(rects, "<text x=\"{}\" y=\"{}\" fill=\"#fff\">{}</text>", x + 8, y + 20, cell.word());
+        let _ = writeln!(rects, "<text x=\"{}\" y=\"{}\" fill=\"#fff\">{}</text>", x + 8, y + 20, cell.label());
     }
     text + &rects + "</svg>\n"
 }

@@ -13,12 +13,12 @@ use clap::Args;
 use duress_artifacts::html::html_finding;
 use duress_core::plugin::Rule;
 use duress_engine::{Failure, RunDir, assemble, files, program, scenario};
-use duress_report::html::Page;
+use duress_report::html::HtmlReport;
 use duress_report::text::shell_path;
 use duress_scenario::Scenario;
 use duress_validate::assessment::{Assessment, Progress, assess};
-use duress_validate::service_levels::Level;
-use duress_validate::{Came, Trial, Trials, service_levels};
+use duress_validate::service_levels::ServiceLevelObjective;
+use duress_validate::{SafetyVerdict, Trial, TrialRunner, service_levels};
 
 use self::output::{finish, level_json, level_text, trial_json, trial_text};
 use crate::args::{ReportArgs, ScenarioArgs};
@@ -50,7 +50,7 @@ is 0 whatever they find: they were asked which settings are safe.";
 #[derive(Debug, Args)]
 pub(crate) struct ValidateArgs {
     #[command(flatten)]
-    pub(crate) asked: ScenarioArgs,
+    pub(crate) scenario_args: ScenarioArgs,
     /// Search time per workload [default: 10s; in a matrix 2s]
     #[arg(long, value_name = "DURATION")]
     time: Option<String>,
@@ -62,7 +62,7 @@ pub(crate) struct ValidateArgs {
     minimize: Option<String>,
     /// Measure a service level, too: 'availability >= 99.9%', 'p99 < 300ms', 'recovery < 5s'; may be repeated
     #[arg(long, value_name = "LEVEL", value_parser = service_levels::level, conflicts_with_all = ["matrix", "minimize"])]
-    promise: Vec<Level>,
+    promise: Vec<ServiceLevelObjective>,
     /// Availability of a service that the target depends on; may be repeated
     #[arg(long, value_name = "SHARE", value_parser = service_levels::share, requires = "promise")]
     needs: Vec<f64>,
@@ -75,30 +75,31 @@ pub(crate) struct ValidateArgs {
 impl ValidateArgs {
     /// The requested scenario with this seed and these extra overrides.
     fn variant(&self, seed: Option<u64>, overrides: Vec<String>) -> Result<Scenario, Failure> {
-        let set = [self.asked.set.clone(), overrides].concat();
-        options::scenario(&ScenarioArgs { set, seed, ..self.asked.clone() }, None)
+        let set = [self.scenario_args.set.clone(), overrides].concat();
+        options::scenario(&ScenarioArgs { set, seed, ..self.scenario_args.clone() }, None)
     }
 }
 
 /// The default hunt time per matrix cell or boundary step, and per workload otherwise.
-const TIMES: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(10));
+const DEFAULT_TIMES: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(10));
 
 pub(crate) fn validate(args: &ValidateArgs) -> Result<ExitCode, Failure> {
     crate::report_files::begin(&args.reports, None);
     if let Some(code) = config_file::validate(args)? {
         return Ok(code);
     }
-    let scenario = options::scenario(&args.asked, None).map_err(|failure| config_file::add_hint(args, failure))?;
-    assemble::can_be_simulated(engine(), &scenario)?;
+    let scenario =
+        options::scenario(&args.scenario_args, None).map_err(|failure| config_file::add_hint(args, failure))?;
+    assemble::require_simulatable(engine(), &scenario)?;
     let time = args.time.as_ref().map(|text| scenario::duration("--time", text)).transpose()?;
     let many = args.matrix.is_some() || args.minimize.is_some();
-    let time = time.unwrap_or(if many { TIMES.0 } else { TIMES.1 });
-    let progress = Arc::new(duress_hunt::Progress::default());
+    let time = time.unwrap_or(if many { DEFAULT_TIMES.0 } else { DEFAULT_TIMES.1 });
+    let progress = Arc::new(duress_hunt::HuntProgress::default());
     hunt::live::stop_on_signal(progress.clone())?;
     hunt::live::show_one_panic();
-    let directory = RunDir::create(engine(), &args.asked.out, &format!("{}-validate", scenario.name))?;
+    let directory = RunDir::create(engine(), &args.scenario_args.out, &format!("{}-validate", scenario.name))?;
     files::write(&directory.scenario(), scenario.to_yaml().as_bytes())?;
-    let trials = Trials { engine: engine().clone(), directory: directory.clone(), time, progress };
+    let trials = TrialRunner { engine: engine().clone(), directory: directory.clone(), time, progress };
     if let Some(axes) = &args.matrix {
         return matrix::matrix(args, &scenario, axes, &trials);
     }
@@ -106,41 +107,41 @@ pub(crate) fn validate(args: &ValidateArgs) -> Result<ExitCode, Failure> {
         return boundary::boundary(args, scenario.seed, range, &trials);
     }
     let show = |progress: Progress<'_>| match progress {
-        _ if args.asked.json => {}
+        _ if args.scenario_args.json => {}
         Progress::Rules(rules) => {
             println!("{}\n", scenario::describe(&scenario));
-            print!("{}", rules_in_words(rules));
+            print!("{}", rules_text(rules));
         }
         Progress::TrialStarted(scenario) => {
             println!("{} workload, {:.0} s:", scenario.workload.kind(), time.as_secs_f64());
         }
         Progress::TrialFinished(trial) => println!("{}", trial_text(trial)),
     };
-    let Assessment { came, summary: words, rules, trials: tried, model_check: proof, levels } =
+    let Assessment { safety, summary, rules, trials: completed, model_check: model_summary, levels } =
         assess(&scenario, &workloads(args, &scenario), &args.promise, &args.needs, &trials, &show)?;
-    if !args.asked.json {
-        if let Some(proof) = &proof {
-            println!("every state of a tiny cluster:\n  {proof}\n");
+    if !args.scenario_args.json {
+        if let Some(model_summary) = &model_summary {
+            println!("every state of a tiny cluster:\n  {model_summary}\n");
         }
         if !levels.is_empty() {
             let levels: String = levels.iter().map(level_text).collect();
             println!("service levels, under these faults:\n{levels}");
         }
     }
-    let page = page(&scenario, &directory, &words, &tried, came, &rules);
+    let page = page(&scenario, &directory, &summary, &completed, safety, &rules);
     finish(
         args,
         &scenario,
         &directory,
-        came,
-        &words,
+        safety,
+        &summary,
         page,
-        &tried,
+        &completed,
         json::ValidateDetails {
             rules: Some(rules.iter().map(as_json).collect()),
-            trials: Some(tried.iter().map(trial_json).collect()),
+            trials: Some(completed.iter().map(trial_json).collect()),
             levels: Some(levels.iter().map(level_json).collect()),
-            proof: Some(proof.as_ref().map(ToString::to_string)),
+            proof: Some(model_summary.as_ref().map(ToString::to_string)),
             ..Default::default()
         },
     )
@@ -149,19 +150,23 @@ pub(crate) fn validate(args: &ValidateArgs) -> Result<ExitCode, Failure> {
 /// The scenario, plus a variant with the lock workload if the user chose no workload and the target supports locks.
 fn workloads(args: &ValidateArgs, scenario: &Scenario) -> Vec<Scenario> {
     let mut all = vec![scenario.clone()];
-    if args.asked.scenario.is_none() && args.asked.workload.is_none() && scenario.workload.kind() != "lock" {
-        let asked = ScenarioArgs { workload: Some("lock".into()), seed: scenario.seed, ..args.asked.clone() };
-        all.extend(options::scenario(&asked, None));
+    if args.scenario_args.scenario.is_none()
+        && args.scenario_args.workload.is_none()
+        && scenario.workload.kind() != "lock"
+    {
+        let scenario_args =
+            ScenarioArgs { workload: Some("lock".into()), seed: scenario.seed, ..args.scenario_args.clone() };
+        all.extend(options::scenario(&scenario_args, None));
     }
     all
 }
 
-fn sign(rule: &Rule) -> &'static str {
+fn rule_label(rule: &Rule) -> &'static str {
     if rule.breaks { "breaks" } else { "costs" }
 }
 
-fn rules_in_words(rules: &[Rule]) -> String {
-    let rule = |rule: &Rule| format!("{:<8} {}.\n         Why: {}.\n", sign(rule), rule.what, rule.why);
+fn rules_text(rules: &[Rule]) -> String {
+    let rule = |rule: &Rule| format!("{:<8} {}.\n         Why: {}.\n", rule_label(rule), rule.what, rule.why);
     let all: String = rules.iter().map(rule).collect();
     if all.is_empty() { "By its settings alone nothing speaks against it.\n\n".into() } else { format!("{all}\n") }
 }
@@ -173,35 +178,38 @@ fn as_json(rule: &Rule) -> json::RuleRow {
 fn page<'a>(
     scenario: &'a Scenario,
     directory: &RunDir,
-    words: &str,
-    tried: &[Trial],
-    came: Came,
+    summary: &str,
+    completed: &[Trial],
+    safety: SafetyVerdict,
     rules: &[Rule],
-) -> Page<'a> {
+) -> HtmlReport<'a> {
     let facts = scenario.target.facts();
-    let rule = |rule: &Rule| (sign(rule).to_owned(), format!("{}. Why: {}.", rule.what, rule.why));
-    let kept = tried.iter().flat_map(|trial| {
-        trial.promises().into_iter().map(move |promise| (format!("{}, {}", trial.name, promise.name), promise.words))
+    let rule = |rule: &Rule| (rule_label(rule).to_owned(), format!("{}. Why: {}.", rule.what, rule.why));
+    let properties = completed.iter().flat_map(|trial| {
+        trial
+            .properties()
+            .into_iter()
+            .map(move |property| (format!("{}, {}", trial.name, property.name), property.summary))
     });
-    Page {
+    HtmlReport {
         name: &scenario.name,
-        verdict: words.to_owned(),
-        outcome: Some(came.verdict()),
+        verdict: summary.to_owned(),
+        outcome: Some(safety.verdict()),
         subject: scenario::describe(scenario),
-        promised: [facts.promises.to_string(), facts.assumes.to_string()]
+        guarantees: [facts.promises.to_string(), facts.assumes.to_string()]
             .into_iter()
             .filter(|one| !one.is_empty())
             .collect(),
-        findings: tried
+        findings: completed
             .iter()
-            .flat_map(|trial| trial.kept.iter().map(|one| html_finding(engine(), one, trial.hunted.runs)))
+            .flat_map(|trial| trial.findings.iter().map(|one| html_finding(engine(), one, trial.hunt_result.runs)))
             .collect(),
-        facts: rules.iter().map(rule).chain(kept).collect(),
+        facts: rules.iter().map(rule).chain(properties).collect(),
         commands: vec![(
             "looks longer",
             format!("{} hunt {} --time 10m", program::name(), shell_path(&directory.scenario())),
         )],
         scenario: scenario.to_yaml(),
-        ..Page::default()
+        ..HtmlReport::default()
     }
 }

@@ -2,16 +2,16 @@
 
 use std::process::ExitCode;
 
-use duress_artifacts::ci::{from_here, line_of};
+use duress_artifacts::ci::{relative_path, target_line};
 use duress_artifacts::html;
 use duress_checker_api::Results;
 use duress_engine::hunt::Finding;
 use duress_engine::{Failure, RunDir, exit};
-use duress_report::ci::{Promise, Told};
-use duress_report::html::Page;
+use duress_report::ci::{CiCheck, CiRun};
+use duress_report::html::HtmlReport;
 use duress_scenario::Scenario;
-use duress_validate::service_levels::Measured;
-use duress_validate::{Came, Said, Trial};
+use duress_validate::service_levels::LevelMeasurement;
+use duress_validate::{PropertyResult, SafetyVerdict, Trial};
 
 use super::ValidateArgs;
 use crate::frontend::engine;
@@ -24,90 +24,92 @@ pub(super) fn finish(
     args: &ValidateArgs,
     scenario: &Scenario,
     directory: &RunDir,
-    came: Came,
-    words: &str,
-    page: Page<'_>,
-    tried: &[Trial],
+    safety: SafetyVerdict,
+    description: &str,
+    page: HtmlReport<'_>,
+    trials: &[Trial],
     details: json::ValidateDetails,
 ) -> Result<ExitCode, Failure> {
     if !args.reports.no_report {
-        html::keep(engine(), &page, directory);
+        html::store(engine(), &page, directory);
     }
     let report = directory.report().is_file().then(|| directory.report());
-    if args.asked.json {
+    if args.scenario_args.json {
         let report = report.as_ref().map(|path| path.to_string_lossy().into_owned());
         let output = json::ValidateOutput {
-            verdict: came.verdict(),
-            came: came.word().into(),
-            summary: words.into(),
+            verdict: safety.verdict(),
+            came: safety.label().into(),
+            summary: description.into(),
             report,
             details,
         };
         console::json(Some(scenario), &output);
     } else {
-        println!("{words}");
+        println!("{description}");
         if let Some(report) = &report {
             println!("\nthe whole story: {}", report.display());
         }
     }
     let stored = directory.scenario();
-    let file = args.asked.scenario.as_deref().unwrap_or(&stored);
-    let found = || tried.iter().flat_map(|trial| &trial.kept);
-    let mut promises: Vec<Promise> =
-        found().flat_map(|one| Promise::of(&Results::of(vec![one.report(None)]))).collect();
-    if promises.is_empty() {
-        let (verdict, summary) = (came.verdict(), words.to_owned());
-        promises.push(Promise { name: "safe".into(), verdict, class: None, summary, explanation: Vec::new() });
+    let file = args.scenario_args.scenario.as_deref().unwrap_or(&stored);
+    let found = || trials.iter().flat_map(|trial| &trial.findings);
+    let mut guarantees: Vec<CiCheck> = found()
+        .flat_map(|violation| CiCheck::from_results(&Results::from_reports(vec![violation.report(None)])))
+        .collect();
+    if guarantees.is_empty() {
+        let (verdict, summary) = (safety.verdict(), description.to_owned());
+        guarantees.push(CiCheck { name: "safe".into(), verdict, class: None, summary, explanation: Vec::new() });
     }
-    let told = Told {
+    let ci_report = CiRun {
         name: scenario.name.clone(),
-        line: line_of(file),
-        file: from_here(file),
+        line: target_line(file),
+        file: relative_path(file),
         seed: scenario.seed,
-        words: words.to_owned(),
-        promises,
-        story: found().next().map(Finding::story).unwrap_or_default(),
+        summary: description.to_owned(),
+        checks: guarantees,
+        counterexample: found().next().map(Finding::counterexample).unwrap_or_default(),
         replay: found().next().map(|finding| finding.replay(engine())).unwrap_or_default(),
         attachments: report.iter().map(|file| file.display().to_string()).collect(),
-        seconds: tried.iter().map(|trial| trial.hunted.elapsed.as_secs_f64()).sum(),
+        seconds: trials.iter().map(|trial| trial.hunt_result.elapsed.as_secs_f64()).sum(),
     };
-    Ok(match reports::tell(&args.reports, &[told], came.verdict(), args.asked.json) {
-        code if came == Came::Safe => code,
-        _ => exit::of(came.verdict()),
+    Ok(match reports::publish_with_exit_code(&args.reports, &[ci_report], safety.verdict(), args.scenario_args.json) {
+        code if safety == SafetyVerdict::Safe => code,
+        _ => exit::code_for(safety.verdict()),
     })
 }
 
 pub(super) fn trial_text(trial: &Trial) -> String {
     let mut text = String::new();
-    for Said { name, kept, words } in trial.promises() {
-        let sign = kept.map_or("unknown", |kept| if kept { "kept" } else { "BROKEN" });
-        text.push_str(&format!("  {sign:<8} {name:<18} {words}\n"));
-        for one in trial.kept.iter().filter(|one| one.property.name() == name) {
-            one.story().iter().for_each(|line| text.push_str(&format!("             {line}\n")));
-            text.push_str(&format!("             again: {}\n", one.replay(engine())));
+    for PropertyResult { name, held, summary: description } in trial.properties() {
+        let label = held.map_or("unknown", |held| if held { "kept" } else { "BROKEN" });
+        text.push_str(&format!("  {label:<8} {name:<18} {description}\n"));
+        for violation in trial.findings.iter().filter(|violation| violation.property.name() == name) {
+            violation.counterexample().iter().for_each(|line| text.push_str(&format!("             {line}\n")));
+            text.push_str(&format!("             again: {}\n", violation.replay(engine())));
         }
     }
     text
 }
 
 pub(super) fn trial_json(trial: &Trial) -> json::TrialRow {
-    let promise = |Said { name, kept, words }: Said| {
-        let found = trial.kept.iter().find(|one| one.property.name() == name).map(json::FindingRow::from);
-        json::PropertyRow { name: name.to_string(), kept, words: words.to_string(), finding: found }
+    let property_row = |PropertyResult { name, held, summary: description }: PropertyResult| {
+        let found =
+            trial.findings.iter().find(|violation| violation.property.name() == name).map(json::FindingRow::from);
+        json::PropertyRow { name: name.to_string(), kept: held, words: description.to_string(), finding: found }
     };
     json::TrialRow {
         name: trial.name.to_string(),
-        runs: trial.hunted.runs,
-        came: trial.came().word().to_string(),
-        promises: trial.promises().into_iter().map(promise).collect(),
+        runs: trial.hunt_result.runs,
+        came: trial.safety().label().to_string(),
+        promises: trial.properties().into_iter().map(property_row).collect(),
     }
 }
 
-pub(super) fn level_text(level: &Measured) -> String {
-    let sign = level.kept.map_or("unknown", |kept| if kept { "kept" } else { "BROKEN" });
-    format!("  {sign:<8} {:<18} {}\n", level.level, level.words)
+pub(super) fn level_text(level: &LevelMeasurement) -> String {
+    let label = level.met.map_or("unknown", |held| if held { "kept" } else { "BROKEN" });
+    format!("  {label:<8} {:<18} {}\n", level.level, level.summary)
 }
 
-pub(super) fn level_json(level: &Measured) -> json::LevelRow {
-    json::LevelRow { level: level.level.to_string(), kept: level.kept, words: level.words.to_string() }
+pub(super) fn level_json(level: &LevelMeasurement) -> json::LevelRow {
+    json::LevelRow { level: level.level.to_string(), kept: level.met, words: level.summary.to_string() }
 }

@@ -3,10 +3,10 @@
 
 #![expect(missing_docs, reason = "the modules hold only re-exports")]
 
-pub use duress_catalog::{all, certifies, chosen, named, of_a_run, plugs};
+pub use duress_catalog::{all, certifies, configured as chosen, definitions as plugs, for_run as of_a_run, named};
 pub use duress_checker_api::{
-    Bar, Budget, Class, Coverage, DeadEnd, Drawing, FaultSpan, Initial, Judge, Part, Report, Results, Run, Settings,
-    Span, Table, Verdict, check_all, judge, unfinished,
+    Bar, Budget, Checker as Judge, Class, Coverage, DeadEnd, Drawing, FaultSpan, FilteredChecker as Part, Initial,
+    Report, Results, Run, Settings, Span, Table, Verdict, check_all, run_checker as judge, unfinished,
 };
 
 pub mod engine {
@@ -23,12 +23,13 @@ pub mod engine {
 }
 
 pub mod faults {
-    pub use duress_health::faults::FaultsProven;
+    pub use duress_health::faults::FaultsVerified as FaultsProven;
 }
 
 pub mod generate {
     pub use duress_synth::{
-        Anomaly, Generated, Label, Labelled, Named, Options, Request, Unfit, anomalies, imported, models, registers,
+        AnomalyInfo as Named, GenerateError as Unfit, Generated, HistoryRequest as Request, Label, Labelled,
+        RegisterAnomaly as Anomaly, RegisterOptions as Options, anomalies, imported, models, registers,
     };
 }
 
@@ -81,11 +82,13 @@ pub mod models {
     }
 
     pub mod multi_register {
-        pub use duress_linearizability::models::multi_register::{MultiRegister, Seen, Step};
+        pub use duress_linearizability::models::multi_register::{MultiRegister, ReadResults as Seen, Step};
     }
 
     pub mod registers {
-        pub use duress_linearizability::registers::{Long, plain, told};
+        pub use duress_linearizability::registers::{
+            PackedVerdict as Long, check_packed as plain, explain_packed as told,
+        };
     }
 
     pub mod set {
@@ -94,7 +97,9 @@ pub mod models {
 
     pub mod transactions {
         pub use duress_checker_api::isolation::ISOLATION;
-        pub use duress_isolation::checker::{AnomalyRecord, Sets, Transactions, anomalies, plain};
+        pub use duress_isolation::checker::{
+            AnomalyRecord, SetTransactionChecker as Sets, TransactionChecker as Transactions, anomalies, plain,
+        };
     }
 
     pub mod versioned {
@@ -108,7 +113,7 @@ pub mod mutex {
 }
 
 pub mod node_ends {
-    pub use duress_health::crashes::NodeEnds;
+    pub use duress_health::crashes::UnexpectedExits as NodeEnds;
 }
 
 pub mod register {
@@ -135,10 +140,13 @@ pub mod stats {
 pub mod transactions {
     pub use duress_checker_api::isolation::{AnomalyName, KeyOrder, Level, Levels, Order, Phenomenon, model_names};
     pub use duress_isolation::{
-        Anomaly, Arrow, Because, Builder, Decision, Doubt, Effort, End, Evidence, History, Kind, Limits, Link, NONE,
-        PLANTED, Planted, Read, Refuted, Report, Reused, Step, Story, Told, Transaction, Undecided, Unfit, Verdict,
-        What, Why, check, check_levels, decide, in_time, operations, read, read_any, read_numbers, replay, sets,
-        verify, verify_within,
+        Anomaly, AnomalyEvidence as Evidence, AnomalyExplainer as Story, AnomalyExplanation as Told, Arrow,
+        CycleEdge as Link, Decision, DependencyKind as Why, EdgeEvidence as Because, Effort,
+        InvalidTransaction as Unfit, IsolationReport as Report, Limits, NONE, PLANTED, Planted, Read, Refuted, Reused,
+        StepOp as What, Transaction, TransactionHistory as History, TransactionHistoryBuilder as Builder,
+        TransactionKind as Kind, TransactionOutcome as End, TransactionStep as Step, Undecided,
+        UndecidedReason as Doubt, Verdict, check, check_levels, decide, in_time, operations, read, read_any,
+        read_numbers, replay, sets, verify, verify_within,
     };
 
     pub mod generate {
@@ -146,7 +154,9 @@ pub mod transactions {
     }
 
     pub mod notation {
-        pub use duress_isolation::notation::{Names, Note, Noted, history, parse};
+        pub use duress_isolation::notation::{
+            NotationInterner as Names, ParsedStep as Note, ParsedTransaction as Noted, history, parse,
+        };
     }
 }
 

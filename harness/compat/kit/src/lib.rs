@@ -1,5 +1,7 @@
 //! The released names of `duress-kit`. New code uses `duress_adapter`.
 
 pub use duress_adapter::{
-    AsMachines, AsPrograms, Hosts, Image, Kit, Machines, Notice, Place, Program, Said, Simulated, Start,
+    HostAddresses as Hosts, MachineAdapter as AsMachines, Machines, MonitorNotice as Notice, MonitorReport as Said,
+    NodeImage as Image, NodePlacement as Place, Program, ProgramAdapter as AsPrograms, ScenarioTemplate as Start,
+    SimulatedTarget as Simulated, TargetAdapter as Kit,
 };

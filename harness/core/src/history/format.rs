@@ -52,7 +52,7 @@ impl Format {
     ];
 
     /// Whether this format has a writer.
-    pub fn can_be_written(self) -> bool {
+    pub fn is_writable(self) -> bool {
         !matches!(self, Format::Records | Format::Csv | Format::Calls | Format::Intervals)
     }
 
@@ -76,12 +76,12 @@ impl Format {
     }
 
     /// Looks up a format by name.
-    pub fn named(name: &str) -> Option<Format> {
+    pub fn from_name(name: &str) -> Option<Format> {
         Format::ALL.into_iter().find(|format| format.name() == name)
     }
 
     /// A one-line description.
-    pub fn about(self) -> &'static str {
+    pub fn description(self) -> &'static str {
         match self {
             Format::JsonLines => "Duress's own events, one JSON object per line (a run's history.jsonl)",
             Format::Json => "operation maps in JSON, one after the other or in an array, as elle-cli reads them",
@@ -97,5 +97,23 @@ impl Format {
             Format::Sessions => "w key value, with lines of - and = between, as AWDIT's tests have transactions",
             Format::DbCop => "DBCop's history.bincode",
         }
+    }
+
+    /// The released name of [`Self::is_writable`].
+    #[doc(hidden)]
+    pub fn can_be_written(self) -> bool {
+        self.is_writable()
+    }
+
+    /// The released name of [`Self::from_name`].
+    #[doc(hidden)]
+    pub fn named(name: &str) -> Option<Format> {
+        Self::from_name(name)
+    }
+
+    /// The released name of [`Self::description`].
+    #[doc(hidden)]
+    pub fn about(self) -> &'static str {
+        self.description()
     }
 }

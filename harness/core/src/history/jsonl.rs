@@ -38,7 +38,7 @@ pub enum ReadError {
 
 /// A history, and whether its last line was cut off by a crash.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Stored {
+pub struct StoredHistory {
     /// The events of all complete lines.
     pub events: Vec<Event>,
     /// An incomplete last line was left out.
@@ -61,11 +61,11 @@ pub fn event(line: &[u8]) -> serde_json::Result<Event> {
 }
 
 /// Reads a history up to its last complete line, skipping blank lines.
-pub fn read(mut from: impl BufRead) -> Result<Stored, ReadError> {
+pub fn read(mut from: impl BufRead) -> Result<StoredHistory, ReadError> {
     read_lines(&mut from)
 }
 
-fn read_lines(mut from: &mut dyn BufRead) -> Result<Stored, ReadError> {
+fn read_lines(mut from: &mut dyn BufRead) -> Result<StoredHistory, ReadError> {
     let mut events = Vec::new();
     let mut buffer = Vec::new();
     let mut line = 0;
@@ -75,13 +75,13 @@ fn read_lines(mut from: &mut dyn BufRead) -> Result<Stored, ReadError> {
         let limit = MAX_LINE as u64 + 1;
         let length = io::Read::take(&mut from, limit).read_until(b'\n', &mut buffer)?;
         if length == 0 {
-            return Ok(Stored { events, truncated: false });
+            return Ok(StoredHistory { events, truncated: false });
         }
         if length > MAX_LINE {
             return Err(ReadError::Line { line, column: MAX_LINE, reason: "the line is too long".into() });
         }
         if buffer.last() != Some(&b'\n') {
-            return Ok(Stored { events, truncated: true });
+            return Ok(StoredHistory { events, truncated: true });
         }
         if buffer.iter().all(u8::is_ascii_whitespace) {
             continue;

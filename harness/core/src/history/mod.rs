@@ -24,9 +24,9 @@ pub use event::{
     Sample, Stage, kills, takes_down,
 };
 pub use format::Format;
-pub use imported::{Account, Converted, Imported, Name, NemesisEntry, Remark};
-pub use op::{Function, Op, PROBES, Process};
-pub use operation::{Conventions, Failed, Known, Moment, NilRead, Operation};
+pub use imported::{ConvertedEvents, ImportMetadata, ImportNote, Imported, NemesisEntry, ProcessName};
+pub use op::{Function, Op, PROBE_KEY_PREFIX, Process};
+pub use operation::{Conventions, FailureSemantics, KnownEffect, Moment, NilRead, Operation};
 pub use pairing::{Malformed, operations};
 pub use value::Value;
 

@@ -52,7 +52,7 @@ pub enum Function {
 }
 
 /// Whether `name` is a single capitalized or upper-case word.
-fn is_one_word(name: &str) -> bool {
+fn is_capitalized_word(name: &str) -> bool {
     let (first, rest) = name.split_at(usize::from(name.starts_with(|c: char| c.is_ascii_uppercase())));
     let all = |is: fn(&u8) -> bool| rest.as_bytes().iter().all(is);
     !first.is_empty() && (all(u8::is_ascii_lowercase) || all(u8::is_ascii_uppercase))
@@ -79,7 +79,7 @@ impl Function {
             "transfer" => Function::Transfer,
             "generate" => Function::Generate,
             // Normalize spellings such as `Put` and `GET`, but not multi-word names such as `tryLock`.
-            other if is_one_word(other) => Function::named(&other.to_ascii_lowercase()),
+            other if is_capitalized_word(other) => Function::named(&other.to_ascii_lowercase()),
             other => Function::Other(other.into()),
         }
     }
@@ -114,12 +114,12 @@ impl Function {
 
     /// Whether the function is a read.
     #[inline]
-    pub fn reads(&self) -> bool {
+    pub fn is_read(&self) -> bool {
         matches!(self, Function::Read | Function::Get)
     }
 
     /// Whether the function mutates state and returns no result.
-    fn only_changes(&self) -> bool {
+    fn is_write_only(&self) -> bool {
         match self {
             Function::Write
             | Function::Put
@@ -147,6 +147,12 @@ impl Function {
             ),
             _ => false,
         }
+    }
+
+    /// The released name of [`Self::is_read`].
+    #[doc(hidden)]
+    pub fn reads(&self) -> bool {
+        self.is_read()
     }
 }
 
@@ -184,12 +190,12 @@ pub struct Op {
 }
 
 /// The key prefix reserved for the harness's availability probes.
-pub const PROBES: &str = "probe-";
+pub const PROBE_KEY_PREFIX: &str = "probe-";
 
 impl Op {
     /// Whether this is an availability probe rather than a workload operation.
     pub fn is_probe(&self) -> bool {
-        self.key_text().is_some_and(|key| key.starts_with(PROBES))
+        self.key_text().is_some_and(|key| key.starts_with(PROBE_KEY_PREFIX))
     }
 
     /// An operation without a key.
@@ -208,28 +214,28 @@ impl Op {
     }
 
     /// Whether the operation mutates state and returns no result. A transaction qualifies if all its steps do.
-    pub fn only_changes(&self) -> bool {
+    pub fn is_write_only(&self) -> bool {
         let writes = |step: &Value| match step.as_sequence() {
             Some([Value::Keyword(name) | Value::Text(name), ..]) => matches!(name.as_str(), "w" | "write" | "append"),
             _ => false,
         };
         match self.f {
             Function::Txn => self.value.as_sequence().is_some_and(|steps| steps.iter().all(writes)),
-            _ => self.f.only_changes(),
+            _ => self.f.is_write_only(),
         }
     }
 
-    /// The implied result of a success without one: the argument for a [write-only](Op::only_changes) operation, as
+    /// The implied result of a success without one: the argument for a [write-only](Op::is_write_only) operation, as
     /// Jepsen echoes it, and nil otherwise.
     #[inline]
-    pub fn unsaid(&self) -> &Value {
-        if self.only_changes() { &self.value } else { &Value::Nil }
+    pub fn implied_result(&self) -> &Value {
+        if self.is_write_only() { &self.value } else { &Value::Nil }
     }
 
     /// Renders a result: `ok`, `token 3`, `17 elements`, or the value.
-    pub fn answer(&self, result: &Value) -> String {
+    pub fn render_result(&self, result: &Value) -> String {
         match (&self.f, result) {
-            (f, Value::Nil) if !f.reads() => "ok".into(),
+            (f, Value::Nil) if !f.is_read() => "ok".into(),
             (Function::Acquire, Value::Int(token)) => format!("token {token}"),
             (Function::Read, result) if self.key.is_none() => match result.as_elements() {
                 Some([_]) => "1 element".into(),
@@ -246,6 +252,24 @@ impl Op {
             Some(Value::Text(key)) => Some(key),
             _ => None,
         }
+    }
+
+    /// The released name of [`Self::is_write_only`].
+    #[doc(hidden)]
+    pub fn only_changes(&self) -> bool {
+        self.is_write_only()
+    }
+
+    /// The released name of [`Self::implied_result`].
+    #[doc(hidden)]
+    pub fn unsaid(&self) -> &Value {
+        self.implied_result()
+    }
+
+    /// The released name of [`Self::render_result`].
+    #[doc(hidden)]
+    pub fn answer(&self, result: &Value) -> String {
+        self.render_result(result)
     }
 }
 

@@ -17,7 +17,7 @@ pub struct Moment {
 
 impl Moment {
     /// The source location: `line 4`, or `entry 4` if there are no line numbers.
-    pub fn place(&self) -> String {
+    pub fn location(&self) -> String {
         match self.line {
             0 => format!("entry {}", self.index + 1),
             line => format!("line {line}"),
@@ -27,6 +27,12 @@ impl Moment {
     /// The time since the start of the run. Zero if missing or negative.
     pub fn time(&self) -> Time {
         Time(self.time_ns.and_then(|nanos| u64::try_from(nanos).ok()).unwrap_or_default())
+    }
+
+    /// The released name of [`Self::location`].
+    #[doc(hidden)]
+    pub fn place(&self) -> String {
+        self.location()
     }
 }
 
@@ -39,7 +45,7 @@ pub struct Operation {
     pub client: Option<Client>,
     /// The request.
     pub op: Op,
-    /// The result of a successful operation. A write-only operation echoes its argument, as in Jepsen ([`Op::unsaid`]).
+    /// The result of a successful operation. A write-only operation echoes its argument, as in Jepsen ([`Op::implied_result`]).
     pub result: Option<Value>,
     /// The moment of invocation.
     pub invoked: Moment,
@@ -68,7 +74,7 @@ pub enum NilRead {
 
 /// The meaning of a failed operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Failed {
+pub enum FailureSemantics {
     /// The operation had no effect and carries no other information.
     Drop,
     /// A failed cas without an error also asserts that the register did not hold `from`.
@@ -81,17 +87,21 @@ pub struct Conventions {
     /// The meaning of a read of `nil`.
     pub nil_read: NilRead,
     /// The meaning of a failure.
-    pub failed: Failed,
+    pub failed: FailureSemantics,
 }
 
 impl Conventions {
     /// The conventions of native histories.
-    pub const OWN: Conventions = Conventions { nil_read: NilRead::Unset, failed: Failed::Drop };
+    pub const NATIVE: Conventions = Conventions { nil_read: NilRead::Unset, failed: FailureSemantics::Drop };
+
+    /// The released name of [`Self::NATIVE`].
+    #[doc(hidden)]
+    pub const OWN: Conventions = Self::NATIVE;
 }
 
 /// The known effect of an operation under a history's conventions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Known<'a> {
+pub enum KnownEffect<'a> {
     /// The operation took effect and returned this value.
     Happened(&'a Value),
     /// The operation may take effect at any time after its invocation, or never.
@@ -105,44 +115,46 @@ pub enum Known<'a> {
 
 impl Operation {
     /// The source location: `line 4`, `lines 4 to 9` or `entries 4 to 9`.
-    pub fn place(&self) -> String {
+    pub fn location(&self) -> String {
         match (self.invoked, self.completed) {
             (Moment { line: 0, index, .. }, Some(end)) => format!("entries {} to {}", index + 1, end.index + 1),
             (invoked, Some(end)) if end.line != invoked.line => format!("lines {} to {}", invoked.line, end.line),
-            (invoked, _) => invoked.place(),
+            (invoked, _) => invoked.location(),
         }
     }
 
     /// The operation's effect, for checkers. Searches can omit `Nothing`.
-    pub fn known(&self, conventions: Conventions) -> Known<'_> {
+    pub fn effect(&self, conventions: Conventions) -> KnownEffect<'_> {
         match (self.outcome, &self.op.f, &self.result) {
             (Outcome::Ok, function, Some(Value::Nil))
-                if function.reads() && conventions.nil_read == NilRead::Unknown =>
+                if function.is_read() && conventions.nil_read == NilRead::Unknown =>
             {
-                Known::Nothing
+                KnownEffect::Nothing
             }
-            (Outcome::Ok, _, Some(result)) => Known::Happened(result),
-            (Outcome::Ok, _, None) => Known::Happened(&Value::Nil),
-            (Outcome::Info, function, _) if function.reads() => Known::Nothing,
-            (Outcome::Info, ..) => Known::Maybe,
+            (Outcome::Ok, _, Some(result)) => KnownEffect::Happened(result),
+            (Outcome::Ok, _, None) => KnownEffect::Happened(&Value::Nil),
+            (Outcome::Info, function, _) if function.is_read() => KnownEffect::Nothing,
+            (Outcome::Info, ..) => KnownEffect::Maybe,
             // A cas that failed with an error such as `:timed-out` observed nothing.
-            (Outcome::Fail, Function::Cas, _) if conventions.failed == Failed::Assert && self.error.is_none() => {
+            (Outcome::Fail, Function::Cas, _)
+                if conventions.failed == FailureSemantics::Assert && self.error.is_none() =>
+            {
                 match self.op.value.as_sequence() {
-                    Some([from, _]) => Known::NotHeld(from),
-                    _ => Known::Nothing,
+                    Some([from, _]) => KnownEffect::NotHeld(from),
+                    _ => KnownEffect::Nothing,
                 }
             }
-            (Outcome::Fail, ..) => Known::Nothing,
+            (Outcome::Fail, ..) => KnownEffect::Nothing,
         }
     }
 
     /// The time of invocation.
-    pub fn began(&self) -> Time {
+    pub fn invoked_at(&self) -> Time {
         self.invoked.time()
     }
 
     /// The time of completion, if recorded.
-    pub fn ended(&self) -> Option<Time> {
+    pub fn completed_at(&self) -> Option<Time> {
         self.completed.map(|moment| moment.time())
     }
 
@@ -157,5 +169,29 @@ impl Operation {
             Value::Keyword(name) | Value::Text(name) | Value::Symbol(name) => Some(name),
             _ => None,
         }
+    }
+
+    /// The released name of [`Self::location`].
+    #[doc(hidden)]
+    pub fn place(&self) -> String {
+        self.location()
+    }
+
+    /// The released name of [`Self::effect`].
+    #[doc(hidden)]
+    pub fn known(&self, conventions: Conventions) -> KnownEffect<'_> {
+        self.effect(conventions)
+    }
+
+    /// The released name of [`Self::invoked_at`].
+    #[doc(hidden)]
+    pub fn began(&self) -> Time {
+        self.invoked_at()
+    }
+
+    /// The released name of [`Self::completed_at`].
+    #[doc(hidden)]
+    pub fn ended(&self) -> Option<Time> {
+        self.completed_at()
     }
 }

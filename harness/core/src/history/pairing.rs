@@ -87,7 +87,7 @@ pub fn operations(events: &[Event]) -> Result<Vec<Operation>, Malformed> {
                 operation.completed = Some(moment);
                 operation.outcome = completion.outcome;
                 operation.result = (completion.outcome == Outcome::Ok).then(|| match &completion.result {
-                    Value::Nil => operation.op.unsaid().clone(),
+                    Value::Nil => operation.op.implied_result().clone(),
                     result => result.clone(),
                 });
                 operation.error = completion.error.clone().map(Value::Keyword);

@@ -21,7 +21,7 @@ pub enum Action {
 impl Action {
     /// Applies the action to a register holding `held`. Returns the new value, or `None` if the action is illegal.
     #[inline]
-    pub fn of(self, held: u32) -> Option<u32> {
+    pub fn apply(self, held: u32) -> Option<u32> {
         match self {
             Action::Read(value) => (value == held).then_some(held),
             Action::Differs(value) => (value != held).then_some(held),
@@ -32,7 +32,7 @@ impl Action {
 
     /// The value that the register must hold, if the action requires a specific one.
     #[inline]
-    pub fn needs(self) -> Option<u32> {
+    pub fn required_value(self) -> Option<u32> {
         match self {
             Action::Read(value) | Action::Cas { from: value, .. } => Some(value),
             Action::Write(_) | Action::Differs(_) => None,
@@ -48,6 +48,18 @@ impl Action {
             Action::Cas { from, to } => Action::Cas { from: value(from), to: value(to) },
             Action::Differs(other) => Action::Differs(value(other)),
         }
+    }
+
+    /// The released name of [`Self::apply`].
+    #[doc(hidden)]
+    pub fn of(self, held: u32) -> Option<u32> {
+        self.apply(held)
+    }
+
+    /// The released name of [`Self::required_value`].
+    #[doc(hidden)]
+    pub fn needs(self) -> Option<u32> {
+        self.required_value()
     }
 }
 

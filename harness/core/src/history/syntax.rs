@@ -1,4 +1,4 @@
 //! The EDN and JSON parser behind [`Value`](super::Value), for readers of history formats.
 
-pub use super::value::edn::{Fault, MAX_DEPTH, MAX_DIGITS, Parser, is_token, quote, unclosed};
+pub use super::value::edn::{MAX_DEPTH, MAX_DIGITS, Parser, SyntaxError, is_token, quote, unclosed};
 pub use super::value::number::number;

@@ -10,7 +10,7 @@ pub const OPEN: u32 = u32::MAX;
 
 /// The action of a micro-operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum What {
+pub enum StepAction {
     /// A write of this value to a register.
     Write(u32),
     /// An append of this element to a list.
@@ -34,7 +34,7 @@ pub struct Step {
     /// The key, as an index into [`History::keys`].
     pub key: u32,
     /// The action on the key.
-    pub what: What,
+    pub what: StepAction,
 }
 
 /// A transaction. Lines and entries are the same in these histories: entry 0 is on line 1.
@@ -91,16 +91,16 @@ impl History {
         let Transaction { process, invoked, completed, outcome, .. } = self.transactions[transaction];
         let moment = |entry: u32| Moment { index: entry.into(), time_ns: None, line: entry as usize + 1 };
         let micro = |step: &Step, seen: bool| {
-            let (verb, what) = match step.what {
-                What::Write(to) => ("w", value(to)),
-                What::Append(element) => ("append", value(element)),
-                What::Read(found) if seen => ("r", value(found)),
-                What::List { from, length } if seen => {
+            let (verb, operand) = match step.what {
+                StepAction::Write(to) => ("w", value(to)),
+                StepAction::Append(element) => ("append", value(element)),
+                StepAction::Read(found) if seen => ("r", value(found)),
+                StepAction::List { from, length } if seen => {
                     ("r", Value::Vector(self.list(from, length).iter().copied().map(value).collect()))
                 }
                 _ => ("r", Value::Nil),
             };
-            Value::Vector(vec![Value::keyword(verb), value(self.keys[step.key as usize]), what])
+            Value::Vector(vec![Value::keyword(verb), value(self.keys[step.key as usize]), operand])
         };
         let all = |seen| Value::Vector(self.steps(transaction).iter().map(|step| micro(step, seen)).collect());
         Operation {

@@ -2,16 +2,16 @@
 
 use std::fmt::Write;
 
-use crate::plugin::{Kind, Opt, Opts, Plugs, Target, Usual, Value, Workload, duration};
+use crate::plugin::{Opt, OptionDefault, OptionKind, Opts, PluginCatalog, Target, Value, Workload, duration};
 
 /// Renders the reference of all targets and workloads.
-pub fn reference(plugs: &Plugs<'_>) -> String {
+pub fn reference(plugins: &PluginCatalog<'_>) -> String {
     let mut text = String::from("## Targets\n");
-    for target in plugs.targets {
+    for target in plugins.targets {
         text += &format!("\n{}", self::target(*target));
     }
     text += "\n## Workloads\n";
-    for workload in plugs.workloads {
+    for workload in plugins.workloads {
         text += &format!("\n{}", self::workload(*workload));
     }
     text
@@ -19,12 +19,12 @@ pub fn reference(plugs: &Plugs<'_>) -> String {
 
 /// Renders a target's options and its default guarantees.
 pub fn target(target: &dyn Target) -> String {
-    let mut text = format!("### {}\n\n{}.\n\n{}", target.name(), capital(target.about()), table(target.options()));
-    if let Ok(facts) = target.facts(&Opts::usual(target.options())) {
+    let mut text = format!("### {}\n\n{}.\n\n{}", target.name(), capitalize(target.about()), table(target.options()));
+    if let Ok(facts) = target.facts(&Opts::defaults(target.options())) {
         text += &format!("\nServes {}.", names(&facts.functions));
-        for (what, words) in [("Promises", facts.promises), ("Assumes", facts.assumes)] {
+        for (label, words) in [("Promises", facts.promises), ("Assumes", facts.assumes)] {
             if !words.is_empty() {
-                text += &format!(" {what}, with these defaults: {words}.");
+                text += &format!(" {label}, with these defaults: {words}.");
             }
         }
         text += "\n";
@@ -34,11 +34,11 @@ pub fn target(target: &dyn Target) -> String {
 
 /// A workload: its options.
 pub fn workload(workload: &dyn Workload) -> String {
-    let options = Opts::usual(workload.options());
+    let options = Opts::defaults(workload.options());
     format!(
         "### {}\n\n{}.\n\n{}\nAsks for {}.\n",
         workload.name(),
-        capital(workload.about()),
+        capitalize(workload.about()),
         table(workload.options()),
         names(&workload.functions(&options))
     )
@@ -53,8 +53,8 @@ pub fn table(options: &[Opt]) -> String {
         let _ = writeln!(
             text,
             "| `{path}` | {}{empty} | {} | {} |",
-            possible(&option.kind),
-            usual(option),
+            describe_kind(&option.kind),
+            describe_default(option),
             meaning(option)
         );
     }
@@ -68,57 +68,59 @@ pub fn all(options: &[Opt]) -> Vec<(String, &Opt)> {
     for option in options {
         found.push((option.name.to_owned(), option));
         let (inner, between) = match option.kind {
-            Kind::Group(inner) => (inner, "."),
-            Kind::Groups(inner) => (inner, ".NAME."),
-            Kind::List(inner) => (inner, ".N."),
+            OptionKind::Group(inner) => (inner, "."),
+            OptionKind::Groups(inner) => (inner, ".NAME."),
+            OptionKind::List(inner) => (inner, ".N."),
             _ => continue,
         };
-        found.extend(all(inner).into_iter().map(|(path, of)| (format!("{}{between}{path}", option.name), of)));
+        found.extend(all(inner).into_iter().map(|(path, nested)| (format!("{}{between}{path}", option.name), nested)));
     }
     found
 }
 
 /// Describes the values that an option accepts.
-pub fn possible(kind: &Kind) -> String {
+pub fn describe_kind(kind: &OptionKind) -> String {
     match kind {
-        Kind::Integer { least, most } => format!("{least} to {most}"),
-        Kind::Percent => "0% to 100%".into(),
-        Kind::Number { least, most } => format!("a number, {least} to {most}"),
-        Kind::Duration { least, most } => format!("{} to {}", duration::format(*least), duration::format(*most)),
-        Kind::Flag => "`true` or `false`".into(),
-        Kind::Choice(of) => {
-            let names: Vec<&str> = of.iter().map(|(name, _)| *name).collect();
+        OptionKind::Integer { least: min, most: max } => format!("{min} to {max}"),
+        OptionKind::Percent => "0% to 100%".into(),
+        OptionKind::Number { least: min, most: max } => format!("a number, {min} to {max}"),
+        OptionKind::Duration { least: min, most: max } => {
+            format!("{} to {}", duration::format(*min), duration::format(*max))
+        }
+        OptionKind::Flag => "`true` or `false`".into(),
+        OptionKind::Choice(choices) => {
+            let names: Vec<&str> = choices.iter().map(|(name, _)| *name).collect();
             self::names(&names)
         }
-        Kind::Text { wanted, .. } => (*wanted).into(),
-        Kind::Weights { names, most } => format!("weights from 0 to {most} for {}", self::names(names)),
-        Kind::Bug => "a bug of this target (`duress list bugs`), or `none`".into(),
-        Kind::Words => "a list of texts".into(),
-        Kind::Pairs => "names with a text each".into(),
-        Kind::Folder => "a directory".into(),
-        Kind::File => "a file".into(),
-        Kind::Group(_) => "a map".into(),
-        Kind::Groups(_) => "names with a map each".into(),
-        Kind::List(_) => "a list of maps".into(),
+        OptionKind::Text { wanted, .. } => (*wanted).into(),
+        OptionKind::Weights { names, most: max } => format!("weights from 0 to {max} for {}", self::names(names)),
+        OptionKind::Bug => "a bug of this target (`duress list bugs`), or `none`".into(),
+        OptionKind::Words => "a list of texts".into(),
+        OptionKind::Pairs => "names with a text each".into(),
+        OptionKind::Folder => "a directory".into(),
+        OptionKind::File => "a file".into(),
+        OptionKind::Group(_) => "a map".into(),
+        OptionKind::Groups(_) => "names with a map each".into(),
+        OptionKind::List(_) => "a list of maps".into(),
     }
 }
 
 /// Describes an option's default.
-pub fn usual(option: &Opt) -> String {
+pub fn describe_default(option: &Opt) -> String {
     match option.usual {
-        Usual::Integer(number) => number.to_string(),
-        Usual::Number(number) => number.to_string(),
-        Usual::Duration(time) => duration::format(time),
-        Usual::Flag(flag) => format!("`{flag}`"),
-        Usual::Name(name) => format!("`{name}`"),
-        Usual::Weights(weights) => weights.iter().map(ToString::to_string).collect::<Vec<_>>().join(", "),
-        Usual::Nothing => "empty".into(),
-        Usual::From { words, .. } => words.into(),
+        OptionDefault::Integer(number) => number.to_string(),
+        OptionDefault::Number(number) => number.to_string(),
+        OptionDefault::Duration(time) => duration::format(time),
+        OptionDefault::Flag(flag) => format!("`{flag}`"),
+        OptionDefault::Name(name) => format!("`{name}`"),
+        OptionDefault::Weights(weights) => weights.iter().map(ToString::to_string).collect::<Vec<_>>().join(", "),
+        OptionDefault::Nothing => "empty".into(),
+        OptionDefault::From { words, .. } => words.into(),
     }
 }
 
 /// A value as it would be typed.
-pub fn typed(value: &Value) -> String {
+pub fn format_value(value: &Value) -> String {
     match value {
         Value::Integer(number) => number.to_string(),
         Value::Number(number) => number.to_string(),
@@ -138,12 +140,12 @@ pub fn typed(value: &Value) -> String {
 
 fn meaning(option: &Opt) -> String {
     let mut text = option.doc.to_owned();
-    if let Kind::Choice(of) = option.kind {
-        let each: Vec<String> = of.iter().map(|(name, about)| format!("`{name}`: {about}")).collect();
+    if let OptionKind::Choice(choices) = option.kind {
+        let each: Vec<String> = choices.iter().map(|(name, description)| format!("`{name}`: {description}")).collect();
         text += &format!(" {}.", each.join("; "));
     }
     if let Some((from, to)) = option.hunted {
-        let unit = if matches!(option.kind, Kind::Duration { .. }) { "ms" } else { "" };
+        let unit = if matches!(option.kind, OptionKind::Duration { .. }) { "ms" } else { "" };
         text += &format!(" Hunts draw it from {from}{unit} to {to}{unit} where it is the default.");
     }
     text.replace('|', "\\|")
@@ -154,14 +156,14 @@ fn names(names: &[&str]) -> String {
     quoted.join(", ")
 }
 
-fn capital(text: &str) -> String {
+fn capitalize(text: &str) -> String {
     let mut chars = text.chars();
     chars.next().map_or_else(String::new, |first| first.to_uppercase().chain(chars).collect())
 }
 
 /// Replaces the text between `<!-- begin generated: NAME -->` and `<!-- end generated: NAME -->`. `None` if a marker is
 /// missing.
-pub fn filled(text: &str, name: &str, with: &str) -> Option<String> {
+pub fn replace_generated(text: &str, name: &str, with: &str) -> Option<String> {
     let (begin, end) = (format!("<!-- begin generated: {name} -->\n"), format!("<!-- end generated: {name} -->"));
     let (before, rest) = text.split_once(&begin)?;
     let (_, after) = rest.split_once(&end)?;

@@ -64,12 +64,12 @@ pub fn format(duration: Duration) -> String {
     let nanos = duration.as_nanos();
     let exact = |(_, scale): &&(&[&str], u64)| nanos.is_multiple_of(u128::from(*scale));
     // Prefer seconds below ten minutes, and never use days.
-    let usual = |(names, scale): &&(&[&str], u64)| match names[0] {
+    let is_preferred = |(names, scale): &&(&[&str], u64)| match names[0] {
         "d" | "ns" => false,
         "m" => nanos >= 10 * u128::from(*scale),
         _ => true,
     };
-    match UNITS.iter().filter(usual).find(exact) {
+    match UNITS.iter().filter(is_preferred).find(exact) {
         _ if nanos == 0 => "0s".into(),
         Some((names, scale)) => format!("{}{}", nanos / u128::from(*scale), names[0]),
         None => format!("{}us", nanos / 1_000),
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_is_read_again() {
+    fn formatted_durations_round_trip() {
         for us in [0, 1, 250, 1_000, 1_500, 999_999, 1_000_000, 90_000_000, 600_000_000, 3_600_000_000, 86_400_000_000]
         {
             let duration = Duration::from_micros(us);

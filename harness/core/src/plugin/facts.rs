@@ -8,7 +8,7 @@ use smol_str::{SmolStr, format_smolstr};
 /// The topology, guarantees and assumptions of a target configuration. All target-specific decisions of the harness are
 /// based on these.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Facts {
+pub struct TargetFacts {
     /// The node groups. Groups that serve clients come first, and there is at least one.
     pub groups: Vec<Group>,
     /// Whether the target has a leader.
@@ -85,11 +85,11 @@ impl Rule {
     }
 }
 
-impl Default for Facts {
+impl Default for TargetFacts {
     /// No nodes, no guarantees, and attempt and detection timeouts of 500 ms.
-    fn default() -> Facts {
-        let patience = Duration::from_millis(500);
-        Facts {
+    fn default() -> TargetFacts {
+        let timeout = Duration::from_millis(500);
+        TargetFacts {
             groups: Vec::new(),
             leads: false,
             elects: false,
@@ -99,10 +99,10 @@ impl Default for Facts {
             has_log: false,
             exactly_once: false,
             regrants: false,
-            attempt_timeout: patience,
+            attempt_timeout: timeout,
             ready: Duration::from_secs(20),
             settle: Duration::ZERO,
-            notice: patience,
+            notice: timeout,
             clock_drift_ppm: None,
             synchronous: false,
             probe: "write",
@@ -146,14 +146,14 @@ impl Group {
     }
 }
 
-impl Facts {
+impl TargetFacts {
     /// The total number of nodes.
     pub fn nodes(&self) -> u16 {
         self.groups.iter().map(|group| group.count).sum()
     }
 
     /// The number of client-facing nodes, which come first.
-    pub fn asked(&self) -> u16 {
+    pub fn serving_nodes(&self) -> u16 {
         self.groups.iter().take_while(|group| group.serves).map(|group| group.count).sum()
     }
 
@@ -170,6 +170,12 @@ impl Facts {
     /// Whether the target supports `function`.
     pub fn serves(&self, function: &str) -> bool {
         self.functions.contains(&function)
+    }
+
+    /// The released name of [`Self::serving_nodes`].
+    #[doc(hidden)]
+    pub fn asked(&self) -> u16 {
+        self.serving_nodes()
     }
 }
 

@@ -4,14 +4,14 @@
 //! - [`Opt`] declares an option: name, type, default, bounds, description and shrinking. Scenario parsing with located
 //!   errors, `--set`, serialization, the reference ([`docs`]) and `duress list` derive from it. [`Opts`] holds the
 //!   values.
-//! - [`Target`] is a system under test. [`Facts`] holds the topology, guarantees and assumptions of one configuration.
+//! - [`Target`] is a system under test. [`TargetFacts`] holds the topology, guarantees and assumptions of one configuration.
 //! - [`Workload`] describes the operations to run against a target.
-//! - [`Judge`] describes a checker.
-//! - [`Plugs`] lists the available plugins. The first target and workload are the defaults.
+//! - [`CheckerDescriptor`] describes a checker.
+//! - [`PluginCatalog`] lists the available plugins. The first target and workload are the defaults.
 //! - [`duration`] defines the syntax of durations.
 //!
 //! ```
-//! use duress_core::plugin::{Facts, Group, Opt, Opts, Problem, Target};
+//! use duress_core::plugin::{TargetFacts, Group, Opt, Opts, OptionError, Target};
 //!
 //! struct Ring;
 //!
@@ -24,13 +24,13 @@
 //!     fn name(&self) -> &'static str { "ring" }
 //!     fn about(&self) -> &'static str { "a token that is passed around" }
 //!     fn options(&self) -> &'static [Opt] { OPTIONS }
-//!     fn facts(&self, options: &Opts) -> Result<Facts, Problem> {
+//!     fn facts(&self, options: &Opts) -> Result<TargetFacts, OptionError> {
 //!         let nodes = options.integer("nodes");
 //!         if nodes == 2 && !options.flag("fenced") {
-//!             let problem = Problem::new(&["fenced", "nodes"], "two nodes need fences");
+//!             let problem = OptionError::new(&["fenced", "nodes"], "two nodes need fences");
 //!             return Err(problem.suggest("use 3 nodes"));
 //!         }
-//!         Ok(Facts { groups: vec![Group::servers(nodes as u16)], functions: (&["enter"]).into(), ..Facts::default() })
+//!         Ok(TargetFacts { groups: vec![Group::servers(nodes as u16)], functions: (&["enter"]).into(), ..TargetFacts::default() })
 //!     }
 //! }
 //!
@@ -46,8 +46,8 @@ mod problem;
 mod registry;
 mod traits;
 
-pub use facts::{Bug, Facts, Group, NO_BUG, Rule};
-pub use options::{CONCURRENCY, Draft, Kind, OPS, Opt, Opts, RATE, Shrink, Usual, Value};
-pub use problem::Problem;
-pub use registry::{Judge, Plugs};
+pub use facts::{Bug, Group, NO_BUG, Rule, TargetFacts};
+pub use options::{CONCURRENCY, Draft, OPS, Opt, OptionDefault, OptionKind, Opts, RATE, Shrink, Value};
+pub use problem::OptionError;
+pub use registry::{CheckerDescriptor, PluginCatalog};
 pub use traits::{Target, Workload};

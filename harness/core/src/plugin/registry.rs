@@ -4,7 +4,7 @@ use crate::plugin::{Opt, Target, Workload};
 
 /// A checker that a scenario can select.
 #[derive(Clone, Copy, Debug)]
-pub struct Judge {
+pub struct CheckerDescriptor {
     /// The name used in scenarios.
     pub name: &'static str,
     /// The checker's options.
@@ -13,16 +13,16 @@ pub struct Judge {
 
 /// The available plugins. The first target and the first workload are the defaults.
 #[derive(Clone, Copy)]
-pub struct Plugs<'a> {
+pub struct PluginCatalog<'a> {
     /// The targets; at least one.
     pub targets: &'a [&'static dyn Target],
     /// The workloads; at least one.
     pub workloads: &'a [&'static dyn Workload],
     /// The checkers available in addition to a workload's own.
-    pub judges: &'a [Judge],
+    pub judges: &'a [CheckerDescriptor],
 }
 
-impl Plugs<'_> {
+impl PluginCatalog<'_> {
     /// The target of this name.
     pub fn target(&self, name: &str) -> Option<&'static dyn Target> {
         self.targets.iter().copied().find(|target| target.name() == name)

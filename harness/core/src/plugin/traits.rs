@@ -1,6 +1,6 @@
 //! Targets and workloads, as the core sees them.
 
-use crate::plugin::{Bug, Facts, Kind, NO_BUG, Opt, Opts, Problem};
+use crate::plugin::{Bug, NO_BUG, Opt, OptionError, OptionKind, Opts, TargetFacts};
 
 /// A system under test.
 pub trait Target: Sync {
@@ -23,30 +23,30 @@ pub trait Target: Sync {
     ///
     /// # Errors
     /// If a file can't be read or is invalid.
-    fn resolve(&self, options: &mut Opts, base: &std::path::Path) -> Result<(), Problem> {
-        options.settle(base)
+    fn resolve(&self, options: &mut Opts, base: &std::path::Path) -> Result<(), OptionError> {
+        options.resolve_paths(base)
     }
 
     /// The properties of the configuration with these options.
     ///
     /// # Errors
     /// If the options are incompatible.
-    fn facts(&self, options: &Opts) -> Result<Facts, Problem>;
+    fn facts(&self, options: &Opts) -> Result<TargetFacts, OptionError>;
 
     /// The facts of a stored run whose options [`facts`](Target::facts) rejects: an earlier version accepted them, or
     /// they name files on another machine. The result is used for checking and reporting, never for running.
-    fn stored_facts(&self, _options: &Opts) -> Option<Facts> {
+    fn stored_facts(&self, _options: &Opts) -> Option<TargetFacts> {
         None
     }
 
-    /// The bugs that can be planted in it, by an option of [`Kind::Bug`].
+    /// The bugs that can be planted in it, by an option of [`OptionKind::Bug`].
     fn bugs(&self) -> Vec<Bug> {
         Vec::new()
     }
 
     /// The bug that these options plant.
     fn bug(&self, options: &Opts) -> Option<Bug> {
-        let (option, _) = options.iter().find(|(option, _)| matches!(option.kind, Kind::Bug))?;
+        let (option, _) = options.iter().find(|(option, _)| matches!(option.kind, OptionKind::Bug))?;
         let name = Some(options.choice(option.name)).filter(|name| *name != NO_BUG)?;
         self.bugs().into_iter().find(|bug| bug.name == name)
     }
@@ -71,7 +71,7 @@ pub trait Workload: Sync {
     ///
     /// # Errors
     /// If they are incompatible.
-    fn check(&self, _options: &Opts, _target: &str, _facts: &Facts) -> Result<(), Problem> {
+    fn check(&self, _options: &Opts, _target: &str, _facts: &TargetFacts) -> Result<(), OptionError> {
         Ok(())
     }
 

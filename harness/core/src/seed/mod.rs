@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use rand::seq::{IndexedRandom, SliceRandom};
 
-pub use shape::Shape;
+pub use shape::DelayDistribution;
 pub use stream::Stream;
 
 /// The maximum key length, in words, for one-shot hashing.
@@ -41,8 +41,8 @@ impl Seed {
         // decision.
         let mut bytes = [0; 8 * SHORT_KEY];
         let Some(bytes) = bytes.get_mut(..8 * key.len()) else { return self.decide_long(key) };
-        for (place, word) in bytes.chunks_exact_mut(8).zip(key) {
-            place.copy_from_slice(&word.to_le_bytes());
+        for (chunk, word) in bytes.chunks_exact_mut(8).zip(key) {
+            chunk.copy_from_slice(&word.to_le_bytes());
         }
         Decision(xxhash_rust::xxh3::xxh3_64_with_seed(bytes, self.0))
     }
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn streams_and_what_rand_makes_of_them_are_pinned() {
+    fn streams_and_rand_outputs_are_pinned() {
         let draw = |from: u64, n| {
             let mut stream = Decision(from).stream();
             (0..n).map(|_| stream.next_u64()).collect::<Vec<u64>>()
@@ -200,11 +200,11 @@ mod tests {
     }
 
     #[test]
-    fn the_first_number_of_a_stream_is_the_decisions_own() {
-        let of: Vec<u64> = (0..11).collect();
+    fn stream_starts_with_decision_bits() {
+        let items: Vec<u64> = (0..11).collect();
         for i in 0..10_000 {
             let d = Seed(8).decide(&[i]);
-            assert_eq!(d.pick(&of), Some(&d.below(11)));
+            assert_eq!(d.pick(&items), Some(&d.below(11)));
             assert_eq!(d.stream().random_range(0..1_000_003), d.below(1_000_003));
             assert_eq!(d.stream().random::<f64>(), d.unit());
         }
@@ -251,7 +251,7 @@ mod tests {
 
     /// Kolmogorov-Smirnov test: the statistic exceeds 1.95 / sqrt(n) with probability 0.001.
     #[test]
-    fn distributions_are_what_they_are_called() {
+    fn samples_match_their_distributions() {
         // The distribution function by Simpson's rule, from -8.
         let density = |x: f64| (-x * x / 2.0).exp() / std::f64::consts::TAU.sqrt();
         let normal = |x: f64| {
@@ -277,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn every_order_is_as_likely() {
+    fn shuffles_are_uniform() {
         let mut seen = std::collections::BTreeMap::new();
         for i in 0..24_000 {
             *seen.entry(shuffled(Seed(10), &[i], 4)).or_insert(0) += 1;

@@ -4,56 +4,61 @@ use std::ffi::OsString;
 use std::process::ExitStatus;
 use std::sync::{Arc, Mutex};
 
-use duress_deploy_api::clocks::{Change, Clock, Whose};
-use duress_deploy_api::{Backend, Error, Family, HostSpec, Inside, Lacking, Options, Places, Site, Size};
+use duress_deploy_api::clocks::{Change, Clock, ClockScope};
+use duress_deploy_api::{
+    Backend, DeployOptions, Deployment, Error, FaultFamily, HostSize, HostSpec, Placement, SandboxHandle,
+    UnsupportedFamily,
+};
 use duress_local::BACKEND as LOCAL;
 
 use crate::broker::Broker;
-use crate::deployment::Spread;
-use crate::launcher::{Wanted, World};
+use crate::deployment::RemoteDeployment;
+use crate::launcher::{AgentLauncher, LaunchRequest};
 use crate::server::kernel_clocks;
 use crate::sync::lock;
 use crate::time::now;
 
 /// A backend whose nodes run under agents started by the given launcher.
-pub struct Far(pub &'static dyn World);
+pub struct RemoteBackend(pub &'static dyn AgentLauncher);
 
-impl Backend for Far {
+impl Backend for RemoteBackend {
     fn name(&self) -> &'static str {
         self.0.name()
     }
 
     fn about(&self) -> &'static str {
-        self.0.about()
+        self.0.description()
     }
 
-    fn takes(&self, family: Family) -> &'static str {
-        self.0.takes(family)
+    fn takes(&self, family: FaultFamily) -> &'static str {
+        self.0.requirements(family)
     }
 
-    fn lacks(&self, family: Family, places: &Places) -> Option<Lacking> {
-        self.0.lacks(family, places)
+    fn lacks(&self, family: FaultFamily, placement: &Placement) -> Option<UnsupportedFamily> {
+        self.0.unsupported(family, placement)
     }
 
-    fn lacks_for_clocks(&self, changes: &[(Clock, Change)], places: &Places) -> Option<Lacking> {
-        kernel_clocks::lacks(changes).filter(|_| places.clocks == Whose::Machine)
+    fn lacks_for_clocks(&self, changes: &[(Clock, Change)], placement: &Placement) -> Option<UnsupportedFamily> {
+        kernel_clocks::unsupported(changes).filter(|_| placement.clocks == ClockScope::Machine)
     }
 
-    fn check(&self, hosts: &[HostSpec], places: &Places) -> Result<(), Error> {
+    fn check(&self, hosts: &[HostSpec], placement: &Placement) -> Result<(), Error> {
         if !self.0.has_monitors() {
-            places.without_machines()?;
+            placement.reject_kernel_clocks()?;
         }
-        self.0.check(hosts, places).map_err(|why| Error::failed(format!("--world {} can't be had: {why}", self.name())))
+        self.0
+            .check(hosts, placement)
+            .map_err(|reason| Error::failed(format!("--world {} can't be had: {reason}", self.name())))
     }
 
-    fn beyond(&self, places: &Places) -> Option<String> {
-        self.0.beyond(places)
+    fn beyond(&self, placement: &Placement) -> Option<String> {
+        self.0.external_effects(placement)
     }
 
-    fn enter(&self, args: &[OsString]) -> Result<Box<dyn Inside>, Error> {
+    fn enter(&self, args: &[OsString]) -> Result<Box<dyn SandboxHandle>, Error> {
         let broker = Broker::get().map_err(|e| Error::failed(format!("can't listen for the harness: {e}")))?;
         broker.register(self.0);
-        Ok(Box::new(Brokered { inside: LOCAL.enter(args)?, broker: Mutex::new(Some(broker)) }))
+        Ok(Box::new(BrokeredSandbox { sandbox: LOCAL.enter(args)?, broker: Mutex::new(Some(broker)) }))
     }
 
     fn prepare(&self) -> Result<(), Error> {
@@ -64,42 +69,42 @@ impl Backend for Far {
         LOCAL.interrupted()
     }
 
-    fn up(&self, hosts: &[HostSpec], options: &Options) -> Result<Box<dyn Site>, Error> {
+    fn up(&self, hosts: &[HostSpec], options: &DeployOptions) -> Result<Box<dyn Deployment>, Error> {
         let network = self.0.network(&options.places);
         let run = (!options.places.keep_agent).then(now);
-        let wanted = |place: usize, host: &HostSpec| Wanted {
-            world: self.name().into(),
+        let launch_request = |index: usize, host: &HostSpec| LaunchRequest {
+            backend: self.name().into(),
             host: host.name.clone(),
             // Client hosts stay on the controller's machine.
-            place: host.node.then(|| self.0.place(place, &host.name, &options.places)).flatten(),
+            location: host.node.then(|| self.0.location(index, &host.name, &options.places)).flatten(),
             network,
-            again: None,
+            reconnect_to: None,
             run,
             clocks: options.places.clocks,
-            keeps: options.disks,
-            size: if host.node { options.places.size } else { Size::default() },
+            persistent_disk: options.disks,
+            size: if host.node { options.places.size } else { HostSize::default() },
         };
-        Ok(Box::new(Spread::up(hosts, options, network, self.0, wanted)?))
+        Ok(Box::new(RemoteDeployment::up(hosts, options, network, self.0, launch_request)?))
     }
 }
 
 /// A sandboxed harness, together with the broker that launches its agents.
-struct Brokered {
-    inside: Box<dyn Inside>,
+struct BrokeredSandbox {
+    sandbox: Box<dyn SandboxHandle>,
     broker: Mutex<Option<Arc<Broker>>>,
 }
 
-impl Inside for Brokered {
+impl SandboxHandle for BrokeredSandbox {
     fn interrupt(&self) -> Result<(), Error> {
-        self.inside.interrupt()
+        self.sandbox.interrupt()
     }
 
     fn kill(&self) -> Result<(), Error> {
-        self.inside.kill()
+        self.sandbox.kill()
     }
 
     fn wait(&self) -> Result<ExitStatus, Error> {
-        let status = self.inside.wait();
+        let status = self.sandbox.wait();
         // The harness has exited. Dropping the last reference to the broker waits for the agents to exit.
         drop(lock(&self.broker).take());
         status

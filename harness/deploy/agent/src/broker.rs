@@ -18,32 +18,32 @@ use std::sync::{Arc, Mutex, Weak};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use duress_local::{Identity, Life, MARK};
+use duress_local::{CONTROLLER_VARIABLE, ProcessIdentity, ProcessLiveness};
 
-use crate::launcher::{Wanted, World};
+use crate::launcher::{AgentLauncher, LaunchRequest};
 use crate::protocol::stream::FAILED;
 use crate::sync::lock;
 
 /// How long a launch command may take to exit after its agent is disconnected.
 const GRACE: Duration = Duration::from_secs(5);
 /// How often to check whether a command has exited.
-const GLANCE: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// How many bytes of a command's standard error are reported. The cause is usually at the start.
-const FIRST_WORDS: usize = 400;
+const MAX_STDERR_BYTES: usize = 400;
 
 /// Launches agents for all runs of this process, and lives as long as any of them.
 pub(crate) struct Broker {
-    folder: PathBuf,
-    over: Arc<AtomicBool>,
+    directory: PathBuf,
+    stopping: Arc<AtomicBool>,
     /// The number of launch commands still running.
     running: Arc<AtomicUsize>,
     /// Removes the directory if this process is killed.
-    heir: Option<Child>,
+    cleaner: Option<Child>,
     launchers: Arc<Launchers>,
 }
 
 /// The launchers of the backends in use, by backend name.
-type Launchers = Mutex<BTreeMap<&'static str, &'static dyn World>>;
+type Launchers = Mutex<BTreeMap<&'static str, &'static dyn AgentLauncher>>;
 
 static BROKER: Mutex<Weak<Broker>> = Mutex::new(Weak::new());
 
@@ -53,43 +53,44 @@ impl Broker {
     /// # Errors
     /// If its directory or socket cannot be created.
     pub(crate) fn get() -> io::Result<Arc<Broker>> {
-        let mut known = lock(&BROKER);
-        if let Some(broker) = known.upgrade() {
+        let mut current = lock(&BROKER);
+        if let Some(broker) = current.upgrade() {
             return Ok(broker);
         }
-        sweep();
-        let folder = own_folder()?;
+        remove_stale_directories();
+        let directory = own_directory()?;
         // The directory must be private to this process, so fail if it already exists.
-        DirBuilder::new().mode(0o700).create(&folder)?;
-        let listener = UnixListener::bind(folder.join(SOCKET))?;
+        DirBuilder::new().mode(0o700).create(&directory)?;
+        let listener = UnixListener::bind(directory.join(SOCKET))?;
         let broker = Arc::new(Broker {
-            folder: folder.clone(),
-            over: Arc::default(),
+            directory: directory.clone(),
+            stopping: Arc::default(),
             running: Arc::default(),
-            heir: heir(&folder).ok(),
+            cleaner: spawn_cleaner(&directory).ok(),
             launchers: Arc::default(),
         });
-        let (over, running, launchers) = (broker.over.clone(), broker.running.clone(), broker.launchers.clone());
+        let (stopping, running, launchers) =
+            (broker.stopping.clone(), broker.running.clone(), broker.launchers.clone());
         thread::spawn(move || {
             for stream in listener.incoming().flatten() {
-                if over.load(Ordering::SeqCst) {
+                if stopping.load(Ordering::SeqCst) {
                     return;
                 }
-                let (folder, over, running, launchers) =
-                    (folder.clone(), over.clone(), running.clone(), launchers.clone());
+                let (directory, stopping, running, launchers) =
+                    (directory.clone(), stopping.clone(), running.clone(), launchers.clone());
                 running.fetch_add(1, Ordering::SeqCst);
                 thread::spawn(move || {
-                    serve(stream, &folder, &over, &launchers);
+                    serve(stream, &directory, &stopping, &launchers);
                     running.fetch_sub(1, Ordering::SeqCst);
                 });
             }
         });
-        *known = Arc::downgrade(&broker);
+        *current = Arc::downgrade(&broker);
         Ok(broker)
     }
 
     /// Lets the sandbox request agents from `launcher`.
-    pub(crate) fn register(&self, launcher: &'static dyn World) {
+    pub(crate) fn register(&self, launcher: &'static dyn AgentLauncher) {
         lock(&self.launchers).insert(launcher.name(), launcher);
     }
 }
@@ -97,45 +98,47 @@ impl Broker {
 impl Drop for Broker {
     /// Waits for the launch commands to exit, then removes the directory.
     fn drop(&mut self) {
-        self.over.store(true, Ordering::SeqCst);
+        self.stopping.store(true, Ordering::SeqCst);
         // Wake the listener so that it sees the flag.
-        let _ = UnixStream::connect(self.folder.join(SOCKET));
+        let _ = UnixStream::connect(self.directory.join(SOCKET));
         let deadline = Instant::now() + GRACE * 2;
         while self.running.load(Ordering::SeqCst) > 0 && Instant::now() < deadline {
-            thread::sleep(GLANCE);
+            thread::sleep(POLL_INTERVAL);
         }
-        let _ = fs::remove_dir_all(&self.folder);
+        let _ = fs::remove_dir_all(&self.directory);
         // `wait` closes the cleaner's standard input.
-        let _ = self.heir.as_mut().map(Child::wait);
+        let _ = self.cleaner.as_mut().map(Child::wait);
     }
 }
 
 /// Spawns a process that removes the directory, which holds VM disks, when this process exits and closes its input. If
-/// that fails, the next broker [removes the directory](sweep).
-fn heir(folder: &Path) -> io::Result<Child> {
+/// that fails, the next broker [removes the directory](remove_stale_directories).
+fn spawn_cleaner(directory: &Path) -> io::Result<Child> {
     let mut command = Command::new("sh");
-    command.args(["-c", r#"read -r nothing; rm -rf -- "$0""#]).arg(folder).process_group(0);
+    command.args(["-c", r#"read -r nothing; rm -rf -- "$0""#]).arg(directory).process_group(0);
     command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn()
 }
 
 const SOCKET: &str = "socket";
 
 /// The directory of a controller's broker. The name is short because socket paths are limited in length.
-fn folder_of(controller: &str) -> PathBuf {
-    let known: Vec<&str> = controller.split('.').take(2).collect();
-    std::env::temp_dir().join(format!("duress-{}", known.join("-")))
+fn directory_of(controller: &str) -> PathBuf {
+    let parts: Vec<&str> = controller.split('.').take(2).collect();
+    std::env::temp_dir().join(format!("duress-{}", parts.join("-")))
 }
 
 /// Removes the directories of brokers that were killed.
-fn sweep() {
-    let Ok(own) = Identity::own().map(|own| own.to_string()) else { return };
+fn remove_stale_directories() {
+    let Ok(own) = ProcessIdentity::current().map(|own| own.to_string()) else { return };
     // A directory name holds only the PID and start time. Take the rest of the identity from this process.
-    let around: Vec<&str> = own.split('.').skip(2).collect();
+    let scope: Vec<&str> = own.split('.').skip(2).collect();
     for entry in fs::read_dir(std::env::temp_dir()).into_iter().flatten().flatten() {
         let name = entry.file_name().to_string_lossy().into_owned();
         let Some((pid, start)) = name.strip_prefix("duress-").and_then(|rest| rest.split_once('-')) else { continue };
-        let whose = format!("{pid}.{start}.{}", around.join("."));
-        let gone = whose.parse::<Identity>().is_ok_and(|whose| whose.life().is_ok_and(|life| life == Life::Over));
+        let owner = format!("{pid}.{start}.{}", scope.join("."));
+        let gone = owner
+            .parse::<ProcessIdentity>()
+            .is_ok_and(|owner| owner.liveness().is_ok_and(|liveness| liveness == ProcessLiveness::Exited));
         if gone && entry.path().join(SOCKET).exists() {
             // This fails for another user's directory.
             let _ = fs::remove_dir_all(entry.path());
@@ -144,73 +147,73 @@ fn sweep() {
 }
 
 /// The directory of this process's broker. Call it from outside the sandbox.
-pub fn own_folder() -> io::Result<PathBuf> {
-    Ok(folder_of(&Identity::own()?.to_string()))
+pub fn own_directory() -> io::Result<PathBuf> {
+    Ok(directory_of(&ProcessIdentity::current()?.to_string()))
 }
 
 /// The broker's directory, as determined from inside the sandbox.
-fn folder() -> io::Result<PathBuf> {
-    let controller = std::env::var(MARK).map_err(io::Error::other)?;
-    Ok(folder_of(&controller))
+fn directory() -> io::Result<PathBuf> {
+    let controller = std::env::var(CONTROLLER_VARIABLE).map_err(io::Error::other)?;
+    Ok(directory_of(&controller))
 }
 
 /// Requests an agent from inside the sandbox. The agent's handshake arrives on the returned stream.
-pub(crate) fn ask(wanted: &Wanted) -> io::Result<UnixStream> {
-    let mut stream = UnixStream::connect(folder()?.join(SOCKET))?;
-    let mut line = serde_json::to_vec(wanted)?;
+pub(crate) fn request_agent(request: &LaunchRequest) -> io::Result<UnixStream> {
+    let mut stream = UnixStream::connect(directory()?.join(SOCKET))?;
+    let mut line = serde_json::to_vec(request)?;
     line.push(b'\n');
     stream.write_all(&line)?;
     Ok(stream)
 }
 
 /// The start of the standard error output of a host's launch command.
-pub(crate) fn first_words(host: &str) -> String {
-    let text = folder().and_then(|folder| fs::read(folder.join(errors(host)))).unwrap_or_default();
-    let text = String::from_utf8_lossy(&text[..text.len().min(FIRST_WORDS)]).into_owned();
+pub(crate) fn stderr_head(host: &str) -> String {
+    let text = directory().and_then(|directory| fs::read(directory.join(stderr_file_name(host)))).unwrap_or_default();
+    let text = String::from_utf8_lossy(&text[..text.len().min(MAX_STDERR_BYTES)]).into_owned();
     text.trim().replace('\r', "")
 }
 
 /// The path of a host's QMP socket, as determined from inside the sandbox.
-pub(crate) fn monitor(host: &str) -> io::Result<PathBuf> {
-    Ok(folder()?.join(monitor_of(host)))
+pub(crate) fn monitor_path(host: &str) -> io::Result<PathBuf> {
+    Ok(directory()?.join(monitor_file_name(host)))
 }
 
 /// The file name of a host's QMP socket in the broker's directory.
-pub fn monitor_of(host: &str) -> String {
+pub fn monitor_file_name(host: &str) -> String {
     format!("{host}.monitor")
 }
 
-fn errors(host: &str) -> String {
+fn stderr_file_name(host: &str) -> String {
     format!("{host}.err")
 }
 
 /// Serves one launch request, and waits for the command to exit.
-fn serve(mut stream: UnixStream, folder: &Path, over: &AtomicBool, launchers: &Launchers) {
-    let started = asked(&mut stream).and_then(|wanted| start(&wanted, &stream, folder, launchers));
+fn serve(mut stream: UnixStream, directory: &Path, stopping: &AtomicBool, launchers: &Launchers) {
+    let started = read_request(&mut stream).and_then(|request| start(&request, &stream, directory, launchers));
     let (mut child, grace) = match started {
         Ok(child) => child,
-        Err(why) => {
+        Err(reason) => {
             // The requester may have disconnected.
-            let _ = writeln!(stream, "{FAILED}{}", why.replace('\n', " "));
+            let _ = writeln!(stream, "{FAILED}{}", reason.replace('\n', " "));
             return;
         }
     };
     // Close our copy, so that the peer sees EOF when the command exits.
     drop(stream);
-    let mut last = None;
+    let mut stopping_since = None;
     while matches!(child.try_wait(), Ok(None)) {
-        if over.load(Ordering::SeqCst) && last.get_or_insert_with(Instant::now).elapsed() >= grace {
+        if stopping.load(Ordering::SeqCst) && stopping_since.get_or_insert_with(Instant::now).elapsed() >= grace {
             let _ = child.kill();
         }
-        thread::sleep(GLANCE);
+        thread::sleep(POLL_INTERVAL);
     }
 }
 
 /// Reads the request line, without consuming any byte after it.
-fn asked(stream: &mut UnixStream) -> Result<Wanted, String> {
-    const LONGEST: usize = 10_000;
+fn read_request(stream: &mut UnixStream) -> Result<LaunchRequest, String> {
+    const MAX_REQUEST_BYTES: usize = 10_000;
     let (mut line, mut byte) = (Vec::new(), [0]);
-    while line.len() < LONGEST {
+    while line.len() < MAX_REQUEST_BYTES {
         stream.read_exact(&mut byte).map_err(|e| e.to_string())?;
         if byte[0] == b'\n' {
             return serde_json::from_slice(&line).map_err(|e| e.to_string());
@@ -222,17 +225,17 @@ fn asked(stream: &mut UnixStream) -> Result<Wanted, String> {
 
 /// Spawns the launch command. Returns the child and its grace period for exiting.
 fn start(
-    wanted: &Wanted,
+    request: &LaunchRequest,
     stream: &UnixStream,
-    folder: &Path,
+    directory: &Path,
     launchers: &Launchers,
 ) -> Result<(Child, Duration), String> {
-    let world = lock(launchers).get(wanted.world.as_str()).copied();
-    let world = world.ok_or_else(|| format!("there is no world {:?}", wanted.world))?;
-    let mut command = world.command(wanted)?;
-    let end = || stream.try_clone().map(|stream| Stdio::from(OwnedFd::from(stream))).map_err(|e| e.to_string());
-    let errors = File::create(folder.join(errors(&wanted.host))).map_err(|e| e.to_string())?;
-    command.stdin(end()?).stdout(end()?).stderr(errors);
+    let launcher = lock(launchers).get(request.backend.as_str()).copied();
+    let launcher = launcher.ok_or_else(|| format!("there is no world {:?}", request.backend))?;
+    let mut command = launcher.command(request)?;
+    let stdio = || stream.try_clone().map(|stream| Stdio::from(OwnedFd::from(stream))).map_err(|e| e.to_string());
+    let stderr = File::create(directory.join(stderr_file_name(&request.host))).map_err(|e| e.to_string())?;
+    command.stdin(stdio()?).stdout(stdio()?).stderr(stderr);
     let child = command.spawn().map_err(|e| format!("can't start {}: {e}", command.get_program().display()))?;
-    Ok((child, if world.ends_by_itself() { GRACE } else { Duration::ZERO }))
+    Ok((child, if launcher.exits_with_agent() { GRACE } else { Duration::ZERO }))
 }

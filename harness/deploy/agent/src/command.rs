@@ -5,18 +5,18 @@ use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
 /// Whether a program exists on the PATH or at the given path.
-pub fn is_there(program: &str) -> bool {
-    on_the_path(program).is_some()
+pub fn is_installed(program: &str) -> bool {
+    find_on_path(program).is_some()
 }
 
 /// Resolves a program against the PATH.
-pub(crate) fn on_the_path(program: &str) -> Option<PathBuf> {
+pub(crate) fn find_on_path(program: &str) -> Option<PathBuf> {
     let paths = std::env::var_os("PATH").unwrap_or_default();
     std::env::split_paths(&paths).map(|folder| folder.join(program)).find(|path| path.is_file())
 }
 
 /// Runs a command and returns its standard output, or its standard error if it fails.
-pub fn printed(command: &mut Command) -> Result<String, String> {
+pub fn capture_output(command: &mut Command) -> Result<String, String> {
     let program = command.get_program().display().to_string();
     let output = command.stdin(Stdio::null()).output().map_err(|e| format!("can't run {program}: {e}"))?;
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();
@@ -27,7 +27,7 @@ pub fn printed(command: &mut Command) -> Result<String, String> {
 ///
 /// # Errors
 /// The command's standard error, if it fails.
-pub fn fed(command: &mut Command, input: &[u8]) -> Result<String, String> {
+pub fn run_with_input(command: &mut Command, input: &[u8]) -> Result<String, String> {
     let program = command.get_program().display().to_string();
     let piped = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = piped.spawn().map_err(|e| format!("can't run {program}: {e}"))?;
@@ -41,6 +41,6 @@ pub fn fed(command: &mut Command, input: &[u8]) -> Result<String, String> {
 }
 
 /// The value of an environment variable. An empty value counts as unset.
-pub fn setting(name: &str) -> Option<String> {
-    std::env::var(name).ok().filter(|said| !said.is_empty())
+pub fn env_setting(name: &str) -> Option<String> {
+    std::env::var(name).ok().filter(|value| !value.is_empty())
 }

@@ -16,7 +16,7 @@ use object::LittleEndian;
 use object::elf::{FileHeader64, ProgramHeader64};
 use object::read::elf::{FileHeader as _, ProgramHeader as _};
 
-use crate::command::on_the_path;
+use crate::command::find_on_path;
 
 /// The program's file name in a bundle.
 pub const PROGRAM: &str = "duress";
@@ -27,32 +27,32 @@ pub const THIS_PROGRAM: &str = "/proc/self/exe";
 
 /// A program and the files that it needs to run from a single directory.
 #[derive(Clone)]
-pub struct Carried {
+pub struct ExecutableBundle {
     /// Names and contents.
     pub files: Vec<(String, Vec<u8>)>,
 }
 
-impl Carried {
+impl ExecutableBundle {
     /// Bundles the running executable.
     ///
     /// # Errors
     /// If it or one of its libraries cannot be read.
-    pub fn own() -> Result<Carried, String> {
+    pub fn current() -> Result<ExecutableBundle, String> {
         let failed = |e: std::io::Error| format!("can't read this program: {e}");
         let program = stripped().map_or_else(|| fs::read(THIS_PROGRAM), Ok).map_err(failed)?;
         let Some((_, loader)) = interpreter(&program) else {
             // Statically linked.
-            return Ok(Carried { files: vec![(PROGRAM.into(), program)] });
+            return Ok(ExecutableBundle { files: vec![(PROGRAM.into(), program)] });
         };
         let mut files = vec![(PROGRAM.into(), program), (LOADER.into(), fs::read(&loader).map_err(failed)?)];
         // Have the loader list the shared libraries, as `ldd` does.
-        let told = Command::new(THIS_PROGRAM).env("LD_TRACE_LOADED_OBJECTS", "1").output().map_err(failed)?;
-        for line in String::from_utf8_lossy(&told.stdout).lines() {
+        let listing = Command::new(THIS_PROGRAM).env("LD_TRACE_LOADED_OBJECTS", "1").output().map_err(failed)?;
+        for line in String::from_utf8_lossy(&listing.stdout).lines() {
             let Some((name, rest)) = line.trim().split_once(" => ") else { continue };
             let path = rest.split(" (").next().unwrap_or_default();
             files.push((name.to_owned(), fs::read(path).map_err(failed)?));
         }
-        Ok(Carried { files })
+        Ok(ExecutableBundle { files })
     }
 
     /// Bundles this program for an architecture, named as by `uname -m`. A foreign architecture uses `duress-ARCH`,
@@ -60,30 +60,31 @@ impl Carried {
     ///
     /// # Errors
     /// If there is no such build. The message explains how to get one.
-    pub fn for_processor(kind: &str) -> Result<Carried, String> {
+    pub fn for_architecture(kind: &str) -> Result<ExecutableBundle, String> {
         if kind == std::env::consts::ARCH {
-            return Carried::own();
+            return ExecutableBundle::current();
         }
         let name = format!("{PROGRAM}-{kind}");
-        let how = format!("`cargo xtask dist {kind}` makes it");
-        let beside = std::env::current_exe().ok().map(|own| own.with_file_name(&name)).filter(|path| path.is_file());
-        let Some(path) = beside.or_else(|| on_the_path(&name)) else {
-            return Err(format!("it is {kind}, and there is no {name} beside this program or on the PATH; {how}"));
+        let hint = format!("`cargo xtask dist {kind}` makes it");
+        let sibling =
+            std::env::current_exe().ok().map(|current| current.with_file_name(&name)).filter(|path| path.is_file());
+        let Some(path) = sibling.or_else(|| find_on_path(&name)) else {
+            return Err(format!("it is {kind}, and there is no {name} beside this program or on the PATH; {hint}"));
         };
         let program = fs::read(&path).map_err(|e| format!("can't read {}: {e}", path.display()))?;
         match interpreter(&program) {
-            None => Ok(Carried { files: vec![(PROGRAM.into(), program)] }),
-            Some(_) => Err(format!("{} is no static build; {how}", path.display())),
+            None => Ok(ExecutableBundle { files: vec![(PROGRAM.into(), program)] }),
+            Some(_) => Err(format!("{} is no static build; {hint}", path.display())),
         }
     }
 
     /// Patches the loader path for installation in `directory`. The new path is appended to the file, so it can have
     /// any length; the kernel finds it through the program header.
-    pub fn in_folder(mut self, folder: &str) -> Carried {
+    pub fn relocate(mut self, directory: &str) -> ExecutableBundle {
         if let Some((_, program)) = self.files.first_mut()
             && let Some((header, _)) = interpreter(program)
         {
-            let path = format!("{folder}/{LOADER}\0");
+            let path = format!("{directory}/{LOADER}\0");
             let (offset, length) = (offset_of!(ProgramHeader, p_offset), offset_of!(ProgramHeader, p_filesz));
             for (field, number) in [(offset, program.len()), (length, path.len())] {
                 program[header + field..][..8].copy_from_slice(&(number as u64).to_le_bytes());
@@ -107,8 +108,8 @@ impl Carried {
     ///
     /// # Errors
     /// If a name cannot be stored in the archive.
-    pub fn archive(&self, folder: &str, empty: &[&str]) -> Result<Vec<u8>, String> {
-        let folder = folder.trim_start_matches('/');
+    pub fn archive(&self, directory: &str, empty: &[&str]) -> Result<Vec<u8>, String> {
+        let directory = directory.trim_start_matches('/');
         let mut archive = tar::Builder::new(Vec::new());
         for name in empty {
             let mut header = tar::Header::new_gnu();
@@ -121,7 +122,7 @@ impl Carried {
             let mut header = tar::Header::new_gnu();
             header.set_size(bytes.len() as u64);
             header.set_mode(0o755);
-            let path = Path::new(folder).join(name);
+            let path = Path::new(directory).join(name);
             archive.append_data(&mut header, path, bytes.as_slice()).map_err(|e| e.to_string())?;
         }
         archive.into_inner().map_err(|e| e.to_string())
@@ -156,20 +157,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_carried_program_runs_from_its_folder() {
-        let folder = tempfile::Builder::new().prefix(&"long".repeat(20)).tempdir().unwrap();
-        let path = folder.path().to_str().unwrap();
-        let carried = Carried::own().unwrap().in_folder(path);
-        assert_eq!(carried.hash(), Carried::own().unwrap().in_folder(path).hash());
-        for (name, bytes) in &carried.files {
-            fs::write(folder.path().join(name), bytes).unwrap();
-            fs::set_permissions(folder.path().join(name), std::os::unix::fs::PermissionsExt::from_mode(0o755)).unwrap();
+    fn bundle_runs_from_its_directory() {
+        let directory = tempfile::Builder::new().prefix(&"long".repeat(20)).tempdir().unwrap();
+        let path = directory.path().to_str().unwrap();
+        let bundle = ExecutableBundle::current().unwrap().relocate(path);
+        assert_eq!(bundle.hash(), ExecutableBundle::current().unwrap().relocate(path).hash());
+        for (name, bytes) in &bundle.files {
+            fs::write(directory.path().join(name), bytes).unwrap();
+            fs::set_permissions(directory.path().join(name), std::os::unix::fs::PermissionsExt::from_mode(0o755))
+                .unwrap();
         }
         // This test's binary has no run path of its own.
-        let mut command = Command::new(folder.path().join(PROGRAM));
+        let mut command = Command::new(directory.path().join(PROGRAM));
         let listed = command.arg("--list").env("LD_LIBRARY_PATH", path).output().unwrap();
         assert!(String::from_utf8_lossy(&listed.stdout).contains("_runs_from_its_"), "{listed:?}");
-        fs::remove_file(folder.path().join(LOADER)).unwrap();
+        fs::remove_file(directory.path().join(LOADER)).unwrap();
         assert!(command.output().is_err(), "the program must use the bundled loader");
     }
 }

@@ -3,57 +3,57 @@
 use std::path::PathBuf;
 use std::process::Command;
 
-use duress_deploy_api::clocks::Whose;
-use duress_deploy_api::{Family, HostSpec, Lacking, Network, Places, Size};
+use duress_deploy_api::clocks::ClockScope;
+use duress_deploy_api::{FaultFamily, HostSize, HostSpec, Network, Placement, UnsupportedFamily};
 use serde::{Deserialize, Serialize};
 
 /// Launches the agents of one remote backend.
-pub trait World: Sync {
+pub trait AgentLauncher: Sync {
     /// The backend's name, as given to `--world`.
     fn name(&self) -> &'static str;
 
     /// A short description of the backend.
-    fn about(&self) -> &'static str;
+    fn description(&self) -> &'static str;
 
     /// Checks that these hosts can be deployed, without starting anything.
     ///
     /// # Errors
     /// The missing prerequisite and its remedy.
-    fn check(&self, hosts: &[HostSpec], places: &Places) -> Result<(), String>;
+    fn check(&self, hosts: &[HostSpec], placement: &Placement) -> Result<(), String>;
 
     /// The requirements of a fault family on a node's host.
-    fn takes(&self, _: Family) -> &'static str;
+    fn requirements(&self, _: FaultFamily) -> &'static str;
 
     /// The network that connects the nodes' hosts.
-    fn network(&self, _: &Places) -> Network {
+    fn network(&self, _: &Placement) -> Network {
         Network::Overlay
     }
 
     /// The reason why a fault family is unsupported, if known in advance. Agents report other limits when called.
-    fn lacks(&self, _: Family, _: &Places) -> Option<Lacking> {
+    fn unsupported(&self, _: FaultFamily, _: &Placement) -> Option<UnsupportedFamily> {
         None
     }
 
     /// Describes the backend's effects outside this machine.
-    fn beyond(&self, _: &Places) -> Option<String> {
+    fn external_effects(&self, _: &Placement) -> Option<String> {
         None
     }
 
     /// The backend-specific location of a node, given its index and host name.
-    fn place(&self, node: usize, host: &str, places: &Places) -> Option<String>;
+    fn location(&self, node: usize, host: &str, placement: &Placement) -> Option<String>;
 
     /// Whether the launch command exits with its agent. Otherwise it is killed when no longer needed.
-    fn ends_by_itself(&self) -> bool {
+    fn exits_with_agent(&self) -> bool {
         true
     }
 
-    /// Whether the command serves QMP on a [monitor socket](crate::broker::monitor_of) in the broker's directory.
+    /// Whether the command serves QMP on a [monitor socket](crate::broker::monitor_file_name) in the broker's directory.
     fn has_monitors(&self) -> bool {
         false
     }
 
     /// Whether the launcher can reconnect to a running agent.
-    fn leads_again(&self) -> bool {
+    fn can_reconnect(&self) -> bool {
         false
     }
 
@@ -62,28 +62,28 @@ pub trait World: Sync {
     ///
     /// # Errors
     /// If the agent cannot be launched.
-    fn command(&self, wanted: &Wanted) -> Result<Command, String>;
+    fn command(&self, request: &LaunchRequest) -> Result<Command, String>;
 }
 
 /// A request to launch an agent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Wanted {
+pub struct LaunchRequest {
     /// The backend's name.
-    pub world: String,
+    pub backend: String,
     /// The host that the agent manages.
     pub host: String,
     /// The backend-specific location, such as an image or an SSH destination.
-    pub place: Option<String>,
+    pub location: Option<String>,
     /// The network that the host joins.
     pub network: Network,
     /// The directory of a running agent to reconnect to.
-    pub again: Option<PathBuf>,
+    pub reconnect_to: Option<PathBuf>,
     /// The run's start time, if the uploaded executable is private to this run. With `None` it may be cached.
     pub run: Option<i64>,
     /// Whether clock faults affect processes or the whole machine.
-    pub clocks: Whose,
+    pub clocks: ClockScope,
     /// Whether the host's disk must survive a power loss.
-    pub keeps: bool,
+    pub persistent_disk: bool,
     /// The host's memory and CPU limits.
-    pub size: Size,
+    pub size: HostSize,
 }

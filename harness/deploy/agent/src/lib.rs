@@ -1,7 +1,7 @@
 //! The shared implementation of the remote backends: Docker, QEMU and SSH.
 //!
-//! A remote backend implements [`World`]: it supplies a command whose standard input and output are connected to an
-//! *agent*, which is this same program on the remote host. [`Far`] turns that into a complete backend.
+//! A remote backend implements [`AgentLauncher`]: it supplies a command whose standard input and output are connected to an
+//! *agent*, which is this same program on the remote host. [`RemoteBackend`] turns that into a complete backend.
 //!
 //! ```text
 //!  outside               inside the sandbox                        remote host
@@ -33,11 +33,11 @@ mod server;
 mod sync;
 mod time;
 
-pub use backend::Far;
+pub use backend::RemoteBackend;
 pub use deployment::host_network::packet_filter_unsupported;
-pub use launcher::{Wanted, World};
+pub use launcher::{AgentLauncher, LaunchRequest};
 pub use server::host_network::filter::packet_filter_error;
 pub use server::kernel_clocks::{KERNEL_CLOCKS_PARAMETER, KernelClocks};
-pub use server::{FOLDER, ON_THEIR_NETWORK, again, agent};
+pub use server::{AGENT_DIR_VARIABLE, HOST_NETWORK_FLAG, reattach, run_agent};
 pub use sync::lock;
 pub use time::now;

@@ -7,7 +7,7 @@ use std::process::ExitStatus;
 use duress_core::seed::Seed;
 
 use crate::clocks::{Change, Clock};
-use crate::{Error, Family, HostSpec, Lacking, Places, Site};
+use crate::{Deployment, Error, FaultFamily, HostSpec, Placement, UnsupportedFamily};
 
 /// A provider of hosts on which clusters are deployed.
 pub trait Backend: Sync {
@@ -18,16 +18,16 @@ pub trait Backend: Sync {
     fn about(&self) -> &'static str;
 
     /// A fault family's additional requirements on the nodes' hosts, as a noun phrase.
-    fn takes(&self, _family: Family) -> &'static str {
+    fn takes(&self, _family: FaultFamily) -> &'static str {
         "nothing"
     }
 
     /// Returns the reason if a fault family is currently unavailable with this placement. Implementations should test
     /// it where that is cheap. A run that needs the family is refused before it starts.
-    fn lacks(&self, family: Family, places: &Places) -> Option<Lacking>;
+    fn lacks(&self, family: FaultFamily, places: &Placement) -> Option<UnsupportedFamily>;
 
     /// Like [`lacks`](Backend::lacks), for backends that support only some clock changes.
-    fn lacks_for_clocks(&self, _changes: &[(Clock, Change)], _places: &Places) -> Option<Lacking> {
+    fn lacks_for_clocks(&self, _changes: &[(Clock, Change)], _places: &Placement) -> Option<UnsupportedFamily> {
         None
     }
 
@@ -35,15 +35,15 @@ pub trait Backend: Sync {
     ///
     /// # Errors
     /// The missing prerequisite and its remedy.
-    fn check(&self, _hosts: &[HostSpec], places: &Places) -> Result<(), Error> {
-        places.without_images()?;
-        places.without_machines()?;
-        places.without_size()
+    fn check(&self, _hosts: &[HostSpec], places: &Placement) -> Result<(), Error> {
+        places.reject_images()?;
+        places.reject_kernel_clocks()?;
+        places.reject_size()
     }
 
     /// Describes effects outside this machine, as a verb phrase: "starts processes on a and b". The user must confirm
     /// them before a long-running cluster is started.
-    fn beyond(&self, _places: &Places) -> Option<String> {
+    fn beyond(&self, _places: &Placement) -> Option<String> {
         None
     }
 
@@ -52,7 +52,7 @@ pub trait Backend: Sync {
     ///
     /// # Errors
     /// If the process cannot be started. The message includes a remedy.
-    fn enter(&self, args: &[OsString]) -> Result<Box<dyn Inside>, Error>;
+    fn enter(&self, args: &[OsString]) -> Result<Box<dyn SandboxHandle>, Error>;
 
     /// Initializes the process started by [`enter`](Backend::enter). It must be that process's first call.
     ///
@@ -67,11 +67,11 @@ pub trait Backend: Sync {
     ///
     /// # Errors
     /// If the hosts cannot be created.
-    fn up(&self, hosts: &[HostSpec], options: &Options) -> Result<Box<dyn Site>, Error>;
+    fn up(&self, hosts: &[HostSpec], options: &DeployOptions) -> Result<Box<dyn Deployment>, Error>;
 }
 
 /// The parent's handle to a sandboxed process that executes runs.
-pub trait Inside: Send + Sync {
+pub trait SandboxHandle: Send + Sync {
     /// Requests a graceful stop: the process heals faults, stops the target and completes its history.
     ///
     /// # Errors
@@ -93,7 +93,7 @@ pub trait Inside: Send + Sync {
 
 /// The settings of a deployment.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Options {
+pub struct DeployOptions {
     /// Seeds the per-frame decisions on faulty links.
     pub seed: Seed,
     /// The pcapng file that records every frame between hosts, if any.
@@ -101,14 +101,14 @@ pub struct Options {
     /// The run directory. Paths under it that are given to a process refer to that process's host.
     pub directory: PathBuf,
     /// The placement of the nodes.
-    pub places: Places,
-    /// Whether [disk faults](Site::disks) will be injected, so that storage must survive a power loss.
+    pub places: Placement,
+    /// Whether [disk faults](Deployment::disks) will be injected, so that storage must survive a power loss.
     pub disks: bool,
 }
 
-impl Options {
+impl DeployOptions {
     /// The default options with the given seed.
-    pub fn new(seed: Seed) -> Options {
-        Options { seed, capture: None, directory: PathBuf::new(), places: Places::default(), disks: false }
+    pub fn new(seed: Seed) -> DeployOptions {
+        DeployOptions { seed, capture: None, directory: PathBuf::new(), places: Placement::default(), disks: false }
     }
 }

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 /// A group of faults that need the same backend capability.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub enum Family {
+pub enum FaultFamily {
     /// Partitions and packet loss.
     Links,
     /// Faults that need the fabric: delayed, corrupted or duplicated frames, and address changes.
@@ -19,20 +19,21 @@ pub enum Family {
     Disks,
 }
 
-impl Family {
+impl FaultFamily {
     /// All families.
-    pub const ALL: [Family; 5] = [Family::Links, Family::Frames, Family::Processes, Family::Clocks, Family::Disks];
+    pub const ALL: [FaultFamily; 5] =
+        [FaultFamily::Links, FaultFamily::Frames, FaultFamily::Processes, FaultFamily::Clocks, FaultFamily::Disks];
 }
 
-impl fmt::Display for Family {
+impl fmt::Display for FaultFamily {
     /// A plural noun that fits after "faults of".
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Family::Links => "links",
-            Family::Frames => "frames",
-            Family::Processes => "processes",
-            Family::Clocks => "clocks",
-            Family::Disks => "disks",
+            FaultFamily::Links => "links",
+            FaultFamily::Frames => "frames",
+            FaultFamily::Processes => "processes",
+            FaultFamily::Clocks => "clocks",
+            FaultFamily::Disks => "disks",
         })
     }
 }
@@ -40,9 +41,9 @@ impl fmt::Display for Family {
 /// A backend does not support a fault family, in this environment or at all.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[error("faults of {family} need {needs}: {why}")]
-pub struct Lacking {
+pub struct UnsupportedFamily {
     /// The unsupported family.
-    pub family: Family,
+    pub family: FaultFamily,
     /// The requirement, as a noun phrase: "FUSE file systems".
     pub needs: String,
     /// Why the requirement is not met, and the remedy.

@@ -11,8 +11,8 @@ use crate::{Error, ProcessId};
 /// the host's processes.
 pub trait Clocks: Send + Sync {
     /// Whether clock faults on a host affect processes or the whole machine.
-    fn whose(&self, _host: &str) -> Whose {
-        Whose::Process
+    fn whose(&self, _host: &str) -> ClockScope {
+        ClockScope::Process
     }
 
     /// Called before a host's main process starts, in runs that may skew clocks. Sets the host's clocks
@@ -46,18 +46,24 @@ pub trait Clocks: Send + Sync {
     ///
     /// # Errors
     /// As [`skew`](Clocks::skew).
-    fn read(&self, host: &str, process: ProcessId) -> Result<State, Error>;
+    fn read(&self, host: &str, process: ProcessId) -> Result<ClockState, Error>;
 
     /// Samples a process's clocks until all goals are met or the timeout expires.
     ///
     /// # Errors
     /// As [`skew`](Clocks::skew).
-    fn watch(&self, host: &str, process: ProcessId, within: Duration, enough: &[Enough]) -> Result<Watch, Error>;
+    fn watch(
+        &self,
+        host: &str,
+        process: ProcessId,
+        timeout: Duration,
+        goals: &[SamplingGoal],
+    ) -> Result<ClockSamples, Error>;
 }
 
 /// The level at which clocks are skewed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Whose {
+pub enum ClockScope {
     /// Process clocks support every change, and count their reads.
     #[default]
     Process,
@@ -67,7 +73,7 @@ pub enum Whose {
 
 /// The minimum observations of a clock that let sampling end early.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Enough {
+pub struct SamplingGoal {
     /// The clock to observe.
     pub clock: Clock,
     /// The true time between the first and last sample, in nanoseconds.
@@ -94,8 +100,14 @@ impl Clock {
     pub const ALL: [Clock; 3] = [Clock::Realtime, Clock::Monotonic, Clock::Boottime];
 
     /// Whether the clock must never run backwards.
-    pub fn ascends(self) -> bool {
+    pub fn is_monotonic(self) -> bool {
         self != Clock::Realtime
+    }
+
+    /// The released name of [`Self::is_monotonic`].
+    #[doc(hidden)]
+    pub fn ascends(self) -> bool {
+        self.is_monotonic()
     }
 }
 
@@ -148,42 +160,48 @@ pub struct Reading {
 
 /// The state of all clocks of a process.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
-pub struct State {
+pub struct ClockState {
     /// Whether the process's clock functions are currently patched.
     pub replaced: bool,
     /// One reading per clock.
     pub clocks: [Reading; 3],
 }
 
-impl State {
+impl ClockState {
     /// One clock's reading.
-    pub fn of(&self, clock: Clock) -> Reading {
+    pub fn reading(&self, clock: Clock) -> Reading {
         self.clocks[clock as usize]
+    }
+
+    /// The released name of [`Self::reading`].
+    #[doc(hidden)]
+    pub fn of(&self, clock: Clock) -> Reading {
+        self.reading(clock)
     }
 }
 
 /// A summary of a process's clocks over time.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Watch {
+pub struct ClockSamples {
     /// The first sample.
-    pub first: State,
+    pub first: ClockState,
     /// The last sample.
-    pub last: State,
+    pub last: ClockState,
     /// The minimum offset of each clock, in nanoseconds.
     pub least: [i64; 3],
     /// The maximum offset of each clock, in nanoseconds.
     pub most: [i64; 3],
 }
 
-impl Watch {
+impl ClockSamples {
     /// Starts with the first sample.
-    pub fn new(state: State) -> Watch {
+    pub fn new(state: ClockState) -> ClockSamples {
         let ahead = state.clocks.map(|reading| reading.ahead_ns);
-        Watch { first: state, last: state, least: ahead, most: ahead }
+        ClockSamples { first: state, last: state, least: ahead, most: ahead }
     }
 
     /// Adds a sample.
-    pub fn look(&mut self, state: State) {
+    pub fn record(&mut self, state: ClockState) {
         self.last = state;
         for (at, reading) in state.clocks.iter().enumerate() {
             self.least[at] = self.least[at].min(reading.ahead_ns);
@@ -192,21 +210,23 @@ impl Watch {
     }
 
     /// Whether the samples meet all goals.
-    pub fn shows(&self, enough: &[Enough]) -> bool {
-        enough.iter().all(|one| {
-            let (least, most) = self.range(one.clock);
-            self.took(one.clock) >= one.span_ns && most - least >= one.range_ns && self.reads(one.clock) >= one.reads
+    pub fn meets(&self, goals: &[SamplingGoal]) -> bool {
+        goals.iter().all(|goal| {
+            let (min, max) = self.range(goal.clock);
+            self.elapsed(goal.clock) >= goal.span_ns
+                && max - min >= goal.range_ns
+                && self.reads(goal.clock) >= goal.reads
         })
     }
 
     /// How often the process read a clock while being sampled. Zero if its clock functions are not patched.
     pub fn reads(&self, clock: Clock) -> u64 {
-        self.last.of(clock).reads.saturating_sub(self.first.of(clock).reads)
+        self.last.reading(clock).reads.saturating_sub(self.first.reading(clock).reads)
     }
 
     /// The true time between the first and last sample, in nanoseconds.
-    pub fn took(&self, clock: Clock) -> i64 {
-        self.last.of(clock).at_ns - self.first.of(clock).at_ns
+    pub fn elapsed(&self, clock: Clock) -> i64 {
+        self.last.reading(clock).at_ns - self.first.reading(clock).at_ns
     }
 
     /// A clock's minimum and maximum offset, in nanoseconds.
@@ -216,7 +236,25 @@ impl Watch {
 
     /// A clock's measured rate error between the first and last sample, in parts per million.
     pub fn ppm(&self, clock: Clock) -> f64 {
-        let gained = self.last.of(clock).ahead_ns - self.first.of(clock).ahead_ns;
-        if gained == 0 { 0.0 } else { gained as f64 / self.took(clock) as f64 * 1e6 }
+        let gained = self.last.reading(clock).ahead_ns - self.first.reading(clock).ahead_ns;
+        if gained == 0 { 0.0 } else { gained as f64 / self.elapsed(clock) as f64 * 1e6 }
+    }
+
+    /// The released name of [`Self::record`].
+    #[doc(hidden)]
+    pub fn look(&mut self, state: ClockState) {
+        self.record(state)
+    }
+
+    /// The released name of [`Self::meets`].
+    #[doc(hidden)]
+    pub fn shows(&self, goals: &[SamplingGoal]) -> bool {
+        self.meets(goals)
+    }
+
+    /// The released name of [`Self::elapsed`].
+    #[doc(hidden)]
+    pub fn took(&self, clock: Clock) -> i64 {
+        self.elapsed(clock)
     }
 }

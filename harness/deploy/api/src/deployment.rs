@@ -10,10 +10,10 @@ use serde::{Deserialize, Serialize};
 use crate::clocks::Clocks;
 use crate::disks::Disks;
 use crate::links::Links;
-use crate::{Error, Lacking, Process, ProcessSpec};
+use crate::{Error, Process, ProcessSpec, UnsupportedFamily};
 
 /// A set of running hosts. Dropping it tears them down on a best-effort basis.
-pub trait Site: Send + Sync + fmt::Debug {
+pub trait Deployment: Send + Sync + fmt::Debug {
     /// A host's address on the network between the hosts, if there is such a host.
     fn address(&self, host: &str) -> Option<Ipv4Addr>;
 
@@ -27,7 +27,7 @@ pub trait Site: Send + Sync + fmt::Debug {
     ///
     /// # Errors
     /// If the host does not exist, or the attempt cannot be made.
-    fn answers(&self, from: &str, address: Ipv4Addr, within: Duration) -> Result<bool, Error>;
+    fn answers(&self, from: &str, address: Ipv4Addr, timeout: Duration) -> Result<bool, Error>;
 
     /// Starts a process on a host, with nothing on standard input.
     ///
@@ -39,22 +39,22 @@ pub trait Site: Send + Sync + fmt::Debug {
     ///
     /// # Errors
     /// If the backend does not support them.
-    fn links(&self) -> Result<&dyn Links, Lacking>;
+    fn links(&self) -> Result<&dyn Links, UnsupportedFamily>;
 
     /// The interface for clock faults.
     ///
     /// # Errors
     /// If the backend does not support them.
-    fn clocks(&self) -> Result<&dyn Clocks, Lacking>;
+    fn clocks(&self) -> Result<&dyn Clocks, UnsupportedFamily>;
 
     /// The interface for disk faults.
     ///
     /// # Errors
     /// If the backend does not support them.
-    fn disks(&self) -> Result<&dyn Disks, Lacking>;
+    fn disks(&self) -> Result<&dyn Disks, UnsupportedFamily>;
 
     /// The interface for suspending entire hosts, kernels included, if supported.
-    fn machines(&self) -> Option<&dyn Machines> {
+    fn machines(&self) -> Option<&dyn SuspendableHosts> {
         None
     }
 
@@ -62,7 +62,7 @@ pub trait Site: Send + Sync + fmt::Debug {
     fn note(&self, _text: &str) {}
 
     /// How much has been captured so far, if frames are captured.
-    fn captured(&self) -> Option<Captured> {
+    fn captured(&self) -> Option<CaptureStats> {
         None
     }
 
@@ -92,13 +92,13 @@ pub trait Site: Send + Sync + fmt::Debug {
 }
 
 /// Hosts that can be suspended as a whole, like virtual machines during migration.
-pub trait Machines: Send + Sync {
+pub trait SuspendableHosts: Send + Sync {
     /// Suspends or resumes a host. Its clocks do not advance while it is suspended. A call to a suspended host resumes
     /// it for the duration of the call.
     ///
     /// # Errors
     /// If the request fails.
-    fn stand_still(&self, host: &str, still: bool) -> Result<(), Error>;
+    fn stand_still(&self, host: &str, suspended: bool) -> Result<(), Error>;
 
     /// Whether a host is suspended.
     ///
@@ -115,7 +115,7 @@ pub trait Machines: Send + Sync {
 
 /// The statistics of a packet capture.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Captured {
+pub struct CaptureStats {
     /// Frames written to the file.
     pub frames: u64,
     /// Frames left out, because they came faster than they could be written or the file was full.

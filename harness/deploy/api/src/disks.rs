@@ -32,10 +32,10 @@ pub trait Disks: Send + Sync {
 /// The disk has a probe file, hidden from the target, on which faults are verified with real system calls.
 pub trait Disk: Send + Sync + fmt::Debug {
     /// Replaces the active fault conditions, starting with the next file system call.
-    fn set(&self, conditions: Conditions);
+    fn set(&self, conditions: DiskConditions);
 
     /// The disk's statistics.
-    fn counters(&self) -> Counters;
+    fn counters(&self) -> DiskCounters;
 
     /// Whether a flipped bit has been neither restored nor overwritten.
     fn is_damaged(&self) -> bool;
@@ -45,7 +45,7 @@ pub trait Disk: Send + Sync + fmt::Debug {
     ///
     /// # Errors
     /// If the operation fails.
-    fn power_loss(&self, torn: Option<Seed>) -> Result<Loss, Error>;
+    fn power_loss(&self, torn: Option<Seed>) -> Result<LossTotals, Error>;
 
     /// Like [`power_loss`](Disk::power_loss), with more options and a report of the affected paths.
     ///
@@ -96,13 +96,13 @@ pub trait Disk: Send + Sync + fmt::Debug {
     ///
     /// # Errors
     /// If the operation fails.
-    fn flip(&self, seed: Seed) -> Result<Option<Flip>, Error>;
+    fn flip(&self, seed: Seed) -> Result<Option<FlippedBit>, Error>;
 
     /// Restores a flipped bit. Returns `false` if its byte has since been overwritten or removed.
     ///
     /// # Errors
     /// If the operation fails.
-    fn mend(&self, flip: &Flip) -> Result<bool, Error>;
+    fn mend(&self, flip: &FlippedBit) -> Result<bool, Error>;
 
     /// Writes and syncs a canary in the probe file, as far as active faults allow, then overwrites it without syncing.
     /// Returns the durable content.
@@ -124,7 +124,7 @@ pub trait Disk: Send + Sync + fmt::Debug {
     fn byte(&self, path: &Path, offset: u64) -> Result<u8, Error>;
 
     /// Makes a few system calls on the probe file and reports their results.
-    fn probe(&self) -> Calls;
+    fn probe(&self) -> DiskProbe;
 
     /// Makes everything durable and leaves an ordinary directory behind. Idempotent.
     ///
@@ -134,28 +134,28 @@ pub trait Disk: Send + Sync + fmt::Debug {
 }
 
 /// The result of a system call, with a Linux errno on failure.
-pub type Call = Result<(), i32>;
+pub type SyscallResult = Result<(), i32>;
 
 /// The results of a [disk probe](Disk::probe).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Calls {
+pub struct DiskProbe {
     /// The result of overwriting existing data.
-    pub write: Call,
+    pub write: SyscallResult,
     /// The result of syncing that write.
-    pub sync: Call,
+    pub sync: SyscallResult,
     /// Whether the write was durable after the sync.
     pub durable: bool,
     /// The result of a read.
-    pub read: Call,
+    pub read: SyscallResult,
     /// The result of extending the file.
-    pub grow: Call,
+    pub grow: SyscallResult,
     /// The latency of the fastest call.
     pub quickest: Duration,
 }
 
 /// The behaviour of sync calls.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Syncs {
+pub enum SyncBehavior {
     /// Syncs work normally.
     #[default]
     Work,
@@ -167,7 +167,7 @@ pub enum Syncs {
 
 /// The active faults of a disk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Conditions {
+pub struct DiskConditions {
     /// Reads, writes and syncs take this much longer.
     pub slow: Duration,
     /// Extending files and creating names fail with `ENOSPC`. Existing data can be overwritten.
@@ -177,12 +177,12 @@ pub struct Conditions {
     /// Reads of files fail with `EIO`.
     pub read_error: bool,
     /// The behaviour of sync calls.
-    pub syncs: Syncs,
+    pub syncs: SyncBehavior,
 }
 
 /// A disk's statistics since it was mounted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Counters {
+pub struct DiskCounters {
     /// Calls that read from files.
     pub reads: u64,
     /// Calls that wrote to files.
@@ -215,11 +215,11 @@ pub struct Counters {
     pub written_back: u64,
 }
 
-impl Counters {
+impl DiskCounters {
     /// Adds the counts from after a counter reset.
     #[must_use]
-    pub fn and(self, later: Counters) -> Counters {
-        Counters {
+    pub fn plus(self, later: DiskCounters) -> DiskCounters {
+        DiskCounters {
             reads: self.reads + later.reads,
             writes: self.writes + later.writes,
             syncs: self.syncs + later.syncs,
@@ -242,11 +242,17 @@ impl Counters {
     pub fn failed(&self) -> u64 {
         self.no_space + self.read_only + self.reads_failed + self.syncs_failed
     }
+
+    /// The released name of [`Self::plus`].
+    #[doc(hidden)]
+    pub fn and(self, later: DiskCounters) -> DiskCounters {
+        self.plus(later)
+    }
 }
 
 /// The totals of one power loss.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Loss {
+pub struct LossTotals {
     /// Bytes that were written and not durable, and are gone.
     pub bytes: u64,
     /// Names that were not durable and are gone, or were removed and are back.
@@ -257,7 +263,7 @@ pub struct Loss {
 
 /// A bit that was flipped.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Flip {
+pub struct FlippedBit {
     /// The file's path, relative to the disk's root.
     pub path: PathBuf,
     /// The byte's offset in the file.

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::Lacking;
+use crate::UnsupportedFamily;
 
 /// A backend failure. It is never attributed to the target.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
@@ -28,18 +28,18 @@ pub enum ErrorKind {
 
 impl Error {
     /// Creates an error of kind [`ErrorKind::Failed`].
-    pub fn failed(words: impl ToString) -> Error {
-        Error { kind: ErrorKind::Failed, words: words.to_string() }
+    pub fn failed(message: impl ToString) -> Error {
+        Error { kind: ErrorKind::Failed, words: message.to_string() }
     }
 
     /// Creates an error of kind [`ErrorKind::Gone`].
-    pub fn gone(words: impl ToString) -> Error {
-        Error { kind: ErrorKind::Gone, words: words.to_string() }
+    pub fn gone(message: impl ToString) -> Error {
+        Error { kind: ErrorKind::Gone, words: message.to_string() }
     }
 }
 
-impl From<Lacking> for Error {
-    fn from(lacking: Lacking) -> Error {
-        Error::failed(lacking)
+impl From<UnsupportedFamily> for Error {
+    fn from(unsupported: UnsupportedFamily) -> Error {
+        Error::failed(unsupported)
     }
 }

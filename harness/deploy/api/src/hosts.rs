@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
-use crate::clocks::Whose;
+use crate::clocks::ClockScope;
 use crate::{Error, Host};
 
 /// A host to create.
@@ -31,7 +31,7 @@ impl HostSpec {
 
 /// The placement of nodes. Each backend reads the fields that apply to it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Places {
+pub struct Placement {
     /// The image that containers are made from.
     pub image: Option<String>,
     /// The disk image that provides the programs of virtual machines.
@@ -43,16 +43,16 @@ pub struct Places {
     /// Whether the agent's executable is cached on SSH hosts for later runs.
     pub keep_agent: bool,
     /// The level at which the nodes' clocks are skewed.
-    pub clocks: Whose,
+    pub clocks: ClockScope,
     /// The resource limits of each node's host.
-    pub size: Size,
+    pub size: HostSize,
     /// The images of nodes that need their own.
-    pub images: Vec<Image>,
+    pub images: Vec<HostImage>,
 }
 
 /// A host's optional resource limits.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Size {
+pub struct HostSize {
     /// Memory, in mebibytes.
     pub memory_mb: Option<u64>,
     /// CPU time, in thousandths of a CPU.
@@ -71,7 +71,7 @@ pub enum Network {
 
 /// The container image of one node's host.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Image {
+pub struct HostImage {
     /// The host.
     pub host: Host,
     /// The image reference. Container options may follow a `#`, as in `redis:7#memory=1048576&cpus=0.5`.
@@ -82,13 +82,13 @@ pub struct Image {
     pub names: Vec<String>,
 }
 
-impl Places {
+impl Placement {
     /// The check for backends that cannot limit a host's resources.
     ///
     /// # Errors
     /// If limits are requested.
-    pub fn without_size(&self) -> Result<(), Error> {
-        match self.size == Size::default() {
+    pub fn reject_size(&self) -> Result<(), Error> {
+        match self.size == HostSize::default() {
             true => Ok(()),
             false => {
                 Err(Error::failed("the size of hosts (`memory_mb`, `cpus`) takes `--world docker` or `--world vm`"))
@@ -100,10 +100,10 @@ impl Places {
     ///
     /// # Errors
     /// If kernel clocks are to be skewed.
-    pub fn without_machines(&self) -> Result<(), Error> {
+    pub fn reject_kernel_clocks(&self) -> Result<(), Error> {
         match self.clocks {
-            Whose::Process => Ok(()),
-            Whose::Machine => Err(Error::failed("`hosts: {clocks: machine}` takes `--world vm`")),
+            ClockScope::Process => Ok(()),
+            ClockScope::Machine => Err(Error::failed("`hosts: {clocks: machine}` takes `--world vm`")),
         }
     }
 
@@ -111,13 +111,31 @@ impl Places {
     ///
     /// # Errors
     /// If a node needs an image.
-    pub fn without_images(&self) -> Result<(), Error> {
+    pub fn reject_images(&self) -> Result<(), Error> {
         match self.images.first() {
             None => Ok(()),
-            Some(Image { host, image, .. }) => {
-                let words = format!("{host} runs in the image {image}, which takes containers: add `--world docker`");
-                Err(Error::failed(words))
+            Some(HostImage { host, image, .. }) => {
+                let message = format!("{host} runs in the image {image}, which takes containers: add `--world docker`");
+                Err(Error::failed(message))
             }
         }
+    }
+
+    /// The released name of [`Self::reject_size`].
+    #[doc(hidden)]
+    pub fn without_size(&self) -> Result<(), Error> {
+        self.reject_size()
+    }
+
+    /// The released name of [`Self::reject_kernel_clocks`].
+    #[doc(hidden)]
+    pub fn without_machines(&self) -> Result<(), Error> {
+        self.reject_kernel_clocks()
+    }
+
+    /// The released name of [`Self::reject_images`].
+    #[doc(hidden)]
+    pub fn without_images(&self) -> Result<(), Error> {
+        self.reject_images()
     }
 }

@@ -4,7 +4,7 @@
 //!
 //! - A [`Backend`] reports [unsupported faults](Backend::lacks), runs the harness in a sandbox
 //!   ([`enter`](Backend::enter)), and creates hosts there ([`up`](Backend::up)).
-//! - A [`Site`] represents those hosts. It starts [processes](Process) and provides [link](links::Links),
+//! - A [`Deployment`] represents those hosts. It starts [processes](Process) and provides [link](links::Links),
 //!   [clock](clocks::Clocks) and [disk](disks::Disks) faults. Process faults are methods of [`Process`].
 //! - Each fault interface applies, reverts and measures a state. Combining overlapping faults into that state is the
 //!   caller's job.
@@ -30,12 +30,14 @@ mod process;
 
 use smol_str::SmolStr;
 
-pub use backend::{Backend, Inside, Options};
-pub use capability::{Family, Lacking};
-pub use deployment::{Captured, Machines, Site};
+pub use backend::{Backend, DeployOptions, SandboxHandle};
+pub use capability::{FaultFamily, UnsupportedFamily};
+pub use deployment::{CaptureStats, Deployment, SuspendableHosts};
 pub use error::{Error, ErrorKind};
-pub use hosts::{HostSpec, Image, Network, Places, Size};
-pub use process::{Exit, Knocked, Process, ProcessId, ProcessSpec, ProcessState, Resource, Slowness, Watched};
+pub use hosts::{HostImage, HostSize, HostSpec, Network, Placement};
+pub use process::{
+    AcceptProbe, DutyCycle, Exit, Process, ProcessActivity, ProcessId, ProcessSpec, ProcessState, Resource,
+};
 
 /// A host's name.
 pub type Host = SmolStr;

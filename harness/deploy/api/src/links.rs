@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-pub use duress_core::seed::Shape;
+pub use duress_core::seed::DelayDistribution;
 use serde::{Deserialize, Serialize};
 
 use crate::{Error, Host};
@@ -24,31 +24,31 @@ pub trait Links: Send + Sync {
     ///
     /// # Errors
     /// If a link does not exist.
-    fn look(&self, links: &[Link]) -> Result<Vec<(Rule, Counters)>, Error>;
+    fn look(&self, links: &[Link]) -> Result<Vec<(Rule, LinkCounters)>, Error>;
 
     /// Sends a few small datagrams over every link and waits up to `wait` for them. The results are ordered by sender,
     /// then receiver.
     ///
     /// # Errors
     /// If probing cannot be attempted.
-    fn probe(&self, wait: Duration) -> Result<Vec<Probed>, Error>;
+    fn probe(&self, wait: Duration) -> Result<Vec<LinkProbe>, Error>;
 
     /// Sends a burst of numbered datagrams over each link, and returns the results in the same order. A datagram that
     /// fails to send counts as lost.
     ///
     /// # Errors
     /// If a link does not exist, or probing cannot be attempted.
-    fn volley(&self, links: &[Link], shots: &Shots) -> Result<Vec<Volley>, Error>;
+    fn volley(&self, links: &[Link], spec: &BurstSpec) -> Result<Vec<BurstResult>, Error>;
 
     /// Opens a TCP connection over a link, for later inspection.
     ///
     /// # Errors
     /// If connecting fails.
-    fn connect(&self, link: &Link) -> Result<Box<dyn Connection>, Error>;
+    fn connect(&self, link: &Link) -> Result<Box<dyn ProbeConnection>, Error>;
 }
 
 /// A TCP connection between two hosts, used to verify a fault. Dropping it closes it.
-pub trait Connection: Send {
+pub trait ProbeConnection: Send {
     /// Sends data and checks that both ends are reset.
     ///
     /// # Errors
@@ -64,7 +64,7 @@ pub trait Connection: Send {
 
 /// The probe result of one link.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Probed {
+pub struct LinkProbe {
     /// The probed link.
     pub link: Link,
     /// The minimum latency, if any probe arrived.
@@ -74,10 +74,10 @@ pub struct Probed {
 /// 100% of frames, in parts per million.
 pub const ALL: u32 = 1_000_000;
 
-/// The serde definition of [`Shape`].
+/// The serde definition of [`DelayDistribution`].
 #[derive(Serialize, Deserialize)]
-#[serde(remote = "Shape")]
-enum Written {
+#[serde(remote = "DelayDistribution")]
+enum DelayDistributionDef {
     Constant,
     Uniform,
     Normal,
@@ -98,8 +98,8 @@ pub struct Rule {
     /// The variation of the delay. Jitter can reorder frames.
     pub jitter: Duration,
     /// The distribution of the jitter.
-    #[serde(with = "Written")]
-    pub shape: Shape,
+    #[serde(with = "DelayDistributionDef")]
+    pub shape: DelayDistribution,
     /// The share of frames that are lost.
     pub loss: u32,
     /// The share of frames that are held back by `reorder_by` more than the rest, so that later
@@ -132,7 +132,7 @@ impl Rule {
         drop: false,
         delay: Duration::ZERO,
         jitter: Duration::ZERO,
-        shape: Shape::Constant,
+        shape: DelayDistribution::Constant,
         loss: 0,
         reorder: 0,
         reorder_by: Duration::ZERO,
@@ -160,12 +160,12 @@ impl Rule {
     /// Combines two rules. Probabilities combine as independent events. For delays, rates and sizes the more severe
     /// value wins, and for flapping the shorter period.
     #[must_use]
-    pub fn and(self, other: Rule) -> Rule {
+    pub fn combine(self, other: Rule) -> Rule {
         let either = |a: u32, b: u32| {
             let spared = u64::from(ALL.saturating_sub(a)) * u64::from(ALL.saturating_sub(b));
             ALL - spared.div_ceil(u64::from(ALL)) as u32
         };
-        fn least<T: Ord>(a: Option<T>, b: Option<T>) -> Option<T> {
+        fn min_of<T: Ord>(a: Option<T>, b: Option<T>) -> Option<T> {
             match (a, b) {
                 (Some(a), Some(b)) => Some(a.min(b)),
                 (a, b) => a.or(b),
@@ -184,10 +184,10 @@ impl Rule {
             duplicate: either(self.duplicate, other.duplicate),
             corrupt: either(self.corrupt, other.corrupt),
             corrupt_unnoticed: either(self.corrupt_unnoticed, other.corrupt_unnoticed),
-            rate: least(self.rate, other.rate),
-            black_hole: least(self.black_hole, other.black_hole),
+            rate: min_of(self.rate, other.rate),
+            black_hole: min_of(self.black_hole, other.black_hole),
             reset: self.reset || other.reset,
-            flap: least(self.flap, other.flap),
+            flap: min_of(self.flap, other.flap),
         }
     }
 
@@ -195,53 +195,59 @@ impl Rule {
     pub fn is_cut_at(&self, age: Duration) -> bool {
         self.drop || self.flap.is_some_and(|every| (age.as_nanos() / every.as_nanos().max(1)).is_multiple_of(2))
     }
+
+    /// The released name of [`Self::combine`].
+    #[doc(hidden)]
+    pub fn and(self, other: Rule) -> Rule {
+        self.combine(other)
+    }
 }
 
 impl fmt::Display for Rule {
     /// Formats a summary such as "loss of 5%, delay of 20ms".
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let share = |ppm: u32| format!("{}%", f64::from(ppm) / 1e4);
-        let mut words = Vec::new();
+        let mut parts = Vec::new();
         if self.drop {
-            words.push("cut".to_owned());
+            parts.push("cut".to_owned());
         }
         if let Some(every) = self.flap {
-            words.push(format!("flaps every {every:?}"));
+            parts.push(format!("flaps every {every:?}"));
         }
         match (self.delay, self.jitter) {
             (Duration::ZERO, Duration::ZERO) => {}
-            (delay, Duration::ZERO) => words.push(format!("delay of {delay:?}")),
-            (delay, jitter) => words.push(format!("delay of {delay:?}, jitter {jitter:?} {:?}", self.shape)),
+            (delay, Duration::ZERO) => parts.push(format!("delay of {delay:?}")),
+            (delay, jitter) => parts.push(format!("delay of {delay:?}, jitter {jitter:?} {:?}", self.shape)),
         }
-        for (ppm, what) in [
+        for (ppm, name) in [
             (self.loss, "loss"),
             (self.duplicate, "duplication"),
             (self.corrupt, "corruption"),
             (self.corrupt_unnoticed, "unnoticed corruption"),
         ] {
             if ppm > 0 {
-                words.push(format!("{what} of {}", share(ppm)));
+                parts.push(format!("{name} of {}", share(ppm)));
             }
         }
         if self.reorder > 0 {
-            words.push(format!("reordering of {} by {:?}", share(self.reorder), self.reorder_by));
+            parts.push(format!("reordering of {} by {:?}", share(self.reorder), self.reorder_by));
         }
         if let Some(rate) = self.rate {
-            words.push(format!("{rate} bit/s"));
+            parts.push(format!("{rate} bit/s"));
         }
         if let Some(largest) = self.black_hole {
-            words.push(format!("black hole above {largest} bytes"));
+            parts.push(format!("black hole above {largest} bytes"));
         }
         if self.reset {
-            words.push("resets TCP".to_owned());
+            parts.push("resets TCP".to_owned());
         }
-        f.write_str(if words.is_empty() { "open".to_owned() } else { words.join(", ") }.as_str())
+        f.write_str(if parts.is_empty() { "open".to_owned() } else { parts.join(", ") }.as_str())
     }
 }
 
 /// The statistics of one directed link since its creation.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Counters {
+pub struct LinkCounters {
     /// Frames handed to the receiving host. One frame may carry a whole offloaded TCP segment train.
     pub frames: u64,
     /// Bytes of those frames, Ethernet headers included.
@@ -275,7 +281,7 @@ pub struct Counters {
     pub flapped: u64,
 }
 
-impl Counters {
+impl LinkCounters {
     /// Frames that the link's rule kept from arriving, for whatever reason.
     pub fn withheld(&self) -> u64 {
         self.dropped + self.flapped + self.lost + self.black_holed + self.tail_dropped + self.reset
@@ -284,7 +290,7 @@ impl Counters {
 
 /// The parameters of a probe burst on each link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Shots {
+pub struct BurstSpec {
     /// The number of datagrams, at most 100,000.
     pub count: u32,
     /// The payload size, from 48 to 1472 bytes. UDP, IP and Ethernet headers add 42.
@@ -297,7 +303,7 @@ pub struct Shots {
 
 /// The result of a probe burst on one link.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Volley {
+pub struct BurstResult {
     /// Datagrams sent.
     pub sent: u32,
     /// Each datagram's latency in send order, if it arrived intact.
@@ -312,16 +318,16 @@ pub struct Volley {
     pub took: Duration,
 }
 
-impl Volley {
+impl BurstResult {
     /// The number of datagrams that arrived intact.
     pub fn arrived(&self) -> u32 {
         self.latencies.iter().flatten().count() as u32
     }
 
     /// The given quantile (0 to 1) of the measured latencies.
-    pub fn latency(&self, share: f64) -> Option<Duration> {
+    pub fn latency(&self, quantile: f64) -> Option<Duration> {
         let mut sorted: Vec<Duration> = self.latencies.iter().flatten().copied().collect();
         sorted.sort_unstable();
-        sorted.get((sorted.len().saturating_sub(1) as f64 * share.clamp(0.0, 1.0)) as usize).copied()
+        sorted.get((sorted.len().saturating_sub(1) as f64 * quantile.clamp(0.0, 1.0)) as usize).copied()
     }
 }

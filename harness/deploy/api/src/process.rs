@@ -80,7 +80,7 @@ pub trait Process: Send + Sync + fmt::Debug {
     ///
     /// # Errors
     /// If waiting fails.
-    fn wait(&self, within: Duration) -> Result<Option<Exit>, Error>;
+    fn wait(&self, timeout: Duration) -> Result<Option<Exit>, Error>;
 
     /// The current state, as reported by the kernel.
     fn state(&self) -> ProcessState;
@@ -105,10 +105,10 @@ pub trait Process: Send + Sync + fmt::Debug {
     ///
     /// # Errors
     /// If signalling fails.
-    fn slow(&self, slowness: Option<Slowness>) -> Result<(), Error>;
+    fn slow(&self, duty_cycle: Option<DutyCycle>) -> Result<(), Error>;
 
     /// Samples the process's activity for `duration`.
-    fn watch(&self, duration: Duration) -> Watched;
+    fn watch(&self, duration: Duration) -> ProcessActivity;
 
     /// The current usage of a resource.
     ///
@@ -138,12 +138,12 @@ pub trait Process: Send + Sync + fmt::Debug {
     ///
     /// # Errors
     /// If the process has no listening socket, or connecting fails.
-    fn knock(&self, often: u32) -> Result<Knocked, Error>;
+    fn knock(&self, attempts: u32) -> Result<AcceptProbe, Error>;
 }
 
 /// The duty cycle of a throttled process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Slowness {
+pub struct DutyCycle {
     /// The fraction of time that it runs, in parts per million.
     pub share: u32,
     /// The period. The process runs at the start of each one.
@@ -152,7 +152,7 @@ pub struct Slowness {
 
 /// The sampled activity of a process.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Watched {
+pub struct ProcessActivity {
     /// The fraction of samples in which it was stopped.
     pub stopped: f64,
     /// Its CPU usage, as a fraction of one CPU.
@@ -161,7 +161,7 @@ pub struct Watched {
 
 /// The result of probing whether a process accepts connections.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Knocked {
+pub struct AcceptProbe {
     /// The number of connections opened.
     pub tried: u32,
     /// The number of connections not accepted.

@@ -3,27 +3,27 @@
 use std::process::Command;
 use std::sync::Mutex;
 
-use duress_agent::command::{fed, is_there, printed, setting};
-use duress_agent::executable::{Carried, PROGRAM};
-use duress_agent::{Wanted, World, lock};
-use duress_deploy_api::{Family, HostSpec, Places};
-use duress_local::{Identity, Life};
+use duress_agent::command::{capture_output, env_setting, is_installed, run_with_input};
+use duress_agent::executable::{ExecutableBundle, PROGRAM};
+use duress_agent::{AgentLauncher, LaunchRequest, lock};
+use duress_deploy_api::{FaultFamily, HostSpec, Placement};
+use duress_local::{ProcessIdentity, ProcessLiveness};
 
-use crate::services::{self, Reference};
+use crate::services::{self, ImageReference};
 
 /// The directory of this program inside a container.
-const FOLDER: &str = "/.duress";
+const INSTALL_DIR: &str = "/.duress";
 /// The label on all our containers. Its value identifies their controller.
 const LABEL: &str = "duress.controller";
 /// The environment variable that overrides the container engine.
-const ENGINE: &str = "DURESS_ENGINE";
+const ENGINE_VARIABLE: &str = "DURESS_ENGINE";
 
 /// The environment variable that passes the image's configuration into a container.
-const STARTS: &str = "DURESS_IMAGE";
+const IMAGE_CONFIG_VARIABLE: &str = "DURESS_IMAGE";
 
 /// The `Config` object of the current container's image, as JSON. `None` outside our containers.
-pub fn image_starts() -> Option<String> {
-    setting(STARTS)
+pub fn image_config() -> Option<String> {
+    env_setting(IMAGE_CONFIG_VARIABLE)
 }
 
 /// The launcher of the `docker` backend.
@@ -31,52 +31,57 @@ pub(crate) struct Docker;
 
 /// The engine's command: the configured one, or else whichever is installed.
 fn engine() -> String {
-    setting(ENGINE)
-        .unwrap_or_else(|| if !is_there("docker") && is_there("podman") { "podman" } else { "docker" }.into())
+    env_setting(ENGINE_VARIABLE)
+        .unwrap_or_else(|| if !is_installed("docker") && is_installed("podman") { "podman" } else { "docker" }.into())
 }
 
-impl World for Docker {
+impl AgentLauncher for Docker {
     fn name(&self) -> &'static str {
         "docker"
     }
 
-    fn about(&self) -> &'static str {
+    fn description(&self) -> &'static str {
         "containers of Docker or Podman, one for each node"
     }
 
-    fn check(&self, _: &[HostSpec], places: &Places) -> Result<(), String> {
+    fn check(&self, _: &[HostSpec], placement: &Placement) -> Result<(), String> {
         let engine = engine();
-        if !is_there(&engine) && !engine.contains('/') {
-            return Err(format!("there is no {engine} on the PATH; install it, or name another engine by {ENGINE}"));
+        if !is_installed(&engine) && !engine.contains('/') {
+            return Err(format!(
+                "there is no {engine} on the PATH; install it, or name another engine by {ENGINE_VARIABLE}"
+            ));
         }
-        let answers = printed(Command::new(&engine).args(["version", "--format", "{{.Server.Version}}"]));
-        answers
-            .map_err(|why| format!("the engine doesn't answer ({why}); start it, or say where it is by DOCKER_HOST"))?;
-        services::provide_images(&engine, &places.images)
+        let version = capture_output(Command::new(&engine).args(["version", "--format", "{{.Server.Version}}"]));
+        version.map_err(|reason| {
+            format!("the engine doesn't answer ({reason}); start it, or say where it is by DOCKER_HOST")
+        })?;
+        services::provide_images(&engine, &placement.images)
     }
 
-    fn takes(&self, family: Family) -> &'static str {
+    fn requirements(&self, family: FaultFamily) -> &'static str {
         match family {
-            Family::Links | Family::Frames | Family::Processes => "`--cap-add SYS_ADMIN`, and no seccomp filter",
-            Family::Clocks => "`--cap-add SYS_PTRACE`",
-            Family::Disks => "`--device /dev/fuse`",
+            FaultFamily::Links | FaultFamily::Frames | FaultFamily::Processes => {
+                "`--cap-add SYS_ADMIN`, and no seccomp filter"
+            }
+            FaultFamily::Clocks => "`--cap-add SYS_PTRACE`",
+            FaultFamily::Disks => "`--device /dev/fuse`",
         }
     }
 
-    fn place(&self, _: usize, host: &str, places: &Places) -> Option<String> {
-        let own = places.images.iter().find(|image| image.host == host).map(services::place);
-        own.or_else(|| places.image.clone())
+    fn location(&self, _: usize, host: &str, placement: &Placement) -> Option<String> {
+        let own = placement.images.iter().find(|image| image.host == host).map(services::node_reference);
+        own.or_else(|| placement.image.clone())
     }
 
-    fn command(&self, wanted: &Wanted) -> Result<Command, String> {
+    fn command(&self, request: &LaunchRequest) -> Result<Command, String> {
         let engine = engine();
-        let reference = wanted.place.as_deref().map(Reference::parse).transpose()?;
+        let reference = request.location.as_deref().map(ImageReference::parse).transpose()?;
         let image = image(&engine, reference.as_ref().map(|reference| reference.image))?;
-        let controller = Identity::own().map_err(|e| e.to_string())?;
+        let controller = ProcessIdentity::current().map_err(|e| e.to_string())?;
         let project = reference.as_ref().and_then(|reference| reference.project);
         let mut command = Command::new(&engine);
         command.arg(if project.is_some() { "create" } else { "run" });
-        command.args(["--rm", "--interactive", "--network", "none", "--hostname", &wanted.host]);
+        command.args(["--rm", "--interactive", "--network", "none", "--hostname", &request.host]);
         // `hosts.memory_mb` and `hosts.cpus` come later and take precedence.
         command.args(reference.iter().flat_map(|reference| &reference.flags));
         command.arg("--label").arg(format!("{LABEL}={controller}"));
@@ -86,18 +91,23 @@ impl World for Docker {
             command.args(["--security-opt", lifted]);
         }
         command.args(["--device", "/dev/fuse", "--cap-add", "SYS_ADMIN", "--cap-add", "NET_ADMIN"]);
-        command.args(["--cap-add", "SYS_PTRACE", "--user", "0", "--entrypoint", &format!("{FOLDER}/{PROGRAM}")]);
-        if let Some(memory) = wanted.size.memory_mb {
+        command.args(["--cap-add", "SYS_PTRACE", "--user", "0", "--entrypoint", &format!("{INSTALL_DIR}/{PROGRAM}")]);
+        if let Some(memory) = request.size.memory_mb {
             // Prevent swap from extending the limit.
             command.args(["--memory", &format!("{memory}m"), "--memory-swap", &format!("{memory}m")]);
         }
-        if let Some(millis) = wanted.size.cpu_millis {
+        if let Some(millis) = request.size.cpu_millis {
             command.args(["--cpus", &format!("{}.{:03}", millis / 1000, millis % 1000)]);
         }
-        if wanted.place.is_some() {
-            let starts =
-                printed(Command::new(&engine).args(["image", "inspect", "--format", "{{json .Config}}", &image]));
-            command.arg("--env").arg(format!("{STARTS}={}", starts?));
+        if request.location.is_some() {
+            let config = capture_output(Command::new(&engine).args([
+                "image",
+                "inspect",
+                "--format",
+                "{{json .Config}}",
+                &image,
+            ]));
+            command.arg("--env").arg(format!("{IMAGE_CONFIG_VARIABLE}={}", config?));
         }
         match project {
             Some(project) => services::create(&engine, project, command, &[&image, "agent"]),
@@ -112,22 +122,23 @@ impl World for Docker {
 /// Returns the node image: this program added to `base`, or to an empty image. The engine caches it until either
 /// changes.
 fn image(engine: &str, base: Option<&str>) -> Result<String, String> {
-    static MADE: Mutex<Option<(String, Carried)>> = Mutex::new(None);
+    static BUNDLE: Mutex<Option<(String, ExecutableBundle)>> = Mutex::new(None);
     // Build under the lock, so that other threads reuse the result.
-    let mut made = lock(&MADE);
-    let (hash, carried) = match &mut *made {
-        Some(made) => made,
+    let mut cached = lock(&BUNDLE);
+    let (hash, bundle) = match &mut *cached {
+        Some(cached) => cached,
         none => {
-            let carried = Carried::own()?.in_folder(FOLDER);
-            none.insert((carried.hash(), carried))
+            let bundle = ExecutableBundle::current()?.relocate(INSTALL_DIR);
+            none.insert((bundle.hash(), bundle))
         }
     };
-    let inspect = |image: &str| printed(Command::new(engine).args(["image", "inspect", "--format", "{{.Id}}", image]));
+    let inspect =
+        |image: &str| capture_output(Command::new(engine).args(["image", "inspect", "--format", "{{.Id}}", image]));
     let tag = match base {
         None => format!("duress:{hash}"),
         Some(base) => {
             let id = inspect(base).or_else(|_| {
-                printed(Command::new(engine).args(["pull", "--quiet", base])).and_then(|_| inspect(base))
+                capture_output(Command::new(engine).args(["pull", "--quiet", base])).and_then(|_| inspect(base))
             })?;
             let id: String = id.trim_start_matches("sha256:").chars().take(12).collect();
             format!("duress:{hash}-{id}")
@@ -138,23 +149,25 @@ fn image(engine: &str, base: Option<&str>) -> Result<String, String> {
     }
     // An empty image needs the agent's mount points. A user's image already has them.
     let folders: &[&str] = if base.is_none() { &["proc", "sys", "dev", "tmp", "etc", "run"] } else { &[] };
-    build(engine, base, &tag, &carried.archive(FOLDER, folders)?)?;
+    build(engine, base, &tag, &bundle.archive(INSTALL_DIR, folders)?)?;
     Ok(tag)
 }
 
 /// Builds an image that adds this program to `base`.
 fn build(engine: &str, base: Option<&str>, tag: &str, program: &[u8]) -> Result<(), String> {
-    let recipe = format!("FROM {}\nADD program.tar /\n", base.unwrap_or("scratch"));
-    let context = context(&recipe, program)?;
+    let dockerfile = format!("FROM {}\nADD program.tar /\n", base.unwrap_or("scratch"));
+    let context = context(&dockerfile, program)?;
     let mut command = Command::new(engine);
     command.args(["build", "--quiet", "--network", "none", "--tag", tag, "-"]);
-    fed(&mut command, &context).map(drop).map_err(|why| format!("the image {tag} can't be made: {why}"))
+    run_with_input(&mut command, &context)
+        .map(drop)
+        .map_err(|reason| format!("the image {tag} can't be made: {reason}"))
 }
 
 /// The build context: a Dockerfile and the archive that it unpacks.
-fn context(recipe: &str, program: &[u8]) -> Result<Vec<u8>, String> {
+fn context(dockerfile: &str, program: &[u8]) -> Result<Vec<u8>, String> {
     let mut context = tar::Builder::new(Vec::new());
-    for (name, bytes) in [("Dockerfile", recipe.as_bytes()), ("program.tar", program)] {
+    for (name, bytes) in [("Dockerfile", dockerfile.as_bytes()), ("program.tar", program)] {
         let mut header = tar::Header::new_gnu();
         header.set_size(bytes.len() as u64);
         header.set_mode(0o644);
@@ -165,35 +178,36 @@ fn context(recipe: &str, program: &[u8]) -> Result<Vec<u8>, String> {
 
 /// A container whose controller is gone.
 #[derive(Debug)]
-pub struct Leftover {
+pub struct OrphanedContainer {
     /// The engine's container ID.
     pub container: String,
     /// The controller that started the container.
-    pub controller: Identity,
+    pub controller: ProcessIdentity,
 }
 
-impl Leftover {
+impl OrphanedContainer {
     /// Removes the container.
     ///
     /// # Errors
     /// The engine's error message.
     pub fn remove(&self) -> Result<(), String> {
-        printed(Command::new(engine()).args(["rm", "--force", "--volumes", &self.container])).map(|_| ())
+        capture_output(Command::new(engine()).args(["rm", "--force", "--volumes", &self.container])).map(|_| ())
     }
 }
 
 /// Lists our containers whose controllers are gone. Containers normally exit seconds after their controller, so these
 /// exist only if the engine was stopped meanwhile. Empty if no engine responds.
-pub fn leftovers() -> Vec<Leftover> {
+pub fn orphaned_containers() -> Vec<OrphanedContainer> {
     let ours = format!("label={LABEL}");
-    let all = printed(Command::new(engine()).args(["ps", "--all", "--quiet", "--filter", &ours]));
+    let all = capture_output(Command::new(engine()).args(["ps", "--all", "--quiet", "--filter", &ours]));
     // Engines disagree on how their lists show a label.
     let format = format!("{{{{index .Config.Labels \"{LABEL}\"}}}}");
-    let known = |container: &str| {
-        let controller = printed(Command::new(engine()).args(["inspect", "--format", &format, container])).ok()?;
-        let controller: Identity = controller.parse().ok()?;
-        let over = controller.life().is_ok_and(|life| life == Life::Over);
-        over.then(|| Leftover { container: container.into(), controller })
+    let as_orphan = |container: &str| {
+        let controller =
+            capture_output(Command::new(engine()).args(["inspect", "--format", &format, container])).ok()?;
+        let controller: ProcessIdentity = controller.parse().ok()?;
+        let is_dead = controller.liveness().is_ok_and(|liveness| liveness == ProcessLiveness::Exited);
+        is_dead.then(|| OrphanedContainer { container: container.into(), controller })
     };
-    all.unwrap_or_default().lines().filter_map(known).collect()
+    all.unwrap_or_default().lines().filter_map(as_orphan).collect()
 }

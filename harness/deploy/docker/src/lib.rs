@@ -3,10 +3,10 @@
 mod launcher;
 mod services;
 
-use duress_agent::Far;
+use duress_agent::RemoteBackend;
 use duress_deploy_api::Backend;
 
-pub use launcher::{Leftover, image_starts, leftovers};
+pub use launcher::{OrphanedContainer, image_config, orphaned_containers};
 
 /// The backend of this crate.
-pub static BACKEND: &dyn Backend = &Far(&launcher::Docker);
+pub static BACKEND: &dyn Backend = &RemoteBackend(&launcher::Docker);

@@ -8,9 +8,9 @@ use std::io::{self, Write};
 use std::process::Command;
 use std::sync::{Mutex, OnceLock};
 
-use duress_agent::command::{fed, printed};
+use duress_agent::command::{capture_output, run_with_input};
 use duress_agent::lock;
-use duress_deploy_api::Image;
+use duress_deploy_api::HostImage;
 
 /// Where the shared volume is mounted.
 const SHARED: &str = "/.duress/shared";
@@ -24,7 +24,7 @@ const FLAGS: [&str; 12] = [
 
 /// An image with the options for its container: `IMAGE[#NAME=VALUE[&NAME=VALUE]…]`.
 #[derive(Debug, Default, PartialEq)]
-pub(crate) struct Reference<'a> {
+pub(crate) struct ImageReference<'a> {
     pub(crate) image: &'a str,
     pub(crate) flags: Vec<String>,
     /// `always` or `never`; by default an image is pulled if it is missing.
@@ -33,10 +33,10 @@ pub(crate) struct Reference<'a> {
     pub(crate) project: Option<&'a str>,
 }
 
-impl<'a> Reference<'a> {
-    pub(crate) fn parse(text: &'a str) -> Result<Reference<'a>, String> {
+impl<'a> ImageReference<'a> {
+    pub(crate) fn parse(text: &'a str) -> Result<ImageReference<'a>, String> {
         let (image, options) = text.split_once('#').unwrap_or((text, ""));
-        let mut reference = Reference { image, ..Reference::default() };
+        let mut reference = ImageReference { image, ..ImageReference::default() };
         for option in options.split('&').filter(|option| !option.is_empty()) {
             match option.split_once('=') {
                 Some(("pull", policy @ ("always" | "never"))) => reference.pull = Some(policy),
@@ -50,7 +50,7 @@ impl<'a> Reference<'a> {
 }
 
 /// The reference for a node's container, which names the project of this run.
-pub(crate) fn place(image: &Image) -> String {
+pub(crate) fn node_reference(image: &HostImage) -> String {
     // Each run has a process of its own.
     static PROJECT: OnceLock<i64> = OnceLock::new();
     let separator = if image.image.contains('#') { '&' } else { '#' };
@@ -58,26 +58,27 @@ pub(crate) fn place(image: &Image) -> String {
 }
 
 /// Builds or pulls the images before the run, while no deadline applies.
-pub(crate) fn provide_images(engine: &str, images: &[Image]) -> Result<(), String> {
+pub(crate) fn provide_images(engine: &str, images: &[HostImage]) -> Result<(), String> {
     let mut provided = BTreeSet::new();
     // A service may use the image that another one builds.
     let (built, others): (Vec<_>, Vec<_>) = images.iter().partition(|image| !image.build.is_empty());
-    for Image { image, build, .. } in built.into_iter().chain(others) {
-        let Reference { image, pull, .. } = Reference::parse(image)?;
+    for HostImage { image, build, .. } in built.into_iter().chain(others) {
+        let ImageReference { image, pull, .. } = ImageReference::parse(image)?;
         let is_present =
-            || printed(Command::new(engine).args(["image", "inspect", "--format", "{{.Id}}", image])).is_ok();
+            || capture_output(Command::new(engine).args(["image", "inspect", "--format", "{{.Id}}", image])).is_ok();
         if !provided.insert(image) {
             continue;
         } else if !build.is_empty() {
             let _ = writeln!(io::stderr(), "building the image {image}");
-            build_image(engine, image, build).map_err(|why| format!("the image {image} can't be built: {why}"))?;
+            build_image(engine, image, build)
+                .map_err(|reason| format!("the image {image} can't be built: {reason}"))?;
         } else if pull == Some("always") || !is_present() {
             if pull == Some("never") {
                 return Err(format!("the image {image} is missing, and its pull policy is `never`"));
             }
             let _ = writeln!(io::stderr(), "pulling the image {image}");
-            let pulled = printed(Command::new(engine).args(["pull", "--quiet", image]));
-            pulled.map_err(|why| format!("the image {image} can't be pulled: {why}"))?;
+            let pulled = capture_output(Command::new(engine).args(["pull", "--quiet", image]));
+            pulled.map_err(|reason| format!("the image {image} can't be pulled: {reason}"))?;
         }
     }
     Ok(())
@@ -90,8 +91,8 @@ fn build_image(engine: &str, tag: &str, arguments: &[String]) -> Result<String, 
     command.args(["build", "--quiet", "--tag", tag]);
     command.args(arguments.iter().enumerate().map(|(at, argument)| if Some(at) == inline { "-" } else { argument }));
     match inline {
-        Some(at) => fed(&mut command, arguments[at].as_bytes()),
-        None => printed(&mut command),
+        Some(at) => run_with_input(&mut command, arguments[at].as_bytes()),
+        None => capture_output(&mut command),
     }
 }
 
@@ -104,7 +105,7 @@ pub(crate) fn create(engine: &str, project: &str, mut create: Command, rest: &[&
         Some(first) => create.args(["--volumes-from", first]),
         None => create.args(["--volume", SHARED]),
     };
-    let container = printed(create.args(rest))?;
+    let container = capture_output(create.args(rest))?;
     first_containers.entry(project.into()).or_insert_with(|| container.clone());
     let mut start = Command::new(engine);
     start.args(["start", "--attach", "--interactive", &container]);
@@ -117,9 +118,9 @@ mod tests {
 
     #[test]
     fn a_reference_may_set_only_resource_limits() {
-        let reference = Reference::parse("db:1#memory=9&ulimit=nofile=1:2&pull=never&project=7").unwrap();
+        let reference = ImageReference::parse("db:1#memory=9&ulimit=nofile=1:2&pull=never&project=7").unwrap();
         let flags = vec!["--memory=9".into(), "--ulimit=nofile=1:2".into()];
-        assert_eq!(reference, Reference { image: "db:1", flags, pull: Some("never"), project: Some("7") });
-        assert!(Reference::parse("db#privileged=true").is_err());
+        assert_eq!(reference, ImageReference { image: "db:1", flags, pull: Some("never"), project: Some("7") });
+        assert!(ImageReference::parse("db#privileged=true").is_err());
     }
 }

@@ -15,39 +15,41 @@ use duress_deploy_api::clocks::Clocks;
 use duress_deploy_api::disks::Disks;
 use duress_deploy_api::links::Links;
 use duress_deploy_api::{
-    Backend, Captured, Error, Family, HostSpec, Inside, Lacking, Network, Options, Places, Process, ProcessSpec, Site,
+    Backend, CaptureStats, DeployOptions, Deployment, Error, FaultFamily, HostSpec, Network, Placement, Process,
+    ProcessSpec, SandboxHandle, UnsupportedFamily,
 };
 
-use duress_network::Wire;
+use duress_network::Tunnel;
 
 use crate::sandbox::{self, SandboxProcess};
-use crate::{DeployError, Local, cpu_time_self, preflight};
+use crate::{DeployError, LocalCluster, cpu_time_self, preflight};
 
 /// The `local` backend, whose hosts are namespaces on this machine.
-pub static BACKEND: &dyn Backend = &Namespaces;
+pub static BACKEND: &dyn Backend = &LocalBackend;
 
 /// Mounts fault-injecting disks on this machine.
-pub static DISKS: &dyn Disks = &disks::Mounts;
+pub static DISKS: &dyn Disks = &disks::LocalDisks;
 
 /// Creates a deployment with a local proxy for each remote host. Also returns the proxies' tunnels, in host order.
 ///
 /// # Errors
-/// As [`Local::with_elsewhere`].
-pub fn stand_ins(
+/// As [`LocalCluster::with_remote_hosts`].
+pub fn deploy_with_proxies(
     hosts: &[HostSpec],
-    elsewhere: &[bool],
-    options: &Options,
-) -> Result<(Box<dyn Site>, Vec<Wire>), Error> {
-    let fabric = duress_network::Options { capture: options.capture.clone(), ..duress_network::Options::default() };
-    let local = Local::with_elsewhere(hosts, elsewhere, options.seed, &fabric)?;
-    let far = hosts.iter().zip(elsewhere).filter(|(_, elsewhere)| **elsewhere);
-    let wires = far.map(|(host, _)| local.wire(&host.name)).collect::<Result<_, _>>()?;
-    Ok((Box::new(Here(local)), wires))
+    is_remote: &[bool],
+    options: &DeployOptions,
+) -> Result<(Box<dyn Deployment>, Vec<Tunnel>), Error> {
+    let fabric =
+        duress_network::FabricOptions { capture: options.capture.clone(), ..duress_network::FabricOptions::default() };
+    let local = LocalCluster::with_remote_hosts(hosts, is_remote, options.seed, &fabric)?;
+    let remote = hosts.iter().zip(is_remote).filter(|(_, is_remote)| **is_remote);
+    let tunnels = remote.map(|(host, _)| local.open_tunnel(&host.name)).collect::<Result<_, _>>()?;
+    Ok((Box::new(LocalDeployment(local)), tunnels))
 }
 
-struct Namespaces;
+struct LocalBackend;
 
-impl Backend for Namespaces {
+impl Backend for LocalBackend {
     fn name(&self) -> &'static str {
         "local"
     }
@@ -56,26 +58,26 @@ impl Backend for Namespaces {
         "processes in namespaces of this machine"
     }
 
-    fn takes(&self, family: Family) -> &'static str {
+    fn takes(&self, family: FaultFamily) -> &'static str {
         match family {
-            Family::Links | Family::Frames | Family::Processes => "user namespaces, or root",
-            Family::Clocks => "ptrace, seccomp and System V shared memory",
-            Family::Disks => "`/dev/fuse`",
+            FaultFamily::Links | FaultFamily::Frames | FaultFamily::Processes => "user namespaces, or root",
+            FaultFamily::Clocks => "ptrace, seccomp and System V shared memory",
+            FaultFamily::Disks => "`/dev/fuse`",
         }
     }
 
-    fn lacks(&self, family: Family, _: &Places) -> Option<Lacking> {
+    fn lacks(&self, family: FaultFamily, _: &Placement) -> Option<UnsupportedFamily> {
         match family {
             // These families need nothing beyond the prerequisites of every run.
-            Family::Links | Family::Frames | Family::Processes | Family::Clocks => None,
-            Family::Disks => {
-                let why = preflight().fuse().err()?;
-                Some(Lacking { family, needs: "FUSE file systems".into(), why })
+            FaultFamily::Links | FaultFamily::Frames | FaultFamily::Processes | FaultFamily::Clocks => None,
+            FaultFamily::Disks => {
+                let reason = preflight().fuse().err()?;
+                Some(UnsupportedFamily { family, needs: "FUSE file systems".into(), why: reason })
             }
         }
     }
 
-    fn enter(&self, args: &[OsString]) -> Result<Box<dyn Inside>, Error> {
+    fn enter(&self, args: &[OsString]) -> Result<Box<dyn SandboxHandle>, Error> {
         let sandbox = sandbox::enter(args, Network::Overlay).map_err(|e| {
             let preflight = preflight();
             let advice = if preflight.ok() { String::new() } else { format!("\n\n{preflight}") };
@@ -92,12 +94,12 @@ impl Backend for Namespaces {
         sandbox::interrupted()
     }
 
-    fn up(&self, hosts: &[HostSpec], options: &Options) -> Result<Box<dyn Site>, Error> {
-        Ok(stand_ins(hosts, &vec![false; hosts.len()], options)?.0)
+    fn up(&self, hosts: &[HostSpec], options: &DeployOptions) -> Result<Box<dyn Deployment>, Error> {
+        Ok(deploy_with_proxies(hosts, &vec![false; hosts.len()], options)?.0)
     }
 }
 
-impl Inside for SandboxProcess {
+impl SandboxHandle for SandboxProcess {
     fn interrupt(&self) -> Result<(), Error> {
         Ok(SandboxProcess::interrupt(self)?)
     }
@@ -113,9 +115,9 @@ impl Inside for SandboxProcess {
 
 /// The hosts of one run.
 #[derive(Debug)]
-struct Here(Local);
+struct LocalDeployment(LocalCluster);
 
-impl Site for Here {
+impl Deployment for LocalDeployment {
     fn address(&self, host: &str) -> Option<Ipv4Addr> {
         self.0.address(host)
     }
@@ -124,8 +126,8 @@ impl Site for Here {
         Ok(self.0.renumber(host)?)
     }
 
-    fn answers(&self, from: &str, address: Ipv4Addr, within: Duration) -> Result<bool, Error> {
-        Ok(self.0.answers(from, address, within)?)
+    fn answers(&self, from: &str, address: Ipv4Addr, timeout: Duration) -> Result<bool, Error> {
+        Ok(self.0.is_reachable(from, address, timeout)?)
     }
 
     fn spawn(&self, host: &str, spec: ProcessSpec) -> Result<Arc<dyn Process>, Error> {
@@ -136,11 +138,11 @@ impl Site for Here {
         Ok(Arc::new(disks::with_disk_of(host, || self.0.spawn(host, spec))?))
     }
 
-    fn links(&self) -> Result<&dyn Links, Lacking> {
+    fn links(&self) -> Result<&dyn Links, UnsupportedFamily> {
         Ok(self)
     }
 
-    fn clocks(&self) -> Result<&dyn Clocks, Lacking> {
+    fn clocks(&self) -> Result<&dyn Clocks, UnsupportedFamily> {
         Ok(self)
     }
 
@@ -149,7 +151,7 @@ impl Site for Here {
         self.0.host_without_supervisor().map_or(Ok(()), failed)
     }
 
-    fn disks(&self) -> Result<&dyn Disks, Lacking> {
+    fn disks(&self) -> Result<&dyn Disks, UnsupportedFamily> {
         Ok(DISKS)
     }
 
@@ -157,7 +159,7 @@ impl Site for Here {
         self.0.links().note(text);
     }
 
-    fn captured(&self) -> Option<Captured> {
+    fn captured(&self) -> Option<CaptureStats> {
         self.0.links().captured()
     }
 

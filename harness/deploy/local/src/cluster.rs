@@ -22,34 +22,34 @@ use std::time::{Duration, Instant};
 use duress_core::seed::Seed;
 use duress_deploy_api::clocks::Clocks;
 use duress_deploy_api::{HostSpec, ProcessSpec};
-use duress_network::{Fabric, Links, Options, PROBE_PORT, PortSpec, Prober, Wire};
+use duress_network::{Fabric, FabricLinks, FabricOptions, PROBE_PORT, PortSpec, Prober, Tunnel};
 
 use crate::DeployError;
 
-pub use agent_host::{Neighbour, Outpost};
-pub use hosts::{HostNamespace, is_stand_in};
-pub use process::Process;
+pub use agent_host::{AgentHost, PeerHost};
+pub use hosts::{HostNamespace, is_proxy_address};
+pub use process::LocalProcess;
 pub use procfs::cpu_time_self;
 
-pub(crate) use hosts::switch_off_ipv6;
+pub(crate) use hosts::disable_ipv6;
 
-use etc_hosts::Names;
-use hosts::Host;
+use etc_hosts::EtcHosts;
+use hosts::NamespaceHost;
 use spawn::Spawner;
 
 /// The hosts of one run, joined by a fabric. Dropping it stops the fabric; processes are owned separately.
 #[derive(Debug)]
-pub struct Local {
-    hosts: Vec<Host>,
+pub struct LocalCluster {
+    hosts: Vec<NamespaceHost>,
     /// One for each of `hosts`.
     spawners: Vec<Spawner>,
     fabric: Fabric,
     prober: Prober,
     /// The sandbox's `/etc/hosts`, if it could be replaced.
-    names: Mutex<Option<Names>>,
+    names: Mutex<Option<EtcHosts>>,
 }
 
-impl Local {
+impl LocalCluster {
     /// Creates the hosts, their links and the prober, and waits until every link has delivered a frame. There can be
     /// only one cluster per sandbox, because the fabric's ports are named `p0`, `p1`, … in the sandbox's network
     /// namespace.
@@ -60,33 +60,33 @@ impl Local {
     /// # Errors
     /// If a name is repeated or invalid, there are more than 250 hosts, the kernel refuses a namespace, interface or
     /// socket, or a link delivers nothing within 10 s.
-    pub fn new(hosts: &[HostSpec], seed: Seed) -> Result<Local, DeployError> {
-        Local::with_options(hosts, seed, &Options::default())
+    pub fn new(hosts: &[HostSpec], seed: Seed) -> Result<LocalCluster, DeployError> {
+        LocalCluster::with_options(hosts, seed, &FabricOptions::default())
     }
 
     /// [`new`](Self::new), with options for the fabric.
     ///
     /// # Errors
     /// As `new`, or if the fabric's capture can't be written.
-    pub fn with_options(hosts: &[HostSpec], seed: Seed, options: &Options) -> Result<Local, DeployError> {
-        Local::with_elsewhere(hosts, &vec![false; hosts.len()], seed, options)
+    pub fn with_options(hosts: &[HostSpec], seed: Seed, options: &FabricOptions) -> Result<LocalCluster, DeployError> {
+        LocalCluster::with_remote_hosts(hosts, &vec![false; hosts.len()], seed, options)
     }
 
     /// Like [`with_options`](Self::with_options), but the hosts flagged in `is_remote` get only a proxy on the fabric.
-    /// Their frames are exchanged through [`wire`](Self::wire).
+    /// Their frames are exchanged through [`open_tunnel`](Self::open_tunnel).
     ///
     /// Probes travel between the proxies, over the same links and rules as other traffic. The path beyond a tunnel is
     /// not probed.
     ///
     /// # Errors
     /// As `with_options`.
-    pub fn with_elsewhere(
+    pub fn with_remote_hosts(
         hosts: &[HostSpec],
-        elsewhere: &[bool],
+        is_remote: &[bool],
         seed: Seed,
-        options: &Options,
-    ) -> Result<Local, DeployError> {
-        let hosts = hosts::make_all(hosts, elsewhere)?;
+        options: &FabricOptions,
+    ) -> Result<LocalCluster, DeployError> {
+        let hosts = hosts::create_all(hosts, is_remote)?;
         let ports = hosts
             .iter()
             .map(|host| PortSpec { name: host.name.clone(), interface: host.port.clone(), mac: host.mac })
@@ -97,15 +97,15 @@ impl Local {
             .map(|host| {
                 let socket = run_in(host, || UdpSocket::bind((Ipv4Addr::UNSPECIFIED, PROBE_PORT)))?
                     .map_err(|e| DeployError::kernel(format!("open the probe socket of {}", host.name), e))?;
-                Ok((host.name.clone(), socket, host.reached_at()))
+                Ok((host.name.clone(), socket, host.probe_address()))
             })
             .collect::<Result<_, DeployError>>()?;
         let prober = Prober::new(sockets).map_err(|e| DeployError::kernel("set up the prober", e))?;
         // Bundled targets do not need name resolution, and most others work without it.
-        let names = Names::publish(named(&hosts))
+        let names = EtcHosts::install(host_entries(&hosts))
             .inspect_err(|e| tracing::warn!("programs can't look up hosts by their names: {e}"));
         let spawners = hosts.iter().map(|_| Spawner::default()).collect();
-        let local = Local { hosts, spawners, fabric, prober, names: Mutex::new(names.ok()) };
+        let local = LocalCluster { hosts, spawners, fabric, prober, names: Mutex::new(names.ok()) };
         local.wait_until_frames_pass()?;
         tracing::debug!(hosts = local.hosts.len(), "hosts are up");
         Ok(local)
@@ -114,21 +114,21 @@ impl Local {
     /// Waits until every link has delivered a frame. After an interface comes up, the kernel attaches its queue
     /// asynchronously and silently drops frames until then.
     fn wait_until_frames_pass(&self) -> Result<(), DeployError> {
-        const WITHIN: Duration = Duration::from_secs(10);
+        const TIMEOUT: Duration = Duration::from_secs(10);
         const ROUND: Duration = Duration::from_millis(10);
         let began = Instant::now();
         let hosts = 0..self.hosts.len();
         let mut silent: Vec<(usize, usize)> =
             hosts.clone().flat_map(|from| hosts.clone().map(move |to| (from, to))).filter(|(a, b)| a != b).collect();
         while !silent.is_empty() {
-            if began.elapsed() > WITHIN {
-                let name = |place: usize| self.hosts[place].name.clone();
+            if began.elapsed() > TIMEOUT {
+                let name = |index: usize| self.hosts[index].name.clone();
                 let (from, to) = silent[0];
                 return Err(DeployError::Silent {
                     from: name(from),
                     to: name(to),
                     links: silent.len(),
-                    within: WITHIN,
+                    within: TIMEOUT,
                 });
             }
             let seen = self.prober.probe(&silent, ROUND);
@@ -143,7 +143,7 @@ impl Local {
     }
 
     /// A handle on the links between the hosts; ports are named as the hosts are.
-    pub fn links(&self) -> Links {
+    pub fn links(&self) -> FabricLinks {
         self.fabric.links()
     }
 
@@ -158,16 +158,16 @@ impl Local {
     }
 
     /// The address at which sockets in the host's namespace are reached, if there is such a host.
-    pub(crate) fn reached_at(&self, name: &str) -> Option<Ipv4Addr> {
-        self.host(name).ok().map(|host| host.reached_at())
+    pub(crate) fn probe_address(&self, name: &str) -> Option<Ipv4Addr> {
+        self.host(name).ok().map(|host| host.probe_address())
     }
 
     /// Opens the local end of the tunnel to a remote host.
     ///
     /// # Errors
     /// If the host does not exist, or packet sockets are unavailable.
-    pub fn wire(&self, name: &str) -> Result<Wire, DeployError> {
-        Ok(self.in_host(name, || Wire::open(hosts::INTERFACE))??)
+    pub fn open_tunnel(&self, name: &str) -> Result<Tunnel, DeployError> {
+        Ok(self.in_host(name, || Tunnel::open(hosts::INTERFACE))??)
     }
 
     /// Assigns a new address to a host and updates the other hosts' ARP entries. Sockets bound to the old address
@@ -176,11 +176,11 @@ impl Local {
     /// # Errors
     /// If the host does not exist, has used all its 256 addresses, or the kernel refuses.
     pub fn renumber(&self, name: &str) -> Result<Ipv4Addr, DeployError> {
-        let place = self.place(name)?;
-        let address = hosts::renumber(&self.hosts, place)?;
-        self.prober.set_address(place, self.hosts[place].reached_at());
+        let index = self.index(name)?;
+        let address = hosts::renumber(&self.hosts, index)?;
+        self.prober.set_address(index, self.hosts[index].probe_address());
         if let Some(names) = &mut *self.names.lock().unwrap_or_else(PoisonError::into_inner) {
-            names.write(named(&self.hosts)).map_err(|e| DeployError::kernel("write the hosts' names", e))?;
+            names.write(host_entries(&self.hosts)).map_err(|e| DeployError::kernel("write the hosts' names", e))?;
         }
         tracing::debug!(host = name, %address, "host has a new address");
         Ok(address)
@@ -191,9 +191,9 @@ impl Local {
     ///
     /// # Errors
     /// If the host does not exist, or no thread can be started in it.
-    pub fn answers(&self, from: &str, address: Ipv4Addr, within: Duration) -> Result<bool, DeployError> {
+    pub fn is_reachable(&self, from: &str, address: Ipv4Addr, timeout: Duration) -> Result<bool, DeployError> {
         const DISCARD: u16 = 9;
-        let attempt = self.in_host(from, || TcpStream::connect_timeout(&(address, DISCARD).into(), within))?;
+        let attempt = self.in_host(from, || TcpStream::connect_timeout(&(address, DISCARD).into(), timeout))?;
         Ok(match attempt {
             Ok(_) => true,
             Err(e) => e.kind() == std::io::ErrorKind::ConnectionRefused,
@@ -227,26 +227,26 @@ impl Local {
     ///
     /// # Errors
     /// If there is no such host, the log can't be opened or the program can't be executed.
-    pub fn spawn(&self, host: &str, spec: ProcessSpec) -> Result<Process, DeployError> {
-        let place = self.place(host)?;
-        self.spawners[place].spawn(host, &self.hosts[place].namespace, spec)
+    pub fn spawn(&self, host: &str, spec: ProcessSpec) -> Result<LocalProcess, DeployError> {
+        let index = self.index(host)?;
+        self.spawners[index].spawn(host, &self.hosts[index].namespace, spec)
     }
 
     pub(crate) fn clocks(&self, host: &str) -> Result<&dyn Clocks, DeployError> {
-        Ok(&self.spawners[self.place(host)?].clocks)
+        Ok(&self.spawners[self.index(host)?].clocks)
     }
 
     /// A host whose clock supervisor has exited, which has killed the host's processes.
     pub(crate) fn host_without_supervisor(&self) -> Option<&str> {
         let failed = |spawner: &Spawner| spawner.clocks.started().is_some_and(|clock| clock.has_failed());
-        self.spawners.iter().position(failed).map(|place| self.hosts[place].name.as_str())
+        self.spawners.iter().position(failed).map(|index| self.hosts[index].name.as_str())
     }
 
-    fn host(&self, name: &str) -> Result<&Host, DeployError> {
-        Ok(&self.hosts[self.place(name)?])
+    fn host(&self, name: &str) -> Result<&NamespaceHost, DeployError> {
+        Ok(&self.hosts[self.index(name)?])
     }
 
-    fn place(&self, name: &str) -> Result<usize, DeployError> {
+    fn index(&self, name: &str) -> Result<usize, DeployError> {
         self.hosts().position(|host| host == name).ok_or_else(|| DeployError::UnknownHost {
             name: name.into(),
             known: self.hosts().collect::<Vec<_>>().join(", "),
@@ -255,10 +255,10 @@ impl Local {
 }
 
 /// The hosts' addresses and names.
-fn named(hosts: &[Host]) -> impl Iterator<Item = (Ipv4Addr, &str)> {
+fn host_entries(hosts: &[NamespaceHost]) -> impl Iterator<Item = (Ipv4Addr, &str)> {
     hosts.iter().map(|host| (host.address(), host.name.as_str()))
 }
 
-fn run_in<R: Send>(host: &Host, f: impl FnOnce() -> R + Send) -> Result<R, DeployError> {
+fn run_in<R: Send>(host: &NamespaceHost, f: impl FnOnce() -> R + Send) -> Result<R, DeployError> {
     host.namespace.run(f)
 }

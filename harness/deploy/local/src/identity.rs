@@ -11,7 +11,7 @@ use procfs_core::process::Stat;
 /// Uniquely identifies a process by PID, start time, PID namespace and boot ID. Formatted as
 /// `pid.start.namespace.boot`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Identity {
+pub struct ProcessIdentity {
     pid: u32,
     /// In clock ticks since the machine's boot.
     start: u64,
@@ -20,33 +20,33 @@ pub struct Identity {
     boot: String,
 }
 
-/// Whether the process with an [`Identity`] is still running.
+/// Whether the process with an [`ProcessIdentity`] is still running.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Life {
+pub enum ProcessLiveness {
     /// The process is running.
     Alive,
     /// The process has exited, even if its PID has been reused.
-    Over,
+    Exited,
     /// The process is in another PID namespace, so its state is unknown.
-    Elsewhere,
+    OtherNamespace,
 }
 
-impl Identity {
+impl ProcessIdentity {
     /// The identity of the current process.
     ///
     /// # Errors
     /// If /proc cannot be read.
-    pub fn own() -> io::Result<Identity> {
-        Identity::of(std::process::id())
+    pub fn current() -> io::Result<ProcessIdentity> {
+        ProcessIdentity::from_pid(std::process::id())
     }
 
     /// The identity of a process in this PID namespace.
     ///
     /// # Errors
     /// `NotFound` if there is no such process, or the error from reading /proc.
-    pub fn of(pid: u32) -> io::Result<Identity> {
+    pub fn from_pid(pid: u32) -> io::Result<ProcessIdentity> {
         let start = stat(pid)?.starttime;
-        Ok(Identity { pid, start, namespace: namespace()?, boot: boot()? })
+        Ok(ProcessIdentity { pid, start, namespace: namespace()?, boot: boot()? })
     }
 
     /// The process ID.
@@ -58,32 +58,34 @@ impl Identity {
     ///
     /// # Errors
     /// If /proc cannot be read.
-    pub fn life(&self) -> io::Result<Life> {
+    pub fn liveness(&self) -> io::Result<ProcessLiveness> {
         if self.boot != boot()? {
-            return Ok(Life::Over);
+            return Ok(ProcessLiveness::Exited);
         }
         if self.namespace != namespace()? {
-            return Ok(Life::Elsewhere);
+            return Ok(ProcessLiveness::OtherNamespace);
         }
         match stat(self.pid) {
-            Ok(stat) if stat.starttime == self.start && !matches!(stat.state, 'Z' | 'X') => Ok(Life::Alive),
-            Ok(_) => Ok(Life::Over),
-            Err(e) if e.kind() == io::ErrorKind::NotFound || e.raw_os_error() == Some(libc::ESRCH) => Ok(Life::Over),
+            Ok(stat) if stat.starttime == self.start && !matches!(stat.state, 'Z' | 'X') => Ok(ProcessLiveness::Alive),
+            Ok(_) => Ok(ProcessLiveness::Exited),
+            Err(e) if e.kind() == io::ErrorKind::NotFound || e.raw_os_error() == Some(libc::ESRCH) => {
+                Ok(ProcessLiveness::Exited)
+            }
             Err(e) => Err(e),
         }
     }
 }
 
-impl fmt::Display for Identity {
+impl fmt::Display for ProcessIdentity {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}.{}.{}.{}", self.pid, self.start, self.namespace, self.boot)
     }
 }
 
-impl FromStr for Identity {
+impl FromStr for ProcessIdentity {
     type Err = String;
 
-    fn from_str(text: &str) -> Result<Identity, String> {
+    fn from_str(text: &str) -> Result<ProcessIdentity, String> {
         let parts: Vec<&str> = text.splitn(4, '.').collect();
         let identity = match parts[..] {
             [pid, start, namespace, boot] if !boot.is_empty() && boot.len() <= 64 => pid
@@ -91,7 +93,7 @@ impl FromStr for Identity {
                 .ok()
                 .zip(start.parse().ok())
                 .zip(namespace.parse().ok())
-                .map(|((pid, start), namespace)| Identity { pid, start, namespace, boot: boot.into() }),
+                .map(|((pid, start), namespace)| ProcessIdentity { pid, start, namespace, boot: boot.into() }),
             _ => None,
         };
         identity.ok_or_else(|| "a process is named pid.start.namespace.boot".into())
@@ -118,40 +120,40 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_process_is_known_by_more_than_its_number() {
-        let own = Identity::own().expect("this process");
-        assert_eq!(own.life().expect("/proc"), Life::Alive);
-        assert_eq!(own.to_string().parse(), Ok(own.clone()));
-        let earlier = Identity { start: own.start - 1, ..own.clone() };
-        assert_eq!(earlier.life().expect("/proc"), Life::Over);
-        let before_boot = Identity { boot: "another".into(), ..own.clone() };
-        assert_eq!(before_boot.life().expect("/proc"), Life::Over);
-        let elsewhere = Identity { namespace: own.namespace + 1, ..own };
-        assert_eq!(elsewhere.life().expect("/proc"), Life::Elsewhere);
+    fn identity_covers_more_than_the_pid() {
+        let current = ProcessIdentity::current().expect("this process");
+        assert_eq!(current.liveness().expect("/proc"), ProcessLiveness::Alive);
+        assert_eq!(current.to_string().parse(), Ok(current.clone()));
+        let earlier = ProcessIdentity { start: current.start - 1, ..current.clone() };
+        assert_eq!(earlier.liveness().expect("/proc"), ProcessLiveness::Exited);
+        let before_boot = ProcessIdentity { boot: "another".into(), ..current.clone() };
+        assert_eq!(before_boot.liveness().expect("/proc"), ProcessLiveness::Exited);
+        let other_namespace = ProcessIdentity { namespace: current.namespace + 1, ..current };
+        assert_eq!(other_namespace.liveness().expect("/proc"), ProcessLiveness::OtherNamespace);
     }
 
     #[test]
-    fn a_process_that_was_not_reaped_is_over() {
+    fn zombies_count_as_exited() {
         let mut child = std::process::Command::new("true").spawn().expect("a child");
-        let identity = Identity::of(child.id()).expect("the child");
-        let mut seen = identity.life().expect("/proc");
+        let identity = ProcessIdentity::from_pid(child.id()).expect("the child");
+        let mut seen = identity.liveness().expect("/proc");
         for _ in 0..1_000 {
-            if seen == Life::Over {
+            if seen == ProcessLiveness::Exited {
                 break;
             }
             std::thread::sleep(std::time::Duration::from_millis(5));
-            seen = identity.life().expect("/proc");
+            seen = identity.liveness().expect("/proc");
         }
-        assert_eq!(seen, Life::Over);
+        assert_eq!(seen, ProcessLiveness::Exited);
         child.wait().expect("the child exits");
-        assert_eq!(identity.life().expect("/proc"), Life::Over);
+        assert_eq!(identity.liveness().expect("/proc"), ProcessLiveness::Exited);
     }
 
     #[test]
-    fn rubbish_names_no_process() {
+    fn rejects_malformed_identities() {
         for text in ["", "1", "1.2.3", "1.2.3.", "a.2.3.b", "-1.2.3.b", "99999999999.1.1.b"] {
-            assert!(text.parse::<Identity>().is_err(), "{text}");
+            assert!(text.parse::<ProcessIdentity>().is_err(), "{text}");
         }
-        assert!(format!("1.2.3.{}", "b".repeat(65)).parse::<Identity>().is_err());
+        assert!(format!("1.2.3.{}", "b".repeat(65)).parse::<ProcessIdentity>().is_err());
     }
 }

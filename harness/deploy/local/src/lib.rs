@@ -7,10 +7,10 @@
 //! 2. The outer process calls [`sandbox::enter`], which re-executes this program as the first process of new user,
 //!    mount, PID, network, UTS and IPC namespaces.
 //! 3. The inner process calls [`sandbox::prepare_inside`] before anything else.
-//! 4. [`Local::new`] creates the hosts, their links and the prober. [`Local::spawn`] starts processes on them, and
-//!    [`Process`] kills, pauses and measures those.
+//! 4. [`LocalCluster::new`] creates the hosts, their links and the prober. [`LocalCluster::spawn`] starts processes on them, and
+//!    [`LocalProcess`] kills, pauses and measures those.
 //!
-//! A remote host has a proxy on the fabric ([`stand_ins`]) and is an [`Outpost`] on its own machine. `duress-agent`
+//! A remote host has a proxy on the fabric ([`deploy_with_proxies`]) and is an [`AgentHost`] on its own machine. `duress-agent`
 //! connects the two.
 //!
 //! This crate does not depend on targets, checkers or reports.
@@ -27,10 +27,10 @@ mod preflight;
 pub mod sandbox;
 
 pub use backend::disks::with_disk_of;
-pub use backend::{BACKEND, DISKS, stand_ins};
-pub use cluster::{HostNamespace, Local, Neighbour, Outpost, Process, cpu_time_self, is_stand_in};
-pub use duress_network::{PROBE_PORT, Wire, receiver};
+pub use backend::{BACKEND, DISKS, deploy_with_proxies};
+pub use cluster::{AgentHost, HostNamespace, LocalCluster, LocalProcess, PeerHost, cpu_time_self, is_proxy_address};
+pub use duress_network::{PROBE_PORT, Tunnel, destination_address};
 pub use error::DeployError;
-pub use identity::{Identity, Life};
-pub use orphans::{Leftover, MARK, leftovers};
-pub use preflight::{Check, Preflight, preflight};
+pub use identity::{ProcessIdentity, ProcessLiveness};
+pub use orphans::{CONTROLLER_VARIABLE, OrphanedProcess, orphaned_processes};
+pub use preflight::{Preflight, PreflightCheck, preflight};

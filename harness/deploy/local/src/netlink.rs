@@ -1,6 +1,6 @@
 //! The few rtnetlink requests the local backend makes, encoded and acknowledged synchronously.
 //!
-//! Requests are collected in a [`Batch`] and sent together: one system call sets up a whole host.
+//! Requests are collected in a [`NetlinkBatch`] and sent together: one system call sets up a whole host.
 //! The formats are those of rtnetlink(7); numbers are in host byte order.
 
 use std::io::IoSlice;
@@ -42,17 +42,17 @@ pub(crate) struct VethEnd<'a> {
 
 /// Requests to be sent together, in order.
 #[derive(Default)]
-pub(crate) struct Batch {
+pub(crate) struct NetlinkBatch {
     messages: Vec<Message>,
 }
 
 struct Message {
     /// The operation, as a verb phrase that follows "could not".
-    tried: String,
+    operation: String,
     bytes: Vec<u8>,
 }
 
-impl Batch {
+impl NetlinkBatch {
     /// Brings the loopback interface up.
     pub(crate) fn loopback_up(&mut self) {
         self.link_up(LOOPBACK_INDEX);
@@ -106,7 +106,7 @@ impl Batch {
         self.push(format!("pin the neighbour {address} of interface {index}"), libc::RTM_NEWNEIGH, create, body);
     }
 
-    fn push(&mut self, tried: String, kind: u16, flags: i32, body: Vec<u8>) {
+    fn push(&mut self, operation: String, kind: u16, flags: i32, body: Vec<u8>) {
         let mut bytes = Vec::with_capacity(HEADER + body.len());
         bytes.extend(((HEADER + body.len()) as u32).to_ne_bytes());
         bytes.extend(kind.to_ne_bytes());
@@ -115,7 +115,7 @@ impl Batch {
         bytes.extend(0u32.to_ne_bytes());
         bytes.extend(body);
         bytes.resize(aligned(bytes.len()), 0);
-        self.messages.push(Message { tried, bytes });
+        self.messages.push(Message { operation, bytes });
     }
 
     /// The encoded requests.
@@ -133,7 +133,7 @@ impl Batch {
             let parts: Vec<IoSlice<'_>> = chunk.iter().map(|message| IoSlice::new(&message.bytes)).collect();
             sendmsg(socket.as_raw_fd(), &parts, &[], MsgFlags::empty(), Some(&NetlinkAddr::new(0, 0)))
                 .map_err(|e| DeployError::kernel("send to rtnetlink", e))?;
-            acknowledged(&socket, chunk)?;
+            read_acks(&socket, chunk)?;
         }
         Ok(())
     }
@@ -145,7 +145,7 @@ fn open() -> Result<OwnedFd, DeployError> {
 }
 
 /// Reads one acknowledgement for each of `sent`. The kernel has answered before `send` returns.
-fn acknowledged(socket: &OwnedFd, sent: &[Message]) -> Result<(), DeployError> {
+fn read_acks(socket: &OwnedFd, sent: &[Message]) -> Result<(), DeployError> {
     let mut first_refused = Ok(());
     let mut outstanding = sent.len();
     let mut buffer = [0; 8192];
@@ -160,7 +160,7 @@ fn acknowledged(socket: &OwnedFd, sent: &[Message]) -> Result<(), DeployError> {
             outstanding -= 1;
             if errno != 0 && first_refused.is_ok() {
                 let errno = Errno::from_raw(errno);
-                first_refused = Err(DeployError::kernel(&request.tried, errno).advise(advice::veth(errno)));
+                first_refused = Err(DeployError::kernel(&request.operation, errno).advise(advice::veth(errno)));
             }
             if outstanding == 0 {
                 break;

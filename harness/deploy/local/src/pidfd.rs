@@ -34,8 +34,8 @@ impl PidFd {
     }
 
     /// Waits until all threads have exited, after which reaping does not block. Returns `false` on timeout.
-    pub(crate) fn ended(&self, within: Duration) -> io::Result<bool> {
-        let deadline = Instant::now() + within;
+    pub(crate) fn wait_for_exit(&self, max_wait: Duration) -> io::Result<bool> {
+        let deadline = Instant::now() + max_wait;
         loop {
             let left = deadline.saturating_duration_since(Instant::now());
             // Rounded up, or the last fraction of a millisecond would be spent spinning.

@@ -7,11 +7,11 @@ use std::fmt;
 use nix::errno::Errno;
 
 use crate::advice;
-use attempt::{Outcome, Step};
+use attempt::{PreflightStep, StepOutcome};
 
 /// One prerequisite of the local backend or of some faults.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Check {
+pub struct PreflightCheck {
     /// A description of the prerequisite.
     pub name: &'static str,
     /// The feature that needs it.
@@ -30,7 +30,7 @@ pub struct Check {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Preflight {
     /// The checks in execution order. Checks that depend on a failed one are omitted.
-    pub checks: Vec<Check>,
+    pub checks: Vec<PreflightCheck>,
 }
 
 impl Preflight {
@@ -44,7 +44,7 @@ impl Preflight {
     /// # Errors
     /// The reason and remedy, if mounting failed or could not be attempted.
     pub fn fuse(&self) -> Result<(), String> {
-        match self.checks.iter().find(|check| check.name == name(Step::Fuse)) {
+        match self.checks.iter().find(|check| check.name == name(PreflightStep::Fuse)) {
             Some(check) if check.ok => Ok(()),
             Some(check) if check.fix.is_empty() => Err(check.missing.clone()),
             Some(check) => Err(format!("{}. {}", check.missing, check.fix)),
@@ -73,57 +73,61 @@ impl fmt::Display for Preflight {
 /// Tests the prerequisites of the local backend. Each check is a real attempt in temporary namespaces; kernel settings
 /// are read only to improve the advice.
 pub fn preflight() -> Preflight {
-    let checks = attempt::run().into_iter().map(|Outcome { step, result }| check(step, result.err())).collect();
+    let checks = attempt::run().into_iter().map(|StepOutcome { step, result }| check(step, result.err())).collect();
     Preflight { checks }
 }
 
-fn check(step: Step, refused: Option<Errno>) -> Check {
-    Check {
+fn check(step: PreflightStep, refused: Option<Errno>) -> PreflightCheck {
+    PreflightCheck {
         name: name(step),
-        needed_for: if step == Step::Fuse { "faults of disks" } else { "every run" },
-        optional: step == Step::Fuse,
+        needed_for: if step == PreflightStep::Fuse { "faults of disks" } else { "every run" },
+        optional: step == PreflightStep::Fuse,
         ok: refused.is_none(),
         missing: refused.map(|errno| errno.desc().into()).unwrap_or_default(),
         fix: refused.map(|errno| fix(step, errno)).unwrap_or_default(),
     }
 }
 
-fn name(step: Step) -> &'static str {
+fn name(step: PreflightStep) -> &'static str {
     match step {
-        Step::Namespaces => "user, mount, PID, network, UTS and IPC namespaces",
-        Step::Users => "mapping users into a user namespace",
-        Step::PrivateMounts => "private mounts",
-        Step::Proc => "a fresh /proc",
-        Step::HostName => "host names",
-        Step::PacketSocket => "packet sockets (AF_PACKET)",
-        Step::WholeFrames => "packet sockets that take offloaded frames whole (PACKET_VNET_HDR)",
-        Step::Veth => "veth pairs",
-        Step::HostNamespace => "a network namespace for each host",
-        Step::ProcessHandles => "process handles (pidfd) and close_range",
-        Step::Fuse => "FUSE file systems in the sandbox",
-        Step::Finished => "going through the checks",
+        PreflightStep::Namespaces => "user, mount, PID, network, UTS and IPC namespaces",
+        PreflightStep::Users => "mapping users into a user namespace",
+        PreflightStep::PrivateMounts => "private mounts",
+        PreflightStep::Proc => "a fresh /proc",
+        PreflightStep::HostName => "host names",
+        PreflightStep::PacketSocket => "packet sockets (AF_PACKET)",
+        PreflightStep::WholeFrames => "packet sockets that take offloaded frames whole (PACKET_VNET_HDR)",
+        PreflightStep::Veth => "veth pairs",
+        PreflightStep::HostNamespace => "a network namespace for each host",
+        PreflightStep::ProcessHandles => "process handles (pidfd) and close_range",
+        PreflightStep::Fuse => "FUSE file systems in the sandbox",
+        PreflightStep::Finished => "going through the checks",
     }
 }
 
-fn fix(step: Step, errno: Errno) -> String {
+fn fix(step: PreflightStep, errno: Errno) -> String {
     match step {
-        Step::Namespaces | Step::Users | Step::HostNamespace => advice::user_namespace(errno),
-        Step::PrivateMounts | Step::HostName => advice::inside(errno),
-        Step::Proc => advice::mount_proc(errno),
-        Step::PacketSocket => advice::packet_socket(errno),
-        Step::WholeFrames => match errno {
+        PreflightStep::Namespaces | PreflightStep::Users | PreflightStep::HostNamespace => {
+            advice::user_namespace(errno)
+        }
+        PreflightStep::PrivateMounts | PreflightStep::HostName => advice::inside(errno),
+        PreflightStep::Proc => advice::mount_proc(errno),
+        PreflightStep::PacketSocket => advice::packet_socket(errno),
+        PreflightStep::WholeFrames => match errno {
             Errno::ENOPROTOOPT | Errno::EINVAL => "Linux 4.20 or later is needed".into(),
             other => advice::inside(other),
         },
-        Step::Veth => advice::veth(errno),
-        Step::Fuse => advice::fuse(errno),
-        Step::ProcessHandles => match errno {
+        PreflightStep::Veth => advice::veth(errno),
+        PreflightStep::Fuse => advice::fuse(errno),
+        PreflightStep::ProcessHandles => match errno {
             Errno::ENOSYS | Errno::EINVAL => "Linux 5.11 or later is needed".into(),
             other => advice::inside(other),
         },
-        Step::Finished => "The child that tries things was killed: by a security policy (seccomp), or for want of \
+        PreflightStep::Finished => {
+            "The child that tries things was killed: by a security policy (seccomp), or for want of \
                            memory"
-            .into(),
+                .into()
+        }
     }
 }
 
@@ -132,28 +136,31 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_missing_thing_is_told_with_its_fix() {
+    fn reports_missing_prerequisite_with_remedy() {
         let bad = Preflight {
-            checks: vec![check(Step::Namespaces, None), check(Step::PacketSocket, Some(Errno::EAFNOSUPPORT))],
+            checks: vec![
+                check(PreflightStep::Namespaces, None),
+                check(PreflightStep::PacketSocket, Some(Errno::EAFNOSUPPORT)),
+            ],
         };
         assert!(!bad.ok());
-        let told = bad.to_string();
-        assert!(told.contains("ok       user, mount"), "{told}");
-        assert!(told.contains("MISSING  packet sockets (AF_PACKET): Address family not supported"), "{told}");
-        assert!(told.contains("modprobe af_packet"), "{told}");
+        let report = bad.to_string();
+        assert!(report.contains("ok       user, mount"), "{report}");
+        assert!(report.contains("MISSING  packet sockets (AF_PACKET): Address family not supported"), "{report}");
+        assert!(report.contains("modprobe af_packet"), "{report}");
         assert!(bad.fuse().is_err(), "it was not tried");
     }
 
     #[test]
-    fn what_only_some_faults_need_does_not_fail_the_machine() {
-        let checks = |fuse| vec![check(Step::Namespaces, None), check(Step::Fuse, fuse)];
+    fn optional_prerequisites_do_not_fail_preflight() {
+        let checks = |fuse| vec![check(PreflightStep::Namespaces, None), check(PreflightStep::Fuse, fuse)];
         let with = Preflight { checks: checks(None) };
         assert!(with.ok() && with.fuse().is_ok());
         for (errno, advice) in [(Errno::EACCES, "chmod"), (Errno::ENOENT, "modprobe fuse"), (Errno::EPERM, "")] {
             let without = Preflight { checks: checks(Some(errno)) };
             assert!(without.ok(), "{without}");
-            let why = without.fuse().expect_err("FUSE is unavailable");
-            assert!(why.contains(errno.desc()) && why.contains(advice), "{why}");
+            let reason = without.fuse().expect_err("FUSE is unavailable");
+            assert!(reason.contains(errno.desc()) && reason.contains(advice), "{reason}");
             assert!(without.to_string().contains("optional FUSE"), "{without}");
         }
     }
@@ -161,7 +168,7 @@ mod tests {
     #[test]
     fn every_refusal_of_a_namespace_has_advice() {
         for errno in [Errno::EPERM, Errno::EACCES, Errno::ENOSPC, Errno::EUSERS, Errno::EINVAL, Errno::ENOSYS] {
-            assert!(!fix(Step::Namespaces, errno).is_empty(), "{errno}");
+            assert!(!fix(PreflightStep::Namespaces, errno).is_empty(), "{errno}");
         }
     }
 }

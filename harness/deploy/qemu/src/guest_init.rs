@@ -13,10 +13,10 @@ use nix::mount::{MsFlags, mount, umount};
 use nix::sys::reboot::{RebootMode, reboot};
 use nix::unistd::{chdir, chroot, getpid};
 
-use crate::launcher::{FOLDER, KEPT, MODULES, PORT};
+use crate::launcher::{INSTALL_DIR, MODULES, PERSISTENT_DISK_SERIAL, PORT};
 
 /// How long the port may take to appear.
-const PATIENCE: Duration = Duration::from_secs(30);
+const PORT_TIMEOUT: Duration = Duration::from_secs(30);
 /// The device of the user's disk image, if any, and the prefix of its partitions.
 const DISK: &str = "/dev/vda";
 /// The parent of the agent's run directory.
@@ -30,7 +30,7 @@ const COMPRESSED: u32 = 4;
 ///
 /// # Errors
 /// If this process is not PID 1.
-pub fn machine() -> io::Result<()> {
+pub fn run_guest_init() -> io::Result<()> {
     if getpid().as_raw() != 1 {
         return Err(io::Error::other("only the first process of a virtual machine does this"));
     }
@@ -43,8 +43,8 @@ pub fn machine() -> io::Result<()> {
 
 fn serve() -> io::Result<()> {
     let nothing = None::<&str>;
-    for (kind, place) in [("devtmpfs", "/dev"), ("proc", "/proc"), ("sysfs", "/sys"), ("tmpfs", "/tmp")] {
-        mount(Some(kind), place, Some(kind), MsFlags::empty(), nothing)?;
+    for (kind, mount_point) in [("devtmpfs", "/dev"), ("proc", "/proc"), ("sysfs", "/sys"), ("tmpfs", "/tmp")] {
+        mount(Some(kind), mount_point, Some(kind), MsFlags::empty(), nothing)?;
     }
     fs::create_dir_all("/dev/shm")?;
     // The agent mounts the run's hosts file over this one.
@@ -61,22 +61,22 @@ fn serve() -> io::Result<()> {
         }
     }
     let port = File::options().read(true).write(true).open(port()?)?;
-    let kept = kept_disk()?;
-    if Path::new(DISK).exists() && kept.as_deref() != Some(Path::new(DISK)) {
-        go_over()?;
+    let persistent = persistent_disk()?;
+    if Path::new(DISK).exists() && persistent.as_deref() != Some(Path::new(DISK)) {
+        switch_root()?;
     }
-    if let Some(disk) = kept {
+    if let Some(disk) = persistent {
         mount(Some(&disk), RUNS, Some("ext4"), MsFlags::empty(), None::<&str>)?;
     }
-    if KernelClocks::here().is_some() {
+    if KernelClocks::detect().is_some() {
         // Clocks cannot be set from a user namespace. Disabling those makes root's sandbox run without one.
         fs::write("/proc/sys/user/max_user_namespaces", "0")?;
     }
-    let mut agent = Command::new(format!("{FOLDER}/{PROGRAM}"));
+    let mut agent = Command::new(format!("{INSTALL_DIR}/{PROGRAM}"));
     // Only init needs the library path. Do not leak it to the target.
     agent.env_remove("LD_LIBRARY_PATH").env("PATH", PATH);
     // The run directory must be the same after a reboot.
-    agent.env("TMPDIR", RUNS).env(duress_agent::FOLDER, Path::new(RUNS).join("duress-run"));
+    agent.env("TMPDIR", RUNS).env(duress_agent::AGENT_DIR_VARIABLE, Path::new(RUNS).join("duress-run"));
     agent.arg("agent").stdin(port.try_clone()?).stdout(port);
     let status = agent.status()?;
     eprintln!("duress: the agent ended with {status}");
@@ -84,9 +84,9 @@ fn serve() -> io::Result<()> {
 }
 
 /// The disk that survives power losses, if the VM has one.
-fn kept_disk() -> io::Result<Option<PathBuf>> {
+fn persistent_disk() -> io::Result<Option<PathBuf>> {
     for entry in fs::read_dir("/sys/class/block")?.flatten() {
-        if fs::read_to_string(entry.path().join("serial")).is_ok_and(|serial| serial.trim() == KEPT) {
+        if fs::read_to_string(entry.path().join("serial")).is_ok_and(|serial| serial.trim() == PERSISTENT_DISK_SERIAL) {
             return Ok(Some(Path::new("/dev").join(entry.file_name())));
         }
     }
@@ -95,7 +95,7 @@ fn kept_disk() -> io::Result<Option<PathBuf>> {
 
 /// Switches the root file system to the user's disk, with this program mounted into it. Changes to the disk are
 /// discarded with the VM.
-fn go_over() -> io::Result<()> {
+fn switch_root() -> io::Result<()> {
     const ROOT: &str = "/root";
     let nothing = None::<&str>;
     fs::create_dir_all(ROOT)?;
@@ -116,10 +116,10 @@ fn go_over() -> io::Result<()> {
     if !parts.iter().any(holds_programs) {
         return Err(io::Error::other("no file system on its disk (ext4 or xfs) has programs on it"));
     }
-    for place in [FOLDER, "/dev", "/proc", "/sys"] {
-        let there = format!("{ROOT}{place}");
-        fs::create_dir_all(&there)?;
-        mount(Some(place), there.as_str(), nothing, MsFlags::MS_BIND | MsFlags::MS_REC, nothing)?;
+    for mount_point in [INSTALL_DIR, "/dev", "/proc", "/sys"] {
+        let target = format!("{ROOT}{mount_point}");
+        fs::create_dir_all(&target)?;
+        mount(Some(mount_point), target.as_str(), nothing, MsFlags::MS_BIND | MsFlags::MS_REC, nothing)?;
     }
     for folder in ["/tmp", "/etc", "/run"] {
         fs::create_dir_all(format!("{ROOT}{folder}"))?;
@@ -136,7 +136,7 @@ fn go_over() -> io::Result<()> {
 
 /// Waits for the virtio port that connects to the controller.
 fn port() -> io::Result<PathBuf> {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + PORT_TIMEOUT;
     while Instant::now() < deadline {
         for entry in fs::read_dir("/sys/class/virtio-ports").into_iter().flatten().flatten() {
             let device = PathBuf::from("/dev").join(entry.file_name());

@@ -3,10 +3,10 @@
 mod guest_init;
 mod launcher;
 
-use duress_agent::Far;
+use duress_agent::RemoteBackend;
 use duress_deploy_api::Backend;
 
-pub use guest_init::machine;
+pub use guest_init::run_guest_init;
 
 /// The backend of this crate.
-pub static BACKEND: &dyn Backend = &Far(&launcher::Machines);
+pub static BACKEND: &dyn Backend = &RemoteBackend(&launcher::QemuLauncher);

@@ -2,8 +2,8 @@
 
 mod launcher;
 
-use duress_agent::Far;
+use duress_agent::RemoteBackend;
 use duress_deploy_api::Backend;
 
 /// The backend of this crate.
-pub static BACKEND: &dyn Backend = &Far(&launcher::Ssh);
+pub static BACKEND: &dyn Backend = &RemoteBackend(&launcher::Ssh);

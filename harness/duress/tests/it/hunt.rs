@@ -21,7 +21,7 @@ fn a_violation_is_shrunk_and_replayed_without_files() {
     assert_eq!((hunt.verdict, finding.property.name()), (Verdict::Invalid, "linearizable"));
     assert!(finding.repeatable && finding.path.is_none());
     assert!(finding.shrunk.after.operations < finding.shrunk.before.operations, "{hunt}");
-    assert!(hunt.to_string().contains(&finding.story()[0]), "{hunt}");
+    assert!(hunt.to_string().contains(&finding.counterexample()[0]), "{hunt}");
 
     let options = ReplayOptions { times: 2, trace: true, ..ReplayOptions::default() };
     let replay = duress::replay(TARGETS, &finding.repro(), &options).unwrap();

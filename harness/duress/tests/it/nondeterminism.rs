@@ -24,7 +24,7 @@ fn a_violation_that_does_not_repeat_is_kept() {
     let [finding] = &hunt.findings[..] else { panic!("{hunt}") };
     assert_eq!((hunt.verdict, finding.property.name(), finding.repeatable), (Verdict::Invalid, "linearizable", false));
     assert!(hunt.to_string().ends_with("\nINVALID, not repeatable"), "{hunt}");
-    assert!(finding.story().concat().contains("-12345"), "{hunt}");
+    assert!(finding.counterexample().concat().contains("-12345"), "{hunt}");
     assert!(hunt.stats.nondeterminism.as_ref().unwrap().to_string().contains("-12345"), "{hunt}");
 
     let stored = std::fs::read_to_string(finding.history_path.as_ref().unwrap()).unwrap();

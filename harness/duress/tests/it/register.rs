@@ -50,7 +50,7 @@ impl Node {
         if self.id != PRIMARY {
             return Reply::refused(Disposition::Redirect(PRIMARY), "not-primary");
         }
-        if op.f.reads() {
+        if op.f.is_read() {
             if self.flaw == "corrupt-once" && !op.is_probe() && !HAS_CORRUPTED.swap(true, Ordering::Relaxed) {
                 return Reply::ok(Value::Int(-12345));
             }
@@ -76,7 +76,7 @@ impl Machine for Node {
         Node { id, flaw: flaw.clone(), registers: BTreeMap::new(), journal: Journal::default() }
     }
 
-    fn step(&mut self, input: Input<Node>, _now: Reading, effects: &mut Effects<Node>) {
+    fn step(&mut self, input: Input<Node>, _now: ClockReading, effects: &mut Effects<Node>) {
         match input {
             Input::Started { recovered } => self.registers = recovered.into_iter().collect(),
             Input::Request { id, request } => {
@@ -101,7 +101,7 @@ impl Protocol for Node {
         options.choice("flaw").to_owned()
     }
 
-    fn request(_client: Asker, op: &Op) -> Option<Op> {
+    fn request(_client: RequestOrigin, op: &Op) -> Option<Op> {
         ["read", "write"].contains(&op.name()).then(|| op.clone())
     }
 
@@ -125,8 +125,8 @@ impl Target for Registers {
         OPTIONS
     }
 
-    fn facts(&self, options: &Opts) -> Result<Facts, Problem> {
+    fn facts(&self, options: &Opts) -> Result<TargetFacts, OptionError> {
         let groups = vec![Group::servers(options.integer("nodes") as u16)];
-        Ok(Facts { groups, sticky: true, functions: (&["read", "write"]).into(), ..Facts::default() })
+        Ok(TargetFacts { groups, sticky: true, functions: (&["read", "write"]).into(), ..TargetFacts::default() })
     }
 }

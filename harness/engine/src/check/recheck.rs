@@ -3,10 +3,10 @@
 use std::path::Path;
 
 use duress_check::Location;
-use duress_checker_api::Judge;
+use duress_checker_api::Checker;
 use duress_scenario::Scenario;
 
-use super::{Judged, budget_of, check};
+use super::{RunResults, budget_of, check};
 use crate::{Engine, Failure, RunDir};
 
 /// A stored run and the results of checking it again.
@@ -16,7 +16,7 @@ pub struct CheckedRun {
     /// The stored scenario.
     pub scenario: Scenario,
     /// The history and the new results.
-    pub judged: Judged,
+    pub checked: RunResults,
 }
 
 /// Checks a stored run with the checkers of its scenario, and writes nothing. Options that those checkers would ignore
@@ -25,11 +25,11 @@ pub fn check_run(engine: &Engine, path: &Path, options: &duress_check::Options) 
     let directory = open(path)?;
     options.require_whole_run(&directory.history())?;
     let scenario = crate::scenario::stored(engine, &directory)?;
-    let judged = check(engine, &directory, &scenario, &options.settings(budget_of(&scenario)), |checkers| {
-        let checkers: Vec<&dyn Judge> = checkers.iter().map(Box::as_ref).collect();
+    let checked = check(engine, &directory, &scenario, &options.settings(budget_of(&scenario)), |checkers| {
+        let checkers: Vec<&dyn Checker> = checkers.iter().map(Box::as_ref).collect();
         Ok(options.require_obeyed_by(&checkers)?)
     })?;
-    Ok(CheckedRun { directory, scenario, judged })
+    Ok(CheckedRun { directory, scenario, checked })
 }
 
 /// The run that a path refers to, directly or through a `latest` link. `None` for a plain history.

@@ -3,10 +3,10 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use duress_hunt::{Hunted, Options, Progress, Property, Repro};
+use duress_hunt::{HuntProgress, HuntSummary, Property, Repro, SearchOptions};
 use duress_scenario::Scenario;
 
-use super::seeds::{self, Store};
+use super::seeds::{self, SeedStore};
 use super::{Finding, HuntOptions, HuntReport};
 use crate::simulation::simulator;
 use crate::{Engine, Failure, RunDir, assemble, files, program};
@@ -24,7 +24,7 @@ pub enum HuntEvent<'a> {
     /// A failing seed was added to this file.
     RegressionAdded(&'a Path),
     /// The totals are final, and shrinking begins.
-    Totals(&'a Hunted),
+    Totals(&'a HuntSummary),
     /// A violation has been shrunk. The number is the hunt's total of runs.
     Found(&'a Finding, u64),
 }
@@ -33,16 +33,16 @@ pub enum HuntEvent<'a> {
 pub struct Hunt<'a> {
     engine: &'a Engine,
     scenario: &'a Scenario,
-    options: Options,
+    options: SearchOptions,
     shrink: Duration,
     directory: Option<RunDir>,
-    regressions: Option<Store>,
+    regressions: Option<SeedStore>,
 }
 
 impl<'a> Hunt<'a> {
     /// Validates the hunt, and creates its directory if [`HuntOptions::out`] is set.
     pub fn new(engine: &'a Engine, scenario: &'a Scenario, options: &HuntOptions) -> Result<Hunt<'a>, Failure> {
-        assemble::can_be_simulated(engine, scenario)?;
+        assemble::require_simulatable(engine, scenario)?;
         let resolved = options.resolve(scenario)?;
         assemble::require_supported(engine, scenario, &Vec::from_iter(resolved.extras.kinds.iter().copied()))?;
         if let Some(missing) = options.regressions.as_ref().filter(|folder| !folder.is_dir()) {
@@ -50,12 +50,12 @@ impl<'a> Hunt<'a> {
         }
         let create = |out| RunDir::with_scenario(engine, out, &format!("{}-hunt", scenario.name), scenario);
         let directory = options.out.as_deref().map(create).transpose()?;
-        let regressions = options.regressions.as_deref().map(|folder| Store::open(folder, &scenario.name));
+        let regressions = options.regressions.as_deref().map(|folder| SeedStore::open(folder, &scenario.name));
         Ok(Hunt { engine, scenario, options: resolved, shrink: options.shrink, directory, regressions })
     }
 
     /// The options of the search, with all defaults filled in.
-    pub fn options(&self) -> &Options {
+    pub fn options(&self) -> &SearchOptions {
         &self.options
     }
 
@@ -65,21 +65,25 @@ impl<'a> Hunt<'a> {
     }
 
     /// Runs the hunt. Another thread can watch or stop it through `progress`.
-    pub fn run(mut self, progress: &Progress, notify: &mut dyn FnMut(HuntEvent<'_>)) -> Result<HuntReport, Failure> {
+    pub fn run(
+        mut self,
+        progress: &HuntProgress,
+        notify: &mut dyn FnMut(HuntEvent<'_>),
+    ) -> Result<HuntReport, Failure> {
         let Hunt { engine, scenario, .. } = self;
         let mut stats = self.run_regressions(progress, notify)?;
-        if !is_enough(&stats, &self.options) {
+        if !should_stop(&stats, &self.options) {
             notify(HuntEvent::SearchStarted);
             let searched = run_seeds(engine, scenario, &self.options, progress);
             notify(HuntEvent::SearchEnded);
-            stats.add(searched?);
+            stats.merge(searched?);
         }
         warn_of_nondeterminism(engine, &stats);
         self.add_regressions(&stats, notify);
-        if let Some((seed, words)) = &stats.broken {
-            let words =
-                format!("the simulator failed in the run with seed {seed}, which is a fault of Duress: {words}");
-            return Err(Failure::Infrastructure(words));
+        if let Some((seed, message)) = &stats.harness_failure {
+            let message =
+                format!("the simulator failed in the run with seed {seed}, which is a fault of Duress: {message}");
+            return Err(Failure::Infrastructure(message));
         }
         notify(HuntEvent::Totals(&stats));
         let mut findings = Vec::new();
@@ -104,11 +108,15 @@ impl<'a> Hunt<'a> {
     }
 
     /// Runs the seeds that failed in earlier hunts. Seeds that pass now are left out of the totals.
-    fn run_regressions(&self, progress: &Progress, notify: &mut dyn FnMut(HuntEvent<'_>)) -> Result<Hunted, Failure> {
-        let (mut passed, mut total) = (0, Hunted::default());
+    fn run_regressions(
+        &self,
+        progress: &HuntProgress,
+        notify: &mut dyn FnMut(HuntEvent<'_>),
+    ) -> Result<HuntSummary, Failure> {
+        let (mut passed, mut total) = (0, HuntSummary::default());
         let Some(store) = &self.regressions else { return Ok(total) };
         for seed in store.seeds() {
-            let stats = run_seeds(self.engine, self.scenario, &seeds::only(seed, &self.options), progress)?;
+            let stats = run_seeds(self.engine, self.scenario, &seeds::single_seed(seed, &self.options), progress)?;
             if stats.clean() > 0 {
                 passed += 1;
                 total.nondeterminism = total.nondeterminism.or(stats.nondeterminism);
@@ -117,8 +125,8 @@ impl<'a> Hunt<'a> {
             if !stats.findings.is_empty() {
                 notify(HuntEvent::RegressionFailed(seed, store.file()));
             }
-            total.add(stats);
-            if total.interrupted || is_enough(&total, &self.options) {
+            total.merge(stats);
+            if total.interrupted || should_stop(&total, &self.options) {
                 break;
             }
         }
@@ -128,7 +136,7 @@ impl<'a> Hunt<'a> {
         Ok(total)
     }
 
-    fn add_regressions(&mut self, stats: &Hunted, notify: &mut dyn FnMut(HuntEvent<'_>)) {
+    fn add_regressions(&mut self, stats: &HuntSummary, notify: &mut dyn FnMut(HuntEvent<'_>)) {
         let Some(store) = &mut self.regressions else { return };
         let failing: Vec<_> = stats.findings.iter().map(|(property, found)| (found.seed, property)).collect();
         match store.add(&failing) {
@@ -143,7 +151,7 @@ impl<'a> Hunt<'a> {
         let case = duress_hunt::case(self.scenario, &self.options, seed);
         let repro = Repro {
             version: program::version(),
-            property: Property::named("undecided"),
+            property: Property::from_name("undecided"),
             summary: format!("The run with seed {seed} says nothing."),
             trace_hash: simulator(self.engine).simulate(&case).trace_hash,
             case,
@@ -154,22 +162,32 @@ impl<'a> Hunt<'a> {
 }
 
 /// Runs only the search phase of a hunt, and warns if the target is not deterministic.
-pub fn search(engine: &Engine, scenario: &Scenario, options: &Options, progress: &Progress) -> Result<Hunted, Failure> {
+pub fn search(
+    engine: &Engine,
+    scenario: &Scenario,
+    options: &SearchOptions,
+    progress: &HuntProgress,
+) -> Result<HuntSummary, Failure> {
     run_seeds(engine, scenario, options, progress).inspect(|stats| warn_of_nondeterminism(engine, stats))
 }
 
-fn run_seeds(engine: &Engine, scenario: &Scenario, options: &Options, progress: &Progress) -> Result<Hunted, Failure> {
+fn run_seeds(
+    engine: &Engine,
+    scenario: &Scenario,
+    options: &SearchOptions,
+    progress: &HuntProgress,
+) -> Result<HuntSummary, Failure> {
     duress_hunt::hunt(scenario, options, &|| simulator(engine), progress)
         .map_err(|e| Failure::infrastructure("can't start the threads", e))
 }
 
-fn warn_of_nondeterminism(engine: &Engine, stats: &Hunted) {
+fn warn_of_nondeterminism(engine: &Engine, stats: &HuntSummary) {
     if let Some(divergence) = &stats.nondeterminism {
         engine.warn(&format!("warning: {divergence}"));
     }
 }
 
 /// Whether these results end the hunt.
-fn is_enough(hunted: &Hunted, how: &Options) -> bool {
-    hunted.broken.is_some() || (!hunted.findings.is_empty() && !how.keep_going)
+fn should_stop(summary: &HuntSummary, options: &SearchOptions) -> bool {
+    summary.harness_failure.is_some() || (!summary.findings.is_empty() && !options.keep_going)
 }

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use duress_checker_api::{Class, Report, Run};
 use duress_core::history::Event;
-use duress_hunt::{Found, Options, Property, Repro, Shrunk, Size, counterexample, statistics};
+use duress_hunt::{CaseSize, Property, Repro, SearchOptions, Shrunk, ViolationGroup, counterexample, statistics};
 use duress_scenario::Scenario;
-use duress_sim::Chance;
+use duress_sim::RandomizedMessages;
 
 use crate::simulation::{simulator, write_history};
 use crate::{Engine, Failure, RunDir, files, program};
@@ -39,12 +39,12 @@ pub struct Finding {
 }
 
 /// Shrinks the earliest run that violated a property, for at most `time`, and stores it in `directory`.
-pub fn keep(
+pub fn shrink_and_store(
     engine: &Engine,
     scenario: &Scenario,
-    options: &Options,
+    options: &SearchOptions,
     property: &Property,
-    found: &Found,
+    found: &ViolationGroup,
     time: Duration,
     directory: &RunDir,
 ) -> Result<Finding, Failure> {
@@ -57,8 +57,8 @@ impl Finding {
     pub(super) fn new(
         engine: &Engine,
         scenario: &Scenario,
-        options: &Options,
-        found: &Found,
+        options: &SearchOptions,
+        found: &ViolationGroup,
         time: Duration,
     ) -> Finding {
         let property = found.violation.property.clone();
@@ -66,13 +66,13 @@ impl Finding {
         let shrunk = duress_hunt::shrink(scenario, &case, &property, &|| simulator(engine), options.jobs, time);
         let repeatable = shrunk.is_some();
         let shrunk = shrunk.unwrap_or_else(|| unshrunk(case, found));
-        let (target, asked) = (&shrunk.case.scenario.target, &scenario.target);
+        let (target, original) = (&shrunk.case.scenario.target, &scenario.target);
         let option = |name| {
-            let [drawn, asked] =
-                [target, asked].map(|target| duress_core::plugin::docs::typed(target.options().get(name)));
-            format!("target.{name}={drawn} (the scenario has {asked})")
+            let [drawn, original] =
+                [target, original].map(|target| duress_core::plugin::docs::format_value(target.options().get(name)));
+            format!("target.{name}={drawn} (the scenario has {original})")
         };
-        let options = target.unlike(asked).into_iter().map(option).collect();
+        let options = target.differing_options(original).into_iter().map(option).collect();
         Finding {
             property,
             count: found.count,
@@ -108,8 +108,8 @@ impl Finding {
     }
 
     /// The counterexample: the events that lead to the violation, one per line.
-    pub fn story(&self) -> Vec<String> {
-        counterexample::story(self.history(), &self.shrunk.violation.core)
+    pub fn counterexample(&self) -> Vec<String> {
+        counterexample::render(self.history(), &self.shrunk.violation.core)
     }
 
     /// The inputs of the run, for replaying it. [`Repro::to_yaml`] gives the text of a repro file.
@@ -152,7 +152,7 @@ impl Finding {
 
     /// The finding as plain text, without a final newline. `runs` is the hunt's total.
     pub fn describe(&self, runs: u64) -> String {
-        let Shrunk { case, violation, before, after, tried, complete, took, .. } = &self.shrunk;
+        let Shrunk { case, violation, before, after, tried, complete, elapsed, .. } = &self.shrunk;
         let mut lines = vec![
             format!("FOUND {}: {}", self.property, violation.summary),
             format!("in {} of {} runs, first with seed {}", self.count, statistics::grouped(runs), self.seed),
@@ -161,19 +161,19 @@ impl Finding {
             let end = if *complete { "" } else { ", and time was over: it may get smaller with a longer --shrink" };
             lines.push(format!("shrunk from {}", size(before)));
             lines.push(format!("       to   {}", size(after)));
-            lines.push(format!("in {:.1} s and {} tries{end}", took.as_secs_f64(), statistics::grouped(*tried)));
+            lines.push(format!("in {:.1} s and {} tries{end}", elapsed.as_secs_f64(), statistics::grouped(*tried)));
         } else {
             lines.push(NOT_SHRUNK.to_owned());
         }
         if !self.options.is_empty() {
             lines.push(format!("with {}", self.options.join(", ")));
         }
-        if let Chance::Only(links) = &case.chance
+        if let RandomizedMessages::Only(links) = &case.chance
             && !links.is_empty()
         {
             lines.push(format!("left to chance: {}", chance(links)));
         }
-        lines.extend(self.story());
+        lines.extend(self.counterexample());
         lines.extend(violation.explanation.iter().cloned());
         lines.extend(self.history_path.as_ref().map(|path| format!("history: {}", path.display())));
         lines.join("\n  ")
@@ -187,8 +187,8 @@ impl Finding {
         report.explanation = violation.explanation.clone();
         // The indexes are valid only for the finding's own run.
         if let Some(run) = run.filter(|run| std::ptr::eq(run.events, &self.shrunk.run.events[..])) {
-            let place = |invoked: &usize| run.spans.iter().position(|span| span.invoked == *invoked);
-            report.core = violation.core.iter().filter_map(place).collect();
+            let index_of = |invoked: &usize| run.spans.iter().position(|span| span.invoked == *invoked);
+            report.core = violation.core.iter().filter_map(index_of).collect();
         }
         report
     }
@@ -205,19 +205,19 @@ impl fmt::Debug for Finding {
 }
 
 /// The run of a violation that did not repeat, exactly as the search recorded it.
-fn unshrunk(case: duress_hunt::Case, found: &Found) -> Shrunk {
+fn unshrunk(case: duress_hunt::Case, found: &ViolationGroup) -> Shrunk {
     let (run, mut violation) = (found.run.clone(), found.violation.clone());
     // Every report format shows the summary.
     violation.summary.push_str(" (not repeatable)");
-    let size = Size::of(&case, &run);
-    Shrunk { case, violation, run, before: size, after: size, tried: 0, complete: false, took: Duration::ZERO }
+    let size = CaseSize::measure(&case, &run);
+    Shrunk { case, violation, run, before: size, after: size, tried: 0, complete: false, elapsed: Duration::ZERO }
 }
 
 /// Describes the size of a case.
-fn size(size: &Size) -> String {
-    let count = |number: u64, what: &str| {
+fn size(size: &CaseSize) -> String {
+    let count = |number: u64, noun: &str| {
         let s = if number == 1 { "" } else { "s" };
-        format!("{} {what}{s}", statistics::grouped(number))
+        format!("{} {noun}{s}", statistics::grouped(number))
     };
     format!(
         "{}, {}, {}, {}, {}, {} left to chance",
@@ -226,7 +226,7 @@ fn size(size: &Size) -> String {
         count(u64::from(size.clients), "client host"),
         count(u64::from(size.keys), "key"),
         count(size.operations as u64, "operation"),
-        count(size.chance, "message"),
+        count(size.random_messages, "message"),
     )
 }
 

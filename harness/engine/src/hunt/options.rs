@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use duress_fault::Kind;
-use duress_hunt::{Extras, Options};
+use duress_hunt::{ExtraFaults, SearchOptions};
 use duress_scenario::Scenario;
 
 use crate::Failure;
@@ -54,7 +54,7 @@ impl HuntOptions {
     }
 
     /// Fills in the defaults for a scenario.
-    pub(super) fn resolve(&self, scenario: &Scenario) -> Result<Options, Failure> {
+    pub(super) fn resolve(&self, scenario: &Scenario) -> Result<SearchOptions, Failure> {
         if self.seeds == Some(0) || self.jobs == Some(0) {
             return Err(Failure::Usage("`seeds` and `jobs` must be at least 1".into()));
         }
@@ -71,11 +71,11 @@ impl HuntOptions {
                         ))
                     })
                 };
-                Extras { kinds: names.map(extra).collect::<Result<_, _>>()?, asked: true }
+                ExtraFaults { kinds: names.map(extra).collect::<Result<_, _>>()?, requested: true }
             }
         };
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        Ok(Options {
+        Ok(SearchOptions {
             runs: self.seeds,
             time: if self.seeds.is_none() { Some(self.time.unwrap_or(DEFAULT_TIME)) } else { self.time },
             jobs: self.jobs.unwrap_or(cores).clamp(1, 512),

@@ -5,7 +5,7 @@ use std::fmt;
 use std::path::PathBuf;
 
 use duress_checker_api::Verdict;
-use duress_hunt::{Hunted, statistics};
+use duress_hunt::{HuntSummary, statistics};
 use duress_sim::Situation;
 
 use super::Finding;
@@ -19,7 +19,7 @@ pub struct HuntReport {
     /// One finding per violated property.
     pub findings: Vec<Finding>,
     /// The totals of the search, and the result of the determinism check.
-    pub stats: Hunted,
+    pub stats: HuntSummary,
     /// How often each situation was tested. Situations that were possible but never occurred have a zero.
     pub coverage: BTreeMap<Situation, u64>,
     /// The directory of the hunt, if it stores files.
@@ -31,26 +31,26 @@ pub struct HuntReport {
 impl HuntReport {
     /// The failure rate, the reasons for unknown runs and the verdict, as plain text.
     pub fn conclusion(&self) -> String {
-        let (hunted, verdict) = (&self.stats, self.verdict);
-        let mut text = statistics::in_words(hunted.failed, hunted.failed + hunted.clean());
-        if let Some(seed) = hunted.first_unknown {
-            text.push_str(&match hunted.unknown {
+        let (summary, verdict) = (&self.stats, self.verdict);
+        let mut text = statistics::describe(summary.failed, summary.failed + summary.clean());
+        if let Some(seed) = summary.first_unknown {
+            text.push_str(&match summary.unknown {
                 1 => format!("\n1 more run says nothing, with seed {seed}:"),
                 more => format!("\n{} more runs say nothing, the first with seed {seed}:", statistics::grouped(more)),
             });
-            for (reason, count) in &hunted.reasons {
+            for (reason, count) in &summary.reasons {
                 text.push_str(&format!("\n  {count} x {reason}"));
             }
         }
         let none_repeats = !self.findings.is_empty() && self.findings.iter().all(|finding| !finding.repeatable);
         let repeatable = if none_repeats { ", not repeatable" } else { "" };
-        let why = match hunted.interrupted {
+        let suffix = match summary.interrupted {
             true if verdict == Verdict::Unknown => ": interrupted, and nothing was found until then",
             true => "; it was interrupted, and there may be more",
             false => "",
         };
         let verdict = verdict.to_string().to_uppercase();
-        format!("{text}\n\n{verdict}{repeatable}{why}")
+        format!("{text}\n\n{verdict}{repeatable}{suffix}")
     }
 }
 

@@ -5,25 +5,25 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use duress_hunt::{Options, Property};
+use duress_hunt::{Property, SearchOptions};
 
 use crate::files;
 
 /// The maximum number of seeds that are read from a file.
-const MOST: usize = 10_000;
+const MAX_SEEDS: usize = 10_000;
 
-const HEAD: &str = "# Seeds that have found something: `duress hunt` tries them first. A line each: seed, what was violated, version.\n";
+const HEADER: &str = "# Seeds that have found something: `duress hunt` tries them first. A line each: seed, what was violated, version.\n";
 
 /// The seeds of one scenario.
-pub(super) struct Store {
+pub(super) struct SeedStore {
     file: PathBuf,
     /// Seeds, and the rest of their lines.
     known: BTreeMap<u64, String>,
 }
 
-impl Store {
+impl SeedStore {
     /// Reads the seeds of a scenario. A missing file counts as empty.
-    pub(super) fn open(folder: &Path, scenario: &str) -> Store {
+    pub(super) fn open(folder: &Path, scenario: &str) -> SeedStore {
         let file = folder.join(format!("{scenario}.txt"));
         let text = std::fs::read_to_string(&file).unwrap_or_default();
         let line = |line: &str| {
@@ -31,7 +31,7 @@ impl Store {
             Some((seed.parse().ok()?, rest.trim().to_owned()))
         };
         // Lines without a seed, such as merge markers, are skipped.
-        Store { file, known: text.lines().filter_map(line).take(MOST).collect() }
+        SeedStore { file, known: text.lines().filter_map(line).take(MAX_SEEDS).collect() }
     }
 
     /// The seeds.
@@ -55,13 +55,13 @@ impl Store {
             return Ok(false);
         }
         let lines: String = self.known.iter().map(|(seed, rest)| format!("{seed} {rest}\n")).collect();
-        files::replace(&self.file, format!("{HEAD}{lines}").as_bytes()).map(|()| true)
+        files::replace(&self.file, format!("{HEADER}{lines}").as_bytes()).map(|()| true)
     }
 }
 
 /// The options for running a single seed.
-pub(super) fn only(seed: u64, how: &Options) -> Options {
-    Options { runs: Some(1), jobs: 1, base: seed, ..how.clone() }
+pub(super) fn single_seed(seed: u64, options: &SearchOptions) -> SearchOptions {
+    SearchOptions { runs: Some(1), jobs: 1, base: seed, ..options.clone() }
 }
 
 #[cfg(test)]
@@ -73,7 +73,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         std::fs::write(folder.path().join("atc.txt"), "<<<<<<< ours\n17 linearizable 0.1.0\n=======\n3 panic 0.1.0\n")
             .unwrap();
-        let mut store = Store::open(folder.path(), "atc");
+        let mut store = SeedStore::open(folder.path(), "atc");
         assert_eq!(store.seeds().collect::<Vec<_>>(), [3, 17]);
         let failing = [(5, &Property::Panic)];
         assert!(store.add(&failing).unwrap() && !store.add(&failing).unwrap());

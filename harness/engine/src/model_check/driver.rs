@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use duress_checker_api::Verdict;
 use duress_hunt::statistics::grouped;
-use duress_model_check::{Bounds, Nodes, Progress, Search, Small};
+use duress_model_check::{Bounds, ExplorationProgress, ModelNodes, ModelWorkload, SearchLimits};
 use duress_scenario::Scenario;
 
 use super::report::verdict;
@@ -14,10 +14,10 @@ use crate::{Engine, Failure};
 
 /// A validated model check that is ready to run.
 pub struct ModelCheck {
-    machines: Box<dyn Nodes>,
-    workload: Small,
+    machines: Box<dyn ModelNodes>,
+    workload: ModelWorkload,
     bounds: Bounds,
-    search: Search,
+    search: SearchLimits,
     has_leader: bool,
 }
 
@@ -33,8 +33,8 @@ impl ModelCheck {
         let machines = machines.map_err(|error| Failure::Usage(error.to_string()))?;
         let bounds = options.bounds(&workload, target)?;
         let threads = options.threads.unwrap_or_else(|| std::thread::available_parallelism().map_or(1, usize::from));
-        let search = Search { threads, max_states: options.max_states, time: options.time };
-        Ok(ModelCheck { machines, workload, bounds, search, has_leader: target.leads() })
+        let search = SearchLimits { threads, max_states: options.max_states, time: options.time };
+        Ok(ModelCheck { machines, workload, bounds, search, has_leader: target.has_leader() })
     }
 
     /// The bounds of the state space.
@@ -43,12 +43,12 @@ impl ModelCheck {
     }
 
     /// Searches the state space breadth first, and calls `progress` periodically.
-    pub fn run(self, progress: &mut dyn FnMut(Progress)) -> ModelCheckReport {
-        let began = Instant::now();
+    pub fn run(self, progress: &mut dyn FnMut(ExplorationProgress)) -> ModelCheckReport {
+        let started = Instant::now();
         let outcome = duress_model_check::check(self.machines, self.workload, self.bounds, &self.search, progress);
         let consensus = if self.has_leader { ", at most one node leads in a term, logs agree" } else { "" };
         let properties = format!("{}{consensus}", self.workload.promise);
-        ModelCheckReport { verdict: verdict(&outcome), outcome, elapsed: began.elapsed(), properties }
+        ModelCheckReport { verdict: verdict(&outcome), outcome, elapsed: started.elapsed(), properties }
     }
 
     /// Serves stateright's explorer until the process ends. `listening` receives the bound address.
@@ -59,58 +59,61 @@ impl ModelCheck {
 }
 
 /// The model checker's version of the scenario's workload.
-fn small(engine: &Engine, scenario: &Scenario) -> Result<Small, Failure> {
+fn small(engine: &Engine, scenario: &Scenario) -> Result<ModelWorkload, Failure> {
     let name = scenario.workload.kind();
     if let Some(bug) = scenario.target.bug()
         && let Some(other) = bug.workload.filter(|other| *other != name)
     {
-        let why = format!("{} shows with the {other} workload only: add --workload {other}, or hunt for it", bug.name);
-        return Err(Failure::Usage(why));
+        let message =
+            format!("{} shows with the {other} workload only: add --workload {other}, or hunt for it", bug.name);
+        return Err(Failure::Usage(message));
     }
     let small = engine.workload(name).and_then(|workload| workload.small());
     small.ok_or_else(|| {
-        let can = engine.workloads().iter().filter(|workload| workload.small().is_some());
-        let can: Vec<&str> = can.map(|workload| workload.name()).collect();
-        Failure::Usage(format!("the {name} workload can't be explored; --workload takes {}", can.join(", ")))
+        let supported = engine.workloads().iter().filter(|workload| workload.small().is_some());
+        let supported: Vec<&str> = supported.map(|workload| workload.name()).collect();
+        Failure::Usage(format!("the {name} workload can't be explored; --workload takes {}", supported.join(", ")))
     })
 }
 
 /// The result of [`check_small_cluster`].
-pub struct Proof {
+pub struct SmallClusterResult {
     /// Whether there is a counterexample.
-    pub broken: bool,
+    pub violated: bool,
     /// The result as plain text.
-    pub words: String,
+    pub description: String,
 }
 
 /// Model-checks the target with at most three nodes and two operations. `None` if the target is unsupported, or the
 /// search does not finish within `time`.
-pub fn tiny(engine: &Engine, scenario: &Scenario, time: Duration) -> Option<Proof> {
+pub fn check_small_cluster(engine: &Engine, scenario: &Scenario, time: Duration) -> Option<SmallClusterResult> {
     let small = small(engine, scenario).ok()?;
-    let kit = engine.target_of(scenario).ok()?.machines()?;
-    let began = Instant::now();
+    let adapter = engine.target_of(scenario).ok()?.machines()?;
+    let started = Instant::now();
     let threads = std::thread::available_parallelism().map_or(1, usize::from);
     // Start with the scenario's own size if it is small enough, then try smaller clusters.
     let own = scenario.target.nodes();
     let fewer = (2..own.min(4)).rev().filter_map(|nodes| scenario.target.with_nodes(nodes));
     let sizes = Some(scenario.target.clone()).filter(|_| own <= 3).into_iter().chain(fewer);
     for target in sizes {
-        let machines = kit.try_explored(target.options(), target.facts(), scenario.seed.unwrap_or_default()).ok()?;
+        let machines =
+            adapter.try_explored(target.options(), target.facts(), scenario.seed.unwrap_or_default()).ok()?;
         let bounds = Bounds { timeouts: 1, terms: 4, in_flight: 2, warm: true, ..Bounds::new(&small, 2) };
-        let left = time.saturating_sub(began.elapsed());
-        let search = Search { threads, max_states: 1_000_000, time: left.min(time / 2) };
+        let left = time.saturating_sub(started.elapsed());
+        let search = SearchLimits { threads, max_states: 1_000_000, time: left.min(time / 2) };
         let outcome = duress_model_check::check(machines, small, bounds, &search, &mut |_| ());
         let (nodes, states) = (target.nodes(), grouped(outcome.unique_states as u64));
         match verdict(&outcome) {
             Verdict::Valid => {
-                let words =
+                let description =
                     format!("proved for {nodes} nodes, 2 operations: {}, in each of {states} states", small.promise);
-                return Some(Proof { broken: false, words });
+                return Some(SmallClusterResult { violated: false, description });
             }
             Verdict::Invalid => {
-                let story = outcome.counterexample.map(|story| story.to_string()).unwrap_or_default();
-                let words = format!("broken with {nodes} nodes, 2 operations:\n{}", story.trim_end());
-                return Some(Proof { broken: true, words });
+                let counterexample =
+                    outcome.counterexample.map(|counterexample| counterexample.to_string()).unwrap_or_default();
+                let description = format!("broken with {nodes} nodes, 2 operations:\n{}", counterexample.trim_end());
+                return Some(SmallClusterResult { violated: true, description });
             }
             Verdict::Unknown => {}
         }

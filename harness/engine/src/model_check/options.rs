@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use duress_model_check::{Bounds, Small};
+use duress_model_check::{Bounds, ModelWorkload};
 use duress_scenario::Target;
 
 use crate::Failure;
@@ -67,7 +67,7 @@ impl Default for ModelCheckOptions {
 }
 
 impl ModelCheckOptions {
-    pub(super) fn bounds(&self, small: &Small, target: &Target) -> Result<Bounds, Failure> {
+    pub(super) fn bounds(&self, small: &ModelWorkload, target: &Target) -> Result<Bounds, Failure> {
         if !(1..=MAX_OPS).contains(&self.ops) || self.in_flight == 0 || self.max_states == 0 || self.threads == Some(0)
         {
             return Err(Failure::Usage(format!(

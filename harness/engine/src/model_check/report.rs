@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use duress_checker_api::Verdict;
 use duress_hunt::statistics::grouped;
-use duress_model_check::{Outcome, Stopped};
+use duress_model_check::{Exploration, StopReason};
 
 /// The result of a model check. `Display` prints the verdict and the counterexample, for assertion messages.
 #[must_use = "a violation is reported in the verdict, not as an error"]
@@ -13,18 +13,18 @@ pub struct ModelCheckReport {
     /// Valid only if every state within the bounds was reached, and operations succeeded in some of them.
     pub verdict: Verdict,
     /// The bounds, the number of states and the counterexample.
-    pub outcome: Outcome,
+    pub outcome: Exploration,
     /// The duration of the search.
     pub elapsed: Duration,
     /// The checked properties, as plain text.
     pub(super) properties: String,
 }
 
-pub(super) fn verdict(outcome: &Outcome) -> Verdict {
+pub(super) fn verdict(outcome: &Exploration) -> Verdict {
     match outcome {
-        Outcome { counterexample: Some(_), .. } => Verdict::Invalid,
+        Exploration { counterexample: Some(_), .. } => Verdict::Invalid,
         // Safety holds vacuously if no operation ever succeeds.
-        outcome if outcome.complete() && outcome.never_seen.is_empty() => Verdict::Valid,
+        outcome if outcome.is_complete() && outcome.never_seen.is_empty() => Verdict::Valid,
         _ => Verdict::Unknown,
     }
 }
@@ -34,9 +34,9 @@ impl ModelCheckReport {
     pub fn extent(&self) -> &'static str {
         match self.outcome.stopped {
             None => "complete: every state within the bounds was reached",
-            Some(Stopped::Found) => "ended by the counterexample",
-            Some(Stopped::States | Stopped::Steps) => "bounded: not all states were reached; raise --max-states",
-            Some(Stopped::Time) => "bounded: not all states were reached in time; raise --time",
+            Some(StopReason::Found) => "ended by the counterexample",
+            Some(StopReason::States | StopReason::Steps) => "bounded: not all states were reached; raise --max-states",
+            Some(StopReason::Time) => "bounded: not all states were reached in time; raise --time",
         }
     }
 

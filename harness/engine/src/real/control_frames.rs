@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use duress_core::history::{Op, Outcome, Process, Value};
 use duress_run::{ClientReport, TargetError};
 use duress_runtime::client_host::{Command, Completion};
-use duress_target_api::{Asker, Ended, NodeId};
+use duress_target_api::{CallCompletion, NodeId, RequestOrigin};
 use smol_str::SmolStr;
 
 /// The arguments that start this executable in one of its internal roles.
@@ -24,8 +24,8 @@ pub(super) fn decode<T: serde::de::DeserializeOwned>(frame: &[u8]) -> Result<T, 
 
 /// The frame that makes a client host invoke an operation.
 pub(super) fn invoke(call: u64, process: Process, sequence: u64, op: &Op, first: usize) -> Vec<u8> {
-    let who = Asker { client: process.0, sequence };
-    payload(&Command::Perform { call, who, op: op.clone(), first: NodeId(first as u16) })
+    let origin = RequestOrigin { client: process.0, sequence };
+    payload(&Command::Perform { call, origin, op: op.clone(), first: NodeId(first as u16) })
 }
 
 /// The frame that gives a client host the protected resource's response.
@@ -35,7 +35,7 @@ pub(super) fn resource_answer(call: u64, refused: Option<&str>) -> Vec<u8> {
 
 /// Decodes a frame from a client host.
 pub(super) fn client_report(frame: &[u8]) -> Result<ClientReport, TargetError> {
-    let by_itself = |call, error: Option<SmolStr>| ClientReport::Done {
+    let local_result = |call, error: Option<SmolStr>| ClientReport::Done {
         call,
         outcome: if error.is_some() { Outcome::Fail } else { Outcome::Ok },
         result: Value::Nil,
@@ -45,12 +45,12 @@ pub(super) fn client_report(frame: &[u8]) -> Result<ClientReport, TargetError> {
     };
     Ok(match decode::<Completion>(frame)? {
         Completion::Called { call, outcome } => {
-            let Ended { outcome, result, error, node, term } = outcome.into();
+            let CallCompletion { outcome, result, error, node, term } = outcome.into();
             let node = node.map(|node| usize::from(node.0));
             ClientReport::Done { call, outcome, result, error, node, term }
         }
-        Completion::Refused { call, error } => by_itself(call, Some(error)),
-        Completion::Written { call, refused } => by_itself(call, refused),
+        Completion::Refused { call, error } => local_result(call, Some(error)),
+        Completion::Written { call, refused } => local_result(call, refused),
         Completion::Write { call, lock, token } => ClientReport::ResourceWrite { call, lock, token },
     })
 }

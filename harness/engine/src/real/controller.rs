@@ -3,34 +3,34 @@
 use std::time::Duration;
 
 use duress_deploy_api::Backend;
-use duress_run::{Onlooker, Progress, RunError, Wish};
+use duress_run::{ControlRequest, OnlineCheck, Progress, RunError};
 use duress_scenario::Scenario;
 use tokio::sync::{mpsc, watch};
 
-use super::plan::{self, Assembled};
-use super::{How, online_checker};
+use super::plan::{self, RunInputs};
+use super::{LaunchOptions, online_checker};
 use crate::{Engine, Failure, RunDir, scenario, script};
 
 /// A real run that is ready to start.
 pub struct Controller {
     directory: RunDir,
     scenario: Scenario,
-    assembled: Assembled,
+    assembled: RunInputs,
 }
 
 impl Controller {
     /// Prepares the run of the scenario, and of the script if there is one, that is stored in `directory`.
-    pub fn new(engine: &Engine, directory: &RunDir, how: How<'_>) -> Result<Controller, Failure> {
+    pub fn new(engine: &Engine, directory: &RunDir, options: LaunchOptions<'_>) -> Result<Controller, Failure> {
         let scenario = scenario::stored(engine, directory)?;
         let mut assembled = plan::assemble(engine, &scenario, directory.path())?;
         if directory.script().exists() {
             assembled.generator = script::read(engine, &directory.script())?.generator();
             // The script decides when the run ends.
-            assembled.plan.course.min_time = Duration::ZERO;
+            assembled.plan.config.min_time = Duration::ZERO;
         }
-        assembled.plan.capture = how.pcap.then(|| directory.capture());
-        if how.stop_on_violation {
-            assembled.plan.onlooker = online_checker::of(&scenario);
+        assembled.plan.capture = options.pcap.then(|| directory.capture());
+        if options.stop_on_violation {
+            assembled.plan.online_checker = online_checker::for_scenario(&scenario);
         }
         Ok(Controller { directory: directory.clone(), scenario, assembled })
     }
@@ -41,10 +41,10 @@ impl Controller {
     }
 
     /// Makes the run interactive and returns its control channel. `checker` sees every event of the history.
-    pub fn control_channel(&mut self, checker: Option<Onlooker>) -> mpsc::Sender<Wish> {
+    pub fn control_channel(&mut self, checker: Option<OnlineCheck>) -> mpsc::Sender<ControlRequest> {
         let (sender, receiver) = mpsc::channel(1);
-        self.assembled.plan.hand = Some(receiver);
-        self.assembled.plan.onlooker = checker;
+        self.assembled.plan.control = Some(receiver);
+        self.assembled.plan.online_checker = checker;
         sender
     }
 
@@ -55,7 +55,7 @@ impl Controller {
         progress: Progress,
         stop: watch::Receiver<bool>,
     ) -> Result<(), Failure> {
-        let Assembled { plan, target, generator } = self.assembled;
+        let RunInputs { plan, target, generator } = self.assembled;
         let ended = duress_run::run(plan, backend, target, generator, progress, stop).await;
         // A cluster in the background has no visible standard error, so the log must have the reason too.
         let ended = ended.inspect_err(|e| tracing::error!("the run failed: {e}")).map_err(|e| match e {
@@ -63,7 +63,7 @@ impl Controller {
             e => Failure::infrastructure("the run failed", e),
         })?;
         let text = serde_json::to_string_pretty(&ended).map_err(std::io::Error::from);
-        text.and_then(|text| std::fs::write(self.directory.ended(), text + "\n"))
+        text.and_then(|text| std::fs::write(self.directory.run_summary(), text + "\n"))
             .map_err(|e| Failure::infrastructure("can't write run.json", e))
     }
 }

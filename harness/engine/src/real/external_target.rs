@@ -3,38 +3,38 @@
 use std::net::Ipv4Addr;
 use std::path::Path;
 
-use duress_adapter::{AsPrograms, Hosts, Notice, Place, Program, Said};
+use duress_adapter::{HostAddresses, MonitorNotice, MonitorReport, NodePlacement, Program, ProgramAdapter};
 use duress_core::history::{Host, Op, Process};
 use duress_core::plugin::Opts;
-use duress_run::{ClientReport, Ending, NodeMessage, ProcessPlan, Target, TargetError};
+use duress_run::{ClientReport, GracefulStop, NodeMessage, ProcessPlan, Target, TargetError};
 use duress_runtime::control;
 use duress_scenario::Scenario;
 
 use super::control_frames::{arguments, client_report, invoke, resource_answer};
 
 /// A cluster of programs.
-pub(super) struct Programs {
+pub(super) struct ExternalTarget {
     kind: &'static str,
-    kit: &'static dyn AsPrograms,
+    adapter: &'static dyn ProgramAdapter,
     options: Opts,
     names: Vec<Host>,
     /// The number of serving nodes, which come first.
-    asked: usize,
+    serving: usize,
     sticky: bool,
     workload: &'static str,
 }
 
-impl Programs {
+impl ExternalTarget {
     /// The target of a scenario.
-    pub(super) fn new(scenario: &Scenario, kit: &'static dyn AsPrograms) -> Programs {
+    pub(super) fn new(scenario: &Scenario, adapter: &'static dyn ProgramAdapter) -> ExternalTarget {
         let target = &scenario.target;
         let (options, facts) = (target.options().clone(), target.facts());
-        Programs {
+        ExternalTarget {
             kind: target.kind(),
-            kit,
+            adapter,
             options,
             names: facts.names(),
-            asked: facts.asked().into(),
+            serving: facts.serving_nodes().into(),
             sticky: facts.sticky,
             workload: scenario.workload.kind(),
         }
@@ -45,52 +45,53 @@ impl Programs {
     }
 
     /// The arguments for an internal subcommand, with the target's name and a configuration.
-    fn ours(&self, command: &str, config: &serde_json::Value) -> Vec<std::ffi::OsString> {
+    fn internal_args(&self, command: &str, config: &serde_json::Value) -> Vec<std::ffi::OsString> {
         arguments(command, serde_json::json!([self.kind, config]).to_string())
     }
 }
 
-impl Target for Programs {
+impl Target for ExternalTarget {
     fn node(&self, node: usize, addresses: &[Ipv4Addr], data_dir: &Path) -> Result<ProcessPlan, TargetError> {
         let nodes = self.nodes(addresses);
-        let hosts = Hosts { nodes: &nodes, clients: &addresses[nodes.len()..] };
-        let program = self.kit.node(&self.options, &Place { hosts, node, data: data_dir });
-        let Program { program, args, env, working_dir, attendant, stop, stops_within, contained } =
+        let hosts = HostAddresses { nodes: &nodes, clients: &addresses[nodes.len()..] };
+        let program = self.adapter.node(&self.options, &NodePlacement { hosts, node, data: data_dir });
+        let Program { program, args, env, working_dir, attendant: monitor, stop, stops_within, contained } =
             program.map_err(TargetError)?;
-        let stop = Ending { signal: stop, within: stops_within };
-        let attendant = Some(self.ours("attend", &attendant));
+        let stop = GracefulStop { signal: stop, timeout: stops_within };
+        let monitor = Some(self.internal_args("attend", &monitor));
         let (program, args) = match contained {
-            Some(config) => (None, self.ours("contained", &config)),
+            Some(config) => (None, self.internal_args("contained", &config)),
             None => (Some(program), args),
         };
-        Ok(ProcessPlan { program, args, env, working_dir: Some(working_dir), attendant, stop })
+        Ok(ProcessPlan { program, args, env, working_dir: Some(working_dir), monitor, stop })
     }
 
     fn client_host(&self, addresses: &[Ipv4Addr]) -> Result<ProcessPlan, TargetError> {
         let nodes = self.nodes(addresses);
-        let hosts = Hosts { nodes: &nodes, clients: &addresses[nodes.len()..] };
+        let hosts = HostAddresses { nodes: &nodes, clients: &addresses[nodes.len()..] };
         let config =
-            self.kit.workload_clients(&self.options, &hosts, self.asked, self.workload).map_err(TargetError)?;
-        Ok(ProcessPlan::this_program(self.ours("clients", &config)))
+            self.adapter.workload_clients(&self.options, &hosts, self.serving, self.workload).map_err(TargetError)?;
+        Ok(ProcessPlan::this_program(self.internal_args("clients", &config)))
     }
 
     fn node_message(&self, _node: usize, frame: &[u8]) -> Result<Option<NodeMessage>, TargetError> {
         let text: String = control::decode(frame).map_err(|e| TargetError(format!("an attendant's frame: {e}")))?;
         if let Ok(notice) = serde_json::from_str(&text) {
             return Ok(match notice {
-                Notice::SetupStarted(within) => Some(NodeMessage::SetupStarted(within)),
-                Notice::SetupFailed(why) => Some(NodeMessage::SetupFailed(why)),
-                Notice::RoleConfirmed(count) => Some(NodeMessage::RoleConfirmed(count)),
-                Notice::SidecarExited { name, status } => Some(NodeMessage::SidecarExited { name, status }),
+                MonitorNotice::SetupStarted(within) => Some(NodeMessage::SetupStarted(within)),
+                MonitorNotice::SetupFailed(reason) => Some(NodeMessage::SetupFailed(reason)),
+                MonitorNotice::RoleConfirmed(count) => Some(NodeMessage::RoleConfirmed(count)),
+                MonitorNotice::SidecarExited { name, status } => Some(NodeMessage::SidecarExited { name, status }),
                 _ => None,
             });
         }
-        let said = serde_json::from_str(&text).map_err(|e| TargetError(format!("an attendant said {text:?}: {e}")))?;
-        Ok(Some(match said {
-            Said::Ready => NodeMessage::Ready,
-            Said::Report(report) => NodeMessage::Report(report),
-            Said::Fact(fact) => NodeMessage::Fact(fact),
-            Said::Sent(messages) => NodeMessage::Sent { messages, bytes: None },
+        let message =
+            serde_json::from_str(&text).map_err(|e| TargetError(format!("an attendant said {text:?}: {e}")))?;
+        Ok(Some(match message {
+            MonitorReport::Ready => NodeMessage::Ready,
+            MonitorReport::Report(report) => NodeMessage::Report(report),
+            MonitorReport::Fact(fact) => NodeMessage::Fact(fact),
+            MonitorReport::Sent(messages) => NodeMessage::Sent { messages, bytes: None },
         }))
     }
 
@@ -116,11 +117,11 @@ impl Target for Programs {
     }
 
     fn may_end(&self) -> bool {
-        self.kit.may_end(&self.options)
+        self.adapter.may_end(&self.options)
     }
 
     fn restarts(&self, node: usize, data_dir: &Path, success: bool, starting: bool) -> bool {
-        self.kit.restarts(&self.options, node, data_dir, success, starting)
+        self.adapter.restarts(&self.options, node, data_dir, success, starting)
     }
 
     fn has_log(&self) -> bool {

@@ -4,15 +4,15 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 
 use duress_core::history::{Fact, Host, NodeReport, Op, Process};
-use duress_core::plugin::Facts;
+use duress_core::plugin::TargetFacts;
 use duress_core::seed::Seed;
-use duress_fault::{HostHarm, tampered};
-use duress_run::{ClientReport, Moved, NodeMessage, ProcessPlan, Tampered, Target, TargetError};
+use duress_fault::{HostFault, tampered};
+use duress_run::{AddressChange, ClientReport, NodeMessage, ProcessPlan, Tampered, Target, TargetError};
 use duress_runtime::NodeConfig;
 use duress_runtime::client_host::{ClientHostConfig, Command};
-use duress_runtime::control::{Order, Report};
+use duress_runtime::control::{NodeCommand, RuntimeMessage};
 use duress_scenario::Scenario;
-use duress_target_api::client::Policy;
+use duress_target_api::client::RetryPolicy;
 use duress_target_api::{NodeId, Observation, Status, Tamper};
 use smol_str::{SmolStr, ToSmolStr};
 
@@ -25,21 +25,26 @@ const PEER_PORT: u16 = 7400;
 const HTTP_PORT: u16 = 8400;
 
 /// A cluster of machines.
-pub(super) struct Machines {
+pub(super) struct MachineTarget {
     target: SmolStr,
     config: serde_json::Value,
-    facts: Facts,
+    facts: TargetFacts,
     names: Vec<Host>,
-    policy: Policy,
+    policy: RetryPolicy,
 }
 
-impl Machines {
+impl MachineTarget {
     /// The target of a scenario. Its random settings derive from `seed`.
-    pub(super) fn new(engine: &Engine, scenario: &Scenario, seed: Seed, policy: Policy) -> Result<Machines, Failure> {
+    pub(super) fn new(
+        engine: &Engine,
+        scenario: &Scenario,
+        seed: Seed,
+        policy: RetryPolicy,
+    ) -> Result<MachineTarget, Failure> {
         let target = &scenario.target;
         let machines = engine.target_of(scenario)?.machines();
         let machines = machines.ok_or_else(|| Failure::Usage(format!("a {} target has no machines", target.kind())))?;
-        Ok(Machines {
+        Ok(MachineTarget {
             target: target.kind().into(),
             config: machines.config(target.options(), seed.0),
             facts: target.facts().clone(),
@@ -75,7 +80,7 @@ fn process(command: &str, config: &impl serde::Serialize) -> Result<ProcessPlan,
     Ok(ProcessPlan::this_program(arguments(command, config)))
 }
 
-impl Target for Machines {
+impl Target for MachineTarget {
     fn node(&self, node: usize, addresses: &[Ipv4Addr], data_dir: &Path) -> Result<ProcessPlan, TargetError> {
         let peers = socket_addresses(&addresses[..self.names.len()], PEER_PORT);
         let http_peers = socket_addresses(&addresses[..self.names.len()], HTTP_PORT);
@@ -96,53 +101,55 @@ impl Target for Machines {
     }
 
     fn client_host(&self, addresses: &[Ipv4Addr]) -> Result<ProcessPlan, TargetError> {
-        let nodes = socket_addresses(&addresses[..self.facts.asked().into()], HTTP_PORT);
+        let nodes = socket_addresses(&addresses[..self.facts.serving_nodes().into()], HTTP_PORT);
         process("client", &ClientHostConfig { nodes, policy: self.policy })
     }
 
     fn node_message(&self, node: usize, frame: &[u8]) -> Result<Option<NodeMessage>, TargetError> {
-        Ok(match decode::<Report>(frame)? {
-            Report::Ready => Some(NodeMessage::Ready),
-            Report::Status { status, .. } | Report::Observation(Observation::Status(status)) => {
+        Ok(match decode::<RuntimeMessage>(frame)? {
+            RuntimeMessage::Ready => Some(NodeMessage::Ready),
+            RuntimeMessage::Status { status, .. } | RuntimeMessage::Observation(Observation::Status(status)) => {
                 Some(NodeMessage::Report(self.report(node, status)))
             }
-            Report::Observation(Observation::Committed { index, digest }) => Some(NodeMessage::Report(NodeReport {
-                node: self.name(NodeId(node as u16)),
-                role: None,
-                leads: false,
-                term: None,
-                leader: None,
-                index: Some(index),
-                digest: Some(digest),
-            })),
-            Report::Observation(Observation::Fact { what, value }) => {
+            RuntimeMessage::Observation(Observation::Committed { index, digest }) => {
+                Some(NodeMessage::Report(NodeReport {
+                    node: self.name(NodeId(node as u16)),
+                    role: None,
+                    leads: false,
+                    term: None,
+                    leader: None,
+                    index: Some(index),
+                    digest: Some(digest),
+                }))
+            }
+            RuntimeMessage::Observation(Observation::Fact { what, value }) => {
                 Some(NodeMessage::Fact(Fact { node: self.name(NodeId(node as u16)), what, value }))
             }
-            Report::Sent { messages, bytes } => Some(NodeMessage::Sent { messages, bytes: Some(bytes) }),
-            Report::Tampered { order, forged, stalled } => {
+            RuntimeMessage::Sent { messages, bytes } => Some(NodeMessage::Sent { messages, bytes: Some(bytes) }),
+            RuntimeMessage::Tampered { order, forged, stalled } => {
                 Some(NodeMessage::Tampered(Tampered { order, forged, stalled }))
             }
-            Report::Fence { node } => Some(NodeMessage::Fence(usize::from(node.0))),
+            RuntimeMessage::Fence { node } => Some(NodeMessage::Fence(usize::from(node.0))),
         })
     }
 
-    fn moved(&self, node: usize, addresses: &[Ipv4Addr]) -> Option<Moved> {
+    fn moved(&self, node: usize, addresses: &[Ipv4Addr]) -> Option<AddressChange> {
         let (id, address) = (NodeId(node as u16), *addresses.get(node)?);
         let [peer, http] = [PEER_PORT, HTTP_PORT].map(|port| SocketAddr::from((address, port)));
-        Some(Moved {
-            for_nodes: payload(&Order::Moved { node: id, peer, http }),
+        Some(AddressChange {
+            for_nodes: payload(&NodeCommand::Moved { node: id, peer, http }),
             for_clients: payload(&Command::Moved { node: id, address: http }),
         })
     }
 
-    fn tamper(&self, order: u64, harms: &[HostHarm], seed: Seed) -> Option<Vec<u8>> {
-        let (lies, stalls) = tampered(harms);
+    fn tamper(&self, order: u64, faults: &[HostFault], seed: Seed) -> Option<Vec<u8>> {
+        let (lies, stalls) = tampered(faults);
         let tamper = Tamper { lies: lies.parts(), stalls };
-        Some(payload(&Order::Tamper { order, tamper, seed: seed.0 }))
+        Some(payload(&NodeCommand::Tamper { order, tamper, seed: seed.0 }))
     }
 
     fn fenced(&self, node: usize) -> Vec<u8> {
-        payload(&Order::Fenced { node: NodeId(node as u16) })
+        payload(&NodeCommand::Fenced { node: NodeId(node as u16) })
     }
 
     fn invoke(&self, call: u64, process: Process, sequence: u64, op: &Op, first: usize) -> Vec<u8> {

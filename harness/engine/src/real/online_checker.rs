@@ -6,18 +6,18 @@ use std::time::{Duration, Instant};
 use duress_checker_api::isolation::{ISOLATION, Level, Levels};
 use duress_checker_api::{Budget, RegisterOp};
 use duress_core::history::{Event, EventKind, Function, Outcome, Value, operations};
-use duress_isolation::{Kind, Limits, check_levels, read};
+use duress_isolation::{Limits, TransactionKind, check_levels, read};
 use duress_linearizability::engine::online::{Online, State};
-use duress_run::Onlooker;
+use duress_run::OnlineCheck;
 use duress_scenario::Scenario;
 
 /// The online checker for a scenario's workload, if it has one.
-pub fn of(scenario: &Scenario) -> Option<Onlooker> {
+pub fn for_scenario(scenario: &Scenario) -> Option<OnlineCheck> {
     let options = &scenario.workload.options;
     match scenario.workload.kind() {
         "register" => Some(registers()),
         kind if options.has(ISOLATION.name) => {
-            let kind = if kind == "list-append" { Kind::ListAppend } else { Kind::Register };
+            let kind = if kind == "list-append" { TransactionKind::ListAppend } else { TransactionKind::Register };
             Some(transactions(kind, Level::named(options.choice(ISOLATION.name))?))
         }
         _ => None,
@@ -28,7 +28,7 @@ pub fn of(scenario: &Scenario) -> Option<Onlooker> {
 const BUDGET: Budget = Budget { time: std::time::Duration::from_millis(200), memory_bytes: 64 << 20 };
 
 /// A checker that fires when a register's history is not linearizable.
-fn registers() -> Onlooker {
+fn registers() -> OnlineCheck {
     let mut keys: BTreeMap<Option<Value>, u32> = BTreeMap::new();
     let mut values = BTreeMap::from([(Value::Nil, 0)]);
     let mut online = Online::new(0, BUDGET);
@@ -39,7 +39,7 @@ fn registers() -> Onlooker {
         };
         match &event.kind {
             EventKind::Invoke(invocation) => {
-                let op = match RegisterOp::of(&invocation.op) {
+                let op = match RegisterOp::from_op(&invocation.op) {
                     Some(RegisterOp::Read) => RegisterOp::Read,
                     Some(RegisterOp::Write(to)) => RegisterOp::Write(value(to)),
                     Some(RegisterOp::Cas { from, to }) => RegisterOp::Cas { from: value(from), to: value(to) },
@@ -53,7 +53,7 @@ fn registers() -> Onlooker {
             EventKind::Complete(completion) => {
                 let process = completion.process.0;
                 let violation = match completion.outcome {
-                    Outcome::Ok if completion.op.f.reads() => online.ok(process, Some(value(&completion.result))),
+                    Outcome::Ok if completion.op.f.is_read() => online.ok(process, Some(value(&completion.result))),
                     Outcome::Ok => online.ok(process, None),
                     Outcome::Fail => online.fail(process),
                     Outcome::Info => {
@@ -71,13 +71,13 @@ fn registers() -> Onlooker {
 /// A checker that fires when transactions violate an isolation level. A violation in a prefix is one of the whole
 /// history, so the prefix is checked again whenever it has grown by an eighth. In total this costs at most nine checks
 /// of the whole history.
-fn transactions(kind: Kind, level: Level) -> Onlooker {
+fn transactions(kind: TransactionKind, level: Level) -> OnlineCheck {
     /// The minimum number of new transactions between checks.
-    const FEWEST: usize = 32;
+    const MIN_BATCH: usize = 32;
     /// The time limit of one check. A later check may still find a violation quickly.
-    const LONGEST: Duration = Duration::from_secs(1);
+    const CHECK_TIMEOUT: Duration = Duration::from_secs(1);
     let mut events: Vec<Event> = Vec::new();
-    let (mut ended, mut next) = (0, FEWEST);
+    let (mut ended, mut next) = (0, MIN_BATCH);
     Box::new(move |event| {
         match &event.kind {
             EventKind::Invoke(invocation) if invocation.op.f == Function::Txn => events.push(event.clone()),
@@ -90,11 +90,11 @@ fn transactions(kind: Kind, level: Level) -> Onlooker {
         if ended < next {
             return false;
         }
-        next = ended + (ended / 8).max(FEWEST);
+        next = ended + (ended / 8).max(MIN_BATCH);
         let Ok(operations) = operations(&events) else { return false };
         let Ok(read) = read(&operations, kind, true) else { return false };
-        let limits = Limits { until: Some(Instant::now() + LONGEST) };
-        check_levels(&read.history, Levels::of(level), limits, false).violated.has(level)
+        let limits = Limits { until: Some(Instant::now() + CHECK_TIMEOUT) };
+        check_levels(&read.history, Levels::single(level), limits, false).violated.contains(level)
     })
 }
 
@@ -105,25 +105,25 @@ mod tests {
     use super::*;
 
     /// The checker's result after each event of a write followed by a read.
-    fn says(read: Value) -> Vec<bool> {
+    fn results_for(read: Value) -> Vec<bool> {
         let (write, read_it) = (RegisterOp::Write(Value::Int(1)).on("x"), RegisterOp::Read.on("x"));
-        let mut look = registers();
-        let mut step = |kind| look(&Event { time: Time(0), kind });
-        let mut said = Vec::new();
+        let mut checker = registers();
+        let mut step = |kind| checker(&Event { time: Time(0), kind });
+        let mut results = Vec::new();
         for (process, op, result) in [(1, write, Value::Nil), (2, read_it, read)] {
             let process = Process(process);
-            said.push(step(EventKind::Invoke(Invocation { process, client: None, op: op.clone() })));
+            results.push(step(EventKind::Invoke(Invocation { process, client: None, op: op.clone() })));
             let outcome = Outcome::Ok;
             let completion = Completion { process, outcome, op, result, error: None, node: None, term: None };
-            said.push(step(EventKind::Complete(completion)));
+            results.push(step(EventKind::Complete(completion)));
         }
-        said
+        results
     }
 
     /// The index at which the checker fires, over a hundred read-and-append transactions. After `lost`, every second
     /// transaction has a stale read.
-    fn ends(lost: i64) -> Option<i64> {
-        let mut look = transactions(Kind::ListAppend, Level::SnapshotIsolation);
+    fn first_detection(lost: i64) -> Option<i64> {
+        let mut checker = transactions(TransactionKind::ListAppend, Level::SnapshotIsolation);
         let list = |length: i64| Value::Vector((0..length).map(Value::Int).collect());
         let micro = |f: &str, value| Value::Vector(vec![Value::Keyword(f.into()), "x".into(), value]);
         (0..100).find(|number| {
@@ -140,20 +140,20 @@ mod tests {
             let outcome = Outcome::Ok;
             let complete =
                 EventKind::Complete(Completion { process, outcome, op, result, error: None, node: None, term: None });
-            [invoke, complete].into_iter().any(|kind| look(&Event { time: Time(0), kind }))
+            [invoke, complete].into_iter().any(|kind| checker(&Event { time: Time(0), kind }))
         })
     }
 
     #[test]
     fn a_lost_update_is_seen_soon() {
-        assert_eq!(ends(1_000), None);
-        let seen = ends(40).expect("updates are lost");
+        assert_eq!(first_detection(1_000), None);
+        let seen = first_detection(40).expect("updates are lost");
         assert!((41..=72).contains(&seen), "{seen}");
     }
 
     #[test]
     fn a_stale_read_is_seen_when_it_returns() {
-        assert_eq!(says(Value::Int(1)), [false; 4]);
-        assert_eq!(says(Value::Nil), [false, false, false, true]);
+        assert_eq!(results_for(Value::Int(1)), [false; 4]);
+        assert_eq!(results_for(Value::Nil), [false, false, false, true]);
     }
 }

@@ -3,71 +3,71 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use duress_adapter::Image;
+use duress_adapter::NodeImage;
 use duress_core::seed::Seed;
-use duress_deploy_api::{self as backend, Places};
+use duress_deploy_api::{self as backend, Placement};
 use duress_hunt::Case;
-use duress_run::{Plan, SelfTest, Target};
+use duress_run::{RunPlan, SelfTest, Target};
 use duress_scenario::Scenario;
-use duress_workload_api::{Chosen, Generator};
+use duress_workload_api::{ConfiguredWorkload, Generator};
 
-use super::external_target::Programs;
-use super::machine_target::Machines;
+use super::external_target::ExternalTarget;
+use super::machine_target::MachineTarget;
 use crate::assemble::{generator, policy, workload};
 use crate::{Engine, Failure};
 
 /// Everything that a run needs.
-pub(super) struct Assembled {
-    pub(super) plan: Plan,
+pub(super) struct RunInputs {
+    pub(super) plan: RunPlan,
     pub(super) target: Arc<dyn Target>,
     pub(super) generator: Box<dyn Generator>,
 }
 
 /// The placement of a scenario's nodes, with their required images.
-pub(super) fn places(engine: &Engine, scenario: &Scenario) -> Result<Places, Failure> {
-    let mut places = scenario.hosts.clone();
+pub(super) fn placement(engine: &Engine, scenario: &Scenario) -> Result<Placement, Failure> {
+    let mut placement = scenario.hosts.clone();
     if let Some(programs) = engine.target_of(scenario)?.programs() {
         let images = programs.images(scenario.target.options()).map_err(Failure::Usage)?.into_iter();
-        places.images = images
-            .map(|Image { node, image, build, names }| backend::Image { host: node, image, build, names })
+        placement.images = images
+            .map(|NodeImage { node, image, build, names }| backend::HostImage { host: node, image, build, names })
             .collect();
     }
-    Ok(places)
+    Ok(placement)
 }
 
-pub(super) fn assemble(engine: &Engine, scenario: &Scenario, directory: &Path) -> Result<Assembled, Failure> {
+pub(super) fn assemble(engine: &Engine, scenario: &Scenario, directory: &Path) -> Result<RunInputs, Failure> {
     let seed = Seed(scenario.seed.ok_or_else(|| Failure::Usage("the stored scenario has no seed".into()))?);
     let policy = policy(scenario);
     // Share the simulator's plan, so that both executors get the same parameters.
-    let mut course = Case::of(scenario).plan(policy.timeout).course;
+    let mut course = Case::from_scenario(scenario).plan(policy.timeout).config;
     if scenario.workload.ops().is_none() {
         course.min_time = course.time;
     }
-    let plan = Plan {
-        course,
+    let plan = RunPlan {
+        config: course,
         self_test: self_test(engine, scenario)?,
         directory: directory.to_path_buf(),
-        ready: scenario.target.facts().ready,
+        ready_timeout: scenario.target.facts().ready,
         settle: scenario.target.facts().settle,
         sabotage: sabotage(),
-        onlooker: None,
-        hand: None,
+        online_checker: None,
+        control: None,
         capture: None,
-        places: places(engine, scenario)?,
+        placement: placement(engine, scenario)?,
     };
     let generator = generator(engine, scenario, seed);
     let target: Arc<dyn Target> = match engine.target_of(scenario)?.programs() {
-        Some(programs) => Arc::new(Programs::new(scenario, programs)),
-        None => Arc::new(Machines::new(engine, scenario, seed.derive("target"), policy)?),
+        Some(programs) => Arc::new(ExternalTarget::new(scenario, programs)),
+        None => Arc::new(MachineTarget::new(engine, scenario, seed.derive("target"), policy)?),
     };
-    Ok(Assembled { plan, target, generator })
+    Ok(RunInputs { plan, target, generator })
 }
 
 /// How the client of a user's own system is tested before the workload; `None` if it is not.
 fn self_test(engine: &Engine, scenario: &Scenario) -> Result<Option<SelfTest>, Failure> {
     let options = scenario.target.options();
     let wanted = engine.target_of(scenario)?.programs().is_some_and(|programs| programs.tests_client(options));
-    let Chosen { workload, options } = workload(engine, scenario);
+    let ConfiguredWorkload { workload, options } = workload(engine, scenario);
     let functions = workload.functions(&options);
     let (writes, cas) = (functions.contains(&"write"), functions.contains(&"cas"));
     let facts = scenario.target.facts();

@@ -1,7 +1,7 @@
 //! Refuses a run that the backend cannot execute, before anything is deployed.
 
 use duress_core::seed::Seed;
-use duress_deploy_api::{Backend, Family, HostSpec};
+use duress_deploy_api::{Backend, FaultFamily, HostSpec};
 use duress_fault::Kind;
 use duress_scenario::Scenario;
 
@@ -15,14 +15,14 @@ pub fn backend(engine: &Engine, world: &str) -> Result<&'static dyn Backend, Fai
 
 /// The maximum size of a real cluster. All pairs of hosts are probed at start-up, and at about forty hosts probes get
 /// lost.
-const MOST_NODES: u16 = 32;
+const MAX_NODES: u16 = 32;
 
 /// Refuses a scenario whose faults the backend or the target does not support. Faults are never silently skipped.
 pub fn check(engine: &Engine, backend: &dyn Backend, scenario: &Scenario) -> Result<(), Failure> {
     let nodes = scenario.target.nodes();
-    if nodes > MOST_NODES {
+    if nodes > MAX_NODES {
         return Err(Failure::Usage(format!(
-            "{nodes} nodes are more than real networks have here, which is {MOST_NODES}; simulate them: \
+            "{nodes} nodes are more than real networks have here, which is {MAX_NODES}; simulate them: \
              `--world sim`, or `duress hunt`"
         )));
     }
@@ -35,12 +35,12 @@ pub fn check(engine: &Engine, backend: &dyn Backend, scenario: &Scenario) -> Res
         kind @ (Kind::Byzantine | Kind::Adversary) => Some((kind, "say to each other what nobody here understands")),
         _ => None,
     });
-    if let (Some((kind, why)), Some(_)) = (impossible, engine.target_of(scenario)?.programs()) {
+    if let (Some((kind, reason)), Some(_)) = (impossible, engine.target_of(scenario)?.programs()) {
         return Err(Failure::Usage(format!(
-            "{kind} can't be had here: somebody else's programs {why}; leave it out of `faults`"
+            "{kind} can't be had here: somebody else's programs {reason}; leave it out of `faults`"
         )));
     }
-    let places = plan::places(engine, scenario)?;
+    let placement = plan::placement(engine, scenario)?;
     if let Some(programs) = engine.target_of(scenario)?.programs() {
         programs
             .warnings(scenario.target.options())
@@ -49,14 +49,14 @@ pub fn check(engine: &Engine, backend: &dyn Backend, scenario: &Scenario) -> Res
     }
     let clients = scenario.client_names().into_iter().map(HostSpec::new);
     let hosts: Vec<HostSpec> = scenario.node_names().into_iter().map(HostSpec::node).chain(clients).collect();
-    backend.check(&hosts, &places).map_err(|e| Failure::Infrastructure(e.to_string()))?;
-    duress_run::check(backend, &places, schedule.faults(), heal_first)
+    backend.check(&hosts, &placement).map_err(|e| Failure::Infrastructure(e.to_string()))?;
+    duress_run::check(backend, &placement, schedule.faults(), heal_first)
         .map_err(|refusal| Failure::Infrastructure(refusal.to_string()))
 }
 
 /// Refuses packet capture on a backend that does not see the frames.
 pub fn check_capture(backend: &dyn Backend, scenario: &Scenario) -> Result<(), Failure> {
-    match backend.lacks(Family::Frames, &scenario.hosts) {
+    match backend.lacks(FaultFamily::Frames, &scenario.hosts) {
         Some(missing) => Err(Failure::Infrastructure(format!("--pcap needs {}: {}", missing.needs, missing.why))),
         None => Ok(()),
     }

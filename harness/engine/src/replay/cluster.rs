@@ -7,20 +7,20 @@ use std::time::Duration;
 use duress_checker_api::{Class, Results, Verdict};
 use duress_core::history::{Event, EventKind};
 use duress_deploy_api::Backend;
-use duress_fault::{Fault, Selector, Timed, Trigger};
+use duress_fault::{Fault, Selector, TimedFault, Trigger};
 use duress_hunt::{Property, Repro};
 use duress_scenario::{Faults, Scenario};
 
-use super::Source;
-use crate::real::{self, How};
+use super::ReproSource;
+use crate::real::{self, LaunchOptions};
 use crate::simulation::{simulator, trace};
 use crate::{Engine, Failure, RunDir};
 
 /// The number of runs with each outcome.
 #[derive(Default)]
-pub struct Tally {
+pub struct ReplayTally {
     /// Runs that violated the property.
-    pub shown: u32,
+    pub reproduced: u32,
     /// Valid runs.
     pub valid: u32,
     /// Runs that violated another property.
@@ -43,24 +43,24 @@ pub fn repeat(
     out: &Path,
     times: u32,
     finished: &mut dyn FnMut(u32, &RunDir, &str),
-) -> Result<Tally, Failure> {
+) -> Result<ReplayTally, Failure> {
     real::check(engine, backend, scenario)?;
-    let mut tally = Tally::default();
+    let mut tally = ReplayTally::default();
     for number in 1..=times {
         let directory = RunDir::with_scenario(engine, out, &format!("{}-replay", scenario.name), scenario)?;
-        let said = match real::carry_out(engine, backend, &directory, scenario, How::QUIET, |_| {}) {
-            Ok(judged) => {
-                tally.interrupted = judged.interrupted;
-                tally.count(property, &judged.results)
+        let summary = match real::execute(engine, backend, &directory, scenario, LaunchOptions::QUIET, |_| {}) {
+            Ok(checked) => {
+                tally.interrupted = checked.interrupted;
+                tally.count(property, &checked.results)
             }
             // One failed run does not invalidate the others.
-            Err(Failure::Infrastructure(why)) if times > 1 => {
+            Err(Failure::Infrastructure(reason)) if times > 1 => {
                 tally.failed += 1;
-                format!("not carried out: {why}")
+                format!("not carried out: {reason}")
             }
             Err(other) => return Err(other),
         };
-        finished(number, &directory, &said);
+        finished(number, &directory, &summary);
         if tally.interrupted {
             break;
         }
@@ -68,15 +68,17 @@ pub fn repeat(
     Ok(tally)
 }
 
-impl Tally {
+impl ReplayTally {
     /// The overall verdict. An interrupted replay is never valid.
     pub fn verdict(&self, times: u32) -> Result<Verdict, Failure> {
         match self {
-            Tally { failed, .. } if *failed == times => {
+            ReplayTally { failed, .. } if *failed == times => {
                 Err(Failure::Infrastructure("no run could be carried out".into()))
             }
-            Tally { shown: 0, other: 0, unknown: 0, failed: 0, .. } if !self.interrupted => Ok(Verdict::Valid),
-            Tally { shown: 0, other: 0, .. } => Ok(Verdict::Unknown),
+            ReplayTally { reproduced: 0, other: 0, unknown: 0, failed: 0, .. } if !self.interrupted => {
+                Ok(Verdict::Valid)
+            }
+            ReplayTally { reproduced: 0, other: 0, .. } => Ok(Verdict::Unknown),
             _ => Ok(Verdict::Invalid),
         }
     }
@@ -96,7 +98,7 @@ impl Tally {
         };
         match (violated, results.verdict) {
             (true, _) => {
-                self.shown += 1;
+                self.reproduced += 1;
                 "it shows".into()
             }
             (false, Verdict::Valid) => {
@@ -109,23 +111,23 @@ impl Tally {
             }
             (false, Verdict::Unknown) => {
                 self.unknown += 1;
-                let why = results.reports.iter().find(|report| report.verdict == Verdict::Unknown);
-                format!("unknown: {}", why.map_or("", |report| report.summary.as_ref()))
+                let reason = results.reports.iter().find(|report| report.verdict == Verdict::Unknown);
+                format!("unknown: {}", reason.map_or("", |report| report.summary.as_ref()))
             }
         }
     }
 
     /// The counts in one line.
-    pub fn words(&self, property: &Property, times: u32) -> String {
-        let mut text = format!("{property} shows in {} of {times} real runs", self.shown);
-        for (count, words) in [
+    pub fn description(&self, property: &Property, times: u32) -> String {
+        let mut text = format!("{property} shows in {} of {times} real runs", self.reproduced);
+        for (count, description) in [
             (self.valid, "valid"),
             (self.other, "with another violation"),
             (self.unknown, "unknown"),
             (self.failed, "not carried out"),
         ] {
             if count > 0 {
-                text += &format!("; {count} {words}");
+                text += &format!("; {count} {description}");
             }
         }
         text + if self.interrupted { "; interrupted" } else { "" }
@@ -134,9 +136,9 @@ impl Tally {
 
 /// A scenario with the repro's faults under maximum load, because the few shrunk operations would rarely hit the race
 /// on real processes. Times are multiplied by `stretch`, and leaders and lock holders are selected by role.
-pub fn stretched(engine: &Engine, repro: &Repro, source: Source, stretch: u32) -> Scenario {
+pub fn stretched(engine: &Engine, repro: &Repro, source: ReproSource, stretch: u32) -> Scenario {
     let run = simulator(engine).simulate(&repro.case);
-    if let Some(mismatch) = trace::repro_mismatch(repro, &run).filter(|_| source != Source::StoredRun) {
+    if let Some(mismatch) = trace::repro_mismatch(repro, &run).filter(|_| source != ReproSource::StoredRun) {
         engine.warn(&format!("warning: {mismatch}. Leaders and lock holders are taken from the new run."));
     }
     let mut scenario = repro.case.scenario.clone();
@@ -144,52 +146,52 @@ pub fn stretched(engine: &Engine, repro: &Repro, source: Source, stretch: u32) -
     // Shrinking leaves gaps in the numbers, which triggers refer to.
     let mut renumbered = BTreeMap::new();
     for timed in &repro.case.schedule {
-        let fault = by_part(&timed.fault, timed.number, &run.events);
+        let fault = by_role(&timed.fault, timed.number, &run.events);
         let number = faults.len() as u64 + 1;
         renumbered.insert(timed.number, number);
         let (at, lasts) = (timed.at * stretch, (timed.lasts * stretch).max(Duration::from_millis(1)));
-        faults.push(Timed { when: timed.when.clone(), ..Timed::new(number, at, lasts, fault) });
+        faults.push(TimedFault { when: timed.when.clone(), ..TimedFault::new(number, at, lasts, fault) });
     }
     for fault in &mut faults {
         if let Some(Trigger::Faults { numbers, .. }) = &mut fault.when {
             *numbers = numbers.iter().filter_map(|number| renumbered.get(number).copied()).collect();
         }
     }
-    let end = faults.iter().map(Timed::end).max().unwrap_or_default();
+    let end = faults.iter().map(TimedFault::end).max().unwrap_or_default();
     scenario.time = scenario.time.max(end + Duration::from_secs(1));
     scenario.faults = if faults.is_empty() { Faults::None } else { Faults::Scripted(faults) };
     let workload = &mut scenario.workload;
-    let least = if workload.has_own_pace() { 4 } else { 10 };
+    let min_concurrency = if workload.has_own_pace() { 4 } else { 10 };
     workload.set_rate(None);
-    workload.free_ops(2_000);
-    workload.set_concurrency(workload.concurrency().max(least));
+    workload.unlimit_ops(2_000);
+    workload.set_concurrency(workload.concurrency().max(min_concurrency));
     scenario
 }
 
 /// Retargets a fault on the leader or on a lock holder to that role, because a different host may have it in a real
 /// run.
-fn by_part(fault: &Fault, number: u64, events: &[Event]) -> Fault {
-    let Fault::Hosts { who: Selector::Names(names), harm } = fault else { return fault.clone() };
+fn by_role(fault: &Fault, number: u64, events: &[Event]) -> Fault {
+    let Fault::Hosts { selector: Selector::Names(names), effect } = fault else { return fault.clone() };
     let [name] = &names[..] else { return fault.clone() };
     let mut leads = false;
-    let mut at_work = BTreeMap::new();
+    let mut accessing = BTreeMap::new();
     for event in events {
         match &event.kind {
             EventKind::Observation(report) if report.node == *name && report.role.is_some() => leads = report.leads,
-            EventKind::Invoke(invocation) if duress_workload_api::client::work(&invocation.op).is_some() => {
-                at_work.insert(invocation.process, invocation.client.as_ref().map(|client| client.host.clone()));
+            EventKind::Invoke(invocation) if duress_workload_api::client::work_duration(&invocation.op).is_some() => {
+                accessing.insert(invocation.process, invocation.client.as_ref().map(|client| client.host.clone()));
             }
             EventKind::Complete(completion) => {
-                at_work.remove(&completion.process);
+                accessing.remove(&completion.process);
             }
             EventKind::Fault(event) if event.fault == number => break,
             _ => {}
         }
     }
-    let part = match () {
+    let selector = match () {
         () if leads => Selector::Primary,
-        () if at_work.values().any(|host| host.as_ref() == Some(name)) => Selector::Holder,
+        () if accessing.values().any(|host| host.as_ref() == Some(name)) => Selector::Holder,
         () => return fault.clone(),
     };
-    Fault::Hosts { who: part, harm: *harm }
+    Fault::Hosts { selector, effect: *effect }
 }

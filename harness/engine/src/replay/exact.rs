@@ -5,10 +5,12 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use duress_checker_api::Verdict;
-use duress_hunt::{BUDGET, Judgement, Recurrence, Repro, Simulator, Step, What, counterexample, judge, search_nearby};
+use duress_hunt::{
+    BUDGET, CaseRunner, Recurrence, Repro, RunCheck, TraceEvent, TraceStep, check_run, counterexample, search_nearby,
+};
 use duress_sim::SimRun;
 
-use super::{ReplayReport, Search, Source};
+use super::{NearbyReport, ReplayReport, ReproSource};
 use crate::simulation::simulator;
 use crate::{Engine, Failure, RunDir, assemble, files, program};
 
@@ -35,37 +37,37 @@ impl Default for ReplayOptions {
 pub fn replay(
     engine: &Engine,
     repro: &Repro,
-    source: Source,
+    source: ReproSource,
     options: &ReplayOptions,
 ) -> Result<ReplayReport, Failure> {
-    assemble::can_be_simulated(engine, &repro.case.scenario)?;
+    assemble::require_simulatable(engine, &repro.case.scenario)?;
     let kinds: Vec<_> = repro.case.schedule.iter().map(|timed| timed.fault.kind()).collect();
     assemble::require_supported(engine, &repro.case.scenario, &kinds)?;
     let mut simulator = simulator(engine);
     let (run, trace) = simulate(simulator.as_mut(), repro, options)?;
-    let judgement = judge(&run, &simulator.checkers(&repro.case.scenario), &BUDGET);
+    let checked = check_run(&run, &simulator.checkers(&repro.case.scenario), &BUDGET);
     let same = run.trace_hash == repro.trace_hash;
-    let search = (!same && judgement.of(&repro.property).is_none() && !options.search.is_zero())
+    let search = (!same && checked.violation_of(&repro.property).is_none() && !options.search.is_zero())
         .then(|| search(engine, simulator.as_mut(), repro, options));
 
     let recurrence = search.as_ref().and_then(|search| search.nearby.found.as_ref());
     let (shown, violation) = match recurrence {
         Some(found) => (&found.run, Some(&found.violation)),
-        None => (&run, judgement.of(&repro.property)),
+        None => (&run, checked.violation_of(&repro.property)),
     };
     let (verdict, summary) = match violation {
         Some(violation) => (Verdict::Invalid, format!("{}: {}", repro.property, violation.summary)),
-        None => without_the_violation(repro, &judgement, same),
+        None => without_the_violation(repro, &checked, same),
     };
     let difference = (!same).then(|| match simulator.simulate(&repro.case).trace_hash == run.trace_hash {
-        true => why_it_differs(repro, source),
+        true => explain_difference(repro, source),
         false => "The target is not deterministic: two simulations of this repro differ from each other.".to_owned(),
     });
     Ok(ReplayReport {
         verdict,
         summary,
         explanation: violation.map(|violation| violation.explanation.clone()).unwrap_or_default(),
-        counterexample: counterexample::story(&shown.events, violation.map_or(&[], |violation| &violation.core)),
+        counterexample: counterexample::render(&shown.events, violation.map_or(&[], |violation| &violation.core)),
         still_occurs: violation.is_some(),
         same_run: same,
         difference,
@@ -73,35 +75,34 @@ pub fn replay(
         history: run.events,
         trace,
         search,
-        stored_hash: (source != Source::StoredRun).then_some(repro.trace_hash),
+        stored_hash: (source != ReproSource::StoredRun).then_some(repro.trace_hash),
         times: options.times,
     })
 }
 
 /// Simulates the repro `options.times` times. Returns the last run, and its steps if they were requested.
 fn simulate(
-    simulator: &mut dyn Simulator,
+    simulator: &mut dyn CaseRunner,
     repro: &Repro,
     options: &ReplayOptions,
-) -> Result<(SimRun, Vec<Step>), Failure> {
+) -> Result<(SimRun, Vec<TraceStep>), Failure> {
     let mut steps = Vec::new();
     let mut run = match options.trace {
         true => simulator.traced(&repro.case, &mut |step| steps.push(step)),
         false => simulator.simulate(&repro.case),
     };
     for _ in 1..options.times {
-        let again = simulator.simulate(&repro.case);
-        if again.trace_hash != run.trace_hash {
+        let rerun = simulator.simulate(&repro.case);
+        if rerun.trace_hash != run.trace_hash {
             return Err(Failure::Infrastructure("two runs of the same file differ: a fault of the simulator".into()));
         }
-        simulator.recycle(std::mem::replace(&mut run, again));
+        simulator.recycle(std::mem::replace(&mut run, rerun));
     }
     if options.trace {
-        let noted = run
-            .events
-            .iter()
-            .filter_map(|event| Some(Step { at: event.time, what: What::Noted(counterexample::noted(event)?) }));
-        steps.extend(noted);
+        let history_steps = run.events.iter().filter_map(|event| {
+            Some(TraceStep { at: event.time, event: TraceEvent::History(counterexample::describe_event(event)?) })
+        });
+        steps.extend(history_steps);
         // The sort is stable, so internal steps precede history events of the same instant.
         steps.sort_by_key(|step| step.at);
     }
@@ -110,24 +111,24 @@ fn simulate(
 
 /// The verdict and summary of a replay that did not show the stored violation. A search covers a sample of seeds only, so
 /// a run that differs is never valid.
-fn without_the_violation(repro: &Repro, judgement: &Judgement, same: bool) -> (Verdict, String) {
+fn without_the_violation(repro: &Repro, checked: &RunCheck, same: bool) -> (Verdict, String) {
     let property = &repro.property;
-    if !judgement.violations.is_empty() {
-        let others: Vec<&str> = judgement.violations.iter().map(|v| v.property.name()).collect();
+    if !checked.violations.is_empty() {
+        let others: Vec<&str> = checked.violations.iter().map(|v| v.property.name()).collect();
         return (Verdict::Invalid, format!("but not {property}: {} is violated", others.join(", ")));
     }
-    match &judgement.unknown {
-        Some(why) => (Verdict::Unknown, why.clone()),
+    match &checked.unknown {
+        Some(reason) => (Verdict::Unknown, reason.clone()),
         None if same => (Verdict::Valid, format!("{property} is not violated any more")),
         None => (Verdict::Unknown, format!("{property} is not violated, in a run that is not the one that was found")),
     }
 }
 
-fn why_it_differs(repro: &Repro, source: Source) -> String {
+fn explain_difference(repro: &Repro, source: ReproSource) -> String {
     let (then, now) = (&repro.version, program::version());
     match source {
-        Source::StoredRun => "The bundle has no repro file, so the stored scenario was simulated again.".into(),
-        Source::File { edited: Some(true) } => "The file was edited after it was written.".into(),
+        ReproSource::StoredRun => "The bundle has no repro file, so the stored scenario was simulated again.".into(),
+        ReproSource::File { edited: Some(true) } => "The file was edited after it was written.".into(),
         _ if *then == now => format!(
             "The file is as it was written, by this version of Duress, {now}: its code was changed without a commit."
         ),
@@ -137,15 +138,15 @@ fn why_it_differs(repro: &Repro, source: Source) -> String {
     }
 }
 
-fn search(engine: &Engine, simulator: &mut dyn Simulator, repro: &Repro, options: &ReplayOptions) -> Search {
-    let began = Instant::now();
+fn search(engine: &Engine, simulator: &mut dyn CaseRunner, repro: &Repro, options: &ReplayOptions) -> NearbyReport {
+    let started = Instant::now();
     let nearby =
-        search_nearby(&repro.case, &repro.property, simulator, |runs| runs == 0 || began.elapsed() < options.search);
-    let elapsed = began.elapsed();
+        search_nearby(&repro.case, &repro.property, simulator, |runs| runs == 0 || started.elapsed() < options.search);
+    let elapsed = started.elapsed();
     let warn = |failure: &Failure| engine.warn(&format!("warning: the new repro is not kept: {failure}"));
     let to_save = nearby.found.as_ref().zip(options.out.as_deref());
     let file = to_save.and_then(|(found, out)| save(engine, found, out).inspect_err(warn).ok());
-    Search { nearby, elapsed, file }
+    NearbyReport { nearby, elapsed, file }
 }
 
 /// Writes a repro file that this version repeats exactly.

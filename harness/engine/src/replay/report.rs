@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use duress_checker_api::Verdict;
 use duress_core::history::Event;
-use duress_hunt::{Nearby, Step};
+use duress_hunt::{NearbySearch, TraceStep};
 
 /// The result of a replay. `Display` prints the counterexample and the verdict, for assertion messages.
 #[must_use = "a violation is reported in the verdict, not as an error"]
@@ -31,9 +31,9 @@ pub struct ReplayReport {
     /// The history of that run.
     pub history: Vec<Event>,
     /// Every step of that run, if [`ReplayOptions::trace`](super::ReplayOptions::trace) is set.
-    pub trace: Vec<Step>,
+    pub trace: Vec<TraceStep>,
     /// The search of nearby seeds, if one was needed.
-    pub search: Option<Search>,
+    pub search: Option<NearbyReport>,
     pub(super) stored_hash: Option<u64>,
     pub(super) times: u32,
 }
@@ -45,14 +45,14 @@ impl fmt::Display for ReplayReport {
         let sign = if *verdict == Verdict::Invalid { "," } else { ":" };
         writeln!(f, "\n{}{sign} {summary}", verdict.to_string().to_uppercase())?;
         self.explanation.iter().try_for_each(|line| writeln!(f, "  {line}"))?;
-        let Some(why) = &self.difference else {
+        let Some(reason) = &self.difference else {
             let times = if *times > 1 { format!(", {times} of {times} times") } else { String::new() };
             return write!(f, "repeated exactly{times}: trace hash {trace_hash:016x}");
         };
         let stored = self.stored_hash.map(|hash| format!(", and the file's is {hash:016x}")).unwrap_or_default();
         write!(
             f,
-            "\nTHE RUN DIFFERS from the one that was found: its trace hash is {trace_hash:016x}{stored}.\n{why}"
+            "\nTHE RUN DIFFERS from the one that was found: its trace hash is {trace_hash:016x}{stored}.\n{reason}"
         )?;
         match &self.search {
             Some(search) => write!(f, "\n{}", search.text()),
@@ -69,18 +69,18 @@ impl fmt::Debug for ReplayReport {
 }
 
 /// A finished search of nearby seeds.
-pub struct Search {
+pub struct NearbyReport {
     /// The counts, and the run that was found.
-    pub nearby: Nearby,
+    pub nearby: NearbySearch,
     /// The duration of the search.
     pub elapsed: Duration,
     /// The repro file of the run that was found, if it could be written.
     pub file: Option<PathBuf>,
 }
 
-impl Search {
+impl NearbyReport {
     fn text(&self) -> String {
-        let Nearby { runs, other, unknown, found } = &self.nearby;
+        let NearbySearch { runs, other, unknown, found } = &self.nearby;
         if let Some(found) = found {
             let file = self.file.as_ref().map(|file| format!("\nNew repro: {}", file.display()));
             return format!(

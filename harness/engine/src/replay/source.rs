@@ -10,7 +10,7 @@ use crate::{Engine, Failure, program};
 
 /// The origin of a repro.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Source {
+pub enum ReproSource {
     /// A repro file.
     File {
         /// Whether the file was changed after it was written, if that is known.
@@ -38,7 +38,7 @@ pub fn finding_in(directory: &Path) -> Result<PathBuf, Failure> {
 }
 
 /// Parses a repro that was read from `path`. Errors call it `name`, which differs from the path inside a bundle.
-pub fn parse(engine: &Engine, bytes: &[u8], name: &str, path: &Path) -> Result<(Repro, Source), Failure> {
+pub fn parse(engine: &Engine, bytes: &[u8], name: &str, path: &Path) -> Result<(Repro, ReproSource), Failure> {
     let definitions = engine.definitions();
     let repro = Repro::parse(bytes, name, &definitions).map_err(|error| {
         if Scenario::parse_bytes(bytes, name, &[], &definitions).is_err() {
@@ -47,11 +47,11 @@ pub fn parse(engine: &Engine, bytes: &[u8], name: &str, path: &Path) -> Result<(
         let [run, hunt] = ["run", "hunt"].map(|subcommand| engine.frontend().command_line(subcommand, path));
         Failure::Usage(format!("{name} is a scenario, not a finding: run it with `{run}` or `{hunt}`"))
     })?;
-    Ok((repro, Source::File { edited: Repro::is_edited(&String::from_utf8_lossy(bytes)) }))
+    Ok((repro, ReproSource::File { edited: Repro::is_edited(&String::from_utf8_lossy(bytes)) }))
 }
 
 /// The finding of a simulated run that was bundled without a repro, because it could not be repeated. It has no trace hash.
-pub fn stored_simulation(engine: &Engine, scenario: &[u8], broken: &[String]) -> Result<Repro, Failure> {
+pub fn stored_simulation(engine: &Engine, scenario: &[u8], violated: &[String]) -> Result<Repro, Failure> {
     let name = "the bundle's scenario";
     let scenario = Scenario::parse_stored(&String::from_utf8_lossy(scenario), name, &engine.definitions());
     let scenario = scenario.map_err(|error| Failure::Usage(error.to_string()))?;
@@ -59,12 +59,12 @@ pub fn stored_simulation(engine: &Engine, scenario: &[u8], broken: &[String]) ->
         trace::case(engine, &scenario).ok_or_else(|| Failure::Usage(format!("this version can't simulate {name}")))?;
     let checkers = simulator(engine).checkers(&scenario);
     let is_checked = |property: &Property| checkers.iter().any(|checker| checker.name() == property.name());
-    let Some(property) = broken.iter().map(|name| Property::stored(name, &scenario)).find(is_checked) else {
+    let Some(property) = violated.iter().map(|name| Property::stored(name, &scenario)).find(is_checked) else {
         return Err(Failure::Usage(format!(
             "this simulated run has no violation to replay; run its scenario.yaml with `{} run --world sim`",
             program::name()
         )));
     };
-    let case = Case { weighs: false, ..case };
+    let case = Case { counts_bytes: false, ..case };
     Ok(Repro { version: "unknown".into(), property, summary: String::new(), trace_hash: 0, case })
 }

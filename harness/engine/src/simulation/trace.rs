@@ -48,8 +48,8 @@ fn read(directory: &RunDir) -> Option<Trace> {
 
 /// The case that `duress run --world sim` makes of a stored scenario. `None` if this version would refuse to simulate it.
 pub fn case(engine: &Engine, scenario: &Scenario) -> Option<Case> {
-    let runnable = assemble::can_be_simulated(engine, scenario).is_ok() && scenario.can_be_written();
-    runnable.then(|| Case { weighs: true, ..Case::of(scenario) })
+    let runnable = assemble::require_simulatable(engine, scenario).is_ok() && scenario.can_be_written();
+    runnable.then(|| Case { counts_bytes: true, ..Case::from_scenario(scenario) })
 }
 
 /// Simulates the run in `directory` again, and returns it only if it is the same run. `stored` is its history. Earlier

@@ -8,16 +8,16 @@ use crate::readers::jepsen_log;
 use crate::readers::op_map::{self, Syntax};
 
 /// Scans the lines of one block.
-pub(super) struct Columns {
+pub(super) struct ColumnScanner {
     /// Whether operations follow the name of a logger.
     is_log: bool,
     /// The text before the last operation of a log. Without timestamps it is the same on every line.
     prefix: Vec<u8>,
 }
 
-impl Columns {
-    pub(super) fn new(is_log: bool) -> Columns {
-        Columns { is_log, prefix: Vec::new() }
+impl ColumnScanner {
+    pub(super) fn new(is_log: bool) -> ColumnScanner {
+        ColumnScanner { is_log, prefix: Vec::new() }
     }
 
     /// Scans the next line. `None` if the history needs the general reader.
@@ -30,7 +30,7 @@ impl Columns {
             *scanner = ahead;
             return Some(Scanned::untimed(Content::Client(line)));
         }
-        self.unusual(scanner.rest_of_line()?, entries)
+        self.scan_fallback(scanner.rest_of_line()?, entries)
     }
 
     /// Moves behind the logger's name and its dash or colon.
@@ -47,7 +47,7 @@ impl Columns {
             let mut dots = memchr::memchr_iter(b'.', line);
             dots.find(|at| line[*at..].starts_with(name) && line[..*at].ends_with(package)).map(|at| at + name.len())
         };
-        scanner.rest = &start[jepsen_log::MARKS.into_iter().find_map(behind)?..];
+        scanner.rest = &start[jepsen_log::LOGGER_NAMES.into_iter().find_map(behind)?..];
         skip_blanks(scanner);
         let _ = scanner.eat(b"- ") || scanner.eat(b": ");
         let prefix = &start[..start.len() - scanner.rest.len()];
@@ -61,20 +61,20 @@ impl Columns {
     }
 
     #[cold]
-    fn unusual(&self, line: &str, entries: &mut Entries) -> Option<Scanned<Line>> {
+    fn scan_fallback(&self, line: &str, entries: &mut Entries) -> Option<Scanned<Line>> {
         let start = match self.is_log {
             true => jepsen_log::operation_start(line),
             false => Some(line.len() - line.trim_start().len()).filter(|start| *start < line.len()),
         };
         let Some(start) = start else {
             // The general reader counts lines that resemble operations.
-            return (!jepsen_log::looks_like_one(line)).then(|| Scanned::untimed(Content::Nothing));
+            return (!jepsen_log::resembles_operation(line)).then(|| Scanned::untimed(Content::Nothing));
         };
         let entry = match line[start..].starts_with(['{', '#']) {
             true => op_map::line(&mut Parser::new(line, start), Syntax::Edn)?,
             false => jepsen_log::operation(line, start).ok()?,
         };
-        Scanned::of(entry, entries, Line::of)
+        Scanned::from_entry(entry, entries, Line::from_entry)
     }
 }
 
@@ -89,17 +89,17 @@ fn skip_blanks(scanner: &mut Scanner<'_>) -> bool {
 /// A process, a type, a function, a value and an optional error keyword, up to the end of the line.
 #[inline(always)]
 fn operation(scanner: &mut Scanner<'_>, entries: &mut Entries) -> Option<Line> {
-    let process = u32::try_from(scanner.whole()?).ok()?;
+    let process = u32::try_from(scanner.integer()?).ok()?;
     skip_blanks(scanner).then_some(())?;
     let kind = scanner.name(&KINDS)?;
     skip_blanks(scanner).then_some(())?;
     let verb = scanner.name(&Verb::NAMES)?;
     skip_blanks(scanner).then_some(())?;
-    let said = scanner.said()?;
+    let value = scanner.payload()?;
     let error = if skip_blanks(scanner) && !scanner.is_at_end_of_line() { Some(scanner.word()?) } else { None };
     scanner.is_at_end_of_line().then_some(())?;
     if let Some(name) = error {
         entries.set_error_name(name, false);
     }
-    Some(Line { kind, verb, has_error: error.is_some(), process, key: None, said })
+    Some(Line { kind, verb, has_error: error.is_some(), process, key: None, payload: value })
 }

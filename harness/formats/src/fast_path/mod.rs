@@ -17,35 +17,35 @@ mod workers;
 
 use std::io::Read;
 
-use duress_core::history::packed::{Counts, Entries, Form};
+use duress_core::history::packed::{Counts, Entries, PackedForm};
 use duress_core::history::{Format, Imported, transactions};
 
 use self::block::Block;
 use self::pairs::Pairs;
 use self::plume::Plume;
-use self::txns::{OfTransactions, Transactions};
-use self::workers::Feed;
-use crate::conventions::Stated;
+use self::txns::{TransactionScanner, Transactions};
+use self::workers::BlockReader;
+use crate::conventions::FileDirectives;
 use crate::error::ReadError;
 use crate::{Columns, Keys, Options, Order, detect};
 
-pub use duress_core::history::packed::{Numbers, Part, Plain, Row, Table, Verb};
+pub use duress_core::history::packed::{HistorySubset, NumericHistory, NumericOperations, Row, Table, Verb};
 
 /// The length of a block, in bytes. Shorter texts, and texts with a longer line, go to the general reader.
 pub(crate) const BLOCK: usize = 512 << 10;
 
 /// The result of the fast path.
-pub(crate) struct Parsed {
+pub(crate) struct PackedParts {
     /// The history with only an example of each kind of operation.
     pub(crate) sample: Imported,
     pub(crate) counts: Counts,
-    pub(crate) form: Form,
+    pub(crate) form: PackedForm,
 }
 
-impl Parsed {
-    fn transactions(history: transactions::History, sample: Imported, counts: Counts, entries: Entries) -> Parsed {
-        let plain = Plain::new(Numbers::Transactions(history), sample.clone(), counts);
-        Parsed { sample, counts, form: Form::Transactions(Box::new(plain), entries) }
+impl PackedParts {
+    fn transactions(history: transactions::History, sample: Imported, counts: Counts, entries: Entries) -> PackedParts {
+        let numeric = NumericHistory::new(NumericOperations::Transactions(history), sample.clone(), counts);
+        PackedParts { sample, counts, form: PackedForm::Transactions(Box::new(numeric), entries) }
     }
 }
 
@@ -57,18 +57,22 @@ pub struct Text<'r>(pub(crate) Box<dyn Read + 'r>);
 ///
 /// # Errors
 /// When the text can't be read at all.
-pub fn read<'r>(from: impl Read + 'r, options: &Options, keep: bool) -> Result<(Option<Plain>, Text<'r>), ReadError> {
-    let Attempt { parsed, text, .. } = attempt(BLOCK, Box::new(from), options, keep)?;
-    let plain = parsed.and_then(|Parsed { sample, counts, form }| match form {
-        Form::Table(table) => Plain::with_table(table, &sample, counts),
-        Form::Transactions(plain, _) => Some(*plain),
+pub fn read<'r>(
+    from: impl Read + 'r,
+    options: &Options,
+    keep: bool,
+) -> Result<(Option<NumericHistory>, Text<'r>), ReadError> {
+    let FastPathAttempt { parsed, text, .. } = attempt(BLOCK, Box::new(from), options, keep)?;
+    let numeric = parsed.and_then(|PackedParts { sample, counts, form }| match form {
+        PackedForm::Table(table) => NumericHistory::with_table(table, &sample, counts),
+        PackedForm::Transactions(numeric, _) => Some(*numeric),
     });
-    Ok((plain, text))
+    Ok((numeric, text))
 }
 
 /// The outcome of trying the fast path.
-pub(crate) struct Attempt<'r> {
-    pub(crate) parsed: Option<Parsed>,
+pub(crate) struct FastPathAttempt<'r> {
+    pub(crate) parsed: Option<PackedParts>,
     pub(crate) text: Text<'r>,
     /// Whether the start of `text` is missing.
     pub(crate) is_spent: bool,
@@ -80,13 +84,13 @@ pub(crate) fn attempt<'r>(
     from: Box<dyn Read + 'r>,
     options: &Options,
     keep: bool,
-) -> Result<Attempt<'r>, ReadError> {
-    let mut feed = Feed::new(crate::input::open(from, options)?, size, options, keep);
+) -> Result<FastPathAttempt<'r>, ReadError> {
+    let mut feed = BlockReader::new(crate::input::open(from, options)?, size, options, keep);
     let parsed = parse(&mut feed, options);
-    Ok(Attempt { parsed, is_spent: feed.is_spent, text: Text(feed.into_text()) })
+    Ok(FastPathAttempt { parsed, is_spent: feed.is_spent, text: Text(feed.into_text()) })
 }
 
-fn parse(feed: &mut Feed<'_>, options: &Options) -> Option<Parsed> {
+fn parse(feed: &mut BlockReader<'_>, options: &Options) -> Option<PackedParts> {
     let Options { format, nil_read: _, failed: _, keys, columns, order, excerpt, max_bytes: _ } = options;
     if *keys != Keys::Auto || *columns != Columns::default() || *order == Order::Time || *excerpt {
         return None;
@@ -95,29 +99,34 @@ fn parse(feed: &mut Feed<'_>, options: &Options) -> Option<Parsed> {
     let format = format.unwrap_or_else(|| detect(&first));
     // Most histories that need the general reader show it in the first block, while the text is still whole.
     let mut parsed = match format {
-        Format::Plume if Block::<plume::OfPlume>::read(&first, format).is_some() => {
+        Format::Plume if Block::<plume::PlumeScanner>::read(&first, format).is_some() => {
             return feed.scan::<Plume>(format)?.0.finish();
         }
         Format::Edn | Format::Json | Format::JepsenLog | Format::HistoryText
-            if Block::<pairs::OfObjects>::read(&first, format).is_some() =>
+            if Block::<pairs::OperationScanner>::read(&first, format).is_some() =>
         {
             feed.scan::<Pairs>(format).and_then(|(pairs, entries)| pairs.finish(format, entries))?
         }
-        Format::Edn | Format::Json if Block::<OfTransactions>::read(&first, format).is_some() => {
+        Format::Edn | Format::Json if Block::<TransactionScanner>::read(&first, format).is_some() => {
             feed.scan::<Transactions>(format).and_then(|(all, entries)| all.finish(format, entries))?
         }
         _ => return None,
     };
-    let stated = Stated::of(format, &String::from_utf8_lossy(&first));
+    let stated = FileDirectives::parse(format, &String::from_utf8_lossy(&first));
     stated.apply(&mut parsed.sample, options);
-    if let Form::Transactions(plain, _) = &mut parsed.form {
-        stated.apply(&mut plain.examples, options);
+    if let PackedForm::Transactions(numeric, _) = &mut parsed.form {
+        stated.apply(&mut numeric.examples, options);
     }
     Some(parsed)
 }
 
 /// The operations on some keys of a history of registers that [`read`] returned. `keys` are their numbers
 /// in it. `None` if there is no such key. The text and the options are not needed, and are ignored.
-pub fn on_keys(_from: &mut dyn Read, _options: &Options, plain: &Plain, keys: &[u32]) -> Option<Part> {
-    plain.on_keys(keys)
+pub fn on_keys(
+    _from: &mut dyn Read,
+    _options: &Options,
+    numeric: &NumericHistory,
+    keys: &[u32],
+) -> Option<HistorySubset> {
+    numeric.on_keys(keys)
 }

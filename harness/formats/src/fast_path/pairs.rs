@@ -1,36 +1,38 @@
 //! Pairs invocations and completions into a [`Table`].
 
-use duress_core::history::packed::{Counts, Entries, Form, Row, Table, Verb};
+use duress_core::history::packed::{Counts, Entries, PackedForm, Row, Table, Verb};
 use duress_core::history::{Format, Imported, Outcome};
 
-use super::Parsed;
-use super::block::{Block, Lines, Together};
-use super::jepsen_log::Columns;
+use super::PackedParts;
+use super::block::{Block, BlockAssembler, LineScanner};
+use super::jepsen_log::ColumnScanner;
 use super::numbering::Numbering;
-use super::scan::{Layout, Line, NIL, Said, Scanned, Scanner};
-use crate::pairing::Kind;
+use super::scan::{Layout, Line, NIL, PackedValue, Scanned, Scanner};
+use crate::pairing::EntryType;
 
 /// The syntax of a line.
-pub(super) enum OfObjects {
+pub(super) enum OperationScanner {
     Maps,
-    Columns(Columns),
+    Columns(ColumnScanner),
 }
 
-impl Lines for OfObjects {
+impl LineScanner for OperationScanner {
     type Line = Line;
 
     fn new(format: Format) -> Self {
         match format {
-            Format::JepsenLog | Format::HistoryText => OfObjects::Columns(Columns::new(format == Format::JepsenLog)),
-            _ => OfObjects::Maps,
+            Format::JepsenLog | Format::HistoryText => {
+                OperationScanner::Columns(ColumnScanner::new(format == Format::JepsenLog))
+            }
+            _ => OperationScanner::Maps,
         }
     }
 
     #[inline]
     fn line(&mut self, scanner: &mut Scanner<'_>, layout: &mut Layout, entries: &mut Entries) -> Option<Scanned<Line>> {
         match self {
-            OfObjects::Maps => scanner.operation(layout, entries),
-            OfObjects::Columns(columns) => columns.line(scanner, entries),
+            OperationScanner::Maps => scanner.operation(layout, entries),
+            OperationScanner::Columns(columns) => columns.line(scanner, entries),
         }
     }
 }
@@ -44,8 +46,8 @@ pub(super) struct Pairs {
     open: Vec<u32>,
     keys: Numbering,
     /// Whether keys are in `[key value]` tuples, and whether they are in `:key`. All operations must agree.
-    within: Option<bool>,
-    beside: Option<bool>,
+    keys_in_tuples: Option<bool>,
+    keys_in_field: Option<bool>,
     ok: usize,
     failed: usize,
 }
@@ -55,15 +57,15 @@ fn agrees(all: &mut Option<bool>, one: bool) -> Option<()> {
     (*all.get_or_insert(one) == one).then_some(())
 }
 
-impl Together for Pairs {
-    type Lines = OfObjects;
+impl BlockAssembler for Pairs {
+    type LineScanner = OperationScanner;
 
-    fn push(&mut self, block: &Block<OfObjects>, before: &Entries) -> Option<()> {
+    fn push(&mut self, block: &Block<OperationScanner>, before: &Entries) -> Option<()> {
         for (entry, line) in (before.count()..).zip(&block.lines) {
             let Some(line) = line else { continue };
             match line.kind {
-                Kind::Invoke => self.invoke(entry, line)?,
-                Kind::Complete(outcome) => self.complete(entry, line, outcome)?,
+                EntryType::Invoke => self.invoke(entry, line)?,
+                EntryType::Complete(outcome) => self.complete(entry, line, outcome)?,
             }
         }
         Some(())
@@ -74,17 +76,17 @@ impl Pairs {
     #[inline]
     fn invoke(&mut self, invoked: u32, line: &Line) -> Option<()> {
         let Line { verb, process, .. } = *line;
-        let (tuple, value, to) = match (verb, line.said) {
-            (Verb::Read, Said::Two(key, NIL)) => (Some(key), NIL, NIL),
-            (Verb::Write, Said::Two(key, value)) => (Some(key), value, NIL),
-            (Verb::Cas, Said::Two(from, to)) => (None, from, to),
-            (Verb::Cas, Said::Three(key, from, to)) => (Some(key), from, to),
-            (_, Said::Nil) if verb == Verb::Write || verb.returns_value() => (None, NIL, NIL),
-            (_, Said::One(value)) if verb != Verb::Cas && !verb.returns_value() => (None, value, NIL),
+        let (tuple, value, to) = match (verb, line.payload) {
+            (Verb::Read, PackedValue::Two(key, NIL)) => (Some(key), NIL, NIL),
+            (Verb::Write, PackedValue::Two(key, value)) => (Some(key), value, NIL),
+            (Verb::Cas, PackedValue::Two(from, to)) => (None, from, to),
+            (Verb::Cas, PackedValue::Three(key, from, to)) => (Some(key), from, to),
+            (_, PackedValue::Nil) if verb == Verb::Write || verb.returns_value() => (None, NIL, NIL),
+            (_, PackedValue::One(value)) if verb != Verb::Cas && !verb.returns_value() => (None, value, NIL),
             _ => return None,
         };
-        agrees(&mut self.within, tuple.is_some())?;
-        agrees(&mut self.beside, line.key.is_some())?;
+        agrees(&mut self.keys_in_tuples, tuple.is_some())?;
+        agrees(&mut self.keys_in_field, line.key.is_some())?;
         let key = match (tuple, line.key) {
             (None, None) => 0,
             (Some(key), None) | (None, Some(key)) if key != NIL => self.keys.number(key),
@@ -103,23 +105,24 @@ impl Pairs {
     fn complete(&mut self, entry: u32, line: &Line, outcome: Outcome) -> Option<()> {
         let open = std::mem::take(&mut self.open[self.processes.get(line.process)? as usize]);
         let row = &mut self.rows[open.checked_sub(1)? as usize];
-        let (key, said) = match (self.within == Some(true), line.said) {
-            (false, said) => (line.key, said),
+        let (key, payload) = match (self.keys_in_tuples == Some(true), line.payload) {
+            (false, payload) => (line.key, payload),
             _ if line.key.is_some() => return None,
-            (true, Said::Nil) => (None, Said::Nil),
-            (true, Said::Two(key, NIL)) => (Some(key), Said::Nil),
-            (true, Said::Two(key, value)) => (Some(key), Said::One(value)),
-            (true, Said::Three(key, from, to)) => (Some(key), Said::Two(from, to)),
-            (true, Said::One(_)) => return None,
+            (true, PackedValue::Nil) => (None, PackedValue::Nil),
+            (true, PackedValue::Two(key, NIL)) => (Some(key), PackedValue::Nil),
+            (true, PackedValue::Two(key, value)) => (Some(key), PackedValue::One(value)),
+            (true, PackedValue::Three(key, from, to)) => (Some(key), PackedValue::Two(from, to)),
+            (true, PackedValue::One(_)) => return None,
         };
         if row.verb != line.verb || key.is_some_and(|key| self.keys.get(key) != Some(row.key)) {
             return None;
         }
-        let argument = if row.verb == Verb::Cas { Said::Two(row.value, row.to) } else { Said::One(row.value) };
-        match (outcome, row.verb.returns_value(), said) {
-            (Outcome::Ok, true, Said::One(value)) => row.value = value,
-            (_, _, Said::Nil) | (Outcome::Fail, ..) | (Outcome::Info, true, _) => {}
-            (_, false, _) if said == argument => {}
+        let argument =
+            if row.verb == Verb::Cas { PackedValue::Two(row.value, row.to) } else { PackedValue::One(row.value) };
+        match (outcome, row.verb.returns_value(), payload) {
+            (Outcome::Ok, true, PackedValue::One(value)) => row.value = value,
+            (_, _, PackedValue::Nil) | (Outcome::Fail, ..) | (Outcome::Info, true, _) => {}
+            (_, false, _) if payload == argument => {}
             _ => return None,
         }
         (row.completed, row.outcome, row.has_error) = (entry, outcome, line.has_error);
@@ -129,12 +132,12 @@ impl Pairs {
     }
 
     /// `None` if the history has no values. The general reader refuses some of those.
-    pub(super) fn finish(self, format: Format, entries: Entries) -> Option<Parsed> {
-        let Pairs { rows, processes, keys, within, ok, failed, .. } = self;
+    pub(super) fn finish(self, format: Format, entries: Entries) -> Option<PackedParts> {
+        let Pairs { rows, processes, keys, keys_in_tuples, ok, failed, .. } = self;
         rows.iter().find(|row| row.value != NIL)?;
         let counts = Counts::new(rows.len(), ok, failed, processes.len(), keys.len());
         let table = Table::new(rows, keys.into_values(), entries);
-        let sample = Imported { independent: within == Some(true), ..table.sample(format) };
-        Some(Parsed { sample, counts, form: Form::Table(table) })
+        let sample = Imported { independent: keys_in_tuples == Some(true), ..table.sample(format) };
+        Some(PackedParts { sample, counts, form: PackedForm::Table(table) })
     }
 }

@@ -3,13 +3,13 @@
 use std::collections::HashMap;
 
 use duress_core::history::packed::{Counts, Entries};
-use duress_core::history::transactions::{History, NIL, OPEN, Step, Transaction, What};
-use duress_core::history::{Format, Outcome, Remark};
+use duress_core::history::transactions::{History, NIL, OPEN, Step, StepAction, Transaction};
+use duress_core::history::{Format, ImportNote, Outcome};
 
-use super::block::{Block, Lines, Together};
+use super::block::{Block, BlockAssembler, LineScanner};
 use super::numbering::Numbering;
-use super::scan::{Content, Layout, Scanned, Scanner, VALUES};
-use super::{Parsed, txns};
+use super::scan::{Content, Layout, Scanned, Scanner, VALUE_LIMIT};
+use super::{PackedParts, txns};
 use crate::readers::sessions;
 
 /// The encoded value 0.
@@ -31,13 +31,13 @@ pub(super) struct Line {
 }
 
 /// Scans lines of Plume text.
-pub(super) struct OfPlume;
+pub(super) struct PlumeScanner;
 
-impl Lines for OfPlume {
+impl LineScanner for PlumeScanner {
     type Line = Line;
 
     fn new(_: Format) -> Self {
-        OfPlume
+        PlumeScanner
     }
 
     #[inline]
@@ -66,7 +66,7 @@ fn skip_spaces<'s, 't>(scanner: &'s mut Scanner<'t>) -> &'s mut Scanner<'t> {
 
 #[inline(always)]
 fn number(scanner: &mut Scanner<'_>) -> Option<u32> {
-    scanner.whole().filter(|number| *number < VALUES).map(|number| number as u32)
+    scanner.integer().filter(|number| *number < VALUE_LIMIT).map(|number| number as u32)
 }
 
 /// A number and the comma behind it.
@@ -97,10 +97,10 @@ pub(super) struct Plume {
     written_zero: Vec<u32>,
 }
 
-impl Together for Plume {
-    type Lines = OfPlume;
+impl BlockAssembler for Plume {
+    type LineScanner = PlumeScanner;
 
-    fn push(&mut self, block: &Block<OfPlume>, before: &Entries) -> Option<()> {
+    fn push(&mut self, block: &Block<PlumeScanner>, before: &Entries) -> Option<()> {
         for (entry, line) in (0..).zip(block.lines.iter().flatten()) {
             let outcome = match self.last {
                 Some((session, id, outcome)) if (session, id) == (line.session, line.id) && id != ABORTED => outcome,
@@ -110,12 +110,12 @@ impl Together for Plume {
             if line.writes && line.value == ZERO {
                 self.written_zero.push(key);
             }
-            let what = match (line.writes, outcome) {
-                (true, _) => What::Write(line.value),
-                (false, Outcome::Ok) => What::Read(line.value),
-                (false, _) => What::Unseen,
+            let action = match (line.writes, outcome) {
+                (true, _) => StepAction::Write(line.value),
+                (false, Outcome::Ok) => StepAction::Read(line.value),
+                (false, _) => StepAction::Unseen,
             };
-            self.history.steps.push(Step { key, what });
+            self.history.steps.push(Step { key, what: action });
         }
         Some(())
     }
@@ -155,7 +155,7 @@ impl Plume {
             return;
         }
         let ends = self.runs.iter().skip(1).map(|(_, first)| *first).chain([steps.len() as u32]);
-        let mut runs: Vec<_> = self.runs.iter().zip(ends).map(|((of, first), end)| (*of, *first, end)).collect();
+        let mut runs: Vec<_> = self.runs.iter().zip(ends).map(|((owner, first), end)| (*owner, *first, end)).collect();
         runs.sort_unstable();
         let mut grouped = Vec::with_capacity(steps.len());
         for (transaction, runs) in transactions.iter_mut().zip(runs.chunk_by(|a, b| a.0 == b.0)) {
@@ -166,28 +166,28 @@ impl Plume {
     }
 
     /// Turns reads of 0 into reads of the initial state, except on keys to which 0 is written.
-    fn resolve_zeros(&mut self) -> Option<Remark> {
+    fn resolve_zeros(&mut self) -> Option<ImportNote> {
         let mut is_written = vec![false; self.keys.len()];
         self.written_zero.iter().for_each(|key| is_written[*key as usize] = true);
         let (mut count, mut first) = (0, None);
         for (at, step) in (0..).zip(&mut self.history.steps) {
-            if step.what == What::Read(ZERO) && !is_written[step.key as usize] {
-                step.what = What::Read(NIL);
+            if step.what == StepAction::Read(ZERO) && !is_written[step.key as usize] {
+                step.what = StepAction::Read(NIL);
                 count += 1;
                 first = first.or(Some(at));
             }
         }
         let (first, transactions): (u32, _) = (first?, &self.history.transactions);
         let reader = transactions[transactions.partition_point(|transaction| transaction.first <= first) - 1];
-        Some(Remark { what: sessions::INITIAL_READS.into(), count, line: reader.invoked as usize + 1 })
+        Some(ImportNote { what: sessions::INITIAL_READS.into(), count, line: reader.invoked as usize + 1 })
     }
 
     /// `None` if there is no transaction.
-    pub(super) fn finish(mut self) -> Option<Parsed> {
+    pub(super) fn finish(mut self) -> Option<PackedParts> {
         self.last?;
         self.group_steps();
         let entries = Entries::default();
-        let mut sample = entries.header(Format::Plume, vec![txns::example(What::Write(1))]);
+        let mut sample = entries.header(Format::Plume, vec![txns::example(StepAction::Write(1))]);
         sample.account.remarks.extend(self.resolve_zeros());
         let transactions = &self.history.transactions;
         sample.entries = transactions.len() as u64;
@@ -195,6 +195,6 @@ impl Plume {
         let (ok, failed) = (ended(Outcome::Ok), ended(Outcome::Fail));
         let counts = Counts::new(transactions.len(), ok, failed, self.sessions.len(), 0);
         self.history.keys = self.keys.into_values();
-        Some(Parsed::transactions(self.history, sample, counts, entries))
+        Some(PackedParts::transactions(self.history, sample, counts, entries))
     }
 }

@@ -7,28 +7,28 @@ use duress_core::history::packed::{Entries, Verb};
 use duress_core::history::syntax::Parser;
 use duress_core::history::{Outcome, Value};
 
-use crate::pairing::processes::Who;
-use crate::pairing::{Entry, Kind};
+use crate::pairing::processes::ProcessLabel;
+use crate::pairing::{Entry, EntryType};
 use crate::readers::op_map::{self, Syntax};
-use crate::timestamp::Stamp;
+use crate::timestamp::ParsedTimestamp;
 
 /// `nil`, as a value.
 pub(super) const NIL: u32 = 0;
 
 /// The exclusive upper bound of values. An integer `n` is encoded as `n + 1`.
-pub(super) const VALUES: u64 = 1 << 31;
+pub(super) const VALUE_LIMIT: u64 = 1 << 31;
 
 /// The types of entries.
-pub(super) const KINDS: [(&[u8], Kind); 4] = [
-    (b"invoke", Kind::Invoke),
-    (b"ok", Kind::Complete(Outcome::Ok)),
-    (b"fail", Kind::Complete(Outcome::Fail)),
-    (b"info", Kind::Complete(Outcome::Info)),
+pub(super) const KINDS: [(&[u8], EntryType); 4] = [
+    (b"invoke", EntryType::Invoke),
+    (b"ok", EntryType::Complete(Outcome::Ok)),
+    (b"fail", EntryType::Complete(Outcome::Fail)),
+    (b"info", EntryType::Complete(Outcome::Info)),
 ];
 
 /// The encoded value of an operation. The first component may be a key.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum Said {
+pub(super) enum PackedValue {
     #[default]
     Nil,
     One(u32),
@@ -40,13 +40,13 @@ pub(super) enum Said {
 /// An entry of a client, other than a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Line {
-    pub(super) kind: Kind,
+    pub(super) kind: EntryType,
     pub(super) verb: Verb,
     pub(super) has_error: bool,
     pub(super) process: u32,
     /// `:key`, where there is one.
     pub(super) key: Option<u32>,
-    pub(super) said: Said,
+    pub(super) payload: PackedValue,
 }
 
 /// The content of a line.
@@ -71,7 +71,7 @@ impl<L> Scanned<L> {
     }
 
     /// Takes an entry from the general parser. `line` converts the entry of a client.
-    pub(super) fn of(
+    pub(super) fn from_entry(
         mut entry: Entry,
         entries: &mut Entries,
         line: impl FnOnce(&Entry) -> Option<L>,
@@ -79,20 +79,20 @@ impl<L> Scanned<L> {
         let index = entry.index.filter(|index| *index >= 0);
         let time = match entry.time {
             None => None,
-            Some(Stamp::Whole(time)) if time > Entries::NO_TIME => Some(time),
+            Some(ParsedTimestamp::Whole(time)) if time > Entries::NO_TIME => Some(time),
             // A fraction changes the unit of all other times.
             Some(_) => return None,
         };
         if entry.is_final || entry.committed.is_some() {
             return None;
         }
-        if entry.who.is_nemesis() {
-            let Entry { who: Who::Named(process), function, value, .. } = entry else { return None };
+        if entry.process.is_nemesis() {
+            let Entry { process: ProcessLabel::Named(process), function, value, .. } = entry else { return None };
             entries.push_nemesis(process, &function, value, time)?;
             return Some(Scanned { content: Content::Nemesis, time, index });
         }
         // The reason for a failure may stand in the place of the value.
-        if let (Kind::Complete(outcome @ (Outcome::Fail | Outcome::Info)), Value::Keyword(_)) =
+        if let (EntryType::Complete(outcome @ (Outcome::Fail | Outcome::Info)), Value::Keyword(_)) =
             (entry.kind, &entry.value)
         {
             if entry.error.is_some() && outcome == Outcome::Info {
@@ -132,11 +132,11 @@ enum Field {
 /// The text before each value of the previous line, such as `, :process `. Most lines repeat this layout, so one
 /// comparison identifies each field.
 #[derive(Default)]
-pub(super) struct Layout([Option<Lead>; 9]);
+pub(super) struct Layout([Option<FieldPrefix>; 9]);
 
 /// The text before a value, at most 16 bytes.
 #[derive(Clone, Copy)]
-struct Lead {
+struct FieldPrefix {
     text: u128,
     mask: u128,
     length: usize,
@@ -145,11 +145,11 @@ struct Lead {
 
 /// The fields of an operation map. Each may occur at most once.
 pub(super) struct Fields<'t, W, S> {
-    pub(super) kind: Option<Kind>,
-    pub(super) what: Option<W>,
+    pub(super) kind: Option<EntryType>,
+    pub(super) function: Option<W>,
     pub(super) process: Option<u32>,
     pub(super) key: Option<u32>,
-    pub(super) said: Option<S>,
+    pub(super) payload: Option<S>,
     pub(super) time: Option<i64>,
     pub(super) index: Option<i64>,
     pub(super) error: Option<&'t [u8]>,
@@ -179,18 +179,27 @@ impl<'t> Scanner<'t> {
     pub(super) fn operation(&mut self, layout: &mut Layout, entries: &mut Entries) -> Option<Scanned<Line>> {
         // A local copy stays in the processor's registers.
         let mut ahead = *self;
-        if let Some(fields) = ahead.usual(layout, &Verb::NAMES, Scanner::said)
-            && let Fields { kind: Some(kind), what: Some(verb), process: Some(process), key, said, time, index, error } =
-                fields
+        if let Some(fields) = ahead.scan_fields(layout, &Verb::NAMES, Scanner::payload)
+            && let Fields {
+                kind: Some(kind),
+                function: Some(verb),
+                process: Some(process),
+                key,
+                payload,
+                time,
+                index,
+                error,
+            } = fields
         {
             self.rest = ahead.rest;
             if let Some(name) = error {
                 entries.set_error_name(name, self.json);
             }
-            let line = Line { kind, verb, has_error: error.is_some(), process, key, said: said.unwrap_or_default() };
+            let line =
+                Line { kind, verb, has_error: error.is_some(), process, key, payload: payload.unwrap_or_default() };
             return Some(Scanned { content: Content::Client(line), time, index });
         }
-        self.unusual(entries, Line::of)
+        self.scan_fallback(entries, Line::from_entry)
     }
 
     /// Takes the rest of the line, without its line break. `None` if it is not UTF-8.
@@ -225,7 +234,7 @@ impl<'t> Scanner<'t> {
 
     /// Skips whitespace between lines and returns the number of line breaks.
     #[inline]
-    pub(super) fn ends_of_lines(&mut self) -> usize {
+    pub(super) fn skip_line_breaks(&mut self) -> usize {
         let mut ends = 0;
         while let [byte @ (b'\n' | b'\r' | b' '), rest @ ..] = self.rest {
             ends += usize::from(*byte == b'\n');
@@ -236,7 +245,7 @@ impl<'t> Scanner<'t> {
 
     /// Whether any input remains.
     #[inline]
-    pub(super) fn more(&self) -> bool {
+    pub(super) fn has_more(&self) -> bool {
         !self.rest.is_empty()
     }
 
@@ -259,7 +268,7 @@ impl<'t> Scanner<'t> {
 
     /// Consumes the separator between two elements.
     #[inline(always)]
-    pub(super) fn gap(&mut self) -> Option<()> {
+    pub(super) fn separator(&mut self) -> Option<()> {
         if self.json && !self.eat(b",") {
             return None;
         }
@@ -270,7 +279,7 @@ impl<'t> Scanner<'t> {
 
     /// Scans a non-negative integer that ends at a delimiter.
     #[inline(always)]
-    pub(super) fn whole(&mut self) -> Option<u64> {
+    pub(super) fn integer(&mut self) -> Option<u64> {
         let from = self.rest;
         let (mut number, digits) = from.first_chunk().map_or((0, 0), |eight| leading_digits(*eight));
         self.rest = &from[digits..];
@@ -279,8 +288,8 @@ impl<'t> Scanner<'t> {
             self.rest = rest;
         }
         let digits = from.len() - self.rest.len();
-        let plain = digits == 1 || (digits > 1 && digits < 19 && from[0] != b'0');
-        (plain && self.is_at_delimiter()).then_some(number)
+        let is_canonical = digits == 1 || (digits > 1 && digits < 19 && from[0] != b'0');
+        (is_canonical && self.is_at_delimiter()).then_some(number)
     }
 
     #[inline(always)]
@@ -289,29 +298,29 @@ impl<'t> Scanner<'t> {
             let found = self.eat_either(b"null", b"nil");
             return (found && self.is_at_delimiter()).then_some(NIL);
         }
-        self.whole().filter(|number| *number < VALUES).map(|number| number as u32 + 1)
+        self.integer().filter(|number| *number < VALUE_LIMIT).map(|number| number as u32 + 1)
     }
 
     #[inline(always)]
-    pub(super) fn said(&mut self) -> Option<Said> {
+    pub(super) fn payload(&mut self) -> Option<PackedValue> {
         if !self.eat(b"[") {
-            return self.scalar().map(Said::one);
+            return self.scalar().map(PackedValue::one);
         }
         let first = self.scalar()?;
-        self.gap()?;
-        let said = match self.eat(b"[") {
-            false => Said::Two(first, self.scalar()?),
+        self.separator()?;
+        let payload = match self.eat(b"[") {
+            false => PackedValue::Two(first, self.scalar()?),
             true => {
                 let from = self.scalar()?;
-                self.gap()?;
+                self.separator()?;
                 let to = self.scalar()?;
                 if !self.eat(b"]") {
                     return None;
                 }
-                Said::Three(first, from, to)
+                PackedValue::Three(first, from, to)
             }
         };
-        self.eat(b"]").then_some(said)
+        self.eat(b"]").then_some(payload)
     }
 
     /// Scans one of `names`, as an EDN keyword or a JSON string.
@@ -327,7 +336,7 @@ impl<'t> Scanner<'t> {
 
     /// Advances to the next value of a map, or past its end. `lead` caches the prefix from the previous line.
     #[inline(always)]
-    fn field(&mut self, first: bool, lead: &mut Option<Lead>) -> Option<Field> {
+    fn field(&mut self, first: bool, lead: &mut Option<FieldPrefix>) -> Option<Field> {
         if let (Some(lead), Some(text)) = (&lead, self.rest.first_chunk())
             && u128::from_le_bytes(*text) & lead.mask == lead.text
         {
@@ -338,7 +347,7 @@ impl<'t> Scanner<'t> {
         let length = self.rest.len() - rest.len();
         *lead = self.rest.first_chunk().filter(|_| length <= 16).map(|text| {
             let mask = u128::MAX >> (128 - 8 * length);
-            Lead { text: u128::from_le_bytes(*text) & mask, mask, length, to }
+            FieldPrefix { text: u128::from_le_bytes(*text) & mask, mask, length, to }
         });
         self.rest = rest;
         Some(to)
@@ -360,7 +369,7 @@ impl<'t> Scanner<'t> {
         match first {
             true => self.eat(b"{").then_some(())?,
             false if self.eat(b"}") => return Some((Field::End, self.rest)),
-            false => self.gap()?,
+            false => self.separator()?,
         }
         let field = self.name(&FIELDS).filter(|_| self.eat_either(b":", b" "))?;
         while self.eat(b" ") {}
@@ -369,7 +378,7 @@ impl<'t> Scanner<'t> {
 
     /// Scans an operation map in the common syntax.
     #[inline(always)]
-    pub(super) fn usual<W: Copy, S>(
+    pub(super) fn scan_fields<W: Copy, S>(
         &mut self,
         layout: &mut Layout,
         functions: &[(&[u8], W)],
@@ -378,16 +387,16 @@ impl<'t> Scanner<'t> {
         if !self.json {
             self.eat(b"#jepsen.history.Op");
         }
-        let (kind, what, process, key, said, time, index) = (None, None, None, None, None, None, None);
-        let mut fields = Fields { kind, what, process, key, said, time, index, error: None };
+        let (kind, function, process, key, payload, time, index) = (None, None, None, None, None, None, None);
+        let mut fields = Fields { kind, function, process, key, payload, time, index, error: None };
         for (at, lead) in layout.0.iter_mut().enumerate() {
             match self.field(at == 0, lead)? {
                 Field::Type => once(&mut fields.kind, self.name(&KINDS)),
-                Field::Process => once(&mut fields.process, u32::try_from(self.whole()?).ok()),
-                Field::Function => once(&mut fields.what, self.name(functions)),
-                Field::Value => once(&mut fields.said, value(self)),
-                Field::Time => once(&mut fields.time, self.whole().map(|time| time as i64)),
-                Field::Index => once(&mut fields.index, self.whole().map(|index| index as i64)),
+                Field::Process => once(&mut fields.process, u32::try_from(self.integer()?).ok()),
+                Field::Function => once(&mut fields.function, self.name(functions)),
+                Field::Value => once(&mut fields.payload, value(self)),
+                Field::Time => once(&mut fields.time, self.integer().map(|time| time as i64)),
+                Field::Index => once(&mut fields.index, self.integer().map(|index| index as i64)),
                 Field::Key => once(&mut fields.key, self.scalar().filter(|key| *key != NIL)),
                 Field::Error => once(&mut fields.error, self.word()),
                 // Trailing content needs the general parser.
@@ -399,7 +408,7 @@ impl<'t> Scanner<'t> {
 
     /// Hands the line to the general parser. It must be one operation map or a comment.
     #[cold]
-    pub(super) fn unusual<L>(
+    pub(super) fn scan_fallback<L>(
         &mut self,
         entries: &mut Entries,
         line: impl FnOnce(&Entry) -> Option<L>,
@@ -411,51 +420,51 @@ impl<'t> Scanner<'t> {
         let syntax = if self.json { Syntax::Json } else { Syntax::Edn };
         let (entry, unused) = op_map::line_and_unused(&mut Parser::new(text, 0), syntax)?;
         entries.count_unused(unused)?;
-        Scanned::of(entry, entries, line)
+        Scanned::from_entry(entry, entries, line)
     }
 }
 
-impl Said {
+impl PackedValue {
     #[inline]
-    fn one(value: u32) -> Said {
-        if value == NIL { Said::Nil } else { Said::One(value) }
+    fn one(value: u32) -> PackedValue {
+        if value == NIL { PackedValue::Nil } else { PackedValue::One(value) }
     }
 
-    fn of(value: &Value) -> Option<Said> {
+    fn from_value(value: &Value) -> Option<PackedValue> {
         let scalar = |value: &Value| match value {
             Value::Nil => Some(NIL),
-            Value::Int(number) => u64::try_from(*number).ok().filter(|n| *n < VALUES).map(|n| n as u32 + 1),
+            Value::Int(number) => u64::try_from(*number).ok().filter(|n| *n < VALUE_LIMIT).map(|n| n as u32 + 1),
             _ => None,
         };
         match value {
             Value::Vector(parts) => match &parts[..] {
                 [key, Value::Vector(pair)] => match &pair[..] {
-                    [from, to] => Some(Said::Three(scalar(key)?, scalar(from)?, scalar(to)?)),
+                    [from, to] => Some(PackedValue::Three(scalar(key)?, scalar(from)?, scalar(to)?)),
                     _ => None,
                 },
-                [one, two] => Some(Said::Two(scalar(one)?, scalar(two)?)),
+                [one, two] => Some(PackedValue::Two(scalar(one)?, scalar(two)?)),
                 _ => None,
             },
-            value => scalar(value).map(Said::one),
+            value => scalar(value).map(PackedValue::one),
         }
     }
 }
 
 impl Line {
     /// Converts an entry from the general parser, if the compact form can hold it.
-    pub(super) fn of(entry: &Entry) -> Option<Line> {
+    pub(super) fn from_entry(entry: &Entry) -> Option<Line> {
         let (_, verb) = Verb::NAMES.into_iter().find(|(name, _)| *name == entry.function.name().as_bytes())?;
-        let Who::Number(process) = entry.who else { return None };
-        let said = Said::of(&entry.value)?;
+        let ProcessLabel::Number(process) = entry.process else { return None };
+        let payload = PackedValue::from_value(&entry.value)?;
         let key = match &entry.key {
             None => None,
-            Some(key) => match Said::of(key)? {
-                Said::One(key) => Some(key),
+            Some(key) => match PackedValue::from_value(key)? {
+                PackedValue::One(key) => Some(key),
                 _ => return None,
             },
         };
         let process = u32::try_from(process).ok()?;
-        Some(Line { kind: entry.kind, verb, has_error: entry.error.is_some(), process, key, said })
+        Some(Line { kind: entry.kind, verb, has_error: entry.error.is_some(), process, key, payload })
     }
 }
 
@@ -465,7 +474,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn digits_at_once_are_digits_one_by_one(digits in "[0-9]{0,8}", rest: [u8; 7]) {
+        fn swar_matches_scalar_parsing(digits in "[0-9]{0,8}", rest: [u8; 7]) {
             for next in 0..=u8::MAX {
                 let bytes = *[digits.as_bytes(), &[next], &rest].concat().first_chunk().unwrap();
                 let digits = bytes.iter().take_while(|byte| byte.is_ascii_digit());

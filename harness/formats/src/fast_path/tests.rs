@@ -3,9 +3,9 @@
 use std::fmt::Write;
 use std::io::Read;
 
-use duress_core::history::packed::{Compact, Numbers, Outline};
+use duress_core::history::packed::{CompactHistory, NumericOperations, OperationOutline};
 use duress_core::history::registers::{Action, Operation, PENDING};
-use duress_core::history::{Failed, Format, Function, Imported, Known, NilRead, Value};
+use duress_core::history::{FailureSemantics, Format, Function, Imported, KnownEffect, NilRead, Value};
 use proptest::prelude::*;
 use proptest::sample::{Index, select};
 use proptest::test_runner::RngSeed;
@@ -95,31 +95,31 @@ fn text(steps: &[Step], Style { format, queue, keyed, timed }: Style) -> String 
 }
 
 /// A process, whether each step writes and its key, and a number that selects the outcome.
-type Asked = (usize, Vec<(bool, u8)>, u8);
+type TransactionSpec = (usize, Vec<(bool, u8)>, u8);
 
 /// Transactions against an in-memory store. Some reads of lists are stale.
-fn transactions(asked: &[Asked], json: bool, lists: bool) -> String {
+fn transactions(requests: &[TransactionSpec], json: bool, lists: bool) -> String {
     let nil = if json { "null" } else { "nil" };
     let comma = if json { "," } else { " " };
     let mut held: Vec<Vec<usize>> = vec![Vec::new(); 4];
     let mut open: [Option<(String, String, u8)>; 5] = Default::default();
     let mut text = String::new();
-    for (index, (who, steps, ends)) in asked.iter().enumerate() {
+    for (index, (process, steps, ends)) in requests.iter().enumerate() {
         let verb = |name: &str| if json { format!("\"{name}\"") } else { format!(":{name}") };
-        let (kind, value) = match open[*who].take() {
+        let (kind, value) = match open[*process].take() {
             Some((_, done, 0..7)) => ("ok", done),
-            Some((asked, _, 7)) => ("fail", asked),
+            Some((requests, _, 7)) => ("fail", requests),
             Some((_, _, 8)) => ("info", nil.to_string()),
-            Some((asked, ..)) => ("info", asked),
+            Some((requests, ..)) => ("info", requests),
             None => {
-                let (mut asked, mut done) = (Vec::new(), Vec::new());
+                let (mut requests, mut done) = (Vec::new(), Vec::new());
                 for (at, (writes, key)) in steps.iter().enumerate() {
                     let (held, value) = (&mut held[usize::from(*key)], index * 4 + at);
                     if *writes {
                         held.push(value);
                         let step = verb(if lists { "append" } else { "w" });
-                        asked.push(format!("[{step}{comma}{key}{comma}{value}]"));
-                        done.push(asked[at].clone());
+                        requests.push(format!("[{step}{comma}{key}{comma}{value}]"));
+                        done.push(requests[at].clone());
                         continue;
                     }
                     let seen = match (lists, held.last()) {
@@ -130,17 +130,17 @@ fn transactions(asked: &[Asked], json: bool, lists: bool) -> String {
                         }
                         (false, Some(last)) => last.to_string(),
                     };
-                    asked.push(format!("[{}{comma}{key}{comma}{nil}]", verb("r")));
+                    requests.push(format!("[{}{comma}{key}{comma}{nil}]", verb("r")));
                     done.push(format!("[{}{comma}{key}{comma}{seen}]", verb("r")));
                 }
                 let all = |steps: Vec<String>| format!("[{}]", steps.join(comma));
-                open[*who] = Some((all(asked), all(done), *ends));
-                ("invoke", open[*who].as_ref().unwrap().0.clone())
+                open[*process] = Some((all(requests), all(done), *ends));
+                ("invoke", open[*process].as_ref().unwrap().0.clone())
             }
         };
         match json {
-            true => writeln!(text, "{{\"type\":\"{kind}\",\"f\":\"txn\",\"value\":{value},\"process\":{who}}}"),
-            false => writeln!(text, "{{:type :{kind}, :f :txn, :value {value}, :process {who}, :time {index}}}"),
+            true => writeln!(text, "{{\"type\":\"{kind}\",\"f\":\"txn\",\"value\":{value},\"process\":{process}}}"),
+            false => writeln!(text, "{{:type :{kind}, :f :txn, :value {value}, :process {process}, :time {index}}}"),
         }
         .unwrap();
     }
@@ -184,11 +184,11 @@ fn numbers<'h>(history: &'h Imported) -> Vec<Operation> {
         let key = operation.op.key.as_ref();
         let number = keys.iter().position(|known| *known == key).unwrap_or(keys.len());
         keys.extend((number == keys.len()).then_some(key));
-        let known = operation.known(history.conventions);
+        let known = operation.effect(history.conventions);
         let action = match (&operation.op.f, known) {
-            (_, Known::Nothing) => return None,
-            (_, Known::NotHeld(from)) => Action::Differs(value(from)),
-            (Function::Read, Known::Happened(read)) => Action::Read(value(read)),
+            (_, KnownEffect::Nothing) => return None,
+            (_, KnownEffect::NotHeld(from)) => Action::Differs(value(from)),
+            (Function::Read, KnownEffect::Happened(read)) => Action::Read(value(read)),
             (Function::Write, _) => Action::Write(value(&operation.op.value)),
             (Function::Cas, _) => match operation.op.value.as_sequence() {
                 Some([from, to]) => Action::Cas { from: value(from), to: value(to) },
@@ -197,7 +197,7 @@ fn numbers<'h>(history: &'h Imported) -> Vec<Operation> {
             _ => panic!("{} is not plain", operation.op),
         };
         let returned = match (known, operation.completed) {
-            (Known::Happened(_) | Known::NotHeld(_), Some(end)) => end.index as u32,
+            (KnownEffect::Happened(_) | KnownEffect::NotHeld(_), Some(end)) => end.index as u32,
             _ => PENDING,
         };
         Some(Operation { key: number as u32, action, invoked: operation.invoked.index as u32, returned })
@@ -210,7 +210,7 @@ fn compare(text: &str, options: &Options) -> bool {
     let general = read(text.as_bytes(), options);
     let reopen = || Ok(Box::new(text.as_bytes()) as Box<dyn Read>);
     let from_file = read_in_blocks(SIZE, reopen().unwrap(), Some(&reopen), options);
-    assert_eq!(from_file.map(Compact::into_expanded), general, "{text}");
+    assert_eq!(from_file.map(CompactHistory::into_expanded), general, "{text}");
     let from_pipe = read_in_blocks(SIZE, Box::new(text.as_bytes()), None, options);
     let (compact, general) = match (from_pipe, general) {
         (Ok(compact), Ok(general)) => (compact, general),
@@ -221,12 +221,12 @@ fn compare(text: &str, options: &Options) -> bool {
     };
     assert_eq!(compact.expanded(), &general, "{text}");
     let outlines = (0..compact.counts().operations).map(|at| compact.outline(at));
-    assert!(outlines.eq(general.operations.iter().map(Outline::from)), "{text}");
+    assert!(outlines.eq(general.operations.iter().map(OperationOutline::from)), "{text}");
     if let Some(plain) = compact.registers() {
-        let Numbers::Registers(history) = plain.history else { panic!("these are registers") };
+        let NumericOperations::Registers(history) = plain.history else { panic!("these are registers") };
         assert_eq!(history.operations, numbers(&general), "{text}");
     }
-    assert_eq!(compact.counts(), Compact::from(general).counts(), "{text}");
+    assert_eq!(compact.counts(), CompactHistory::from(general).counts(), "{text}");
     compact.is_packed()
 }
 
@@ -348,7 +348,7 @@ proptest! {
     fn ordinary_histories_take_the_fast_path(text in any_text(), other_conventions: bool) {
         let mut options = Options::default();
         if other_conventions {
-            (options.nil_read, options.failed) = (Some(NilRead::Unknown), Some(Failed::Assert));
+            (options.nil_read, options.failed) = (Some(NilRead::Unknown), Some(FailureSemantics::Assert));
         }
         prop_assert!(compare(&text, &options), "{}", text);
     }

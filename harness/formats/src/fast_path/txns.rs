@@ -3,15 +3,15 @@
 use std::ops::Range;
 
 use duress_core::history::packed::{Counts, Entries, MAX_ENTRIES};
-use duress_core::history::transactions::{History, OPEN, Step, Transaction, What};
+use duress_core::history::transactions::{History, OPEN, Step, StepAction, Transaction};
 use duress_core::history::{Format, Function, Outcome, Value};
 
-use super::Parsed;
-use super::block::{Block, Lines, Together};
+use super::PackedParts;
+use super::block::{Block, BlockAssembler, LineScanner};
 use super::numbering::Numbering;
 use super::scan::{Content, Fields, Layout, NIL, Scanned, Scanner};
-use crate::pairing::processes::Who;
-use crate::pairing::{Entry, Kind};
+use crate::pairing::processes::ProcessLabel;
+use crate::pairing::{Entry, EntryType};
 
 /// The name of a micro-operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,7 +25,7 @@ const VERBS: [(&[u8], Verb); 3] = [(b"r", Verb::Read), (b"append", Verb::Append)
 
 /// The value of a micro-operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Beside {
+enum Operand {
     /// An encoded integer or nil.
     One(u32),
     /// A range of the block's elements.
@@ -36,24 +36,24 @@ enum Beside {
 struct Micro {
     verb: Verb,
     key: u32,
-    beside: Beside,
+    operand: Operand,
 }
 
 /// An entry of a client. There are no steps if the entry doesn't repeat them.
 pub(super) struct Line {
-    kind: Kind,
+    kind: EntryType,
     process: u32,
     steps: Range<u32>,
 }
 
 /// Scans transaction lines and stores their steps and list elements.
 #[derive(Default)]
-pub(super) struct OfTransactions {
+pub(super) struct TransactionScanner {
     steps: Vec<Micro>,
     elements: Vec<u32>,
 }
 
-impl OfTransactions {
+impl TransactionScanner {
     /// Scans a transaction in the common syntax.
     #[inline]
     fn value(&mut self, scanner: &mut Scanner<'_>) -> Option<Range<u32>> {
@@ -66,19 +66,19 @@ impl OfTransactions {
                 return None;
             }
             let verb = scanner.name(&VERBS)?;
-            scanner.gap()?;
+            scanner.separator()?;
             let key = scanner.scalar()?;
-            scanner.gap()?;
-            let beside =
-                if scanner.eat(b"[") { Beside::List(self.list(scanner)?) } else { Beside::One(scanner.scalar()?) };
+            scanner.separator()?;
+            let operand =
+                if scanner.eat(b"[") { Operand::List(self.list(scanner)?) } else { Operand::One(scanner.scalar()?) };
             if !scanner.eat(b"]") {
                 return None;
             }
-            self.steps.push(Micro { verb, key, beside });
+            self.steps.push(Micro { verb, key, operand });
             if scanner.eat(b"]") {
                 return Some(from..self.steps.len() as u32);
             }
-            scanner.gap()?;
+            scanner.separator()?;
         }
     }
 
@@ -88,7 +88,7 @@ impl OfTransactions {
         let from = self.elements.len() as u32;
         while !scanner.eat(b"]") {
             if self.elements.len() as u32 > from {
-                scanner.gap()?;
+                scanner.separator()?;
             }
             self.elements.push(scanner.scalar()?);
         }
@@ -96,7 +96,7 @@ impl OfTransactions {
     }
 
     /// Converts a value from the general parser.
-    fn known(&mut self, value: &Value) -> Option<Range<u32>> {
+    fn convert_value(&mut self, value: &Value) -> Option<Range<u32>> {
         let from = self.steps.len() as u32;
         let steps = match value {
             Value::Nil => return Some(from..from),
@@ -107,25 +107,25 @@ impl OfTransactions {
             let Value::Vector(step) = step else { return None };
             let [Value::Keyword(name), key, value] = &step[..] else { return None };
             let (_, verb) = VERBS.iter().find(|(verb, _)| *verb == name.as_bytes())?;
-            let beside = match value {
+            let operand = match value {
                 Value::Vector(elements) => {
                     let first = self.elements.len() as u32;
                     for element in elements {
                         self.elements.push(scalar(element)?);
                     }
-                    Beside::List(first..self.elements.len() as u32)
+                    Operand::List(first..self.elements.len() as u32)
                 }
-                value => Beside::One(scalar(value)?),
+                value => Operand::One(scalar(value)?),
             };
-            self.steps.push(Micro { verb: *verb, key: scalar(key)?, beside });
+            self.steps.push(Micro { verb: *verb, key: scalar(key)?, operand });
         }
         Some(from..self.steps.len() as u32)
     }
 
-    fn of(&mut self, entry: &Entry) -> Option<Line> {
-        let Who::Number(process) = entry.who else { return None };
-        let plain = entry.function == Function::Txn && entry.key.is_none();
-        let steps = plain.then(|| self.known(&entry.value)).flatten()?;
+    fn convert_entry(&mut self, entry: &Entry) -> Option<Line> {
+        let ProcessLabel::Number(process) = entry.process else { return None };
+        let is_supported = entry.function == Function::Txn && entry.key.is_none();
+        let steps = is_supported.then(|| self.convert_value(&entry.value)).flatten()?;
         Some(Line { kind: entry.kind, process: u32::try_from(process).ok()?, steps })
     }
 }
@@ -139,7 +139,7 @@ fn scalar(value: &Value) -> Option<u32> {
     }
 }
 
-impl Lines for OfTransactions {
+impl LineScanner for TransactionScanner {
     type Line = Line;
 
     fn new(_: Format) -> Self {
@@ -149,13 +149,13 @@ impl Lines for OfTransactions {
     #[inline]
     fn line(&mut self, scanner: &mut Scanner<'_>, layout: &mut Layout, entries: &mut Entries) -> Option<Scanned<Line>> {
         let (start, steps, elements) = (scanner.rest, self.steps.len(), self.elements.len());
-        if let Some(fields) = scanner.usual(layout, &[(b"txn", ())], |scanner| self.value(scanner))
+        if let Some(fields) = scanner.scan_fields(layout, &[(b"txn", ())], |scanner| self.value(scanner))
             && let Fields {
                 kind: Some(kind),
-                what: Some(()),
+                function: Some(()),
                 process: Some(process),
                 key: None,
-                said,
+                payload,
                 time,
                 index,
                 error,
@@ -164,22 +164,22 @@ impl Lines for OfTransactions {
             if let Some(name) = error {
                 entries.set_error_name(name, scanner.json);
             }
-            let line = Line { kind, process, steps: said.unwrap_or(0..0) };
+            let line = Line { kind, process, steps: payload.unwrap_or(0..0) };
             return Some(Scanned { content: Content::Client(line), time, index });
         }
         scanner.rest = start;
         self.steps.truncate(steps);
         self.elements.truncate(elements);
-        scanner.unusual(entries, |entry| self.of(entry))
+        scanner.scan_fallback(entries, |entry| self.convert_entry(entry))
     }
 }
 
 /// The longest list read from a key, and its capacity.
 #[derive(Clone, Copy, Default)]
-struct Longest {
+struct LongestList {
     from: u32,
     length: u32,
-    room: u32,
+    capacity: u32,
 }
 
 /// The transactions so far.
@@ -190,7 +190,7 @@ pub(super) struct Transactions {
     /// For each process: 1 more than its open transaction, or 0 if it has none.
     open: Vec<u32>,
     keys: Numbering,
-    longest: Vec<Longest>,
+    longest: Vec<LongestList>,
     ok: usize,
     failed: usize,
     /// Whether anything was read.
@@ -198,16 +198,18 @@ pub(super) struct Transactions {
     verbs: [bool; 3],
 }
 
-impl Together for Transactions {
-    type Lines = OfTransactions;
+impl BlockAssembler for Transactions {
+    type LineScanner = TransactionScanner;
 
-    fn push(&mut self, block: &Block<OfTransactions>, before: &Entries) -> Option<()> {
+    fn push(&mut self, block: &Block<TransactionScanner>, before: &Entries) -> Option<()> {
         for (entry, line) in (before.count()..).zip(&block.lines) {
             let Some(line) = line else { continue };
-            let steps = &block.with.steps[line.steps.start as usize..line.steps.end as usize];
+            let steps = &block.line_scanner.steps[line.steps.start as usize..line.steps.end as usize];
             match line.kind {
-                Kind::Invoke => self.invoke(entry, line.process, steps)?,
-                Kind::Complete(outcome) => self.complete(entry, line.process, outcome, steps, &block.with.elements)?,
+                EntryType::Invoke => self.invoke(entry, line.process, steps)?,
+                EntryType::Complete(outcome) => {
+                    self.complete(entry, line.process, outcome, steps, &block.line_scanner.elements)?
+                }
             }
         }
         (self.history.steps.len().max(self.history.elements.len()) < MAX_ENTRIES as usize).then_some(())
@@ -223,16 +225,16 @@ impl Transactions {
             return None;
         }
         let first = self.history.steps.len() as u32;
-        for Micro { verb, key, beside } in steps {
+        for Micro { verb, key, operand } in steps {
             let key = self.key(*key)?;
             self.verbs[*verb as usize] = true;
-            let what = match (verb, beside) {
-                (Verb::Read, Beside::One(NIL)) => What::Unseen,
-                (Verb::Write, Beside::One(value)) if *value != NIL => What::Write(*value),
-                (Verb::Append, Beside::One(value)) if *value != NIL => What::Append(*value),
+            let action = match (verb, operand) {
+                (Verb::Read, Operand::One(NIL)) => StepAction::Unseen,
+                (Verb::Write, Operand::One(value)) if *value != NIL => StepAction::Write(*value),
+                (Verb::Append, Operand::One(value)) if *value != NIL => StepAction::Append(*value),
                 _ => return None,
             };
-            self.history.steps.push(Step { key, what });
+            self.history.steps.push(Step { key, what: action });
         }
         let (completed, outcome) = (OPEN, Outcome::Info);
         self.history.transactions.push(Transaction { process, first, invoked, completed, outcome });
@@ -243,7 +245,7 @@ impl Transactions {
     #[inline]
     fn key(&mut self, key: u32) -> Option<u32> {
         let number = self.keys.number(key);
-        self.longest.resize(self.keys.len(), Longest::default());
+        self.longest.resize(self.keys.len(), LongestList::default());
         (key != NIL).then_some(number)
     }
 
@@ -260,32 +262,34 @@ impl Transactions {
         let transaction = &mut self.history.transactions[at];
         (transaction.completed, transaction.outcome) = (entry, outcome);
         let first = transaction.first as usize;
-        let asked = self.history.steps(at).len();
+        let step_count = self.history.steps(at).len();
         if outcome != Outcome::Ok && steps.is_empty() {
             // The completion carries only an error.
             self.failed += usize::from(outcome == Outcome::Fail);
             return Some(());
         }
-        if steps.len() != asked {
+        if steps.len() != step_count {
             return None;
         }
-        for (at, Micro { verb, key, beside }) in (first..).zip(steps) {
+        for (at, Micro { verb, key, operand }) in (first..).zip(steps) {
             let step = self.history.steps[at];
             if self.keys.value(step.key) != *key {
                 return None;
             }
-            let what = match (step.what, verb, beside) {
-                (What::Write(value), Verb::Write, Beside::One(same)) if value == *same => continue,
-                (What::Append(value), Verb::Append, Beside::One(same)) if value == *same => continue,
-                (What::Unseen, Verb::Read, Beside::One(NIL)) if outcome != Outcome::Ok => continue,
-                (What::Unseen, Verb::Read, Beside::One(value)) if outcome == Outcome::Ok => What::Read(*value),
-                (What::Unseen, Verb::Read, Beside::List(range)) if outcome == Outcome::Ok => {
+            let action = match (step.what, verb, operand) {
+                (StepAction::Write(value), Verb::Write, Operand::One(same)) if value == *same => continue,
+                (StepAction::Append(value), Verb::Append, Operand::One(same)) if value == *same => continue,
+                (StepAction::Unseen, Verb::Read, Operand::One(NIL)) if outcome != Outcome::Ok => continue,
+                (StepAction::Unseen, Verb::Read, Operand::One(value)) if outcome == Outcome::Ok => {
+                    StepAction::Read(*value)
+                }
+                (StepAction::Unseen, Verb::Read, Operand::List(range)) if outcome == Outcome::Ok => {
                     self.list(step.key, &elements[range.start as usize..range.end as usize])?
                 }
                 _ => return None,
             };
             self.seen = true;
-            self.history.steps[at].what = what;
+            self.history.steps[at].what = action;
         }
         self.ok += usize::from(outcome == Outcome::Ok);
         self.failed += usize::from(outcome == Outcome::Fail);
@@ -294,35 +298,35 @@ impl Transactions {
 
     /// Stores a list read. Most are prefixes or extensions of the key's longest list, and share its storage.
     #[inline]
-    fn list(&mut self, key: u32, list: &[u32]) -> Option<What> {
+    fn list(&mut self, key: u32, list: &[u32]) -> Option<StepAction> {
         let all = &mut self.history.elements;
-        let Longest { from, length, room } = self.longest[key as usize];
+        let LongestList { from, length, capacity } = self.longest[key as usize];
         let known = &all[from as usize..(from + length) as usize];
         let new = list.len() as u32;
         if list.contains(&NIL) {
             return None;
         }
         if known.starts_with(list) {
-            return Some(What::List { from, length: new });
+            return Some(StepAction::List { from, length: new });
         }
-        if new > length && new <= room && list.starts_with(known) {
+        if new > length && new <= capacity && list.starts_with(known) {
             let start = from as usize;
             all[start + length as usize..start + list.len()].copy_from_slice(&list[length as usize..]);
             self.longest[key as usize].length = new;
-            return Some(What::List { from, length: new });
+            return Some(StepAction::List { from, length: new });
         }
         let from = u32::try_from(all.len()).ok()?;
         all.extend_from_slice(list);
         if new > length {
             // Doubling the capacity keeps the amortized copies per element constant.
             all.resize(all.len() + list.len(), NIL);
-            self.longest[key as usize] = Longest { from, length: new, room: new * 2 };
+            self.longest[key as usize] = LongestList { from, length: new, capacity: new * 2 };
         }
-        Some(What::List { from, length: new })
+        Some(StepAction::List { from, length: new })
     }
 
     /// `None` if the history needs the general reader.
-    pub(super) fn finish(mut self, format: Format, entries: Entries) -> Option<Parsed> {
+    pub(super) fn finish(mut self, format: Format, entries: Entries) -> Option<PackedParts> {
         let [read, write, append] = self.verbs;
         // `History` has no line numbers of its own, and holds either lists or registers.
         if !entries.are_lines() || write == append || !read || !self.seen {
@@ -331,15 +335,15 @@ impl Transactions {
         self.history.keys = self.keys.into_values();
         let operations = self.history.transactions.len();
         let counts = Counts::new(operations, self.ok, self.failed, self.processes.len(), 0);
-        let update = if append { What::Append(1) } else { What::Write(1) };
+        let update = if append { StepAction::Append(1) } else { StepAction::Write(1) };
         let sample = entries.header(format, vec![example(update)]);
-        Some(Parsed::transactions(self.history, sample, counts, entries))
+        Some(PackedParts::transactions(self.history, sample, counts, entries))
     }
 }
 
 /// A transaction with a read and an update, from which the model can be inferred.
-pub(super) fn example(update: What) -> duress_core::history::Operation {
-    let steps = [What::Unseen, update].map(|what| Step { key: 0, what }).to_vec();
+pub(super) fn example(update: StepAction) -> duress_core::history::Operation {
+    let steps = [StepAction::Unseen, update].map(|action| Step { key: 0, what: action }).to_vec();
     let example = Transaction { process: 0, first: 0, invoked: 0, completed: 1, outcome: Outcome::Ok };
     History { transactions: vec![example], steps, elements: Vec::new(), keys: vec![1] }.operation(0)
 }

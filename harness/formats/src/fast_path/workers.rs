@@ -9,14 +9,14 @@ use std::sync::{Arc, Mutex, PoisonError};
 use duress_core::history::Format;
 use duress_core::history::packed::Entries;
 
-use super::block::{Block, Order, Together};
+use super::block::{Block, BlockAssembler, OrderSummary};
 use crate::Options;
 
 /// The maximum number of scanner threads.
 const MAX_THREADS: usize = 16;
 
 /// A text that is read in blocks.
-pub(super) struct Feed<'r> {
+pub(super) struct BlockReader<'r> {
     text: Box<dyn Read + 'r>,
     /// The length of a block, in bytes.
     size: usize,
@@ -34,11 +34,11 @@ pub(super) struct Feed<'r> {
     ignores_times: bool,
 }
 
-impl<'r> Feed<'r> {
-    pub(super) fn new(text: Box<dyn Read + 'r>, size: usize, options: &Options, keep: bool) -> Feed<'r> {
+impl<'r> BlockReader<'r> {
+    pub(super) fn new(text: Box<dyn Read + 'r>, size: usize, options: &Options, keep: bool) -> BlockReader<'r> {
         let (kept, rest, left) = (Vec::new(), Vec::new(), options.max_bytes);
         let ignores_times = options.order == crate::Order::Text;
-        Feed { text, size, kept, keep, is_spent: false, rest, left, error: None, ignores_times }
+        BlockReader { text, size, kept, keep, is_spent: false, rest, left, error: None, ignores_times }
     }
 
     /// The text that was kept, followed by the text that was not read yet.
@@ -46,7 +46,7 @@ impl<'r> Feed<'r> {
         let kept = self.kept.into_iter().map(Arc::unwrap_or_clone).chain([self.rest]).map(io::Cursor::new);
         let kept = Chunks { next: kept.collect::<Vec<_>>().into_iter(), open: io::Cursor::default() };
         match self.error {
-            Some(error) => Box::new(kept.chain(Broken(Some(error)))),
+            Some(error) => Box::new(kept.chain(ErrorReader(Some(error)))),
             None => Box::new(kept.chain(self.text)),
         }
     }
@@ -82,11 +82,16 @@ impl<'r> Feed<'r> {
     }
 
     /// Scans the whole text. `None` if it needs the general reader.
-    pub(super) fn scan<T: Together>(&mut self, format: Format) -> Option<(T, Entries)> {
+    pub(super) fn scan<T: BlockAssembler>(&mut self, format: Format) -> Option<(T, Entries)> {
         let threads = std::thread::available_parallelism().map_or(1, usize::from).min(MAX_THREADS);
-        let (give, take) = sync_channel(threads * 2);
-        let crew = Crew::<T> { format, work: Mutex::new(take), failed: AtomicBool::new(false), done: Mutex::default() };
-        let mut whole = false;
+        let (sender, receiver) = sync_channel(threads * 2);
+        let crew = ScanPool::<T> {
+            format,
+            work: Mutex::new(receiver),
+            failed: AtomicBool::new(false),
+            done: Mutex::default(),
+        };
+        let mut reached_end = false;
         self.is_spent = !self.keep;
         std::thread::scope(|scope| {
             for _ in 0..threads {
@@ -95,17 +100,17 @@ impl<'r> Feed<'r> {
             for number in 0.. {
                 let Some(block) = self.next().map(Arc::new) else { break };
                 self.kept.extend(self.keep.then(|| block.clone()));
-                whole = block.is_empty();
-                if whole || crew.failed.load(Ordering::Relaxed) || give.send((number, block)).is_err() {
+                reached_end = block.is_empty();
+                if reached_end || crew.failed.load(Ordering::Relaxed) || sender.send((number, block)).is_err() {
                     break;
                 }
             }
-            drop(give);
+            drop(sender);
         });
-        let Done { together, entries, order, waiting, .. } =
+        let AssemblyState { assembler, entries, order, waiting, .. } =
             crew.done.into_inner().unwrap_or_else(PoisonError::into_inner);
         let is_in_order = self.ignores_times || !order.contradicts();
-        (whole && waiting.is_empty() && !crew.failed.into_inner() && is_in_order).then_some((together, entries))
+        (reached_end && waiting.is_empty() && !crew.failed.into_inner() && is_in_order).then_some((assembler, entries))
     }
 }
 
@@ -131,47 +136,47 @@ impl Read for Chunks {
 }
 
 /// A reader that replays an earlier error.
-struct Broken(Option<io::Error>);
+struct ErrorReader(Option<io::Error>);
 
-impl Read for Broken {
+impl Read for ErrorReader {
     fn read(&mut self, _: &mut [u8]) -> io::Result<usize> {
         self.0.take().map_or(Ok(0), Err)
     }
 }
 
 /// A block and its sequence number.
-type Numbered = (usize, Arc<Vec<u8>>);
+type NumberedBlock = (usize, Arc<Vec<u8>>);
 
 /// Workers that scan blocks in any order and assemble them in input order.
-struct Crew<T: Together> {
+struct ScanPool<T: BlockAssembler> {
     format: Format,
-    work: Mutex<Receiver<Numbered>>,
+    work: Mutex<Receiver<NumberedBlock>>,
     failed: AtomicBool,
-    done: Mutex<Done<T>>,
+    done: Mutex<AssemblyState<T>>,
 }
 
-struct Done<T: Together> {
-    together: T,
+struct AssemblyState<T: BlockAssembler> {
+    assembler: T,
     entries: Entries,
-    order: Order,
+    order: OrderSummary,
     /// The sequence number of the next block to assemble. Later blocks are buffered in `waiting`.
     next: usize,
-    waiting: BTreeMap<usize, Block<T::Lines>>,
+    waiting: BTreeMap<usize, Block<T::LineScanner>>,
 }
 
-impl<T: Together> Default for Done<T> {
+impl<T: BlockAssembler> Default for AssemblyState<T> {
     fn default() -> Self {
-        Done {
-            together: T::default(),
+        AssemblyState {
+            assembler: T::default(),
             entries: Entries::default(),
-            order: Order::default(),
+            order: OrderSummary::default(),
             next: 0,
             waiting: BTreeMap::new(),
         }
     }
 }
 
-impl<T: Together> Crew<T> {
+impl<T: BlockAssembler> ScanPool<T> {
     /// Scans blocks until the channel closes. After a failure, only drains the channel.
     fn work(&self) {
         loop {
@@ -188,13 +193,13 @@ impl<T: Together> Crew<T> {
         }
     }
 
-    fn put(&self, number: usize, block: Block<T::Lines>) -> Option<()> {
+    fn put(&self, number: usize, block: Block<T::LineScanner>) -> Option<()> {
         let mut done = self.done.lock().unwrap_or_else(PoisonError::into_inner);
         done.waiting.insert(number, block);
-        let Done { together, entries, order, next, waiting } = &mut *done;
+        let AssemblyState { assembler, entries, order, next, waiting } = &mut *done;
         while let Some(block) = waiting.remove(next) {
             *order = order.then(block.order)?;
-            together.push(&block, entries)?;
+            assembler.push(&block, entries)?;
             entries.append(block.entries)?;
             *next += 1;
         }

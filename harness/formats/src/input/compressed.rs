@@ -12,7 +12,7 @@ use super::{utf16, xz};
 use crate::transcode::{binary, dbcop_json, jepsen_store};
 
 /// Output up to this many bytes is accepted at any compression ratio.
-const ALWAYS: u64 = 64 << 20;
+const RATIO_EXEMPT_BYTES: u64 = 64 << 20;
 
 /// The maximum compression ratio of larger output. Real histories reach 10 to 30; 1000 indicates a decompression bomb.
 const MAX_RATIO: u64 = 200;
@@ -26,7 +26,7 @@ enum Compression {
 }
 
 /// An error message for a recognized but unsupported file type.
-fn foreign(magic: &[u8]) -> Option<&'static str> {
+fn unsupported_file_type(magic: &[u8]) -> Option<&'static str> {
     Some(match magic {
         [b'P', b'K', 3, 4] => "this is a zip archive: unpack it (unzip FILE) and give the history that is in it",
         [b'B', b'Z', b'h', _] => "this is compressed by bzip2: bzip2 -dc FILE | duress check - reads it",
@@ -52,8 +52,8 @@ fn recognize(magic: &[u8]) -> Option<Compression> {
 pub(super) fn open<'r>(from: impl Read + 'r, limit: u64) -> io::Result<Box<dyn Read + 'r>> {
     let (head, bytes) = peek(decompress(Box::new(from)), dbcop_json::HEAD);
     let magic = &head[..head.len().min(binary::MAGIC)];
-    if let Some(what) = foreign(&magic[..magic.len().min(4)]) {
-        return Err(io::Error::other(what));
+    if let Some(message) = unsupported_file_type(&magic[..magic.len().min(4)]) {
+        return Err(io::Error::other(message));
     }
     let text = if magic.starts_with(b"JEPS") {
         jepsen_store::text(bytes, limit)?
@@ -78,13 +78,13 @@ pub(super) fn decompress<'r>(from: Box<dyn Read + 'r>) -> Box<dyn Read + 'r> {
     let (magic, whole) = peek(from, binary::MAGIC);
     let Some(compression) = recognize(&magic) else { return whole };
     let compressed = Rc::new(Cell::new(0));
-    let counted = BufReader::with_capacity(64 << 10, Counted { inner: whole, count: compressed.clone() });
+    let counted = BufReader::with_capacity(64 << 10, CountingReader { inner: whole, count: compressed.clone() });
     let text: Box<dyn Read + 'r> = match compression {
         Compression::Gzip => Box::new(MultiGzDecoder::new(counted)),
-        Compression::Zstd => Box::new(Frames::new(counted)),
+        Compression::Zstd => Box::new(ZstdFrames::new(counted)),
         Compression::Xz => Box::new(xz::Decoder::new(counted)),
     };
-    Box::new(Guarded { text, length: 0, compressed })
+    Box::new(RatioLimiter { text, length: 0, compressed })
 }
 
 /// The first bytes of a stream, and the whole stream. An error is left in the stream, where it gets a line number.
@@ -106,12 +106,12 @@ impl Read for Failing {
 }
 
 /// Counts the bytes read.
-struct Counted<R> {
+struct CountingReader<R> {
     inner: R,
     count: Rc<Cell<u64>>,
 }
 
-impl<R: Read> Read for Counted<R> {
+impl<R: Read> Read for CountingReader<R> {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         let read = self.inner.read(into)?;
         self.count.set(self.count.get() + read as u64);
@@ -120,17 +120,17 @@ impl<R: Read> Read for Counted<R> {
 }
 
 /// Enforces the maximum compression ratio.
-struct Guarded<'r> {
+struct RatioLimiter<'r> {
     text: Box<dyn Read + 'r>,
     length: u64,
     compressed: Rc<Cell<u64>>,
 }
 
-impl Read for Guarded<'_> {
+impl Read for RatioLimiter<'_> {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         let read = self.text.read(into)?;
         self.length += read as u64;
-        if self.length > ALWAYS.max(self.compressed.get().saturating_mul(MAX_RATIO)) {
+        if self.length > RATIO_EXEMPT_BYTES.max(self.compressed.get().saturating_mul(MAX_RATIO)) {
             return Err(io::Error::other(format!(
                 "the text is more than {MAX_RATIO} times as long as its compressed form; decompress it first if \
                  that is right"
@@ -141,16 +141,16 @@ impl Read for Guarded<'_> {
 }
 
 /// The frames of a zstd file, one after the other.
-struct Frames<R> {
+struct ZstdFrames<R> {
     reader: R,
     decoder: FrameDecoder,
     /// Whether a frame is partly decoded.
-    within: bool,
+    in_frame: bool,
 }
 
-impl<R: BufRead> Frames<R> {
-    fn new(reader: R) -> Frames<R> {
-        Frames { reader, decoder: FrameDecoder::new(), within: false }
+impl<R: BufRead> ZstdFrames<R> {
+    fn new(reader: R) -> ZstdFrames<R> {
+        ZstdFrames { reader, decoder: FrameDecoder::new(), in_frame: false }
     }
 
     /// Starts the next frame or skips a skippable one. Returns `false` at the end.
@@ -159,7 +159,7 @@ impl<R: BufRead> Frames<R> {
             return Ok(false);
         }
         match self.decoder.reset(&mut self.reader) {
-            Ok(()) => self.within = true,
+            Ok(()) => self.in_frame = true,
             Err(FrameDecoderError::ReadFrameHeaderError(ReadFrameHeaderError::SkipFrame { length, .. })) => {
                 io::copy(&mut (&mut self.reader).take(u64::from(length)), &mut io::sink())?;
             }
@@ -173,10 +173,10 @@ fn corrupt(error: FrameDecoderError) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, format!("this is no zstd: {error}"))
 }
 
-impl<R: BufRead> Read for Frames<R> {
+impl<R: BufRead> Read for ZstdFrames<R> {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         while !into.is_empty() {
-            if !self.within {
+            if !self.in_frame {
                 if !self.next()? {
                     return Ok(0);
                 }
@@ -190,7 +190,7 @@ impl<R: BufRead> Read for Frames<R> {
                 self.decoder.decode_blocks(&mut self.reader, one).map_err(corrupt)?;
                 continue;
             }
-            self.within = false;
+            self.in_frame = false;
             let (stored, found) = (self.decoder.get_checksum_from_data(), self.decoder.get_calculated_checksum());
             if stored.is_some() && stored != found {
                 return Err(io::Error::new(io::ErrorKind::InvalidData, "this zstd's checksum is wrong"));

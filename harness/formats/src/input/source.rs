@@ -3,9 +3,9 @@
 
 use std::io::Read;
 
-use duress_core::history::syntax::Fault;
+use duress_core::history::syntax::SyntaxError;
 
-use crate::error::{Place, ReadError};
+use crate::error::{ReadError, TextPosition};
 
 /// The read size in bytes.
 const CHUNK: usize = 256 << 10;
@@ -21,11 +21,11 @@ pub(crate) struct Source<R> {
     /// Text that is in memory.
     window: String,
     /// The bytes of an incomplete UTF-8 character.
-    cut: Vec<u8>,
+    partial_char: Vec<u8>,
     /// The number of consumed bytes in the window.
-    taken: usize,
+    consumed: usize,
     /// The position of byte `marked` of the window.
-    place: Place,
+    position: TextPosition,
     marked: usize,
     /// Whether the reader reached the end of the input.
     ended: bool,
@@ -39,15 +39,15 @@ impl<R: Read> Source<R> {
         let mut source = Source {
             reader,
             window: String::new(),
-            cut: Vec::new(),
-            taken: 0,
-            place: Place { line: 1, column: 1 },
+            partial_char: Vec::new(),
+            consumed: 0,
+            position: TextPosition { line: 1, column: 1 },
             marked: 0,
             ended: false,
             length: 0,
             limit,
         };
-        source.more()?;
+        source.refill()?;
         if source.window.starts_with('\u{feff}') {
             // Not counted as a column.
             source.window.drain(..'\u{feff}'.len_utf8());
@@ -55,19 +55,19 @@ impl<R: Read> Source<R> {
         Ok(source)
     }
 
-    /// The buffered text, including the consumed prefix up to [`Source::taken`].
+    /// The buffered text, including the consumed prefix up to [`Source::consumed`].
     pub(crate) fn window(&self) -> &str {
         &self.window
     }
 
     /// The offset of the first unconsumed byte.
-    pub(crate) fn taken(&self) -> usize {
-        self.taken
+    pub(crate) fn consumed(&self) -> usize {
+        self.consumed
     }
 
     /// Consumes the window up to byte `to`.
-    pub(crate) fn take(&mut self, to: usize) {
-        self.taken = to;
+    pub(crate) fn consume(&mut self, to: usize) {
+        self.consumed = to;
     }
 
     /// Whether the window ends where the history does.
@@ -81,16 +81,16 @@ impl<R: Read> Source<R> {
     }
 
     /// Discards consumed text and reads more, if there is any.
-    pub(crate) fn more(&mut self) -> Result<(), ReadError> {
-        self.mark(self.taken);
-        self.window.drain(..self.taken);
-        (self.taken, self.marked) = (0, 0);
+    pub(crate) fn refill(&mut self) -> Result<(), ReadError> {
+        self.mark(self.consumed);
+        self.window.drain(..self.consumed);
+        (self.consumed, self.marked) = (0, 0);
         if self.window.len() > MAX_ENTRY {
-            return Err(self.place.error(format!("what begins here is longer than {} MiB", MAX_ENTRY >> 20)));
+            return Err(self.position.error(format!("what begins here is longer than {} MiB", MAX_ENTRY >> 20)));
         }
         // Grow geometrically to limit the rescanning of long entries.
         let wanted = CHUNK.max(self.window.len());
-        let mut chunk = std::mem::take(&mut self.cut);
+        let mut chunk = std::mem::take(&mut self.partial_char);
         let before = chunk.len();
         let read = (&mut self.reader).take(wanted as u64).read_to_end(&mut chunk);
         self.length += (chunk.len() - before) as u64;
@@ -100,8 +100,8 @@ impl<R: Read> Source<R> {
             Ok(read) => self.ended = read < wanted,
             Err(error) => return Err(self.end().error(format!("can't read on: {error}"))),
         }
-        if self.ended && !self.cut.is_empty() {
-            return Err(self.end().error(format!("byte 0x{:02x} is not UTF-8", self.cut[0])));
+        if self.ended && !self.partial_char.is_empty() {
+            return Err(self.end().error(format!("byte 0x{:02x} is not UTF-8", self.partial_char[0])));
         }
         Ok(())
     }
@@ -117,9 +117,9 @@ impl<R: Read> Source<R> {
         if bad {
             return Err(self.end().error(format!("byte 0x{:02x} is not UTF-8", rest[0])));
         }
-        self.cut = rest;
+        self.partial_char = rest;
         if limited && self.length > self.limit {
-            return Err(self.place.error(format!("the history is longer than {} bytes", self.limit)));
+            return Err(self.position.error(format!("the history is longer than {} bytes", self.limit)));
         }
         Ok(())
     }
@@ -127,26 +127,26 @@ impl<R: Read> Source<R> {
     /// Counts lines and columns up to a byte of the window.
     fn mark(&mut self, to: usize) {
         if to > self.marked {
-            self.place = self.place.after(&self.window.as_bytes()[self.marked..to]);
+            self.position = self.position.after(&self.window.as_bytes()[self.marked..to]);
             self.marked = to;
         }
     }
 
     /// The position of a byte of the window. Offsets must be queried in ascending order.
-    pub(crate) fn place(&mut self, at: usize) -> Place {
+    pub(crate) fn position(&mut self, at: usize) -> TextPosition {
         self.mark(at);
-        self.place
+        self.position
     }
 
     /// The place where the text in memory ends.
-    pub(crate) fn end(&mut self) -> Place {
-        self.place(self.window.len())
+    pub(crate) fn end(&mut self) -> TextPosition {
+        self.position(self.window.len())
     }
 
     /// An error at a byte of the window, with its line and column.
-    pub(crate) fn locate(&mut self, fault: Fault) -> ReadError {
-        let at = fault.at.min(self.window.len());
-        self.place(at).error(fault.message)
+    pub(crate) fn locate(&mut self, error: SyntaxError) -> ReadError {
+        let at = error.at.min(self.window.len());
+        self.position(at).error(error.message)
     }
 
     /// Refills the window if a parse error at byte `stopped` may be due to its end. Returns whether to retry the entry.
@@ -154,45 +154,45 @@ impl<R: Read> Source<R> {
         if self.ended || stopped + LOOKAHEAD < self.window.len() {
             return Ok(false);
         }
-        self.more()?;
+        self.refill()?;
         Ok(true)
     }
 
     /// Extends the consumed text from byte `start` by one line and returns its new range. `None` at the end of the
     /// input.
-    pub(crate) fn longer(&mut self, start: usize) -> Result<Option<(usize, usize)>, ReadError> {
-        if self.ended && self.taken == self.window.len() {
+    pub(crate) fn extend_line(&mut self, start: usize) -> Result<Option<(usize, usize)>, ReadError> {
+        if self.ended && self.consumed == self.window.len() {
             return Ok(None);
         }
-        let searched = self.taken - start;
+        let searched = self.consumed - start;
         // Keep the consumed text in the window.
-        self.taken = start;
-        self.line_behind(searched)
+        self.consumed = start;
+        self.line_after(searched)
     }
 
     /// Takes a line: where it begins and ends in the window, without its line break, which is a line feed, a carriage
     /// return, or both. `None` at the end of the text.
     pub(crate) fn line(&mut self) -> Result<Option<(usize, usize)>, ReadError> {
-        self.line_behind(0)
+        self.line_after(0)
     }
 
     /// Consumes up to the first line break after the next `searched` bytes.
-    fn line_behind(&mut self, mut searched: usize) -> Result<Option<(usize, usize)>, ReadError> {
+    fn line_after(&mut self, mut searched: usize) -> Result<Option<(usize, usize)>, ReadError> {
         loop {
-            let start = self.taken;
+            let start = self.consumed;
             let rest = &self.window.as_bytes()[start..];
             searched = memchr::memchr2(b'\n', b'\r', &rest[searched..]).map_or(rest.len(), |found| searched + found);
             let line_break = match rest[searched..] {
                 [] | [b'\r'] if !self.ended => {
-                    self.more()?;
+                    self.refill()?;
                     continue;
                 }
                 [] => 0,
                 [b'\r', b'\n', ..] => 2,
                 _ => 1,
             };
-            self.taken = start + searched + line_break;
-            return Ok((start < self.taken).then_some((start, start + searched)));
+            self.consumed = start + searched + line_break;
+            return Ok((start < self.consumed).then_some((start, start + searched)));
         }
     }
 }

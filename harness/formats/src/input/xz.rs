@@ -209,10 +209,10 @@ fn crc64(crc: u64, data: &[u8]) -> u64 {
     !data.iter().fold(!crc, |crc, byte| TABLE[usize::from(crc as u8 ^ byte)] ^ (crc >> 8))
 }
 
-fn damaged(why: &str) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, format!("the xz file is damaged: {why}"))
+fn damaged(reason: &str) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, format!("the xz file is damaged: {reason}"))
 }
 
-fn unsupported(what: &str) -> io::Error {
-    io::Error::other(format!("the xz file uses {what}; decompress it first: xz -dc FILE | duress check -"))
+fn unsupported(feature: &str) -> io::Error {
+    io::Error::other(format!("the xz file uses {feature}; decompress it first: xz -dc FILE | duress check -"))
 }

@@ -4,15 +4,15 @@
 //! `ok` although it returned `false`. Contradictions are rejected: a write of 1 that completes as a write of 2 cannot
 //! be checked as either.
 
-use duress_core::history::conventions::{plain, puts_in, repeats};
+use duress_core::history::conventions::{echoes_argument, is_insertion, normalize_name};
 use duress_core::history::syntax::quote;
 use duress_core::history::{Function, Operation, Outcome, Value};
 
 /// The interpretation of a result that differs from the argument.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Settled {
+pub(super) enum Reconciliation {
     /// The outcome is unchanged.
-    Plain,
+    OutcomeUnchanged,
     /// The operation returned `false`, so it had no effect.
     Refused,
 }
@@ -39,27 +39,27 @@ fn may_be_refused(function: &Function) -> bool {
     match function {
         Function::Add | Function::Txn | Function::Generate => false,
         Function::Acquire | Function::Release | Function::Append => true,
-        Function::Other(name) => puts_in(name) || CHANGES.contains(&plain(name).as_str()),
-        function => repeats(function),
+        Function::Other(name) => is_insertion(name) || CHANGES.contains(&normalize_name(name).as_str()),
+        function => echoes_argument(function),
     }
 }
 
 /// Whether a completed transaction differs from its invocation in steps, keys or written values. Read results and
 /// unknown steps are not compared.
-pub(super) fn other_steps(asked: &Value, said: &Value) -> bool {
-    let (Some(asked), Some(said)) = (asked.as_sequence(), said.as_sequence()) else { return false };
-    if !asked.iter().any(|step| known_step(step).is_some()) {
+pub(super) fn steps_differ(argument: &Value, returned: &Value) -> bool {
+    let (Some(argument), Some(returned)) = (argument.as_sequence(), returned.as_sequence()) else { return false };
+    if !argument.iter().any(|step| known_step(step).is_some()) {
         // The steps may be nested in an independent tuple.
-        return asked.iter().zip(said).any(|(asked, said)| other_steps(asked, said));
+        return argument.iter().zip(returned).any(|(argument, returned)| steps_differ(argument, returned));
     }
-    let differs = |(asked, said): (&Value, &Value)| {
-        let Some((name, key, value)) = known_step(asked) else { return false };
-        let is = |asked: &Value, said: &Value| asked.is_nil() || asked == said;
-        known_step(said).is_none_or(|(other, at, found)| {
+    let differs = |(argument, returned): (&Value, &Value)| {
+        let Some((name, key, value)) = known_step(argument) else { return false };
+        let is = |argument: &Value, returned: &Value| argument.is_nil() || argument == returned;
+        known_step(returned).is_none_or(|(other, at, found)| {
             name != other || !is(key, at) || (!matches!(name, "r" | "read") && !is(value, found))
         })
     };
-    asked.len() != said.len() || asked.iter().zip(said).any(differs)
+    argument.len() != returned.len() || argument.iter().zip(returned).any(differs)
 }
 
 /// Turns the steps `[:r k]` of a transaction into `[:r k nil]`, as Clojure's destructuring reads them.
@@ -98,57 +98,58 @@ fn known_step(step: &Value) -> Option<(&str, &Value, &Value)> {
     }
 }
 
-/// Whether an operation's completion has to be looked at by [`settle`].
-pub(super) fn matters(operation: &Operation, said: &Value) -> bool {
-    *said != operation.op.value
-        && (repeats(&operation.op.f)
-            || (*said == Value::Bool(false) && may_be_refused(&operation.op.f))
+/// Whether an operation's completion has to be looked at by [`reconcile`].
+pub(super) fn needs_reconciling(operation: &Operation, returned: &Value) -> bool {
+    *returned != operation.op.value
+        && (echoes_argument(&operation.op.f)
+            || (*returned == Value::Bool(false) && may_be_refused(&operation.op.f))
             || (operation.op.f == Function::Append && operation.op.value == Value::Nil))
 }
 
 /// Updates an operation from its completion value. Fails if the two contradict each other.
-pub(super) fn settle(operation: &mut Operation, said: Value) -> Result<Settled, String> {
-    let asked = &operation.op.value;
-    if said == *asked || operation.outcome == Outcome::Fail {
-        return Ok(Settled::Plain);
+pub(super) fn reconcile(operation: &mut Operation, returned: Value) -> Result<Reconciliation, String> {
+    let argument = &operation.op.value;
+    if returned == *argument || operation.outcome == Outcome::Fail {
+        return Ok(Reconciliation::OutcomeUnchanged);
     }
     let happened = operation.outcome == Outcome::Ok;
     // If the invocation has no argument, `false` may be the argument itself.
-    let answers = *asked != Value::Nil || !repeats(&operation.op.f);
-    if happened && said == Value::Bool(false) && may_be_refused(&operation.op.f) && answers {
+    let is_result = *argument != Value::Nil || !echoes_argument(&operation.op.f);
+    if happened && returned == Value::Bool(false) && may_be_refused(&operation.op.f) && is_result {
         operation.outcome = Outcome::Fail;
         operation.result = None;
-        return Ok(Settled::Refused);
+        return Ok(Reconciliation::Refused);
     }
-    if !repeats(&operation.op.f) && operation.op.f != Function::Append {
-        return Ok(Settled::Plain);
+    if !echoes_argument(&operation.op.f) && operation.op.f != Function::Append {
+        return Ok(Reconciliation::OutcomeUnchanged);
     }
-    match &said {
+    match &returned {
         // Treat a nil result as an echo of the argument.
         Value::Nil => {}
         // An acknowledged write of nil.
         Value::Keyword(_) | Value::Text(_) | Value::Symbol(_)
             if happened
-                && asked.is_nil()
+                && argument.is_nil()
                 && matches!(operation.op.f, Function::Write | Function::Put)
-                && is_assent(&said) => {}
+                && is_acknowledgement(&returned) => {}
         // Only the completion records the argument.
-        _ if *asked == Value::Nil || fills(asked, &said) => operation.op.value = said.clone(),
+        _ if *argument == Value::Nil || fills_nils(argument, &returned) => operation.op.value = returned.clone(),
         // Whether an element was there before.
-        Value::Bool(_) if happened && operation.op.f == Function::Add => return Ok(Settled::Plain),
-        _ if happened && is_assent(&said) => {}
-        Value::Bool(_) if !happened => return Ok(Settled::Plain),
+        Value::Bool(_) if happened && operation.op.f == Function::Add => return Ok(Reconciliation::OutcomeUnchanged),
+        _ if happened && is_acknowledgement(&returned) => {}
+        Value::Bool(_) if !happened => return Ok(Reconciliation::OutcomeUnchanged),
         // The value describes why the outcome is indeterminate.
         Value::Text(_) | Value::Keyword(_) | Value::Tagged(..) | Value::Map(_)
-            if !happened && !same_kind(asked, &said) =>
+            if !happened && !same_kind(argument, &returned) =>
         {
-            operation.error.get_or_insert(said);
-            return Ok(Settled::Plain);
+            operation.error.get_or_insert(returned);
+            return Ok(Reconciliation::OutcomeUnchanged);
         }
         _ => {
-            let (f, asked, said) = (operation.op.f.name(), quote(&asked.to_string()), quote(&said.to_string()));
+            let (f, argument, returned) =
+                (operation.op.f.name(), quote(&argument.to_string()), quote(&returned.to_string()));
             return Err(format!(
-                "this {f} completes with {said}, but was invoked with {asked} (line {}); it must repeat that, or give \
+                "this {f} completes with {returned}, but was invoked with {argument} (line {}); it must repeat that, or give \
                  nil, true or false",
                 operation.invoked.line
             ));
@@ -157,22 +158,23 @@ pub(super) fn settle(operation: &mut Operation, said: Value) -> Result<Settled, 
     if happened {
         operation.result = Some(operation.op.value.clone());
     }
-    Ok(Settled::Plain)
+    Ok(Reconciliation::OutcomeUnchanged)
 }
 
 /// Whether the result equals the argument with its nils filled in, as with `[nil 3]` and `[7 3]`.
-fn fills(asked: &Value, said: &Value) -> bool {
-    match (asked.as_sequence(), said.as_sequence()) {
-        (Some(asked), Some(said)) => {
-            asked.len() == said.len() && asked.iter().zip(said).all(|(a, s)| *a == Value::Nil || a == s || fills(a, s))
+fn fills_nils(argument: &Value, returned: &Value) -> bool {
+    match (argument.as_sequence(), returned.as_sequence()) {
+        (Some(argument), Some(returned)) => {
+            argument.len() == returned.len()
+                && argument.iter().zip(returned).all(|(a, s)| *a == Value::Nil || a == s || fills_nils(a, s))
         }
         _ => false,
     }
 }
 
 /// Whether a result is a bare acknowledgement.
-fn is_assent(said: &Value) -> bool {
-    match said {
+fn is_acknowledgement(returned: &Value) -> bool {
+    match returned {
         Value::Bool(done) => *done,
         Value::Keyword(word) | Value::Text(word) | Value::Symbol(word) => {
             matches!(word.as_str(), "ok" | "OK" | "done" | "true")

@@ -2,23 +2,23 @@
 
 use duress_core::history::{Client, Function, Host, Outcome, Value};
 
-use super::processes::Who;
-use crate::timestamp::Stamp;
+use super::processes::ProcessLabel;
+use crate::timestamp::ParsedTimestamp;
 
 /// The type of an entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub(crate) enum EntryType {
     Invoke,
     Complete(Outcome),
 }
 
-impl Kind {
-    pub(crate) fn named(name: &str) -> Option<Kind> {
+impl EntryType {
+    pub(crate) fn from_name(name: &str) -> Option<EntryType> {
         match name {
-            "invoke" => Some(Kind::Invoke),
-            "ok" => Some(Kind::Complete(Outcome::Ok)),
-            "fail" => Some(Kind::Complete(Outcome::Fail)),
-            "info" => Some(Kind::Complete(Outcome::Info)),
+            "invoke" => Some(EntryType::Invoke),
+            "ok" => Some(EntryType::Complete(Outcome::Ok)),
+            "fail" => Some(EntryType::Complete(Outcome::Fail)),
+            "info" => Some(EntryType::Complete(Outcome::Info)),
             _ => None,
         }
     }
@@ -27,19 +27,19 @@ impl Kind {
 /// An invocation or completion, as read.
 #[derive(Clone, Debug)]
 pub(crate) struct Entry {
-    pub(crate) kind: Kind,
-    pub(crate) who: Who,
+    pub(crate) kind: EntryType,
+    pub(crate) process: ProcessLabel,
     pub(crate) function: Function,
     pub(crate) key: Option<Value>,
     pub(crate) value: Value,
     pub(crate) error: Option<Value>,
-    pub(crate) time: Option<Stamp>,
+    pub(crate) time: Option<ParsedTimestamp>,
     /// `:index`, where there is one.
     pub(crate) index: Option<i64>,
     /// The client's placement. Only native histories have this field and the next three.
     pub(crate) client: Option<Client>,
     /// For a completion, the argument of the invocation.
-    pub(crate) asked: Option<Value>,
+    pub(crate) argument: Option<Value>,
     /// The node that answered.
     pub(crate) node: Option<Host>,
     /// The term of the responding node.

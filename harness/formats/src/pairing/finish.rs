@@ -2,16 +2,16 @@
 
 use duress_core::history::{Conventions, Format, Imported, Operation, Process};
 
-use super::completion::{self, Settled};
+use super::completion::{self, Reconciliation};
 use super::{Pairing, keys, order};
-use crate::error::{Place, ReadError};
+use crate::error::{ReadError, TextPosition};
 use crate::{Options, Order, json_keys};
 
 impl Pairing {
     /// Builds the history. `end` is the end of the input.
     pub(crate) fn finish(
         mut self,
-        end: Place,
+        end: TextPosition,
         format: Format,
         conventions: Conventions,
         options: &Options,
@@ -27,26 +27,26 @@ impl Pairing {
         self.columns.extend(self.uninvoked.iter().map(|_| (1, 1)));
         self.operations.append(&mut self.uninvoked);
         let is_records = !self.records.is_empty();
-        self.put_records();
-        self.put_before();
-        self.name_the_nameless().ok_or_else(|| end.error("there are no process numbers left"))?;
-        let names = self.parties.number(&mut self.operations);
+        self.flush_records();
+        self.prepend_pre_excerpt();
+        self.number_anonymous().ok_or_else(|| end.error("there are no process numbers left"))?;
+        let names = self.named_processes.number(&mut self.operations);
         self.account.names = names.ok_or_else(|| end.error("there are no process numbers left"))?;
         let independent = keys::split(&mut self.operations, &self.columns, keys)?;
-        for (index, said) in std::mem::take(&mut self.answers) {
+        for (index, returned) in std::mem::take(&mut self.unreconciled) {
             let operation = &mut self.operations[index as usize];
-            let place = Place {
+            let position = TextPosition {
                 line: operation.completed.unwrap_or(operation.invoked).line,
                 column: self.columns[index as usize].1 as usize,
             };
-            let said = match keys::into_tuple(said.clone()) {
-                Ok((_, said)) if independent => said,
-                _ => said,
+            let returned = match keys::into_tuple(returned.clone()) {
+                Ok((_, returned)) if independent => returned,
+                _ => returned,
             };
-            match completion::settle(operation, said).map_err(|message| place.error(message))? {
-                Settled::Plain => {}
-                Settled::Refused => {
-                    self.account.remark("answers of false, taken as operations that did not happen", place.line);
+            match completion::reconcile(operation, returned).map_err(|message| position.error(message))? {
+                Reconciliation::OutcomeUnchanged => {}
+                Reconciliation::Refused => {
+                    self.account.remark("answers of false, taken as operations that did not happen", position.line);
                 }
             }
         }
@@ -54,7 +54,7 @@ impl Pairing {
             || self.unused.missing_results(&self.operations, is_records).filter(|_| options.nil_read.is_none());
         if let Some(message) = self.unused.missing_values(&self.operations, is_records).or_else(missing_results) {
             let line = self.operations.first().map_or(1, |first| first.invoked.line);
-            return Err(Place { line, column: 1 }.error(message));
+            return Err(TextPosition { line, column: 1 }.error(message));
         }
         let Pairing { mut operations, nemesis, entries, events, truncated, account, names, .. } = self;
         if names && matches!(format, Format::Json | Format::Records) {
@@ -69,7 +69,7 @@ impl Pairing {
             // Nothing else orders records.
             _ if is_records => order_by_time(&mut history)?,
             Order::Time => order_by_time(&mut history)?,
-            Order::Auto if self.backwards && format != Format::JsonLines => told_or_refused(&mut history)?,
+            Order::Auto if self.backwards && format != Format::JsonLines => validate_time_order(&mut history)?,
             Order::Auto | Order::Text => {}
         }
         if one_line {
@@ -82,7 +82,7 @@ impl Pairing {
     }
 
     /// Prepends the operations that were invoked before the excerpt.
-    fn put_before(&mut self) {
+    fn prepend_pre_excerpt(&mut self) {
         if self.before.is_empty() {
             return;
         }
@@ -94,8 +94,8 @@ impl Pairing {
         }
         self.nemesis.iter_mut().for_each(|entry| entry.at.index += shift);
         self.account.final_from = self.account.final_from.map(|from| from + shift);
-        self.nameless.iter_mut().for_each(|at| *at += before.len());
-        self.answers.iter_mut().for_each(|(at, _)| *at += before.len() as u32);
+        self.anonymous.iter_mut().for_each(|at| *at += before.len());
+        self.unreconciled.iter_mut().for_each(|(at, _)| *at += before.len() as u32);
         self.entries += shift;
         // Their invocations get the earliest time in the excerpt.
         let all = self.operations.iter().chain(before.iter().map(|(operation, _)| operation));
@@ -118,14 +118,14 @@ impl Pairing {
     }
 
     /// Gives each operation of an unnamed client a process of its own.
-    fn name_the_nameless(&mut self) -> Option<()> {
-        if self.nameless.is_empty() {
+    fn number_anonymous(&mut self) -> Option<()> {
+        if self.anonymous.is_empty() {
             return Some(());
         }
         // Named processes get higher numbers later.
         let numbers = self.operations.iter().map(|operation| operation.process.0);
-        let mut next = numbers.filter(|number| !self.parties.has(*number)).max().unwrap_or(0);
-        for at in &self.nameless {
+        let mut next = numbers.filter(|number| !self.named_processes.has(*number)).max().unwrap_or(0);
+        for at in &self.anonymous {
             next = next.checked_add(1)?;
             self.operations[*at].process = Process(next);
         }
@@ -135,36 +135,36 @@ impl Pairing {
 
 /// Puts a history into the order of its times.
 pub(crate) fn order_by_time(history: &mut Imported) -> Result<(), ReadError> {
-    let is = |operation: &Operation| (operation.process, operation.invoked.line);
+    let identity = |operation: &Operation| (operation.process, operation.invoked.line);
     let from = history.account.final_from;
-    let last = from.and_then(|from| history.operations.iter().find(|o| o.invoked.index >= from).map(is));
+    let last = from.and_then(|from| history.operations.iter().find(|o| o.invoked.index >= from).map(identity));
     let unclear = order::by_time(&mut history.operations, &mut history.nemesis)
-        .map_err(|(line, message)| Place { line, column: 1 }.error(message))?;
+        .map_err(|(line, message)| TextPosition { line, column: 1 }.error(message))?;
     for line in unclear {
-        let what = "moments at which several processes end one operation and begin the next: the times are too coarse \
+        let note = "moments at which several processes end one operation and begin the next: the times are too coarse \
                     to tell their order, which is taken as if all had ended first";
-        history.account.remark(what, line);
+        history.account.remark(note, line);
     }
-    let found = last.and_then(|last| history.operations.iter().find(|operation| is(operation) == last));
+    let found = last.and_then(|last| history.operations.iter().find(|operation| identity(operation) == last));
     history.account.final_from = found.map(|operation| operation.invoked.index);
     Ok(())
 }
 
 /// Rejects a history whose times contradict the file order, and notes minor regressions.
-fn told_or_refused(history: &mut Imported) -> Result<(), ReadError> {
+fn validate_time_order(history: &mut Imported) -> Result<(), ReadError> {
     match order::disorder(&history.operations) {
-        Some(found) if found.grave => Err(Place { line: found.lines.1, column: 1 }.error(format!(
+        Some(found) if found.is_fatal => Err(TextPosition { line: found.lines.1, column: 1 }.error(format!(
             "its time is {} before that of line {}: the times contradict the order of the text, as in logs of several \
              clients one after the other. Say which is right: --order time, or --order text",
             found.by, found.lines.0
         ))),
         Some(found) => {
-            let what = format!(
+            let note = format!(
                 "times before those of earlier lines, by up to {}; taken in the order of the text (--order time \
                  decides otherwise)",
                 found.by
             );
-            history.account.remark(&what, found.lines.1);
+            history.account.remark(&note, found.lines.1);
             Ok(())
         }
         None => Ok(()),

@@ -4,7 +4,7 @@ use duress_core::history::syntax::quote;
 use duress_core::history::{Function, Moment, Operation, Outcome, Value};
 
 use crate::Keys;
-use crate::error::{Place, ReadError};
+use crate::error::{ReadError, TextPosition};
 
 /// The remedy for wrongly detected tuples.
 const HINT: &str = "if values are no [key value] tuples, say so with --keys single";
@@ -18,7 +18,7 @@ pub(super) fn split(operations: &mut [Operation], columns: &[(u32, u32)], keys: 
         Keys::Auto => carry_keys(operations),
     };
     if independent {
-        operations.iter_mut().zip(columns).try_for_each(|(operation, columns)| take(operation, *columns))?;
+        operations.iter_mut().zip(columns).try_for_each(|(operation, columns)| extract_key(operation, *columns))?;
     }
     Ok(independent)
 }
@@ -30,9 +30,8 @@ fn carry_keys(operations: &[Operation]) -> bool {
     }
     let sure = |operation: &Operation| matches!(operation.op.f, Function::Read | Function::Cas | Function::Txn);
     let agrees = |operation: &Operation| match (operation.outcome, &operation.result) {
-        (Outcome::Ok, Some(result)) if *result != Value::Nil => {
-            tuple(result).is_some_and(|parts| tuple(&operation.op.value).is_some_and(|asked| asked[0] == parts[0]))
-        }
+        (Outcome::Ok, Some(result)) if *result != Value::Nil => tuple(result)
+            .is_some_and(|parts| tuple(&operation.op.value).is_some_and(|argument| argument[0] == parts[0])),
         _ => true,
     };
     operations.iter().any(sure) || operations.iter().all(agrees)
@@ -84,12 +83,13 @@ pub(super) fn into_tuple(value: Value) -> Result<(Value, Value), Value> {
     }
 }
 
-fn take(operation: &mut Operation, columns: (u32, u32)) -> Result<(), ReadError> {
-    let place = |moment: Moment, column: u32| Place { line: moment.line, column: column as usize };
-    let invoked = place(operation.invoked, columns.0);
-    let completed = place(operation.completed.unwrap_or(operation.invoked), columns.1);
-    let no_tuple =
-        |at: Place, value: Value| at.error(format!("{} is no [key value] tuple; {HINT}", quote(&value.to_string())));
+fn extract_key(operation: &mut Operation, columns: (u32, u32)) -> Result<(), ReadError> {
+    let position = |moment: Moment, column: u32| TextPosition { line: moment.line, column: column as usize };
+    let invoked = position(operation.invoked, columns.0);
+    let completed = position(operation.completed.unwrap_or(operation.invoked), columns.1);
+    let no_tuple = |at: TextPosition, value: Value| {
+        at.error(format!("{} is no [key value] tuple; {HINT}", quote(&value.to_string())))
+    };
     let (key, argument) =
         into_tuple(std::mem::take(&mut operation.op.value)).map_err(|value| no_tuple(invoked, value))?;
     match operation.result.take() {

@@ -11,23 +11,25 @@ mod unused_columns;
 
 use std::collections::BTreeMap;
 
-use duress_core::history::conventions::{only_gives, repeats};
+use duress_core::history::conventions::{echoes_argument, takes_no_argument};
 use duress_core::history::syntax::quote;
-use duress_core::history::{Account, Event, Function, Moment, NemesisEntry, Op, Operation, Outcome, Process, Value};
+use duress_core::history::{
+    Event, Function, ImportMetadata, Moment, NemesisEntry, Op, Operation, Outcome, Process, Value,
+};
 use smol_str::SmolStr;
 
-pub(crate) use self::entry::{Entry, Kind};
+pub(crate) use self::entry::{Entry, EntryType};
 pub(crate) use self::finish::order_by_time;
-use self::processes::{Parties, Who};
+use self::processes::{NamedProcesses, ProcessLabel};
 use self::unused_columns::UnusedColumns;
-use crate::error::{Place, ReadError};
+use crate::error::{ReadError, TextPosition};
 use crate::json_keys;
-use crate::timestamp::{Fineness, Stamp};
+use crate::timestamp::{ParsedTimestamp, TimeResolution};
 
 /// The maximum number of pending operations without a process.
-const MAX_NAMELESS: usize = 4096;
+const MAX_ANONYMOUS_PENDING: usize = 4096;
 
-const NAMELESS_NOT_INVOKED: &str = "this completes an operation without :process that was not invoked";
+const ANONYMOUS_NOT_INVOKED: &str = "this completes an operation without :process that was not invoked";
 
 #[derive(Default)]
 pub(crate) struct Pairing {
@@ -35,28 +37,28 @@ pub(crate) struct Pairing {
     /// The columns at which the invocation and the completion begin, of each operation.
     columns: Vec<(u32, u32)>,
     nemesis: Vec<NemesisEntry>,
-    open: Open,
+    open: PendingOperations,
     /// The pending operations without a process. The next field includes completed ones.
-    nameless_open: Vec<usize>,
-    nameless: Vec<usize>,
+    anonymous_pending: Vec<usize>,
+    anonymous: Vec<usize>,
     entries: u64,
     last_index: Option<i64>,
     /// Whether timestamps ever decreased.
     backwards: bool,
     latest: i64,
-    parties: Parties,
+    named_processes: NamedProcesses,
     /// Whether the input is an excerpt, which allows unmatched completions.
     excerpt: bool,
     /// Whether timestamps define the order, so that indices may decrease.
     by_time: bool,
     before: Vec<(Operation, (u32, u32))>,
     /// Crashes of processes that had nothing in progress.
-    crashes: Vec<(Function, u64, Place)>,
+    crashes: Vec<(Function, u64, TextPosition)>,
     /// Completion values that differ from the argument.
-    answers: Vec<(u32, Value)>,
+    unreconciled: Vec<(u32, Value)>,
     /// Complete operations, each with its column and whether it names a process.
     records: Vec<(Operation, u32, bool)>,
-    account: Account,
+    account: ImportMetadata,
     /// Whether any value contains a map.
     names: bool,
     /// The events of a native history.
@@ -70,18 +72,18 @@ pub(crate) struct Pairing {
 
 /// The pending operation of each process.
 #[derive(Default)]
-struct Open {
+struct PendingOperations {
     /// For small process numbers; 0 is none, else one more than the operation.
     small: Vec<usize>,
     large: BTreeMap<u64, usize>,
 }
 
-impl Open {
+impl PendingOperations {
     const SMALL: u64 = 1 << 16;
 
     /// Sets a process's pending operation and returns the previous one.
     fn insert(&mut self, process: u64, operation: usize) -> Option<usize> {
-        if process >= Open::SMALL {
+        if process >= PendingOperations::SMALL {
             return self.large.insert(process, operation);
         }
         let at = process as usize;
@@ -92,7 +94,7 @@ impl Open {
     }
 
     fn remove(&mut self, process: u64) -> Option<usize> {
-        if process >= Open::SMALL {
+        if process >= PendingOperations::SMALL {
             return self.large.remove(&process);
         }
         std::mem::take(self.small.get_mut(process as usize)?).checked_sub(1)
@@ -101,47 +103,47 @@ impl Open {
 
 impl Pairing {
     /// Adds the entry of the next native event, with that event's index.
-    pub(crate) fn push_event(&mut self, entry: Entry, at: Place) -> Result<(), ReadError> {
+    pub(crate) fn push_event(&mut self, entry: Entry, at: TextPosition) -> Result<(), ReadError> {
         self.entries = self.events.len() as u64;
         self.push(entry, at)
     }
 
     /// Stores a native event.
-    pub(crate) fn keep(&mut self, event: Event) {
+    pub(crate) fn store_event(&mut self, event: Event) {
         self.events.push(event);
         self.entries = self.events.len() as u64;
     }
 
     /// The last line was cut off.
-    pub(crate) fn cut_off(&mut self) {
+    pub(crate) fn mark_truncated(&mut self) {
         self.truncated = true;
     }
 
     /// Treats unmatched completions as operations invoked before the input starts.
-    pub(crate) fn is_excerpt(&mut self) {
+    pub(crate) fn set_excerpt(&mut self) {
         self.excerpt = true;
         self.account.excerpt = true;
     }
 
     /// Orders the history by timestamps alone.
-    pub(crate) fn is_by_time(&mut self) {
+    pub(crate) fn set_order_by_time(&mut self) {
         self.by_time = true;
     }
 
     /// Notes something that was left out.
-    pub(crate) fn remark(&mut self, what: &str, line: usize) {
-        self.account.remark(what, line);
+    pub(crate) fn remark(&mut self, note: &str, line: usize) {
+        self.account.remark(note, line);
     }
 
     /// Notes that the last line was cut off, as by a crash of its writer. False if no entry came before it: then
     /// the line is an error.
-    pub(crate) fn cut_line(&mut self, at: Place) -> bool {
+    pub(crate) fn cut_line(&mut self, at: TextPosition) -> bool {
         self.account.remark("incomplete last line, left out", at.line);
         self.entries > self.nemesis.len() as u64 || !self.records.is_empty()
     }
 
     /// Records the model that a file's heading names, in the entry that `duress generate` uses for the same purpose.
-    pub(crate) fn name_model(&mut self, model: &'static str, at: Place) {
+    pub(crate) fn name_model(&mut self, model: &'static str, at: TextPosition) {
         self.nemesis.push(NemesisEntry {
             process: Value::keyword("nemesis"),
             function: "duress-model".into(),
@@ -152,18 +154,19 @@ impl Pairing {
     }
 
     /// Notes the fields of an entry that have a value and no meaning.
-    pub(crate) fn unused(&mut self, names: &[SmolStr], entry: &Entry, at: Place) {
+    pub(crate) fn unused(&mut self, names: &[SmolStr], entry: &Entry, at: TextPosition) {
         for name in names {
-            let is_nil_read =
-                entry.kind == Kind::Complete(Outcome::Ok) && only_gives(&entry.function) && entry.value.is_nil();
+            let is_nil_read = entry.kind == EntryType::Complete(Outcome::Ok)
+                && takes_no_argument(&entry.function)
+                && entry.value.is_nil();
             self.account.remark(&self.unused.add(name, None, is_nil_read), at.line);
         }
     }
 
     /// Converts a time to the common unit. If that unit must become finer, earlier times are rescaled.
     #[inline]
-    fn counted(&mut self, time: Stamp, at: Place) -> Result<i64, ReadError> {
-        let known = Fineness(self.account.thousandths);
+    fn scale_time(&mut self, time: ParsedTimestamp, at: TextPosition) -> Result<i64, ReadError> {
+        let known = TimeResolution(self.account.thousandths);
         let needed = known.needed(time, self.latest);
         if needed != known {
             self.account.thousandths = needed.0;
@@ -171,7 +174,7 @@ impl Pairing {
             let before = self.before.iter_mut().map(|(operation, _)| operation);
             let records = self.records.iter_mut().map(|(operation, ..)| operation);
             let operations = self.operations.iter_mut().chain(before).chain(records);
-            recount(operations, &mut self.nemesis, needed.factor(known)).ok_or_else(|| too_far(time, at))?;
+            rescale_times(operations, &mut self.nemesis, needed.factor(known)).ok_or_else(|| too_far(time, at))?;
         }
         if needed.rounds(time) {
             self.account.remark("times with more decimal places than fit, rounded; equal times overlap", at.line);
@@ -180,11 +183,11 @@ impl Pairing {
     }
 
     /// Adds the entry at `at`. Entries must arrive in file order.
-    pub(crate) fn push(&mut self, mut entry: Entry, at: Place) -> Result<(), ReadError> {
+    pub(crate) fn push(&mut self, mut entry: Entry, at: TextPosition) -> Result<(), ReadError> {
         if entry.function == Function::Txn {
             completion::fill_short_reads(&mut entry.value);
         }
-        if entry.kind == Kind::Invoke
+        if entry.kind == EntryType::Invoke
             && let Some(error) = self.uninvoked_error.take()
         {
             return Err(error);
@@ -199,46 +202,46 @@ impl Pairing {
             }
             self.last_index = Some(index);
         }
-        let time_ns = entry.time.map(|time| self.counted(time, at)).transpose()?;
+        let time_ns = entry.time.map(|time| self.scale_time(time, at)).transpose()?;
         let moment = Moment { index: self.entries, time_ns, line: at.line };
         self.entries += 1;
         if let Some(time) = time_ns {
             self.backwards |= time < self.latest;
             self.latest = self.latest.max(time);
         }
-        self.names |= json_keys::has_some(&entry.value);
+        self.names |= json_keys::contains_map(&entry.value);
         if entry.is_final {
             self.account.final_from.get_or_insert(moment.index);
         }
-        let process = match &entry.who {
-            Who::Number(number) => *number,
-            Who::Named(_) => match self.named(&entry, moment, at)? {
+        let process = match &entry.process {
+            ProcessLabel::Number(number) => *number,
+            ProcessLabel::Named(_) => match self.named(&entry, moment, at)? {
                 Some(number) => number,
                 None => return Ok(()),
             },
-            Who::Nobody => return self.nobody(entry, moment, at),
+            ProcessLabel::Anonymous => return self.push_anonymous(entry, moment, at),
         };
         match entry.kind {
-            Kind::Invoke => self.invoke(process, entry, moment, at),
-            Kind::Complete(outcome) => match self.open.remove(process) {
+            EntryType::Invoke => self.invoke(process, entry, moment, at),
+            EntryType::Complete(outcome) => match self.open.remove(process) {
                 Some(index) => self.complete(index, outcome, entry, moment, at),
-                None => self.unasked(process, outcome, entry, moment, at),
+                None => self.unmatched_completion(process, outcome, entry, moment, at),
             },
         }
     }
 
     /// The number of a named client. For a non-client process, records a nemesis entry and returns `None`.
-    fn named(&mut self, entry: &Entry, moment: Moment, at: Place) -> Result<Option<u64>, ReadError> {
-        let Who::Named(name) = &entry.who else { return Ok(None) };
-        let (number, party) = self.parties.of(name);
-        if !party.is_client && (entry.who.is_nemesis() || entry.kind == Kind::Complete(Outcome::Info)) {
-            party.noted.get_or_insert(at.line);
+    fn named(&mut self, entry: &Entry, moment: Moment, at: TextPosition) -> Result<Option<u64>, ReadError> {
+        let ProcessLabel::Named(name) = &entry.process else { return Ok(None) };
+        let (number, party) = self.named_processes.get_or_insert(name);
+        if !party.is_client && (entry.process.is_nemesis() || entry.kind == EntryType::Complete(Outcome::Info)) {
+            party.first_info_line.get_or_insert(at.line);
             let (process, function) = (name.clone(), entry.function.name().into());
             self.nemesis.push(NemesisEntry { process, function, value: entry.value.clone(), at: moment });
             return Ok(None);
         }
         party.is_client = true;
-        match party.noted {
+        match party.first_info_line {
             Some(line) => Err(at.error(format!(
                 "process {name} is a client, as it does more than info; but on line {line} it completes an operation \
                  that it did not invoke"
@@ -248,22 +251,22 @@ impl Pairing {
     }
 
     /// A completion by a process that has nothing in progress.
-    fn unasked(
+    fn unmatched_completion(
         &mut self,
         process: u64,
         outcome: Outcome,
         entry: Entry,
         moment: Moment,
-        at: Place,
+        at: TextPosition,
     ) -> Result<(), ReadError> {
         if self.excerpt {
             // The argument is known only if the completion echoes it.
-            let repeated = repeats(&entry.function) || entry.function == Function::Txn;
-            let asked = if repeated { entry.value.clone() } else { Value::Nil };
+            let repeated = echoes_argument(&entry.function) || entry.function == Function::Txn;
+            let argument = if repeated { entry.value.clone() } else { Value::Nil };
             let operation = Operation {
                 process: Process(process),
                 client: entry.client,
-                op: Op { f: entry.function, key: entry.key, value: asked },
+                op: Op { f: entry.function, key: entry.key, value: argument },
                 result: (outcome == Outcome::Ok).then_some(entry.value),
                 invoked: moment,
                 completed: Some(moment),
@@ -292,7 +295,7 @@ impl Pairing {
 
     /// Elle accepts histories of transactions that have completions only.
     fn may_be_uninvoked(&self, entry: &Entry) -> bool {
-        self.operations.is_empty() && entry.function == Function::Txn && entry.asked.is_none() && !self.excerpt
+        self.operations.is_empty() && entry.function == Function::Txn && entry.argument.is_none() && !self.excerpt
     }
 
     /// Keeps a transaction without an invocation. As in the session formats it has no end, so that only its process
@@ -314,61 +317,63 @@ impl Pairing {
         });
     }
 
-    fn not_invoked(&self, process: u64, at: Place) -> ReadError {
+    fn not_invoked(&self, process: u64, at: TextPosition) -> ReadError {
         // A process without earlier operations suggests an excerpt.
         let known = self.operations.iter().any(|operation| operation.process.0 == process);
         let hint = if known { "" } else { "; if this is a part of a longer history, read it with --excerpt" };
-        let process = self.parties.told(process);
+        let process = self.named_processes.display_name(process);
         at.error(format!(
             "process {process} completes an operation that it did not invoke or has already completed{hint}"
         ))
     }
 
     /// An entry without a process.
-    fn nobody(&mut self, entry: Entry, moment: Moment, at: Place) -> Result<(), ReadError> {
+    fn push_anonymous(&mut self, entry: Entry, moment: Moment, at: TextPosition) -> Result<(), ReadError> {
         match entry.kind {
-            Kind::Invoke => {
-                if self.nameless_open.len() == MAX_NAMELESS {
-                    return Err(at.error(format!("more than {MAX_NAMELESS} operations without :process are open")));
+            EntryType::Invoke => {
+                if self.anonymous_pending.len() == MAX_ANONYMOUS_PENDING {
+                    return Err(
+                        at.error(format!("more than {MAX_ANONYMOUS_PENDING} operations without :process are open"))
+                    );
                 }
-                self.nameless_open.push(self.operations.len());
-                self.nameless.push(self.operations.len());
+                self.anonymous_pending.push(self.operations.len());
+                self.anonymous.push(self.operations.len());
                 self.begin(0, entry, moment, at);
                 Ok(())
             }
-            Kind::Complete(outcome) if self.may_be_uninvoked(&entry) => {
-                self.uninvoked_error.get_or_insert_with(|| at.error(NAMELESS_NOT_INVOKED));
-                self.nameless.push(self.uninvoked.len());
+            EntryType::Complete(outcome) if self.may_be_uninvoked(&entry) => {
+                self.uninvoked_error.get_or_insert_with(|| at.error(ANONYMOUS_NOT_INVOKED));
+                self.anonymous.push(self.uninvoked.len());
                 self.push_uninvoked(0, outcome, entry, moment);
                 Ok(())
             }
-            Kind::Complete(outcome) => {
-                let index = self.nameless_match(&entry).map_err(|message| at.error(message))?;
+            EntryType::Complete(outcome) => {
+                let index = self.match_anonymous(&entry).map_err(|message| at.error(message))?;
                 self.complete(index, outcome, entry, moment, at)
             }
         }
     }
 
     /// The open operation that an entry without a process completes, if there is just one.
-    fn nameless_match(&mut self, entry: &Entry) -> Result<usize, String> {
+    fn match_anonymous(&mut self, entry: &Entry) -> Result<usize, String> {
         let of_function = |at: &&usize| self.operations[**at].op.f == entry.function;
-        let candidates: Vec<usize> = self.nameless_open.iter().filter(of_function).copied().collect();
+        let candidates: Vec<usize> = self.anonymous_pending.iter().filter(of_function).copied().collect();
         let same = |at: &&usize| self.operations[**at].op.value == entry.value;
         let exact: Vec<usize> = candidates.iter().filter(same).copied().collect();
         let found = match (&candidates[..], &exact[..]) {
             ([only], _) => *only,
             (_, [only]) => *only,
-            ([], _) => return Err(NAMELESS_NOT_INVOKED.to_string()),
+            ([], _) => return Err(ANONYMOUS_NOT_INVOKED.to_string()),
             _ => return Err("without :process it can't be told which operation this completes".to_string()),
         };
-        self.nameless_open.retain(|at| *at != found);
+        self.anonymous_pending.retain(|at| *at != found);
         Ok(found)
     }
 
     #[inline]
-    fn invoke(&mut self, process: u64, entry: Entry, moment: Moment, at: Place) -> Result<(), ReadError> {
+    fn invoke(&mut self, process: u64, entry: Entry, moment: Moment, at: TextPosition) -> Result<(), ReadError> {
         if let Some(earlier) = self.open.insert(process, self.operations.len()) {
-            let (process, line) = (self.parties.told(process), self.operations[earlier].invoked.line);
+            let (process, line) = (self.named_processes.display_name(process), self.operations[earlier].invoked.line);
             return Err(at.error(format!(
                 "process {process} invokes an operation while its last one, of line {line}, is in progress"
             )));
@@ -378,7 +383,7 @@ impl Pairing {
     }
 
     #[inline]
-    fn begin(&mut self, process: u64, entry: Entry, moment: Moment, at: Place) {
+    fn begin(&mut self, process: u64, entry: Entry, moment: Moment, at: TextPosition) {
         self.operations.push(Operation {
             process: Process(process),
             client: entry.client,
@@ -402,13 +407,13 @@ impl Pairing {
         outcome: Outcome,
         entry: Entry,
         moment: Moment,
-        at: Place,
+        at: TextPosition,
     ) -> Result<(), ReadError> {
         let operation = &mut self.operations[index];
         let line = operation.invoked.line;
-        let process = || self.parties.told(operation.process.0);
+        let process = || self.named_processes.display_name(operation.process.0);
         // Imported histories may record a crash under a different function name.
-        let crashed = outcome == Outcome::Info && operation.op.f != entry.function && entry.asked.is_none();
+        let crashed = outcome == Outcome::Info && operation.op.f != entry.function && entry.argument.is_none();
         if operation.op.f != entry.function && !crashed {
             let (process, completed, invoked) = (process(), quote(entry.function.name()), quote(operation.op.f.name()));
             return Err(
@@ -419,7 +424,11 @@ impl Pairing {
             let process = process();
             return Err(at.error(format!("process {process} completes the operation of line {line} for another key")));
         }
-        if entry.asked.as_ref().is_some_and(|asked| *asked != operation.op.value || entry.key != operation.op.key) {
+        if entry
+            .argument
+            .as_ref()
+            .is_some_and(|argument| *argument != operation.op.value || entry.key != operation.op.key)
+        {
             let process = process();
             return Err(at.error(format!("process {process} completes another operation than that of line {line}")));
         }
@@ -431,29 +440,29 @@ impl Pairing {
         operation.committed = entry.committed;
         self.columns[index].1 = column(at);
         if crashed {
-            let why = || Value::Keyword(entry.function.name().into());
-            operation.error.get_or_insert_with(why);
+            let reason = || Value::Keyword(entry.function.name().into());
+            operation.error.get_or_insert_with(reason);
             self.account.remark("operations ended by an info of another function, taken as indeterminate", at.line);
             return Ok(());
         }
         if outcome == Outcome::Ok
             && operation.op.f == Function::Txn
-            && completion::other_steps(&operation.op.value, &entry.value)
+            && completion::steps_differ(&operation.op.value, &entry.value)
         {
-            let (said, asked) = (quote(&entry.value.to_string()), quote(&operation.op.value.to_string()));
+            let (returned, argument) = (quote(&entry.value.to_string()), quote(&operation.op.value.to_string()));
             return Err(at.error(format!(
-                "this transaction completes with {said}, but was invoked with {asked} (line {line}): the steps must be \
+                "this transaction completes with {returned}, but was invoked with {argument} (line {line}): the steps must be \
                  the same, with what was read filled in"
             )));
         }
         // Native completions record the argument and the result separately.
-        let matters = entry.asked.is_none() && completion::matters(operation, &entry.value);
+        let should_reconcile = entry.argument.is_none() && completion::needs_reconciling(operation, &entry.value);
         if outcome == Outcome::Ok {
-            if matters {
-                self.answers.push((index as u32, entry.value.clone()));
+            if should_reconcile {
+                self.unreconciled.push((index as u32, entry.value.clone()));
             }
             operation.result = Some(entry.value);
-        } else if entry.asked.is_none()
+        } else if entry.argument.is_none()
             && entry.value != operation.op.value
             && completion::is_kafka_transaction(&entry.value)
         {
@@ -464,15 +473,15 @@ impl Pairing {
             && entry.value != operation.op.value
         {
             operation.error = Some(entry.value);
-        } else if matters {
-            self.answers.push((index as u32, entry.value));
+        } else if should_reconcile {
+            self.unreconciled.push((index as u32, entry.value));
         }
         Ok(())
     }
 }
 
 /// Multiplies all times by `factor`. `None` on overflow.
-pub(crate) fn recount<'o>(
+pub(crate) fn rescale_times<'o>(
     operations: impl Iterator<Item = &'o mut Operation>,
     nemesis: &mut [NemesisEntry],
     factor: i64,
@@ -485,11 +494,11 @@ pub(crate) fn recount<'o>(
     Some(())
 }
 
-fn too_far(time: Stamp, at: Place) -> ReadError {
+fn too_far(time: ParsedTimestamp, at: TextPosition) -> ReadError {
     at.error(format!("the time {time} is too far from those of other lines"))
 }
 
 /// The column, saturated to `u32`.
-fn column(at: Place) -> u32 {
+fn column(at: TextPosition) -> u32 {
     u32::try_from(at.column).unwrap_or(u32::MAX)
 }

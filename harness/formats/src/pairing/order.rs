@@ -11,7 +11,7 @@ use duress_core::history::{Moment, NemesisEntry, Operation, Process};
 const TOLERANCE: i128 = 10;
 
 /// A time regression is reported if it exceeds the history's duration divided by this.
-pub(crate) const TOLD: i128 = 100;
+pub(crate) const REPORT_DIVISOR: i128 = 100;
 
 /// Two entries whose timestamps contradict their file order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,25 +21,27 @@ pub(crate) struct Disorder {
     /// The size of the regression, in the history's time unit.
     pub(crate) by: i64,
     /// Whether the file order cannot be the real order.
-    pub(crate) grave: bool,
+    pub(crate) is_fatal: bool,
 }
 
 /// One end of an operation.
 #[derive(Clone, Copy)]
-struct End {
+struct OperationEndpoint {
     operation: u32,
     completes: bool,
 }
 
 /// An invocation or completion with its time and position.
-type Timed = (i64, Moment, End);
+type TimedEndpoint = (i64, Moment, OperationEndpoint);
 
 /// The moments of all operations, in the order of the text.
-fn ends(operations: &[Operation]) -> Vec<(Moment, End)> {
+fn ends(operations: &[Operation]) -> Vec<(Moment, OperationEndpoint)> {
     let mut ends = Vec::with_capacity(operations.len() * 2);
     for (at, operation) in operations.iter().enumerate() {
-        ends.push((operation.invoked, End { operation: at as u32, completes: false }));
-        ends.extend(operation.completed.map(|moment| (moment, End { operation: at as u32, completes: true })));
+        ends.push((operation.invoked, OperationEndpoint { operation: at as u32, completes: false }));
+        ends.extend(
+            operation.completed.map(|moment| (moment, OperationEndpoint { operation: at as u32, completes: true })),
+        );
     }
     ends.sort_unstable_by_key(|(moment, _)| moment.index);
     ends
@@ -74,9 +76,11 @@ pub(crate) fn disorder(operations: &[Operation]) -> Option<Disorder> {
         };
         if let Some((other, line)) = inverted.or(latest.filter(|(latest, _)| time < *latest)) {
             let by = other.saturating_sub(time);
-            let grave = inverted.is_some() || i128::from(by) * TOLERANCE > length;
-            let found = Disorder { lines: (line, moment.line), by, grave };
-            if i128::from(by) * TOLD > length && worst.is_none_or(|worst| (worst.grave, worst.by) < (grave, by)) {
+            let is_fatal = inverted.is_some() || i128::from(by) * TOLERANCE > length;
+            let found = Disorder { lines: (line, moment.line), by, is_fatal };
+            if i128::from(by) * REPORT_DIVISOR > length
+                && worst.is_none_or(|worst| (worst.is_fatal, worst.by) < (is_fatal, by))
+            {
                 worst = Some(found);
             }
         }
@@ -93,7 +97,7 @@ pub(crate) fn by_time(
 ) -> Result<Vec<usize>, (usize, String)> {
     let ends = ends(operations);
     let mut last: BTreeMap<Process, (i64, usize)> = BTreeMap::new();
-    let mut timed: Vec<Timed> = Vec::with_capacity(ends.len());
+    let mut timed: Vec<TimedEndpoint> = Vec::with_capacity(ends.len());
     for (moment, end) in ends {
         let time = moment.time_ns.ok_or((
             moment.line,
@@ -110,10 +114,10 @@ pub(crate) fn by_time(
         timed.push((time, moment, end));
     }
     timed.sort_by_key(|(time, ..)| *time);
-    let mut order: Vec<(i64, End)> = Vec::with_capacity(timed.len());
-    let mut unclear = Vec::new();
+    let mut order: Vec<(i64, OperationEndpoint)> = Vec::with_capacity(timed.len());
+    let mut ambiguous = Vec::new();
     for instant in timed.chunk_by(|a, b| a.0 == b.0) {
-        unclear.extend(at_once(instant, operations, &mut order));
+        ambiguous.extend(order_simultaneous(instant, operations, &mut order));
     }
     let mut entries = nemesis.iter_mut().collect::<Vec<_>>();
     entries.sort_by_key(|entry| entry.at.time_ns);
@@ -136,37 +140,42 @@ pub(crate) fn by_time(
     }
     operations.sort_by_key(|operation| operation.invoked.index);
     nemesis.sort_by_key(|entry| entry.at.index);
-    Ok(unclear)
+    Ok(ambiguous)
 }
 
 /// Orders entries with equal times. Invocations go first to maximize overlap, and each process keeps its own order. If
 /// several processes both complete and invoke an operation, their order is ambiguous and one such line is returned.
-fn at_once(instant: &[Timed], operations: &[Operation], order: &mut Vec<(i64, End)>) -> Option<usize> {
+fn order_simultaneous(
+    instant: &[TimedEndpoint],
+    operations: &[Operation],
+    order: &mut Vec<(i64, OperationEndpoint)>,
+) -> Option<usize> {
     if let [(time, _, end)] = instant {
         order.push((*time, *end));
         return None;
     }
-    let mut by_process: BTreeMap<Process, VecDeque<Timed>> = BTreeMap::new();
+    let mut by_process: BTreeMap<Process, VecDeque<TimedEndpoint>> = BTreeMap::new();
     for one in instant {
         by_process.entry(operations[one.2.operation as usize].process).or_default().push_back(*one);
     }
-    let mut unclear = None;
+    let mut ambiguous = None;
     loop {
-        for own in by_process.values_mut() {
-            if let Some((time, _, end)) = own.front().copied().filter(|(.., end)| !end.completes) {
-                own.pop_front();
+        for queue in by_process.values_mut() {
+            if let Some((time, _, end)) = queue.front().copied().filter(|(.., end)| !end.completes) {
+                queue.pop_front();
                 order.push((time, end));
             }
         }
-        let goes_on = |own: &&mut VecDeque<Timed>| own.iter().any(|(.., end)| !end.completes);
-        let ended: Vec<Timed> = by_process.values_mut().filter(goes_on).filter_map(VecDeque::pop_front).collect();
+        let has_invocation = |queue: &&mut VecDeque<TimedEndpoint>| queue.iter().any(|(.., end)| !end.completes);
+        let ended: Vec<TimedEndpoint> =
+            by_process.values_mut().filter(has_invocation).filter_map(VecDeque::pop_front).collect();
         order.extend(ended.iter().map(|(time, _, end)| (*time, *end)));
         match &ended[..] {
             [] => break,
             [_] => {}
-            [(_, moment, _), ..] => unclear = Some(moment.line),
+            [(_, moment, _), ..] => ambiguous = Some(moment.line),
         }
     }
     order.extend(by_process.into_values().flatten().map(|(time, _, end)| (time, end)));
-    unclear
+    ambiguous
 }

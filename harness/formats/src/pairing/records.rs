@@ -2,39 +2,40 @@
 
 use std::collections::BTreeMap;
 
-use duress_core::history::conventions::only_gives;
+use duress_core::history::conventions::takes_no_argument;
 use duress_core::history::{Moment, Op, Operation, Outcome, Process};
 
-use super::processes::Who;
+use super::processes::ProcessLabel;
 use super::{Pairing, column, completion};
-use crate::error::{Place, ReadError};
+use crate::error::{ReadError, TextPosition};
 use crate::json_keys;
 use crate::record::Record;
 
 impl Pairing {
     /// Adds a complete operation. Records may arrive in any order and are sorted by time later.
-    pub(crate) fn record(&mut self, record: Record, at: Place) -> Result<(), ReadError> {
-        let is_nil_read = record.outcome == Outcome::Ok && only_gives(&record.function) && record.result.is_nil();
+    pub(crate) fn record(&mut self, record: Record, at: TextPosition) -> Result<(), ReadError> {
+        let is_nil_read =
+            record.outcome == Outcome::Ok && takes_no_argument(&record.function) && record.result.is_nil();
         for (name, value, _) in record.unused {
             self.account.remark(&self.unused.add(&name, Some(value), is_nil_read), at.line);
         }
-        let process = match Who::of(record.process) {
-            Who::Number(number) => Some(number),
-            Who::Named(name) => {
-                let (number, party) = self.parties.of(&name);
+        let process = match ProcessLabel::from_value(record.process) {
+            ProcessLabel::Number(number) => Some(number),
+            ProcessLabel::Named(name) => {
+                let (number, party) = self.named_processes.get_or_insert(&name);
                 party.is_client = true;
                 Some(number)
             }
-            Who::Nobody => None,
+            ProcessLabel::Anonymous => None,
         };
         // Either timestamp may refine the unit of the other.
         if let Some(time) = record.returned.filter(|_| self.account.thousandths == 0) {
-            self.counted(time, at)?;
+            self.scale_time(time, at)?;
         }
-        let call = self.counted(record.call, at)?;
-        let returned = record.returned.map(|time| self.counted(time, at)).transpose()?;
+        let call = self.scale_time(record.call, at)?;
+        let returned = record.returned.map(|time| self.scale_time(time, at)).transpose()?;
         self.latest = self.latest.max(returned.unwrap_or(call));
-        self.names |= json_keys::has_some(&record.value) || json_keys::has_some(&record.result);
+        self.names |= json_keys::contains_map(&record.value) || json_keys::contains_map(&record.result);
         let moment = |time_ns| Moment { index: 0, time_ns: Some(time_ns), line: at.line };
         let operation = Operation {
             process: Process(process.unwrap_or_default()),
@@ -55,7 +56,7 @@ impl Pairing {
 
     /// Sorts records by call time. Many clients pipeline requests, so an overlapping operation of one process is
     /// assigned to a new process.
-    pub(super) fn put_records(&mut self) {
+    pub(super) fn flush_records(&mut self) {
         let mut records = std::mem::take(&mut self.records);
         records.sort_by_key(|(operation, ..)| (operation.invoked.time_ns, operation.completed.map(|end| end.time_ns)));
         let mut busy: BTreeMap<Process, Option<i64>> = BTreeMap::new();
@@ -67,11 +68,11 @@ impl Pairing {
             };
             let at = self.operations.len();
             if !named || !free {
-                self.nameless.push(at);
+                self.anonymous.push(at);
                 if named {
-                    let what = "operations begun while another of the same process was in progress, taken as a new \
+                    let note = "operations begun while another of the same process was in progress, taken as a new \
                                 process's";
-                    self.account.remark(what, operation.invoked.line);
+                    self.account.remark(note, operation.invoked.line);
                 }
             } else {
                 busy.insert(operation.process, end);
@@ -79,8 +80,10 @@ impl Pairing {
             operation.invoked.index = self.entries;
             operation.completed.iter_mut().for_each(|moment| moment.index = self.entries + 1);
             self.entries += 2;
-            if let Some(result) = operation.result.as_ref().filter(|result| completion::matters(&operation, result)) {
-                self.answers.push((at as u32, result.clone()));
+            if let Some(result) =
+                operation.result.as_ref().filter(|result| completion::needs_reconciling(&operation, result))
+            {
+                self.unreconciled.push((at as u32, result.clone()));
             }
             self.operations.push(operation);
             self.columns.push((column, column));

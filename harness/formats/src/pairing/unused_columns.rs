@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use duress_core::history::conventions::{lacks_values, only_gives, repeats};
+use duress_core::history::conventions::{echoes_argument, has_no_values, takes_no_argument};
 use duress_core::history::syntax::quote;
 use duress_core::history::{Operation, Outcome, Value};
 use smol_str::SmolStr;
@@ -42,8 +42,8 @@ impl UnusedColumns {
 
     /// The error for a history whose writes have no values.
     pub(super) fn missing_values(&self, operations: &[Operation], is_records: bool) -> Option<String> {
-        let mut writes = operations.iter().filter(|operation| repeats(&operation.op.f)).peekable();
-        let subject = if (is_records || !self.0.is_empty()) && lacks_values(operations) {
+        let mut writes = operations.iter().filter(|operation| echoes_argument(&operation.op.f)).peekable();
+        let subject = if (is_records || !self.0.is_empty()) && has_no_values(operations) {
             "operation"
         } else if !self.0.is_empty() && writes.peek().is_some() && writes.all(|write| write.op.value.is_nil()) {
             "write"
@@ -58,7 +58,7 @@ impl UnusedColumns {
 
     /// The error for a history whose reads all return nil, while an unused column looks like their result.
     pub(super) fn missing_results(&self, operations: &[Operation], is_records: bool) -> Option<String> {
-        let mut reads = operations.iter().filter(|o| only_gives(&o.op.f) && o.outcome == Outcome::Ok);
+        let mut reads = operations.iter().filter(|o| takes_no_argument(&o.op.f) && o.outcome == Outcome::Ok);
         if self.0.is_empty() || reads.any(|read| read.result.as_ref().is_some_and(|result| !result.is_nil())) {
             return None;
         }

@@ -3,15 +3,15 @@
 
 use std::io::Read;
 
-use duress_core::history::conventions::only_gives;
-use duress_core::history::syntax::Fault;
+use duress_core::history::conventions::takes_no_argument;
+use duress_core::history::syntax::SyntaxError;
 use duress_core::history::{Function, Outcome, Value};
 
 use crate::error::ReadError;
 use crate::input::source::Source;
-use crate::pairing::processes::Who;
-use crate::pairing::{Entry, Kind, Pairing};
-use crate::record::plain;
+use crate::pairing::processes::ProcessLabel;
+use crate::pairing::{Entry, EntryType, Pairing};
+use crate::record::parse_untyped;
 
 /// Whether a line is a call.
 pub(crate) fn is_call(line: &str) -> bool {
@@ -36,7 +36,7 @@ pub(crate) fn read<R: Read>(source: &mut Source<R>, pairing: &mut Pairing) -> Re
             if let Some(named) = comment.trim().strip_prefix("@object") {
                 object = named.trim().to_string();
                 if let Some(model) = model_of(&object) {
-                    pairing.name_model(model, source.place(start));
+                    pairing.name_model(model, source.position(start));
                 }
             }
             continue;
@@ -47,19 +47,20 @@ pub(crate) fn read<R: Read>(source: &mut Source<R>, pairing: &mut Pairing) -> Re
         let indent = line.len() - line.trim_start().len();
         let is_cut = is_incomplete(line.trim_start());
         let entry = match parts(line.trim_start()) {
-            Some((_, rest, at)) if rest.contains("] call ") || rest.contains("] return") => {
-                Err(Fault::new(start + indent + at, "another call or return follows; each needs a line of its own"))
-            }
+            Some((_, rest, at)) if rest.contains("] call ") || rest.contains("] return") => Err(SyntaxError::new(
+                start + indent + at,
+                "another call or return follows; each needs a line of its own",
+            )),
             Some((name, rest, at)) => entry(name, rest, start + indent + at, &object, &mut open),
-            None => Err(Fault::new(start, "a line must be [1] call method(value) or [1] return value")),
+            None => Err(SyntaxError::new(start, "a line must be [1] call method(value) or [1] return value")),
         };
         match entry {
             Ok(entry) => {
-                let place = source.place(start);
+                let place = source.position(start);
                 pairing.push(entry, place)?;
             }
-            Err(_) if is_cut && source.is_unterminated(start) && pairing.cut_line(source.place(start)) => break,
-            Err(fault) => return Err(source.locate(fault)),
+            Err(_) if is_cut && source.is_unterminated(start) && pairing.cut_line(source.position(start)) => break,
+            Err(error) => return Err(source.locate(error)),
         }
     }
     Ok(())
@@ -85,10 +86,10 @@ fn entry(
     at: usize,
     object: &str,
     open: &mut std::collections::HashMap<String, (Function, Value)>,
-) -> Result<Entry, Fault> {
-    let of = |kind, function, value| Entry {
+) -> Result<Entry, SyntaxError> {
+    let make_entry = |kind, function, value| Entry {
         kind,
-        who: Who::of(plain(name)),
+        process: ProcessLabel::from_value(parse_untyped(name)),
         function,
         key: None,
         value,
@@ -96,7 +97,7 @@ fn entry(
         time: None,
         index: None,
         client: None,
-        asked: None,
+        argument: None,
         node: None,
         term: None,
         committed: None,
@@ -107,32 +108,35 @@ fn entry(
         let (method, arguments) = match call.split_once('(') {
             Some((method, arguments)) => match arguments.strip_suffix(')') {
                 Some(arguments) => (method, arguments),
-                None => return Err(Fault::new(at, "the parenthesis is never closed")),
+                None => return Err(SyntaxError::new(at, "the parenthesis is never closed")),
             },
             None => call.split_once(' ').unwrap_or((call, "")),
         };
         let (function, argument) = (method_of(method.trim(), object), values(arguments));
         // Some tools record a read's result in its call.
-        let gives = only_gives(&function);
-        let (value, told) = if gives { (Value::Nil, argument) } else { (argument, Value::Nil) };
-        if !gives && is_empty(&value) {
-            return Err(Fault::new(at, "an element named empty can't be told from the result of an empty container"));
+        let is_nullary = takes_no_argument(&function);
+        let (value, early_result) = if is_nullary { (Value::Nil, argument) } else { (argument, Value::Nil) };
+        if !is_nullary && is_empty(&value) {
+            return Err(SyntaxError::new(
+                at,
+                "an element named empty can't be told from the result of an empty container",
+            ));
         }
-        let told = if is_empty(&told) { Value::Nil } else { told };
-        open.insert(name.to_string(), (function.clone(), told));
-        return Ok(of(Kind::Invoke, function, value));
+        let early_result = if is_empty(&early_result) { Value::Nil } else { early_result };
+        open.insert(name.to_string(), (function.clone(), early_result));
+        return Ok(make_entry(EntryType::Invoke, function, value));
     }
     let Some(returned) = rest.strip_prefix("return") else {
-        return Err(Fault::new(at, "call or return was expected"));
+        return Err(SyntaxError::new(at, "call or return was expected"));
     };
-    let Some((function, told)) = open.remove(name) else {
-        return Err(Fault::new(at, format!("[{name}] returns from a call that it did not make")));
+    let Some((function, early_result)) = open.remove(name) else {
+        return Err(SyntaxError::new(at, format!("[{name}] returns from a call that it did not make")));
     };
     let returned = values(returned.trim().trim_start_matches("=>"));
-    if only_gives(&function) && is_empty(&returned) {
-        return Ok(of(Kind::Complete(Outcome::Ok), function, Value::Nil));
+    if takes_no_argument(&function) && is_empty(&returned) {
+        return Ok(make_entry(EntryType::Complete(Outcome::Ok), function, Value::Nil));
     }
-    Ok(of(Kind::Complete(Outcome::Ok), function, if returned.is_nil() { told } else { returned }))
+    Ok(make_entry(EntryType::Complete(Outcome::Ok), function, if returned.is_nil() { early_result } else { returned }))
 }
 
 /// Whether a result says that the container had no element.
@@ -141,7 +145,7 @@ fn is_empty(value: &Value) -> bool {
 }
 
 fn values(text: &str) -> Value {
-    let mut values: Vec<Value> = text.split(',').map(plain).collect();
+    let mut values: Vec<Value> = text.split(',').map(parse_untyped).collect();
     if values.len() == 1 { values.pop().unwrap_or_default() } else { Value::Vector(values) }
 }
 

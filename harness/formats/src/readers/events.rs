@@ -6,11 +6,11 @@ use duress_core::history::jsonl::{self, MAX_LINE};
 use duress_core::history::{Event, EventKind, Function, Header, Outcome, Time, Value};
 use smol_str::SmolStr;
 
-use crate::error::{Place, ReadError};
+use crate::error::{ReadError, TextPosition};
 use crate::input::source::Source;
-use crate::pairing::processes::Who;
-use crate::pairing::{Entry, Kind, Pairing};
-use crate::timestamp::Stamp;
+use crate::pairing::processes::ProcessLabel;
+use crate::pairing::{Entry, EntryType, Pairing};
+use crate::timestamp::ParsedTimestamp;
 
 /// Reads all lines. An unterminated last line that does not parse was truncated by a crash and is dropped.
 pub(crate) fn read<R: Read>(source: &mut Source<R>, pairing: &mut Pairing) -> Result<(), ReadError> {
@@ -26,7 +26,7 @@ pub(crate) fn read<R: Read>(source: &mut Source<R>, pairing: &mut Pairing) -> Re
                 .map_err(|error| (error.column().saturating_sub(1), jsonl::message(&error))),
             _ => Err((0, "the line is too long".to_string())),
         };
-        let place = source.place(start);
+        let place = source.position(start);
         match parsed {
             Ok(event) => {
                 if event.time < last {
@@ -36,16 +36,16 @@ pub(crate) fn read<R: Read>(source: &mut Source<R>, pairing: &mut Pairing) -> Re
                 if let Some(entry) = entry(&event).map_err(|message| place.error(message))? {
                     pairing.push_event(entry, place)?;
                 }
-                pairing.keep(event);
+                pairing.store_event(event);
             }
             Err(_) if cut => {
-                pairing.cut_off();
+                pairing.mark_truncated();
                 return Ok(());
             }
             Err((column, message)) => {
                 let line = &source.window()[start..end];
                 let behind = line.get(..column).map_or(0, |before| before.chars().count());
-                return Err(Place { column: behind + 1, ..place }.error(message));
+                return Err(TextPosition { column: behind + 1, ..place }.error(message));
             }
         }
     }
@@ -55,17 +55,17 @@ pub(crate) fn read<R: Read>(source: &mut Source<R>, pairing: &mut Pairing) -> Re
 /// Converts an operation or fault event to an entry. `None` for other events.
 fn entry(event: &Event) -> Result<Option<Entry>, String> {
     let time_ns = i64::try_from(event.time.0).ok();
-    let of = |kind, who, function, key, value| Entry {
+    let make_entry = |kind, process, function, key, value| Entry {
         kind,
-        who,
+        process,
         function,
         key,
         value,
         error: None,
-        time: time_ns.map(Stamp::Whole),
+        time: time_ns.map(ParsedTimestamp::Whole),
         index: None,
         client: None,
-        asked: None,
+        argument: None,
         node: None,
         term: None,
         committed: None,
@@ -74,23 +74,26 @@ fn entry(event: &Event) -> Result<Option<Entry>, String> {
     Ok(match &event.kind {
         EventKind::Invoke(invocation) => {
             let op = invocation.op.clone();
-            let who = Who::Number(invocation.process.0);
-            Some(Entry { client: invocation.client.clone(), ..of(Kind::Invoke, who, op.f, op.key, op.value) })
+            let process = ProcessLabel::Number(invocation.process.0);
+            Some(Entry {
+                client: invocation.client.clone(),
+                ..make_entry(EntryType::Invoke, process, op.f, op.key, op.value)
+            })
         }
         EventKind::Complete(completion) => {
             let op = completion.op.clone();
             let value = match (completion.outcome, &completion.result) {
-                (Outcome::Ok, Value::Nil) => op.unsaid().clone(),
+                (Outcome::Ok, Value::Nil) => op.implied_result().clone(),
                 (Outcome::Ok, result) => result.clone(),
                 (Outcome::Fail | Outcome::Info, _) => op.value.clone(),
             };
-            let who = Who::Number(completion.process.0);
+            let process = ProcessLabel::Number(completion.process.0);
             Some(Entry {
                 error: completion.error.clone().map(Value::Keyword),
-                asked: Some(op.value),
+                argument: Some(op.value),
                 node: completion.node.clone(),
                 term: completion.term,
-                ..of(Kind::Complete(completion.outcome), who, op.f, op.key, value)
+                ..make_entry(EntryType::Complete(completion.outcome), process, op.f, op.key, value)
             })
         }
         EventKind::Fault(fault) => {
@@ -100,7 +103,13 @@ fn entry(event: &Event) -> Result<Option<Entry>, String> {
             };
             let function = Function::Other(SmolStr::from(format!("{stage}-{}", fault.kind)));
             let value = Value::Text(fault.what.as_str().into());
-            Some(of(Kind::Complete(Outcome::Info), Who::Named(Value::keyword("nemesis")), function, None, value))
+            Some(make_entry(
+                EntryType::Complete(Outcome::Info),
+                ProcessLabel::Named(Value::keyword("nemesis")),
+                function,
+                None,
+                value,
+            ))
         }
         EventKind::Header(header) if header.version > Header::VERSION => {
             return Err(jsonl::ReadError::Version { found: header.version }.to_string());

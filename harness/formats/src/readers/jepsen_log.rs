@@ -5,37 +5,41 @@
 
 use std::io::Read;
 
-use duress_core::history::syntax::{Fault, Parser, quote};
+use duress_core::history::syntax::{Parser, SyntaxError, quote};
 use duress_core::history::{Function, Outcome, Value};
 
 use super::op_map::{self, Syntax};
 use crate::error::ReadError;
 use crate::input::source::Source;
-use crate::pairing::processes::Who;
-use crate::pairing::{Entry, Kind, Pairing};
+use crate::pairing::processes::ProcessLabel;
+use crate::pairing::{Entry, EntryType, Pairing};
 
 /// The operation loggers of older and newer Jepsen versions.
-pub(crate) const MARKS: [&str; 2] = ["jepsen.util", "jepsen.print"];
+pub(crate) const LOGGER_NAMES: [&str; 2] = ["jepsen.util", "jepsen.print"];
 
 /// The position of operations in a line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Columns {
-    /// After one of [`MARKS`], mixed with other log lines.
+pub(crate) enum LineLayout {
+    /// After one of [`LOGGER_NAMES`], mixed with other log lines.
     Marked,
     /// From the beginning of every line that is not blank.
     Bare,
 }
 
-pub(crate) fn read<R: Read>(source: &mut Source<R>, columns: Columns, pairing: &mut Pairing) -> Result<(), ReadError> {
+pub(crate) fn read<R: Read>(
+    source: &mut Source<R>,
+    columns: LineLayout,
+    pairing: &mut Pairing,
+) -> Result<(), ReadError> {
     while let Some((start, end)) = source.line()? {
         let line = &source.window()[start..end];
         let found = match columns {
-            Columns::Marked => operation_start(line),
-            Columns::Bare => Some(line.len() - line.trim_start().len()).filter(|from| *from < line.len()),
+            LineLayout::Marked => operation_start(line),
+            LineLayout::Bare => Some(line.len() - line.trim_start().len()).filter(|from| *from < line.len()),
         };
         let Some(from) = found else {
-            if columns == Columns::Marked && looks_like_one(line) {
-                let at = source.place(start).line;
+            if columns == LineLayout::Marked && resembles_operation(line) {
+                let at = source.position(start).line;
                 pairing.remark("other lines that look like operations, left out", at);
             }
             continue;
@@ -44,12 +48,12 @@ pub(crate) fn read<R: Read>(source: &mut Source<R>, columns: Columns, pairing: &
         let text = &source.window()[..end];
         let entry = match text[at..].starts_with(['{', '#']) {
             true => op_map::line(&mut Parser::new(text, at), Syntax::Edn)
-                .ok_or_else(|| Fault::new(at, "this is no operation map, and nothing else either")),
+                .ok_or_else(|| SyntaxError::new(at, "this is no operation map, and nothing else either")),
             false => operation(text, at),
         };
         match entry {
             Ok(entry) => {
-                let place = source.place(at);
+                let place = source.position(at);
                 pairing.push(entry, place)?;
             }
             Err(fault) => {
@@ -57,7 +61,7 @@ pub(crate) fn read<R: Read>(source: &mut Source<R>, columns: Columns, pairing: &
                 let ends_early = fault.message.starts_with("the text ends")
                     || !rest.contains([' ', '\t'])
                     || (rest.starts_with(['{', '#']) && !rest.ends_with('}'));
-                if ends_early && source.is_unterminated(start) && pairing.cut_line(source.place(start)) {
+                if ends_early && source.is_unterminated(start) && pairing.cut_line(source.position(start)) {
                     break;
                 }
                 return Err(source.locate(fault));
@@ -77,7 +81,7 @@ pub(crate) fn is_bare(line: &[u8]) -> bool {
 
 /// Whether a text logs operations.
 pub(crate) fn is_marked(text: &[u8]) -> bool {
-    MARKS.iter().any(|mark| text.windows(mark.len()).any(|part| part == mark.as_bytes()))
+    LOGGER_NAMES.iter().any(|mark| text.windows(mark.len()).any(|part| part == mark.as_bytes()))
 }
 
 /// Whether `text` starts with a process, a type and a function.
@@ -92,7 +96,7 @@ fn has_columns(text: &str) -> bool {
 /// and a type, or a Jepsen process name and a keyword. Failing that, it searches for an operation map, or for a type
 /// followed by a keyword.
 pub(crate) fn operation_start(line: &str) -> Option<usize> {
-    let after = MARKS.iter().find_map(|mark| Some(line.find(mark)? + mark.len()))?;
+    let after = LOGGER_NAMES.iter().find_map(|mark| Some(line.find(mark)? + mark.len()))?;
     let rest = line[after..].trim_start_matches([' ', '\t']);
     let rest = rest.strip_prefix("- ").or_else(|| rest.strip_prefix(": ")).unwrap_or(rest).trim_start_matches(' ');
     let at = Some(line.len() - rest.len());
@@ -117,7 +121,7 @@ pub(crate) fn operation_start(line: &str) -> Option<usize> {
 
 /// The offset of the token that precedes a type and a function.
 fn before_type(text: &str) -> Option<usize> {
-    let of = |kind: &&str| {
+    let find_kind = |kind: &&str| {
         let mut places = text.match_indices(*kind);
         places.find_map(|(place, kind)| {
             let behind = text[place + kind.len()..].strip_prefix([' ', '\t'])?.trim_start();
@@ -130,11 +134,11 @@ fn before_type(text: &str) -> Option<usize> {
             }
         })
     };
-    KINDS.iter().filter_map(of).min()
+    KINDS.iter().filter_map(find_kind).min()
 }
 
 /// Whether a line resembles an operation, perhaps from another logger, or damaged or escaped in transit.
-pub(crate) fn looks_like_one(line: &str) -> bool {
+pub(crate) fn resembles_operation(line: &str) -> bool {
     let behind = |separator: &str| line.split_once(separator).is_some_and(|(_, rest)| has_columns(rest));
     KINDS.iter().any(|kind| line.contains(kind))
         && (behind(" - ")
@@ -152,53 +156,60 @@ fn has_type(text: &str, tab: &str) -> bool {
 }
 
 /// The operation at byte `at`; `text` ends where its line does.
-pub(crate) fn operation(text: &str, at: usize) -> Result<Entry, Fault> {
+pub(crate) fn operation(text: &str, at: usize) -> Result<Entry, SyntaxError> {
     let mut parser = Parser::new(text, at);
-    let who = Who::of(required(&mut parser, "a process")?.0);
-    if matches!(who, Who::Nobody) {
-        return Err(Fault::new(at, "nil is no process"));
+    let process = ProcessLabel::from_value(required(&mut parser, "a process")?.0);
+    if matches!(process, ProcessLabel::Anonymous) {
+        return Err(SyntaxError::new(at, "nil is no process"));
     }
-    let (kind, spot) = required(&mut parser, "a type")?;
+    let (kind, offset) = required(&mut parser, "a type")?;
     let kind = match &kind {
-        Value::Keyword(name) => Kind::named(name),
+        Value::Keyword(name) => EntryType::from_name(name),
         _ => None,
     };
-    let kind = kind.ok_or_else(|| Fault::new(spot, "the type must be :invoke, :ok, :fail or :info"))?;
-    let (function, spot) = required(&mut parser, "a function")?;
+    let kind = kind.ok_or_else(|| SyntaxError::new(offset, "the type must be :invoke, :ok, :fail or :info"))?;
+    let (function, offset) = required(&mut parser, "a function")?;
     let Value::Keyword(function) = function else {
-        return Err(Fault::new(spot, format!("{} is no keyword such as :read", quote(&function.to_string()))));
+        return Err(SyntaxError::new(offset, format!("{} is no keyword such as :read", quote(&function.to_string()))));
     };
     let function = Function::named(&function);
-    let (value, spot) = required(&mut parser, "a value")?;
-    let client = !who.is_nemesis();
-    if client && kind == Kind::Invoke && function == Function::Cas && value.as_sequence().is_none_or(|s| s.len() != 2) {
-        return Err(Fault::new(
-            spot,
+    let (value, offset) = required(&mut parser, "a value")?;
+    let client = !process.is_nemesis();
+    if client
+        && kind == EntryType::Invoke
+        && function == Function::Cas
+        && value.as_sequence().is_none_or(|s| s.len() != 2)
+    {
+        return Err(SyntaxError::new(
+            offset,
             format!("the value of :cas must be [from to], not {}", quote(&value.to_string())),
         ));
     }
     let rest = parser.rest().trim();
     // Any trailing text is a valid error, except another operation after a lost line break.
     if has_type(parser.rest(), "\t") || operation_start(rest).is_some_and(|at| has_columns(&rest[at..])) {
-        return Err(Fault::new(parser.at(), "another operation follows on this line; each needs a line of its own"));
+        return Err(SyntaxError::new(
+            parser.at(),
+            "another operation follows on this line; each needs a line of its own",
+        ));
     }
     let error = match (kind, parser.peek()) {
         // Jepsen prints error messages without quotes.
-        (Kind::Complete(Outcome::Fail | Outcome::Info), _) if !rest.is_empty() => {
+        (EntryType::Complete(Outcome::Fail | Outcome::Info), _) if !rest.is_empty() => {
             Some(rest.parse().unwrap_or_else(|_| Value::Text(rest.into())))
         }
         (_, Ok(None)) => None,
         _ => {
             let error = parser.value()?;
             if client && parser.peek()?.is_some() {
-                return Err(Fault::new(parser.at(), "there is something after the operation's value and error"));
+                return Err(SyntaxError::new(parser.at(), "there is something after the operation's value and error"));
             }
             Some(error)
         }
     };
     Ok(Entry {
         kind,
-        who,
+        process,
         function,
         key: None,
         value,
@@ -206,7 +217,7 @@ pub(crate) fn operation(text: &str, at: usize) -> Result<Entry, Fault> {
         time: None,
         index: None,
         client: None,
-        asked: None,
+        argument: None,
         node: None,
         term: None,
         committed: None,
@@ -215,9 +226,9 @@ pub(crate) fn operation(text: &str, at: usize) -> Result<Entry, Fault> {
 }
 
 /// The next value of the line, and where it begins.
-fn required(parser: &mut Parser<'_>, what: &str) -> Result<(Value, usize), Fault> {
+fn required(parser: &mut Parser<'_>, expected: &str) -> Result<(Value, usize), SyntaxError> {
     match parser.peek()? {
-        None => Err(Fault::new(parser.at(), format!("the line ends where {what} was expected"))),
+        None => Err(SyntaxError::new(parser.at(), format!("the line ends where {expected} was expected"))),
         Some(_) => {
             let at = parser.at();
             Ok((parser.value()?, at))

@@ -4,18 +4,18 @@
 
 use std::io::Read;
 
-use duress_core::history::syntax::{Fault, Parser, quote, unclosed};
+use duress_core::history::syntax::{Parser, SyntaxError, quote, unclosed};
 use duress_core::history::{Function, Outcome, Value};
 use smol_str::SmolStr;
 
 use super::porcupine;
 use crate::conventions;
-use crate::error::{Place, ReadError};
+use crate::error::{ReadError, TextPosition};
 use crate::input::source::Source;
-use crate::pairing::processes::Who;
-use crate::pairing::{Entry, Kind, Pairing};
+use crate::pairing::processes::ProcessLabel;
+use crate::pairing::{Entry, EntryType, Pairing};
 use crate::record::{Columns, Field, Record, is_no_error};
-use crate::timestamp::Stamp;
+use crate::timestamp::ParsedTimestamp;
 
 /// The notation of the maps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,7 +27,7 @@ pub(crate) enum Syntax {
 }
 
 /// The next item in the input.
-enum Step {
+enum ParsedItem {
     /// An entry, and the names of its unused JSON fields.
     Entry(Entry, Vec<SmolStr>),
     Record(Record),
@@ -41,7 +41,7 @@ enum Step {
 #[derive(Default)]
 struct Brackets {
     begun: bool,
-    open: Option<(Place, u8)>,
+    open: Option<(TextPosition, u8)>,
     closed: bool,
 }
 
@@ -54,7 +54,7 @@ pub(crate) fn read<R: Read>(
 ) -> Result<(), ReadError> {
     let mut brackets = Brackets::default();
     loop {
-        let mut parser = Parser::new(source.window(), source.taken());
+        let mut parser = Parser::new(source.window(), source.consumed());
         let next = step(&mut parser, syntax, columns, &brackets);
         let stopped = parser.at();
         let (step, at) = match next {
@@ -63,16 +63,16 @@ pub(crate) fn read<R: Read>(
                 if source.retry(stopped)? {
                     continue;
                 }
-                let rest = source.window()[source.taken()..].trim_start_matches([' ', '\t', '\r', '\n', ',']);
+                let rest = source.window()[source.consumed()..].trim_start_matches([' ', '\t', '\r', '\n', ',']);
                 let start = source.window().len() - rest.len();
                 let is_cut = stopped >= source.window().len() && !brackets.closed && source.is_unterminated(start);
-                if is_cut && pairing.cut_line(source.place(start)) {
+                if is_cut && pairing.cut_line(source.position(start)) {
                     return Ok(());
                 }
                 return Err(source.locate(fault));
             }
         };
-        if matches!(step, Step::End) {
+        if matches!(step, ParsedItem::End) {
             if source.retry(stopped)? {
                 continue;
             }
@@ -84,17 +84,17 @@ pub(crate) fn read<R: Read>(
                 _ => Ok(()),
             };
         }
-        let place = source.place(at);
-        source.take(stopped);
+        let place = source.position(at);
+        source.consume(stopped);
         match step {
-            Step::Entry(entry, unused) => {
+            ParsedItem::Entry(entry, unused) => {
                 pairing.unused(&unused, &entry, place);
                 pairing.push(entry, place)?;
             }
-            Step::Record(record) => pairing.record(record, place)?,
-            Step::Open(close) => brackets.open = Some((place, close)),
-            Step::Close => brackets.closed = true,
-            Step::End => {}
+            ParsedItem::Record(record) => pairing.record(record, place)?,
+            ParsedItem::Open(close) => brackets.open = Some((place, close)),
+            ParsedItem::Close => brackets.closed = true,
+            ParsedItem::End => {}
         }
         brackets.begun = true;
     }
@@ -106,34 +106,34 @@ fn step(
     syntax: Syntax,
     columns: &Columns,
     brackets: &Brackets,
-) -> Result<(Step, usize), Fault> {
+) -> Result<(ParsedItem, usize), SyntaxError> {
     let next = match syntax {
         Syntax::Edn => parser.peek()?,
         Syntax::Json | Syntax::Records => parser.json_peek(),
     };
     let at = parser.at();
-    let Some(next) = next else { return Ok((Step::End, at)) };
+    let Some(next) = next else { return Ok((ParsedItem::End, at)) };
     let step = match next {
-        _ if brackets.closed => return Err(Fault::new(at, "there is something after the end of the history")),
-        b'{' if syntax == Syntax::Records => Step::Record(record(parser, columns)?),
+        _ if brackets.closed => return Err(SyntaxError::new(at, "there is something after the end of the history")),
+        b'{' if syntax == Syntax::Records => ParsedItem::Record(record(parser, columns)?),
         b'{' => operation(parser, syntax, columns)?,
         b'[' if syntax != Syntax::Records && (brackets.begun || is_vector(parser.rest())) => {
-            Step::Entry(vector(parser, syntax)?, Vec::new())
+            ParsedItem::Entry(vector(parser, syntax)?, Vec::new())
         }
         b'#' if syntax == Syntax::Edn => {
             parser.tag()?;
             match parser.peek()? {
                 Some(b'{') => operation(parser, syntax, columns)?,
-                _ => return Err(Fault::new(at, "a tag must be followed by an operation map here")),
+                _ => return Err(SyntaxError::new(at, "a tag must be followed by an operation map here")),
             }
         }
         b'[' | b'(' if !brackets.begun && (next == b'[' || syntax == Syntax::Edn) => {
             parser.advance();
-            Step::Open(if next == b'[' { b']' } else { b')' })
+            ParsedItem::Open(if next == b'[' { b']' } else { b')' })
         }
         close if brackets.open.is_some_and(|(_, expected)| expected == close) => {
             parser.advance();
-            Step::Close
+            ParsedItem::Close
         }
         _ => {
             let expected = match syntax {
@@ -142,7 +142,7 @@ fn step(
                 Syntax::Records => "{\"process\": 0, \"call\": 1, \"return\": 2, …}",
             };
             let found = quote(parser.rest().lines().next().unwrap_or_default());
-            return Err(Fault::new(at, format!("an operation map such as {expected} was expected, not {found}")));
+            return Err(SyntaxError::new(at, format!("an operation map such as {expected} was expected, not {found}")));
         }
     };
     Ok((step, at))
@@ -156,7 +156,9 @@ pub(crate) fn line(parser: &mut Parser<'_>, syntax: Syntax) -> Option<Entry> {
 /// [`line()`], with the names of the fields that have no meaning.
 pub(crate) fn line_and_unused(parser: &mut Parser<'_>, syntax: Syntax) -> Option<(Entry, Vec<SmolStr>)> {
     let brackets = Brackets { begun: true, ..Brackets::default() };
-    let Ok((Step::Entry(entry, unused), _)) = step(parser, syntax, &Columns::default(), &brackets) else { return None };
+    let Ok((ParsedItem::Entry(entry, unused), _)) = step(parser, syntax, &Columns::default(), &brackets) else {
+        return None;
+    };
     let rest = if syntax == Syntax::Edn { parser.peek().ok()? } else { parser.json_peek() };
     rest.is_none().then_some((entry, unused))
 }
@@ -164,17 +166,17 @@ pub(crate) fn line_and_unused(parser: &mut Parser<'_>, syntax: Syntax) -> Option
 /// The recognized fields of an operation map.
 #[derive(Default)]
 pub(crate) struct Fields {
-    kind: Option<Kind>,
+    kind: Option<EntryType>,
     function: Option<Function>,
-    who: Option<Who>,
+    process: Option<ProcessLabel>,
     value: Option<Value>,
     key: Option<Value>,
     error: Option<Value>,
     /// The class of the thrown exception.
     exception: Option<Value>,
-    time: Option<Stamp>,
+    time: Option<ParsedTimestamp>,
     /// A time that goes by another name.
-    other_time: Option<Stamp>,
+    other_time: Option<ParsedTimestamp>,
     /// A field whose name suggests a result: its name, its offset and whether it is a number.
     other_value: Option<(SmolStr, usize, bool)>,
     index: Option<i64>,
@@ -185,14 +187,14 @@ pub(crate) struct Fields {
 }
 
 /// Sets a field that may be given once.
-fn once<T>(field: &mut Option<T>, value: T, name: &str, at: usize) -> Result<(), Fault> {
+fn once<T>(field: &mut Option<T>, value: T, name: &str, at: usize) -> Result<(), SyntaxError> {
     match field.replace(value) {
         None => Ok(()),
-        Some(_) => Err(Fault::new(at, format!("the operation has :{name} twice"))),
+        Some(_) => Err(SyntaxError::new(at, format!("the operation has :{name} twice"))),
     }
 }
 
-fn operation(parser: &mut Parser<'_>, syntax: Syntax, columns: &Columns) -> Result<Step, Fault> {
+fn operation(parser: &mut Parser<'_>, syntax: Syntax, columns: &Columns) -> Result<ParsedItem, SyntaxError> {
     let start = parser.at();
     parser.advance();
     let mut fields = Fields::default();
@@ -202,22 +204,22 @@ fn operation(parser: &mut Parser<'_>, syntax: Syntax, columns: &Columns) -> Resu
             parser.json_fields(start, |parser, name, at| json_field(&mut fields, columns.name(name), at, parser))?
         }
     }
-    let missing = |name: &str| Fault::new(start, format!("the operation has no :{name}"));
+    let missing = |name: &str| SyntaxError::new(start, format!("the operation has no :{name}"));
     // A nil read may be unconstrained, so this result would silently go unchecked.
     if let Some((name, at, is_number)) = &fields.other_value
-        && fields.kind == Some(Kind::Complete(Outcome::Ok))
-        && fields.function.as_ref().is_some_and(Function::reads)
+        && fields.kind == Some(EntryType::Complete(Outcome::Ok))
+        && fields.function.as_ref().is_some_and(Function::is_read)
         && fields.value.as_ref().is_none_or(|value| value.is_nil() && *is_number)
     {
         let advice = "rename it to \"value\" if it is what was read, or else remove it";
-        return Err(Fault::new(*at, format!("this read has no value, but a field {}: {advice}", quote(name))));
+        return Err(SyntaxError::new(*at, format!("this read has no value, but a field {}: {advice}", quote(name))));
     }
     let value = fields.value.unwrap_or_default();
     // elle's own histories often leave the function of transactions out.
     let function = fields.function.or_else(|| is_transaction(&value).then_some(Function::Txn));
     let entry = Entry {
         kind: fields.kind.ok_or_else(|| missing("type"))?,
-        who: fields.who.unwrap_or(Who::Nobody),
+        process: fields.process.unwrap_or(ProcessLabel::Anonymous),
         function: function.ok_or_else(|| missing("f"))?,
         key: fields.key,
         value,
@@ -225,13 +227,13 @@ fn operation(parser: &mut Parser<'_>, syntax: Syntax, columns: &Columns) -> Resu
         time: fields.time.or(fields.other_time),
         index: fields.index,
         client: None,
-        asked: None,
+        argument: None,
         node: None,
         term: None,
         committed: fields.committed,
         is_final: fields.is_final,
     };
-    Ok(Step::Entry(entry, fields.unused))
+    Ok(ParsedItem::Entry(entry, fields.unused))
 }
 
 /// Whether the bracket that a text begins with is that of one operation, as Knossos writes them:
@@ -242,23 +244,26 @@ fn is_vector(text: &str) -> bool {
 }
 
 /// An operation as a vector: process, type, function, value, and perhaps an error.
-fn vector(parser: &mut Parser<'_>, syntax: Syntax) -> Result<Entry, Fault> {
+fn vector(parser: &mut Parser<'_>, syntax: Syntax) -> Result<Entry, SyntaxError> {
     let start = parser.at();
-    let whole = if syntax == Syntax::Edn { parser.value()? } else { parser.json_value()? };
-    let parts = whole.as_sequence().unwrap_or_default();
+    let parsed = if syntax == Syntax::Edn { parser.value()? } else { parser.json_value()? };
+    let parts = parsed.as_sequence().unwrap_or_default();
     let (process, kind, function, value, error) = match parts {
         [process, kind, function] => (process, kind, function, Value::Nil, None),
         [process, kind, function, value] => (process, kind, function, value.clone(), None),
         [process, kind, function, value, error] => (process, kind, function, value.clone(), Some(error.clone())),
-        _ => return Err(Fault::new(start, "an operation as a vector must be [process type f value]")),
+        _ => return Err(SyntaxError::new(start, "an operation as a vector must be [process type f value]")),
     };
     let kind = match kind {
-        Value::Keyword(name) => Kind::named(name),
-        Value::Text(name) if syntax == Syntax::Json => Kind::named(name),
+        Value::Keyword(name) => EntryType::from_name(name),
+        Value::Text(name) if syntax == Syntax::Json => EntryType::from_name(name),
         _ => None,
     };
     let kind = kind.ok_or_else(|| {
-        Fault::new(start, "an operation as a vector must be [process type f value], of type invoke, ok, fail or info")
+        SyntaxError::new(
+            start,
+            "an operation as a vector must be [process type f value], of type invoke, ok, fail or info",
+        )
     })?;
     let function = match function {
         Value::Keyword(name) => Function::named(name),
@@ -266,7 +271,7 @@ fn vector(parser: &mut Parser<'_>, syntax: Syntax) -> Result<Entry, Fault> {
     };
     Ok(Entry {
         kind,
-        who: Who::of(process.clone()),
+        process: ProcessLabel::from_value(process.clone()),
         function,
         key: None,
         value,
@@ -274,7 +279,7 @@ fn vector(parser: &mut Parser<'_>, syntax: Syntax) -> Result<Entry, Fault> {
         time: None,
         index: None,
         client: None,
-        asked: None,
+        argument: None,
         node: None,
         term: None,
         committed: None,
@@ -283,18 +288,18 @@ fn vector(parser: &mut Parser<'_>, syntax: Syntax) -> Result<Entry, Fault> {
 }
 
 /// An operation from call to return, in one map.
-fn record(parser: &mut Parser<'_>, columns: &Columns) -> Result<Record, Fault> {
+fn record(parser: &mut Parser<'_>, columns: &Columns) -> Result<Record, SyntaxError> {
     let start = parser.at();
     parser.advance();
     let (mut fields, mut unused) = (Vec::new(), Vec::new());
     parser.json_fields(start, |parser, name, _| {
-        let spot = parser.at();
+        let value_offset = parser.at();
         let field = columns.field(Some(name), usize::MAX - 1);
         let exact = matches!(field, Some(Field::Call | Field::Return)).then(|| parser.exact_decimal()).flatten();
         let value = exact.map_or_else(|| parser.json_value(), Ok)?;
         match field {
-            Some(field) => fields.push((field, value, spot)),
-            None => unused.push((name.into(), value, spot)),
+            Some(field) => fields.push((field, value, value_offset)),
+            None => unused.push((name.into(), value, value_offset)),
         }
         Ok(())
     })?;
@@ -310,7 +315,12 @@ fn is_transaction(value: &Value) -> bool {
     })
 }
 
-fn edn_fields(parser: &mut Parser<'_>, start: usize, columns: &Columns, fields: &mut Fields) -> Result<(), Fault> {
+fn edn_fields(
+    parser: &mut Parser<'_>,
+    start: usize,
+    columns: &Columns,
+    fields: &mut Fields,
+) -> Result<(), SyntaxError> {
     loop {
         match parser.peek()? {
             Some(b'}') => break,
@@ -325,7 +335,7 @@ fn edn_fields(parser: &mut Parser<'_>, start: usize, columns: &Columns, fields: 
             continue;
         };
         if parser.peek()? == Some(b'}') {
-            return Err(Fault::new(at, format!(":{} has no value", quote(name))));
+            return Err(SyntaxError::new(at, format!(":{} has no value", quote(name))));
         }
         edn_field(fields, columns.name(name), at, parser)?;
     }
@@ -334,15 +344,16 @@ fn edn_fields(parser: &mut Parser<'_>, start: usize, columns: &Columns, fields: 
 }
 
 /// Parses the value of an EDN field.
-fn edn_field(fields: &mut Fields, name: &str, at: usize, parser: &mut Parser<'_>) -> Result<(), Fault> {
+fn edn_field(fields: &mut Fields, name: &str, at: usize, parser: &mut Parser<'_>) -> Result<(), SyntaxError> {
     match name {
         "type" => {
-            let spot = parser.at();
+            let value_offset = parser.at();
             let kind = match parser.keyword()? {
-                Some(keyword) => Kind::named(keyword),
+                Some(keyword) => EntryType::from_name(keyword),
                 None => None,
             };
-            let kind = kind.ok_or_else(|| Fault::new(spot, ":type must be :invoke, :ok, :fail or :info"))?;
+            let kind =
+                kind.ok_or_else(|| SyntaxError::new(value_offset, ":type must be :invoke, :ok, :fail or :info"))?;
             once(&mut fields.kind, kind, name, at)
         }
         "f" => {
@@ -353,38 +364,38 @@ fn edn_field(fields: &mut Fields, name: &str, at: usize, parser: &mut Parser<'_>
             once(&mut fields.function, function, name, at)
         }
         _ => {
-            let spot = parser.at();
+            let value_offset = parser.at();
             let value = exact_time(name, parser).map_or_else(|| parser.value(), Ok)?;
-            fields.set(name, at, value, spot)
+            fields.set(name, at, value, value_offset)
         }
     }
 }
 
 /// Parses the value of a JSON field.
-fn json_field(fields: &mut Fields, name: &str, at: usize, parser: &mut Parser<'_>) -> Result<(), Fault> {
-    let spot = parser.at();
+fn json_field(fields: &mut Fields, name: &str, at: usize, parser: &mut Parser<'_>) -> Result<(), SyntaxError> {
+    let value_offset = parser.at();
     let value = exact_time(name, parser).map_or_else(|| parser.json_value(), Ok)?;
     match (name, value) {
-        ("type", Value::Text(kind)) => match Kind::named(&kind) {
+        ("type", Value::Text(kind)) => match EntryType::from_name(&kind) {
             Some(kind) => once(&mut fields.kind, kind, name, at),
-            None => Err(Fault::new(spot, "the type must be \"invoke\", \"ok\", \"fail\" or \"info\"")),
+            None => Err(SyntaxError::new(value_offset, "the type must be \"invoke\", \"ok\", \"fail\" or \"info\"")),
         },
-        ("type", _) => Err(Fault::new(spot, "the type must be \"invoke\", \"ok\", \"fail\" or \"info\"")),
+        ("type", _) => Err(SyntaxError::new(value_offset, "the type must be \"invoke\", \"ok\", \"fail\" or \"info\"")),
         ("f", Value::Nil) => Ok(()),
         ("f", function) => once(&mut fields.function, function_of(function), name, at),
         (name, value) => {
             let is_unused = !value.is_nil() && !Fields::NAMES.contains(&name) && !conventions::is_statement(name);
-            if is_unused && !(Field::Time.may_be_called(name) && Stamp::of(&value).is_some()) {
+            if is_unused && !(Field::Time.has_alias(name) && ParsedTimestamp::from_value(&value).is_some()) {
                 fields.unused.push(name.into());
             }
-            fields.set(name, at, value, spot)
+            fields.set(name, at, value, value_offset)
         }
     }
 }
 
 /// The value of a field that holds a decimal time, with all its digits.
 fn exact_time(name: &str, parser: &mut Parser<'_>) -> Option<Value> {
-    let is_time = name == "time" || (!Fields::NAMES.contains(&name) && Field::Time.may_be_called(name));
+    let is_time = name == "time" || (!Fields::NAMES.contains(&name) && Field::Time.has_alias(name));
     is_time.then(|| parser.exact_decimal()).flatten()
 }
 
@@ -394,10 +405,10 @@ impl Fields {
         ["process", "value", "time", "index", "key", "error", "exception", "final?", "commit-ts", "commit_ts"];
 
     /// Sets a recognized field. `at` is the byte offset of its name, and `value_offset` that of its value.
-    fn set(&mut self, name: &str, at: usize, value: Value, spot: usize) -> Result<(), Fault> {
+    fn set(&mut self, name: &str, at: usize, value: Value, value_offset: usize) -> Result<(), SyntaxError> {
         match name {
             "process" if value == Value::Nil => Ok(()),
-            "process" => once(&mut self.who, Who::of(value), name, at),
+            "process" => once(&mut self.process, ProcessLabel::from_value(value), name, at),
             "final?" => {
                 self.is_final = value == Value::Bool(true);
                 Ok(())
@@ -412,28 +423,28 @@ impl Fields {
                 Value::Nil => Ok(()),
                 thrown => once(&mut self.exception, class(thrown), name, at),
             },
-            "time" => match (&value, Stamp::of(&value)) {
+            "time" => match (&value, ParsedTimestamp::from_value(&value)) {
                 (Value::Nil, _) => Ok(()),
                 (_, Some(time)) => once(&mut self.time, time, name, at),
-                (Value::Number(_), None) => Err(Fault::new(spot, ":time is out of range")),
-                (other, None) => Err(Fault::new(
-                    spot,
+                (Value::Number(_), None) => Err(SyntaxError::new(value_offset, ":time is out of range")),
+                (other, None) => Err(SyntaxError::new(
+                    value_offset,
                     format!(":time must be a number or an ISO 8601 time, not {}", quote(&other.to_string())),
                 )),
             },
-            "commit-ts" | "commit_ts" => match whole(value, name, spot)? {
+            "commit-ts" | "commit_ts" => match optional_integer(value, name, value_offset)? {
                 Some(time) => once(&mut self.committed, time, name, at),
                 None => Ok(()),
             },
-            "index" => match whole(value, name, spot)? {
+            "index" => match optional_integer(value, name, value_offset)? {
                 Some(index) => once(&mut self.index, index, name, at),
                 None => Ok(()),
             },
             _ => {
                 // A field with a time-like name may hold something else.
-                let time = Stamp::of(&value).filter(|_| Field::Time.may_be_called(name));
+                let time = ParsedTimestamp::from_value(&value).filter(|_| Field::Time.has_alias(name));
                 self.other_time = self.other_time.or(time);
-                if !value.is_nil() && (Field::Result.may_be_called(name) || matches!(name, "val" | "v" | "Value")) {
+                if !value.is_nil() && (Field::Result.has_alias(name) || matches!(name, "val" | "v" | "Value")) {
                     self.other_value = Some((name.into(), at, matches!(value, Value::Int(_))));
                 }
                 Ok(())
@@ -461,10 +472,13 @@ fn function_of(value: Value) -> Function {
 }
 
 /// A whole number, or `nil`.
-fn whole(value: Value, name: &str, spot: usize) -> Result<Option<i64>, Fault> {
+fn optional_integer(value: Value, name: &str, value_offset: usize) -> Result<Option<i64>, SyntaxError> {
     match value {
         Value::Nil => Ok(None),
         Value::Int(number) => Ok(Some(number)),
-        other => Err(Fault::new(spot, format!(":{name} must be a whole number, not {}", quote(&other.to_string())))),
+        other => Err(SyntaxError::new(
+            value_offset,
+            format!(":{name} must be a whole number, not {}", quote(&other.to_string())),
+        )),
     }
 }

@@ -1,8 +1,8 @@
 //! Records in the shape of Porcupine's `Operation`: `ClientId`, `Input`, `Call`, `Output` and `Return`, with the
 //! function, key and values inside `Input` and `Output`. etcd's robustness tests write their `operations.json` so.
 
-use duress_core::history::conventions::only_gives;
-use duress_core::history::syntax::Fault;
+use duress_core::history::conventions::takes_no_argument;
+use duress_core::history::syntax::SyntaxError;
 use duress_core::history::{Function, Value};
 
 use crate::record::{Field, Unused, is_no_error};
@@ -10,7 +10,7 @@ use crate::record::{Field, Unused, is_no_error};
 type Fields = Vec<(Field, Value, usize)>;
 
 /// Replaces the input and output objects of a record without a function by the fields inside them.
-pub(super) fn flatten(fields: &mut Fields, unused: &mut Vec<Unused>) -> Result<(), Fault> {
+pub(super) fn flatten(fields: &mut Fields, unused: &mut Vec<Unused>) -> Result<(), SyntaxError> {
     let has_object = fields.iter().any(|(field, value, _)| *field == Field::Value && matches!(value, Value::Map(_)));
     if !has_object || fields.iter().any(|(field, ..)| *field == Field::Function) {
         return Ok(());
@@ -42,11 +42,14 @@ pub(super) fn flatten(fields: &mut Fields, unused: &mut Vec<Unused>) -> Result<(
         }
     }
     let unnamed = || {
-        Fault::new(spot, format!("the input's operation is {operation}; write its name, such as \"get\" or \"put\""))
+        SyntaxError::new(
+            spot,
+            format!("the input's operation is {operation}; write its name, such as \"get\" or \"put\""),
+        )
     };
     let is_cas_register = second.is_some();
     let function = function(&operation, key.is_some(), is_cas_register).ok_or_else(unnamed)?;
-    let gives = only_gives(&function);
+    let gives = takes_no_argument(&function);
     // A read with an argument shows that the numbering is not Porcupine's.
     if gives && operation.as_text().is_none() && !is_zero(&value) {
         return Err(unnamed());
@@ -70,7 +73,7 @@ pub(super) fn flatten(fields: &mut Fields, unused: &mut Vec<Unused>) -> Result<(
             (Some(Field::Type), _) if inner == Value::Bool(false) && function == Function::Cas => result = inner,
             (Some(Field::Type), _) if inner == Value::Bool(false) && !is_cas_register => {
                 let message = format!("{name} is false, which may mean failed, unknown or not set; write a Status");
-                return Err(Fault::new(output_spot, message));
+                return Err(SyntaxError::new(output_spot, message));
             }
             (Some(Field::Type), _) if matches!(inner, Value::Bool(_)) => {}
             (Some(field @ (Field::Error | Field::Type)), _) => fields.push((field, inner, output_spot)),

@@ -9,9 +9,9 @@
 use std::collections::{HashMap, HashSet};
 use std::io::Read;
 
-use duress_core::history::syntax::Fault;
+use duress_core::history::syntax::SyntaxError;
 use duress_core::history::{
-    Account, Conventions, Format, Function, Imported, Moment, Op, Operation, Outcome, Process, Value,
+    Conventions, Format, Function, ImportMetadata, Imported, Moment, Op, Operation, Outcome, Process, Value,
 };
 
 use crate::error::ReadError;
@@ -117,10 +117,10 @@ pub(crate) fn read<R: Read>(source: &mut Source<R>, format: Format) -> Result<Im
                 Format::Sessions => "r KEY VALUE, w KEY VALUE, or a line of - or =",
                 _ => "r(KEY,VALUE,SESSION,TRANSACTION) or w(KEY,VALUE,SESSION,TRANSACTION)",
             };
-            return Err(source.locate(Fault::new(start, format!("a line must be {wanted}, with whole numbers"))));
+            return Err(source.locate(SyntaxError::new(start, format!("a line must be {wanted}, with whole numbers"))));
         };
         if at == transactions.len() {
-            let line = source.place(start).line;
+            let line = source.position(start).line;
             transactions.push(Transaction { session, outcome, line, steps: Vec::new() });
         }
         transactions[at].steps.push(step);
@@ -129,7 +129,7 @@ pub(crate) fn read<R: Read>(source: &mut Source<R>, format: Format) -> Result<Im
 }
 
 fn imported(transactions: Vec<Transaction>, format: Format) -> Imported {
-    let mut account = Account::default();
+    let mut account = ImportMetadata::default();
     let zeros: HashSet<i128> = transactions
         .iter()
         .flat_map(|transaction| &transaction.steps)
@@ -139,7 +139,7 @@ fn imported(transactions: Vec<Transaction>, format: Format) -> Imported {
     let entries = transactions.len() as u64;
     let mut operations = Vec::with_capacity(transactions.len());
     for (index, Transaction { session, outcome, line, steps }) in (0..).zip(transactions) {
-        let mut told = |step: &Step| match step.value {
+        let mut observed = |step: &Step| match step.value {
             0 if !step.writes && !zeros.contains(&step.key) => {
                 account.remark(INITIAL_READS, line);
                 Value::Nil
@@ -149,10 +149,11 @@ fn imported(transactions: Vec<Transaction>, format: Format) -> Imported {
         let micro = |step: &Step, value| {
             Value::Vector(vec![Value::keyword(if step.writes { "w" } else { "r" }), integer(step.key), value])
         };
-        let asked = steps.iter().map(|step| micro(step, if step.writes { integer(step.value) } else { Value::Nil }));
-        let value = Value::Vector(asked.collect());
-        let result =
-            (outcome == Outcome::Ok).then(|| Value::Vector(steps.iter().map(|step| micro(step, told(step))).collect()));
+        let requested =
+            steps.iter().map(|step| micro(step, if step.writes { integer(step.value) } else { Value::Nil }));
+        let value = Value::Vector(requested.collect());
+        let result = (outcome == Outcome::Ok)
+            .then(|| Value::Vector(steps.iter().map(|step| micro(step, observed(step))).collect()));
         operations.push(Operation {
             process: Process(session),
             client: None,
@@ -169,7 +170,7 @@ fn imported(transactions: Vec<Transaction>, format: Format) -> Imported {
     }
     Imported {
         format,
-        conventions: Conventions::of(format),
+        conventions: Conventions::for_format(format),
         operations,
         nemesis: Vec::new(),
         entries,

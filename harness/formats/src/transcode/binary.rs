@@ -43,8 +43,8 @@ pub(crate) fn text(from: impl Read, binary: Binary, limit: u64) -> io::Result<Ve
         Binary::DbCop => (reader.dbcop(), "DBCop's history"),
         Binary::Cobra { session } => (reader.cobra(session), "a log of Cobra's"),
     };
-    let broken = |why: String| format!("byte {}: this begins like {name}, but {why}", reader.at);
-    text.map(String::into_bytes).map_err(|why| io::Error::new(io::ErrorKind::InvalidData, broken(why)))
+    let broken = |reason: String| format!("byte {}: this begins like {name}, but {reason}", reader.at);
+    text.map(String::into_bytes).map_err(|reason| io::Error::new(io::ErrorKind::InvalidData, broken(reason)))
 }
 
 struct Bytes<'b> {
@@ -59,11 +59,11 @@ impl Bytes<'_> {
         Ok(*found)
     }
 
-    fn little(&mut self) -> Result<u64, String> {
+    fn u64_le(&mut self) -> Result<u64, String> {
         self.take().map(u64::from_le_bytes)
     }
 
-    fn big(&mut self) -> Result<i64, String> {
+    fn i64_be(&mut self) -> Result<i64, String> {
         self.take().map(i64::from_be_bytes)
     }
 
@@ -78,21 +78,21 @@ impl Bytes<'_> {
     fn dbcop(&mut self) -> Result<String, String> {
         // Skip the ID and the counts of nodes, variables, transactions and events.
         for _ in 0..5 {
-            self.little()?;
+            self.u64_le()?;
         }
         // Skip the description and the start and end times.
         for _ in 0..3 {
-            let length = usize::try_from(self.little()?).unwrap_or(usize::MAX);
+            let length = usize::try_from(self.u64_le()?).unwrap_or(usize::MAX);
             self.at = self.at.checked_add(length).filter(|at| *at <= self.all.len()).ok_or("it ends early")?;
         }
         let mut text = String::new();
         let mut number = 0u64;
-        for session in 0..self.little()? {
-            for _ in 0..self.little()? {
+        for session in 0..self.u64_le()? {
+            for _ in 0..self.u64_le()? {
                 let from = text.len();
                 let mut events = Vec::new();
-                for _ in 0..self.little()? {
-                    events.push((self.flag()?, self.little()?, self.little()?, self.flag()?));
+                for _ in 0..self.u64_le()? {
+                    events.push((self.flag()?, self.u64_le()?, self.u64_le()?, self.flag()?));
                 }
                 let committed = self.flag()?;
                 for (writes, key, value, done) in events {
@@ -129,9 +129,9 @@ impl Bytes<'_> {
         };
         while self.at < self.all.len() {
             match (self.take::<1>()?[0], open) {
-                (b'S', None) => open = Some(self.big()?),
+                (b'S', None) => open = Some(self.i64_be()?),
                 (end @ (b'C' | b'A'), Some(begun)) => {
-                    if self.big()? != begun {
+                    if self.i64_be()? != begun {
                         return Err("a transaction ends that didn't begin".into());
                     }
                     let name = if end == b'C' { number.to_string() } else { "-1".into() };
@@ -140,11 +140,11 @@ impl Bytes<'_> {
                     open = None;
                 }
                 (b'W', Some(_)) => {
-                    let (write, key, _) = (self.big()?, self.big()?, self.big()?);
+                    let (write, key, _) = (self.i64_be()?, self.i64_be()?, self.i64_be()?);
                     steps.push(('w', key, write));
                 }
                 (b'R', Some(_)) => {
-                    let (_, write, key, _) = (self.big()?, self.big()?, self.big()?, self.big()?);
+                    let (_, write, key, _) = (self.i64_be()?, self.i64_be()?, self.i64_be()?, self.i64_be()?);
                     steps.push(('r', key, if INITIAL.contains(&write) { 0 } else { write }));
                 }
                 (other, _) => return Err(format!("{:?} can't stand here", char::from(other))),

@@ -11,7 +11,7 @@ pub(super) struct Fressian<'b> {
     /// The value cache, with each value's length as text.
     values: Vec<(Value, usize)>,
     /// The remaining budget for expanding cache references, in bytes of text.
-    left: usize,
+    expansion_budget: usize,
     /// The struct cache: tags and field counts.
     structs: Vec<(SmolStr, usize)>,
     depth: usize,
@@ -19,15 +19,15 @@ pub(super) struct Fressian<'b> {
 
 /// Cache references may expand to this multiple of the input size, plus a fixed allowance.
 const MAX_RATIO: usize = 200;
-const ALWAYS: usize = 64 << 20;
+const BASE_ALLOWANCE: usize = 64 << 20;
 
 impl<'b> Fressian<'b> {
     pub(super) fn new(bytes: &'b [u8]) -> Fressian<'b> {
-        let left = bytes.len().saturating_mul(MAX_RATIO).saturating_add(ALWAYS);
-        Fressian { bytes, values: Vec::new(), left, structs: Vec::new(), depth: 0 }
+        let expansion_budget = bytes.len().saturating_mul(MAX_RATIO).saturating_add(BASE_ALLOWANCE);
+        Fressian { bytes, values: Vec::new(), expansion_budget, structs: Vec::new(), depth: 0 }
     }
 
-    pub(super) fn is_over(&self) -> bool {
+    pub(super) fn is_at_end(&self) -> bool {
         self.bytes.is_empty()
     }
 
@@ -58,12 +58,12 @@ impl<'b> Fressian<'b> {
             return Err(format!("values are nested more than {MAX_DEPTH} deep"));
         }
         let code = self.byte()?;
-        let value = self.of(code);
+        let value = self.decode(code);
         self.depth -= 1;
         value
     }
 
-    fn of(&mut self, code: u8) -> Result<Value, String> {
+    fn decode(&mut self, code: u8) -> Result<Value, String> {
         let high = |zero: u8| i64::from(code) - i64::from(zero);
         Ok(match code {
             0x00..=0x3f => Value::Int(code.into()),
@@ -75,10 +75,10 @@ impl<'b> Fressian<'b> {
             0x78..=0x7b => self.packed(high(0x7a), 5)?,
             0x7c..=0x7f => self.packed(high(0x7e), 6)?,
             0xf8 => self.packed(0, 8)?,
-            0x80..=0x9f => self.known(usize::from(code - 0x80))?,
+            0x80..=0x9f => self.cached_value(usize::from(code - 0x80))?,
             0xcc => {
                 let at = self.length()?;
-                self.known(at)?
+                self.cached_value(at)?
             }
             0xcd => {
                 let at = self.values.len();
@@ -145,9 +145,10 @@ impl<'b> Fressian<'b> {
         })
     }
 
-    fn known(&mut self, at: usize) -> Result<Value, String> {
+    fn cached_value(&mut self, at: usize) -> Result<Value, String> {
         let (value, length) = self.values.get(at).ok_or("a value that was not there comes again")?;
-        self.left = self.left.checked_sub(*length).ok_or("values are repeated out of all proportion")?;
+        self.expansion_budget =
+            self.expansion_budget.checked_sub(*length).ok_or("values are repeated out of all proportion")?;
         Ok(value.clone())
     }
 

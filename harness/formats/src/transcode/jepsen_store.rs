@@ -18,7 +18,7 @@ const HEADER: usize = 18;
 const BLOCK_HEADER: usize = 28;
 
 /// The maximum nesting depth of block lists.
-const DEEPEST: usize = 8;
+const MAX_BLOCK_DEPTH: usize = 8;
 
 /// The history of a store as text. `limit`: the longest file taken, in bytes.
 pub(crate) fn text(from: impl Read, limit: u64) -> io::Result<Vec<u8>> {
@@ -27,7 +27,7 @@ pub(crate) fn text(from: impl Read, limit: u64) -> io::Result<Vec<u8>> {
     if bytes.len() as u64 > limit {
         return Err(io::Error::other(format!("the store is longer than {limit} bytes")));
     }
-    let broken = |why: String| io::Error::new(io::ErrorKind::InvalidData, format!("in this store, {why}"));
+    let broken = |reason: String| io::Error::new(io::ErrorKind::InvalidData, format!("in this store, {reason}"));
     let store = Store::open(&bytes).map_err(broken)?;
     store.history().map(String::into_bytes).map_err(broken)
 }
@@ -46,7 +46,7 @@ fn take<const N: usize>(bytes: &mut &[u8]) -> Result<[u8; N], String> {
     Ok(*first)
 }
 
-fn place(bytes: &mut &[u8]) -> Result<usize, String> {
+fn read_offset(bytes: &mut &[u8]) -> Result<usize, String> {
     usize::try_from(u64::from_be_bytes(take(bytes)?)).map_err(|_| "a block is beyond the end".to_string())
 }
 
@@ -58,14 +58,14 @@ impl<'b> Store<'b> {
             return Err(format!("the version is {version}, and only those up to 1 are known"));
         }
         let mut store = Store { bytes, root: 0, blocks: Vec::new() };
-        let (kind, mut index) = store.block_at(place(&mut header)?)?;
+        let (kind, mut index) = store.block_at(read_offset(&mut header)?)?;
         if kind != 1 {
             return Err("there is no index".into());
         }
         store.root = u32::from_be_bytes(take(&mut index)?);
         while !index.is_empty() {
             let id = u32::from_be_bytes(take(&mut index)?);
-            store.blocks.push((id, place(&mut index)?));
+            store.blocks.push((id, read_offset(&mut index)?));
         }
         Ok(store)
     }
@@ -73,18 +73,18 @@ impl<'b> Store<'b> {
     /// The type and the data of a block.
     fn block_at(&self, at: usize) -> Result<(u16, &'b [u8]), String> {
         let mut header = self.bytes.get(at..).ok_or("a block is beyond the end")?;
-        let length = place(&mut header)?;
+        let length = read_offset(&mut header)?;
         let sum = u32::from_be_bytes(take(&mut header)?);
         let kind = u16::from_be_bytes(take(&mut header)?);
         let whole = at.checked_add(length).and_then(|end| self.bytes.get(at..end));
         let whole = whole.filter(|whole| whole.len() >= BLOCK_HEADER).ok_or("a block is cut off")?;
         // The sum is over the data, and then the header without the sum.
-        let mut is = flate2::Crc::new();
-        is.update(&whole[BLOCK_HEADER..]);
-        is.update(&whole[..8]);
-        is.update(&[0; 4]);
-        is.update(&whole[12..BLOCK_HEADER]);
-        if is.sum() != sum {
+        let mut crc = flate2::Crc::new();
+        crc.update(&whole[BLOCK_HEADER..]);
+        crc.update(&whole[..8]);
+        crc.update(&[0; 4]);
+        crc.update(&whole[12..BLOCK_HEADER]);
+        if crc.sum() != sum {
             return Err(format!("the checksum of the block at byte {at} is wrong"));
         }
         Ok((kind, &whole[BLOCK_HEADER..]))
@@ -109,7 +109,7 @@ impl<'b> Store<'b> {
 
     /// Appends the operations of a block to `text`.
     fn operations(&self, id: u32, depth: usize, text: &mut String) -> Result<(), String> {
-        if depth > DEEPEST {
+        if depth > MAX_BLOCK_DEPTH {
             return Err("lists of blocks refer to each other".into());
         }
         let (kind, mut data) = self.block(id)?;
@@ -125,7 +125,7 @@ impl<'b> Store<'b> {
             },
             4 => {
                 let mut stream = Fressian::new(data);
-                while !stream.is_over() {
+                while !stream.is_at_end() {
                     put(&stream.value()?);
                 }
             }

@@ -9,16 +9,16 @@ use std::io::{self, Write};
 
 use duress_core::history::syntax::is_token;
 use duress_core::history::{
-    Conventions, Format, Function, Imported, Known, Moment, NemesisEntry, Operation, Outcome, Value,
+    Conventions, Format, Function, Imported, KnownEffect, Moment, NemesisEntry, Operation, Outcome, Value,
 };
 
 use self::json::Json;
-use crate::conventions::Stated;
+use crate::conventions::FileDirectives;
 use crate::json_keys;
 
 /// Information that a format cannot represent.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Loss {
+pub struct ConversionLoss {
     /// A plural description, such as "times".
     pub what: String,
     /// The number of occurrences.
@@ -31,26 +31,26 @@ pub struct Loss {
 
 /// Collects losses of the same kind.
 #[derive(Default)]
-pub(crate) struct Losses(Vec<Loss>);
+pub(crate) struct Losses(Vec<ConversionLoss>);
 
 impl Losses {
-    pub(crate) fn add(&mut self, what: &str, line: usize, grave: bool) {
-        self.add_many(what, 1, line, grave);
+    pub(crate) fn add(&mut self, description: &str, line: usize, affects_verdict: bool) {
+        self.add_many(description, 1, line, affects_verdict);
     }
 
-    fn add_many(&mut self, what: &str, count: usize, line: usize, grave: bool) {
+    fn add_many(&mut self, description: &str, count: usize, line: usize, affects_verdict: bool) {
         if count == 0 {
             return;
         }
-        match self.0.iter_mut().find(|loss| loss.what == what) {
+        match self.0.iter_mut().find(|loss| loss.what == description) {
             Some(loss) => loss.count += count,
-            None => self.0.push(Loss { what: what.to_string(), count, line, grave }),
+            None => self.0.push(ConversionLoss { what: description.to_string(), count, line, grave: affects_verdict }),
         }
     }
 }
 
 /// The losses of writing a history in `format`. O(n).
-pub fn losses(history: &Imported, format: Format) -> Vec<Loss> {
+pub fn losses(history: &Imported, format: Format) -> Vec<ConversionLoss> {
     let mut losses = Losses::default();
     // Writing to a sink cannot fail.
     let _ = write_counting(history, format, &mut io::sink(), &mut losses);
@@ -58,7 +58,7 @@ pub fn losses(history: &Imported, format: Format) -> Vec<Loss> {
 }
 
 /// Writes a history and returns the information that was lost. O(n log n).
-pub fn write(history: &Imported, format: Format, to: &mut dyn Write) -> io::Result<Vec<Loss>> {
+pub fn write(history: &Imported, format: Format, to: &mut dyn Write) -> io::Result<Vec<ConversionLoss>> {
     let mut losses = Losses::default();
     let mut to = io::BufWriter::with_capacity(1 << 16, to);
     write_counting(history, format, &mut to, &mut losses)?;
@@ -70,7 +70,7 @@ pub fn write(history: &Imported, format: Format, to: &mut dyn Write) -> io::Resu
 pub fn header_lines(history: &Imported, format: Format) -> usize {
     match format {
         Format::JsonLines => 1,
-        Format::Edn => Stated::needed(history, format).edn_comments().lines().count(),
+        Format::Edn => FileDirectives::needed(history, format).edn_comments().lines().count(),
         _ => 0,
     }
 }
@@ -83,7 +83,7 @@ fn write_counting(history: &Imported, format: Format, to: &mut dyn Write, losses
         }),
     };
     let history = &*ended;
-    let stated = Stated::needed(history, format);
+    let stated = FileDirectives::needed(history, format);
     if format != Format::JsonLines {
         // Other tools ignore Duress's directives, so the loss is still listed.
         let implied = Conventions::for_operations(format, &history.operations);
@@ -96,7 +96,7 @@ fn write_counting(history: &Imported, format: Format, to: &mut dyn Write, losses
         to.write_all(stated.edn_comments().as_bytes())?;
     }
     if format == Format::Json {
-        let both = json_keys::in_both_ways(&history.operations).len();
+        let both = json_keys::ambiguous_keys(&history.operations).len();
         losses.add_many("keywords in maps, of which there is also a text", both, 0, true);
     }
     if !matches!(format, Format::Edn | Format::Json) {
@@ -126,28 +126,28 @@ fn conventions(history: &Imported, written: Conventions, matters: bool, losses: 
         return;
     }
     for operation in &history.operations {
-        let (before, after) = (operation.known(history.conventions), operation.known(written));
+        let (before, after) = (operation.effect(history.conventions), operation.effect(written));
         match (before, after) {
-            (Known::Happened(Value::Nil), Known::Nothing) => {
+            (KnownEffect::Happened(Value::Nil), KnownEffect::Nothing) => {
                 losses.add(
                     "reads of nil that say \"unset\" (read them with --nil-read unset)",
                     operation.invoked.line,
                     matters,
                 );
             }
-            (Known::Nothing, Known::Happened(Value::Nil)) => {
+            (KnownEffect::Nothing, KnownEffect::Happened(Value::Nil)) => {
                 losses.add(
                     "reads of nil that say nothing (read them with --nil-read unknown)",
                     operation.invoked.line,
                     matters,
                 );
             }
-            (Known::NotHeld(_), Known::Nothing) => losses.add(
+            (KnownEffect::NotHeld(_), KnownEffect::Nothing) => losses.add(
                 "failed operations that say what the register did not hold (read them with --failed assert)",
                 operation.invoked.line,
                 matters,
             ),
-            (Known::Nothing, Known::NotHeld(_)) => losses.add(
+            (KnownEffect::Nothing, KnownEffect::NotHeld(_)) => losses.add(
                 "failed operations that say nothing (read them with --failed drop)",
                 operation.invoked.line,
                 matters,
@@ -220,7 +220,7 @@ struct Row<'h> {
 
 /// Builds a row. With `tuples`, keys are written inside values as `[key value]`.
 fn row<'h>(history: &Imported, entry: &Entry<'h>, tuples: bool) -> Row<'h> {
-    let of = |operation: &'h Operation, kind, value: &Value, at: Moment, error| {
+    let make_row = |operation: &'h Operation, kind, value: &Value, at: Moment, error| {
         let (value, key) = match &operation.op.key {
             Some(key) if tuples => (Value::Vector(vec![key.clone(), value.clone()]), None),
             key => (value.clone(), key.as_ref()),
@@ -232,14 +232,14 @@ fn row<'h>(history: &Imported, entry: &Entry<'h>, tuples: bool) -> Row<'h> {
         Row { kind, process, function, value, key, error, time_ns, committed, is_final, line }
     };
     match *entry {
-        Entry::Invoke(operation) => of(operation, "invoke", &operation.op.value, operation.invoked, None),
+        Entry::Invoke(operation) => make_row(operation, "invoke", &operation.op.value, operation.invoked, None),
         Entry::Complete(operation) => {
             let value = match operation.outcome {
                 Outcome::Ok => operation.result.as_ref().unwrap_or(&Value::Nil),
                 Outcome::Fail | Outcome::Info => operation.result.as_ref().unwrap_or(&operation.op.value),
             };
             let at = operation.completed.unwrap_or(operation.invoked);
-            of(operation, outcome(operation.outcome), value, at, operation.error.as_ref())
+            make_row(operation, outcome(operation.outcome), value, at, operation.error.as_ref())
         }
         Entry::Nemesis(entry) => Row {
             kind: "info",
@@ -261,7 +261,7 @@ fn name(name: &str) -> Value {
     if is_token(name) { Value::Keyword(name.into()) } else { Value::Text(name.into()) }
 }
 
-fn maps(history: &Imported, format: Format, stated: &Stated, to: &mut dyn Write) -> io::Result<()> {
+fn maps(history: &Imported, format: Format, stated: &FileDirectives, to: &mut dyn Write) -> io::Result<()> {
     for (index, entry) in entries(history).iter().enumerate() {
         let row = row(history, entry, history.independent);
         if format == Format::Edn {
@@ -321,15 +321,15 @@ fn columns(history: &Imported, format: Format, to: &mut dyn Write, losses: &mut 
     let prefix = if format == Format::JepsenLog { "INFO  jepsen.util - " } else { "" };
     // Columnar formats can store a key only inside the value.
     let all_keyed = history.operations.iter().all(|operation| operation.op.key.is_some());
-    let unspeakable = |operation: &Operation| {
+    let is_unrepresentable = |operation: &Operation| {
         let pair = all_keyed || operation.op.value.as_sequence().is_some_and(|pair| pair.len() == 2);
         !is_token(operation.op.f.name()) || (operation.op.f == Function::Cas && !pair)
     };
-    for operation in history.operations.iter().filter(|operation| unspeakable(operation)) {
+    for operation in history.operations.iter().filter(|operation| is_unrepresentable(operation)) {
         losses.add("operations whose function is no keyword, or a cas without [from to]", operation.invoked.line, true);
     }
     for entry in &entries(history) {
-        if matches!(entry, Entry::Invoke(operation) | Entry::Complete(operation) if unspeakable(operation)) {
+        if matches!(entry, Entry::Invoke(operation) | Entry::Complete(operation) if is_unrepresentable(operation)) {
             continue;
         }
         let row = row(history, entry, all_keyed);

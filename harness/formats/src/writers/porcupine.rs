@@ -3,7 +3,7 @@
 
 use std::io::{self, Write};
 
-use duress_core::history::{Function, Imported, Known, Operation, Outcome, Value};
+use duress_core::history::{Function, Imported, KnownEffect, Operation, Outcome, Value};
 use smol_str::{SmolStr, ToSmolStr};
 
 use super::{Entry, Losses, entries, is_key_value};
@@ -27,21 +27,21 @@ pub(super) fn write(history: &Imported, to: &mut dyn Write, losses: &mut Losses)
     let mut processes = std::collections::BTreeMap::new();
     for operation in &history.operations {
         let line = operation.invoked.line;
-        match operation.known(history.conventions) {
+        match operation.effect(history.conventions) {
             _ if !is_key_value(&operation.op.f) => {
                 losses.add("operations other than get, put and append", line, true);
                 continue;
             }
-            Known::Nothing | Known::NotHeld(_) => {
+            KnownEffect::Nothing | KnownEffect::NotHeld(_) => {
                 losses.add("operations that say nothing: failed ones, and reads without a result", line, false);
                 continue;
             }
-            Known::Maybe => {
+            KnownEffect::Maybe => {
                 // The operation never completes in this format, so it needs its own process.
                 spare = spare.saturating_add(1);
                 processes.insert(operation.invoked.index, spare);
             }
-            Known::Happened(_) => {}
+            KnownEffect::Happened(_) => {}
         }
         if operation.op.f == Function::Append && !matches!(operation.op.value, Value::Text(_)) {
             losses.add("appends of something that is no text", line, true);

@@ -17,33 +17,33 @@ struct Transaction {
 }
 
 /// Maps values to integers. The mapping is the identity if all values are already valid integers.
-struct Numbers<'h> {
+struct IntegerMapping<'h> {
     known: HashMap<&'h Value, i64>,
     renamed: bool,
 }
 
-impl<'h> Numbers<'h> {
+impl<'h> IntegerMapping<'h> {
     /// `min` is the smallest valid number.
-    fn new(values: impl Iterator<Item = &'h Value> + Clone, least: i64) -> Numbers<'h> {
-        let renamed = values.clone().any(|value| value.as_int().is_none_or(|number| number < least));
+    fn new(values: impl Iterator<Item = &'h Value> + Clone, min: i64) -> IntegerMapping<'h> {
+        let renamed = values.clone().any(|value| value.as_int().is_none_or(|number| number < min));
         let mut known = HashMap::new();
         for value in values {
-            let next = least + known.len() as i64;
+            let next = min + known.len() as i64;
             known.entry(value).or_insert_with(|| value.as_int().filter(|_| !renamed).unwrap_or(next));
         }
-        Numbers { known, renamed }
+        IntegerMapping { known, renamed }
     }
 
-    fn of(&self, value: &Value) -> i64 {
+    fn get(&self, value: &Value) -> i64 {
         self.known.get(value).copied().unwrap_or_default()
     }
 }
 
 /// The micro-operations of a transaction on registers: whether it writes, key and value.
 fn micros(operation: &Operation) -> Option<Vec<(bool, &Value, &Value)>> {
-    let told = operation.result.as_ref().filter(|result| **result != Value::Nil).unwrap_or(&operation.op.value);
+    let steps = operation.result.as_ref().filter(|result| **result != Value::Nil).unwrap_or(&operation.op.value);
     let micro = |micro| match Value::as_sequence(micro)? {
-        [Value::Keyword(what) | Value::Text(what), key, value] => match what.as_str() {
+        [Value::Keyword(label) | Value::Text(label), key, value] => match label.as_str() {
             "r" | "read" if !matches!(value, Value::Vector(_)) => Some((false, key, value)),
             "w" | "write" => Some((true, key, value)),
             _ => None,
@@ -53,7 +53,7 @@ fn micros(operation: &Operation) -> Option<Vec<(bool, &Value, &Value)>> {
     if operation.op.f != Function::Txn || operation.op.key.is_some() {
         return None;
     }
-    told.as_sequence()?.iter().map(micro).collect()
+    steps.as_sequence()?.iter().map(micro).collect()
 }
 
 pub(super) fn write(history: &Imported, format: Format, to: &mut dyn Write, losses: &mut Losses) -> io::Result<()> {
@@ -73,14 +73,14 @@ fn sessions(history: &Imported, losses: &mut Losses, format: Format) -> Vec<Vec<
             None => losses.add("operations that are no transactions on registers", operation.invoked.line, true),
         }
     }
-    let of_all = || transactions.iter().flat_map(|(_, steps)| steps);
-    let keys = Numbers::new(of_all().map(|(_, key, _)| *key), 0);
-    let values = Numbers::new(of_all().map(|(_, _, value)| *value).filter(|value| **value != Value::Nil), 1);
+    let all_steps = || transactions.iter().flat_map(|(_, steps)| steps);
+    let keys = IntegerMapping::new(all_steps().map(|(_, key, _)| *key), 0);
+    let values = IntegerMapping::new(all_steps().map(|(_, _, value)| *value).filter(|value| **value != Value::Nil), 1);
     let first = history.operations.first().map_or(0, |operation| operation.invoked.line);
-    for (numbers, what) in
+    for (numbers, label) in
         [(&keys, "names of keys, which are numbers now"), (&values, "values, which have other numbers now")]
     {
-        losses.add_many(what, if numbers.renamed { numbers.known.len() } else { 0 }, first, false);
+        losses.add_many(label, if numbers.renamed { numbers.known.len() } else { 0 }, first, false);
     }
     let seen: HashSet<(&Value, &Value)> = transactions
         .iter()
@@ -93,7 +93,7 @@ fn sessions(history: &Imported, losses: &mut Losses, format: Format) -> Vec<Vec<
         if operation.completed.is_some() {
             losses.add("times: what was over before what", line, true);
         }
-        let numbered = steps.iter().map(|(writes, key, value)| (*writes, keys.of(key), values.of(value)));
+        let numbered = steps.iter().map(|(writes, key, value)| (*writes, keys.get(key), values.get(value)));
         let only_writes = |steps: Vec<Step>| steps.into_iter().filter(|(writes, ..)| *writes).collect();
         let steps: Vec<Step> = match operation.outcome {
             Outcome::Ok => numbered.collect(),

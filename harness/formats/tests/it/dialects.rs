@@ -55,7 +55,7 @@ fn values_in_an_unused_column_are_not_taken_for_nil() {
 }
 
 #[test]
-fn nil_tells_nothing_only_in_knossos_register_histories() {
+fn nil_is_unconstrained_only_in_knossos_register_histories() {
     let nil_read = |text: &str| parse(text).conventions.nil_read;
     let empty_read = edn_pair("read", "nil", "nil");
     let register = edn_pair("write", "1", "1") + &empty_read;
@@ -179,7 +179,7 @@ fn spreadsheet_exports_are_read() {
         utf16(u16::to_le_bytes, ""),
     ] {
         let history = parse(&text);
-        assert_eq!(said(&history), said(&parse(plain)), "{}", String::from_utf8_lossy(&text));
+        assert_eq!(normalize(&history), normalize(&parse(plain)), "{}", String::from_utf8_lossy(&text));
         assert_eq!(history.operations[0].invoked.time_ns, Some(1_250_000_000));
     }
 }

@@ -102,10 +102,10 @@ fn stored(events: &[Event]) -> Vec<u8> {
 
 proptest! {
     #[test]
-    fn every_event_survives(events in prop::collection::vec((any::<u64>(), kind()), 0..20)) {
+    fn events_round_trip(events in prop::collection::vec((any::<u64>(), kind()), 0..20)) {
         let events: Vec<Event> = events.into_iter().map(|(time, kind)| Event { time: Time(time), kind }).collect();
         let found = jsonl::read(&stored(&events)[..]).unwrap();
-        prop_assert_eq!(found, jsonl::Stored { events, truncated: false });
+        prop_assert_eq!(found, jsonl::StoredHistory { events, truncated: false });
     }
 
     #[test]
@@ -121,13 +121,13 @@ proptest! {
     }
 
     #[test]
-    fn rubbish_is_an_error_and_never_a_panic(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
+    fn arbitrary_bytes_never_panic(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
         let _ = jsonl::read(&bytes[..]);
     }
 }
 
 #[test]
-fn errors_have_their_place() {
+fn errors_have_locations() {
     let error = jsonl::read(&b"\n{\"time\":1,\"type\":\"invoke\",\"process\":0,\"F\":\"read\",\"key\":\"k\"}\n"[..])
         .unwrap_err();
     assert!(error.to_string().starts_with("line 2, column "), "{error}");
@@ -151,15 +151,15 @@ fn format_1_is_still_read() {
         (r#""f":"release","lock":"l","token":4"#, "", "release l token 4", "4"),
         (r#""f":"access","lock":"l","token":4,"work_ms":9"#, "", "access l token 4", "{:token 4, :work-ms 9}"),
     ];
-    for (asked, answered, shown, result) in lines {
-        let comma = if answered.is_empty() { "" } else { "," };
+    for (request, response, shown, result) in lines {
+        let comma = if response.is_empty() { "" } else { "," };
         let text = format!(
-            "{{\"time\":1,\"type\":\"invoke\",\"process\":0,{asked}}}\n\
-             {{\"time\":2,\"type\":\"complete\",\"process\":0,\"outcome\":\"ok\",{asked}{comma}{answered}}}\n"
+            "{{\"time\":1,\"type\":\"invoke\",\"process\":0,{request}}}\n\
+             {{\"time\":2,\"type\":\"complete\",\"process\":0,\"outcome\":\"ok\",{request}{comma}{response}}}\n"
         );
         let found = operations(&jsonl::read(text.as_bytes()).unwrap().events).unwrap();
         assert_eq!(found[0].op.to_string(), shown);
-        assert_eq!(found[0].result.as_ref().unwrap().to_string(), result, "{asked}");
+        assert_eq!(found[0].result.as_ref().unwrap().to_string(), result, "{request}");
         let options = duress_formats::Options {
             format: Some(duress_formats::Format::JsonLines),
             ..duress_formats::Options::default()

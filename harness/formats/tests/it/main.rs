@@ -10,7 +10,7 @@ mod sessions;
 use std::fmt::Write as _;
 use std::path::PathBuf;
 
-use duress_core::history::{Conventions, Failed, Function, Known, NilRead};
+use duress_core::history::{Conventions, FailureSemantics, Function, KnownEffect, NilRead};
 
 use duress_core::history::{EventKind, Op, Operation, Outcome, Value, operations};
 use duress_formats::{Columns, Field, Format, Imported, Keys, Options, detect, losses, read, read_from, write};
@@ -39,9 +39,10 @@ fn formats_read(name: &str, options: &Options) -> Imported {
 }
 
 /// The content of a history, without its source locations and format.
-type Said = Vec<(u64, Function, Option<Value>, Value, Option<Value>, Outcome, Option<Value>, usize, usize)>;
+type NormalizedHistory =
+    Vec<(u64, Function, Option<Value>, Value, Option<Value>, Outcome, Option<Value>, usize, usize)>;
 
-fn said(history: &Imported) -> Said {
+fn normalize(history: &Imported) -> NormalizedHistory {
     let mut order: Vec<u64> = Vec::new();
     for operation in &history.operations {
         order.extend([Some(operation.invoked.index), operation.completed.map(|m| m.index)].into_iter().flatten());
@@ -68,7 +69,7 @@ fn said(history: &Imported) -> Said {
 
 /// One line per transaction: process, outcome and steps.
 fn transactions(history: &Imported) -> Vec<String> {
-    let told = |operation: &Operation| operation.result.as_ref().unwrap_or(&operation.op.value).to_string();
-    let line = |o: &Operation| format!("{} {:?} {}", o.process.0, o.outcome, told(o));
+    let steps = |operation: &Operation| operation.result.as_ref().unwrap_or(&operation.op.value).to_string();
+    let line = |o: &Operation| format!("{} {:?} {}", o.process.0, o.outcome, steps(o));
     history.operations.iter().map(line).collect()
 }

@@ -60,7 +60,7 @@ fn edn() -> impl Strategy<Value = Value> {
 }
 
 /// Reads the bytes in every format and checks that error positions are within the input.
-fn survives(bytes: &[u8]) {
+fn assert_no_panic(bytes: &[u8]) {
     for format in std::iter::once(None).chain(Format::ALL.map(Some)) {
         for keys in [Keys::Auto, Keys::Independent] {
             match read(bytes, &Options { format, keys, ..Options::default() }) {
@@ -111,28 +111,28 @@ proptest! {
                 continue;
             }
             let again = again.unwrap_or_else(|e| panic!("{e}: {}", String::from_utf8_lossy(&written)));
-            prop_assert_eq!(said(&again), said(&history), "{:?}", format);
+            prop_assert_eq!(normalize(&again), normalize(&history), "{:?}", format);
         }
     }
 
     #[test]
-    fn any_bytes_are_survived(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
-        survives(&bytes);
+    fn arbitrary_bytes_never_panic(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
+        assert_no_panic(&bytes);
     }
 
     #[test]
-    fn any_tokens_are_survived(tokens in prop::collection::vec(prop::sample::select(vec![
+    fn arbitrary_tokens_never_panic(tokens in prop::collection::vec(prop::sample::select(vec![
         "{", "}", "[", "]", "(", ")", "#{", "#_", "#", "##NaN", "#tag", "\"", "\\", "\\u00", ";", "\n", "\t", " ", ":",
         "{\"process\":0,\"type\":\"invoke\",\"f\":\"w\",\"value\":", "{\"#edn\":\"", "null", "\\u00e9",
         ":process", ":type", ":invoke", ":ok", ":info", ":f", ":cas", ":read", ":value", ":key", ":index", ":time",
         "0", "1", "-1", "1N", "1.5M", "1/2", "nil", "INFO  jepsen.util - ", "é", "[1 [2 3]]", "[1 nil]",
         "{:process 0 :type :invoke :f :read :value ", "{:process 0 :type :ok :f :read :value ",
     ]), 0..60)) {
-        survives(tokens.concat().as_bytes());
+        assert_no_panic(tokens.concat().as_bytes());
     }
 
     #[test]
-    fn damaged_histories_are_survived(
+    fn damaged_histories_never_panic(
         file in prop::sample::select(vec![
             "wrapped.edn", "independent.edn", "etcd.log", "porcupine.txt", "own.jsonl", "plain.edn.gz", "plain.edn.zst",
             "elle-bank.json", "elle-set-full.json", "elle-append.json", "elle-long-fork.edn", "elle-comments.edn",
@@ -149,6 +149,6 @@ proptest! {
                 _ => bytes.truncate(at),
             }
         }
-        survives(&bytes);
+        assert_no_panic(&bytes);
     }
 }

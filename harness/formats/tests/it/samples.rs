@@ -55,15 +55,21 @@ fn a_cas_is_no_independent_tuple() {
 }
 
 #[test]
-fn text_logs_assert_what_failed() {
+fn failed_cas_in_text_log_is_an_assertion() {
     let history = import("valid/etcd.log");
     assert_eq!(history.format, Format::JepsenLog);
-    assert_eq!(history.conventions, Conventions { nil_read: NilRead::Unset, failed: Failed::Assert });
+    assert_eq!(history.conventions, Conventions { nil_read: NilRead::Unset, failed: FailureSemantics::Assert });
     assert_eq!(history.nemesis.len(), 1);
-    let known: Vec<Known<'_>> = history.operations.iter().map(|o| o.known(history.conventions)).collect();
+    let known: Vec<KnownEffect<'_>> = history.operations.iter().map(|o| o.effect(history.conventions)).collect();
     assert_eq!(
         known,
-        [Known::Happened(&Value::Nil), Known::NotHeld(&Value::Int(2)), Known::Nothing, Known::Maybe, Known::Maybe]
+        [
+            KnownEffect::Happened(&Value::Nil),
+            KnownEffect::NotHeld(&Value::Int(2)),
+            KnownEffect::Nothing,
+            KnownEffect::Maybe,
+            KnownEffect::Maybe
+        ]
     );
     let converted = history.events();
     assert_eq!((converted.weakened, converted.unconstrained), (1, 0));
@@ -71,10 +77,11 @@ fn text_logs_assert_what_failed() {
 
 #[test]
 fn conventions_can_be_chosen() {
-    let options = Options { nil_read: Some(NilRead::Unknown), failed: Some(Failed::Drop), ..Options::default() };
+    let options =
+        Options { nil_read: Some(NilRead::Unknown), failed: Some(FailureSemantics::Drop), ..Options::default() };
     let history = formats_read("valid/etcd.log", &options);
-    let known: Vec<Known<'_>> = history.operations.iter().map(|o| o.known(history.conventions)).collect();
-    assert_eq!(known[..2], [Known::Nothing, Known::Nothing]);
+    let known: Vec<KnownEffect<'_>> = history.operations.iter().map(|o| o.effect(history.conventions)).collect();
+    assert_eq!(known[..2], [KnownEffect::Nothing, KnownEffect::Nothing]);
     assert_eq!(history.events().unconstrained, 1);
 }
 
@@ -130,8 +137,8 @@ fn operations_of_any_model_are_events() {
     assert!(!history.independent);
     assert_eq!(history.operations[1].op.value.get("amount").and_then(Value::as_int), Some(5));
     let found = operations(&history.events().events).unwrap();
-    let asked = |operations: &[Operation]| operations.iter().map(|o| o.op.clone()).collect::<Vec<_>>();
-    assert_eq!(asked(&found), asked(&history.operations));
+    let requests = |operations: &[Operation]| operations.iter().map(|o| o.op.clone()).collect::<Vec<_>>();
+    assert_eq!(requests(&found), requests(&history.operations));
 }
 
 #[test]
@@ -245,7 +252,7 @@ fn histories_of_maelstrom_are_read() {
     assert_eq!(text.operations[1].error, Some(Value::Keyword("net-timeout".into())));
     let log = import("valid/maelstrom.log");
     assert_eq!((log.format, log.independent), (Format::JepsenLog, true));
-    assert_eq!(log.operations[0].known(log.conventions), Known::Nothing);
+    assert_eq!(log.operations[0].effect(log.conventions), KnownEffect::Nothing);
 }
 
 #[test]
@@ -259,11 +266,11 @@ fn own_events_are_read_and_written_back() {
     let mut text = Vec::new();
     let lost = write(&own, Format::JsonLines, &mut text).unwrap();
     assert_eq!(lost, []);
-    assert_eq!(said(&read(&text, &Options::default()).unwrap()), said(&own));
+    assert_eq!(normalize(&read(&text, &Options::default()).unwrap()), normalize(&own));
 }
 
 #[test]
-fn what_a_format_cannot_say_is_counted() {
+fn counts_conversion_losses() {
     let bank = import("valid/elle-bank.json");
     let counted = |history: &Imported, format| -> Vec<(String, usize, bool)> {
         losses(history, format).into_iter().map(|l| (l.what, l.count, l.grave)).collect()
@@ -284,7 +291,7 @@ fn what_a_format_cannot_say_is_counted() {
 }
 
 #[test]
-fn marks_of_final_operations_are_kept_or_told() {
+fn final_markers_are_kept_or_reported_lost() {
     let text = "{:process 0 :type :invoke :f :add :value 1}{:process 0 :type :ok :f :add :value 1}
         {:process 0 :type :invoke :f :read :final? true}{:process 0 :type :ok :f :read :value 1 :final? true}";
     let history = read(text.as_bytes(), &Options::default()).unwrap();
@@ -301,7 +308,7 @@ fn marks_of_final_operations_are_kept_or_told() {
 }
 
 #[test]
-fn names_of_objects_are_the_same_as_texts_elsewhere() {
+fn json_keys_unify_with_strings() {
     let value = |json: &str, format| {
         let entry = |kind, value| format!("{{\"process\":0,\"type\":\"{kind}\",\"f\":\"txn\",\"value\":{value}}}\n");
         let text = [entry("invoke", json), entry("ok", json)].concat();
@@ -318,7 +325,7 @@ fn names_of_objects_are_the_same_as_texts_elsewhere() {
 }
 
 #[test]
-fn times_go_by_several_names() {
+fn accepts_time_field_aliases() {
     let time = |field: &str, columns: Vec<(Field, String)>| {
         let text = format!("{{\"process\":0,\"type\":\"invoke\",\"f\":\"read\",{field}}}");
         let options = Options { columns: Columns(columns), ..Options::default() };

@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn transactions_that_tell_only_sessions_are_read() {
+fn reads_session_formats() {
     let plume = import("valid/plume.txt");
     assert_eq!(plume.format, Format::Plume);
     let expected = ["0 Ok [[:w 1 5] [:w 2 6]]", "1 Ok [[:r 1 5] [:r 2 nil]]", "2 Fail [[:w 1 7]]", "0 Ok [[:r 1 5]]"];
@@ -20,7 +20,7 @@ fn transactions_that_tell_only_sessions_are_read() {
 }
 
 #[test]
-fn transactions_are_written_for_testers_of_weak_isolation() {
+fn writes_session_formats() {
     for name in ["valid/plume.txt", "valid/sessions.txt"] {
         let history = import(name);
         for format in [Format::Plume, Format::Sessions, Format::DbCop] {
@@ -62,8 +62,8 @@ fn logs_of_cobra_are_sessions() {
     };
     let first = log(&[(b'S', &[7]), (b'W', &[41, -3, 9]), (b'C', &[7]), (b'S', &[8]), (b'W', &[42, -3, 9])]);
     let second = log(&[(b'S', &[9]), (b'R', &[7, 41, -3, 9]), (b'R', &[0xbebeebee, 0xbebeebee, 5, 0]), (b'C', &[9])]);
-    let of = |bytes: &[u8]| read(bytes, &Options::default()).unwrap();
-    let both = duress_formats::merge(vec![("a".into(), of(&first)), ("b".into(), of(&second))]).unwrap();
+    let parse = |bytes: &[u8]| read(bytes, &Options::default()).unwrap();
+    let both = duress_formats::merge(vec![("a".into(), parse(&first)), ("b".into(), parse(&second))]).unwrap();
     let expected = ["0 Ok [[:w -3 41]]", "0 Info [[:w -3 42]]", "1 Ok [[:r -3 41] [:r 5 nil]]"];
     assert_eq!(transactions(&both), expected);
     // Truncation at any offset must not panic.

@@ -3,31 +3,31 @@
 use duress_core::history::{Event, EventKind, FaultEvent, Host, Outcome, Process, Stage};
 
 /// The maximum number of links that are listed individually.
-const LINKS: usize = 6;
+const MAX_LISTED_LINKS: usize = 6;
 
 /// Describes the injection or the healing of a fault in one sentence.
-pub(super) fn deed(fault: &FaultEvent, begins: bool) -> String {
+pub(super) fn describe_fault(fault: &FaultEvent, is_injection: bool) -> String {
     let links = links(fault);
     let hosts: Vec<&str> = fault.hosts.iter().map(|host| host.as_str()).collect();
-    let (who, many) = (hosts.join(", "), hosts.len() != 1);
+    let (subject, many) = (hosts.join(", "), hosts.len() != 1);
     let verb = |one: &'static str, several: &'static str| if many { several } else { one };
-    match (fault.kind.as_str(), begins) {
-        ("partition", _) if !links.is_empty() && links.len() <= LINKS => {
+    match (fault.kind.as_str(), is_injection) {
+        ("partition", _) if !links.is_empty() && links.len() <= MAX_LISTED_LINKS => {
             let (noun, is) = if links.len() == 1 { ("link", "is") } else { ("links", "are") };
-            let what = if begins { "cut" } else { "whole again" };
-            format!("The {noun} {} {is} {what}.", links.join(", "))
+            let state = if is_injection { "cut" } else { "whole again" };
+            format!("The {noun} {} {is} {state}.", links.join(", "))
         }
         // The description of a fault that was not injected already gives the reason.
         _ if hosts.is_empty() || fault.what.contains("not injected") => {
-            format!("{}{}.", if begins { "Fault: " } else { "Over: " }, fault.what)
+            format!("{}{}.", if is_injection { "Fault: " } else { "Over: " }, fault.what)
         }
-        ("crash", true) => format!("{who} {}.", verb("crashes", "crash")),
-        ("power-loss", true) => format!("{who} {} power: what was not synced may be gone.", verb("loses", "lose")),
-        ("crash" | "power-loss", false) => format!("{who} {} again.", verb("is started", "are started")),
-        ("pause", true) => format!("{who} {} still.", verb("stands", "stand")),
-        ("pause", false) => format!("{who} {} on.", verb("goes", "go")),
-        ("full-disk", true) => format!("The {} of {who} {} full.", verb("disk", "disks"), verb("is", "are")),
-        ("full-disk", false) => format!("{who} {} room on disk again.", verb("has", "have")),
+        ("crash", true) => format!("{subject} {}.", verb("crashes", "crash")),
+        ("power-loss", true) => format!("{subject} {} power: what was not synced may be gone.", verb("loses", "lose")),
+        ("crash" | "power-loss", false) => format!("{subject} {} again.", verb("is started", "are started")),
+        ("pause", true) => format!("{subject} {} still.", verb("stands", "stand")),
+        ("pause", false) => format!("{subject} {} on.", verb("goes", "go")),
+        ("full-disk", true) => format!("The {} of {subject} {} full.", verb("disk", "disks"), verb("is", "are")),
+        ("full-disk", false) => format!("{subject} {} room on disk again.", verb("has", "have")),
         ("exit" | "fence", _) => format!("{}.", fault.what),
         (_, true) => format!("Fault: {}.", fault.what),
         (_, false) => format!("Healed: {}.", fault.what),
@@ -48,20 +48,20 @@ pub(super) fn links(fault: &FaultEvent) -> Vec<String> {
     fault.links.iter().filter_map(link).collect()
 }
 
-pub(super) fn name(process: Process) -> String {
+pub(super) fn process_name(process: Process) -> String {
     format!("p{}", process.0)
 }
 
 /// A line about an event of the history, for a trace.
-pub fn noted(event: &Event) -> Option<String> {
+pub fn describe_event(event: &Event) -> Option<String> {
     match &event.kind {
-        EventKind::Invoke(invocation) => Some(format!("{} asks: {}", name(invocation.process), invocation.op)),
+        EventKind::Invoke(invocation) => Some(format!("{} asks: {}", process_name(invocation.process), invocation.op)),
         EventKind::Complete(completion) => {
             let ret = match completion.outcome {
-                Outcome::Ok => completion.op.answer(&completion.result),
+                Outcome::Ok => completion.op.render_result(&completion.result),
                 _ => completion.error.as_deref().unwrap_or("").to_owned(),
             };
-            Some(format!("{}: {} {}: {ret}", name(completion.process), completion.outcome, completion.op))
+            Some(format!("{}: {} {}: {ret}", process_name(completion.process), completion.outcome, completion.op))
         }
         EventKind::Fault(fault) => {
             let stage = if fault.stage == Stage::Start { "FAULT" } else { "healed" };

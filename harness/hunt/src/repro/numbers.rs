@@ -6,7 +6,7 @@ use duress_fault::Host;
 use duress_sim::{Numbering, Numbers};
 use serde::{Deserialize, Serialize};
 
-use super::{Checked, MAX_NAMES, clip_name, most};
+use super::{MAX_NAMES, ParseResult, check_count, clip_name};
 
 /// The maximum number of messages and syncs over all links.
 const MAX_NUMBERS: usize = 50_000;
@@ -22,7 +22,7 @@ pub(super) struct NumbersRow {
 }
 
 pub(super) fn write(numbering: &Numbering) -> Option<Vec<NumbersRow>> {
-    let Numbering::Kept(numbers) = numbering else { return None };
+    let Numbering::Replayed(numbers) = numbering else { return None };
     let rows = numbers.links().iter().map(|((from, to), sent)| {
         let sent: Vec<String> = sent.iter().map(|(at, number)| format!("{at}:{number}")).collect();
         NumbersRow { from: from.to_string(), to: to.to_string(), sent: sent.join(" ") }
@@ -30,9 +30,9 @@ pub(super) fn write(numbering: &Numbering) -> Option<Vec<NumbersRow>> {
     Some(rows.collect())
 }
 
-pub(super) fn read(rows: Option<&Vec<NumbersRow>>, hosts: &BTreeSet<Host>) -> Checked<Numbering> {
+pub(super) fn read(rows: Option<&Vec<NumbersRow>>, hosts: &BTreeSet<Host>) -> ParseResult<Numbering> {
     let Some(rows) = rows else { return Ok(Numbering::Counted) };
-    most("numbers", rows.len(), MAX_NAMES)?;
+    check_count("numbers", rows.len(), MAX_NAMES)?;
     let (mut links, mut seen, mut count) = (Vec::new(), BTreeSet::new(), 0);
     for (row, NumbersRow { from, to, sent }) in rows.iter().enumerate() {
         let host = |name: &String| {
@@ -49,12 +49,12 @@ pub(super) fn read(rows: Option<&Vec<NumbersRow>>, hosts: &BTreeSet<Host>) -> Ch
             format!("numbers[{row}].sent must be ascending times with a number each, such as 52034511:7 52100000:8")
         })?;
         count += numbers.len();
-        most("numbers", count, MAX_NUMBERS)?;
+        check_count("numbers", count, MAX_NUMBERS)?;
         let link = (host(from)?, host(to)?);
         if !seen.insert(link.clone()) {
             return Err(format!("numbers[{row}]: this link was there before"));
         }
         links.push((link, numbers));
     }
-    Ok(Numbering::Kept(Numbers::new(links)))
+    Ok(Numbering::Replayed(Numbers::new(links)))
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use duress_core::history::{Event, EventKind, FaultEvent, Host, Phase, Stage};
 use duress_fault::{Fault, Grudge, Selector, Sides, Trigger};
 use duress_scenario::Workload;
-use duress_sim::Timed;
+use duress_sim::TimedFault;
 
 /// Sets the number of slots, and keeps the rate per slot.
 pub(super) fn set_concurrency(workload: &mut Workload, count: u16) {
@@ -15,19 +15,19 @@ pub(super) fn set_concurrency(workload: &mut Workload, count: u16) {
 }
 
 /// Removes hosts that no longer exist from a fault. Returns whether the fault still has an effect.
-pub(super) fn keep_hosts(timed: &mut Timed, there: impl Fn(&Host) -> bool) -> bool {
+pub(super) fn keep_hosts(timed: &mut TimedFault, exists: impl Fn(&Host) -> bool) -> bool {
     if let Some(Trigger::Becomes { node: Some(node), .. }) = &timed.when
-        && !there(node)
+        && !exists(node)
     {
         return false;
     }
     match &mut timed.fault {
         Fault::Links { grudge: Grudge::Links { links, .. }, .. } => {
-            links.retain(|(from, to)| there(from) && there(to));
+            links.retain(|(from, to)| exists(from) && exists(to));
             !links.is_empty()
         }
-        Fault::Hosts { who: Selector::Names(names), .. } => {
-            names.retain(there);
+        Fault::Hosts { selector: Selector::Names(names), .. } => {
+            names.retain(exists);
             !names.is_empty()
         }
         _ => true,
@@ -35,24 +35,24 @@ pub(super) fn keep_hosts(timed: &mut Timed, there: impl Fn(&Host) -> bool) -> bo
 }
 
 /// Merges two untriggered faults that are equal or differ only in their links.
-pub(super) fn joined(one: &Timed, other: &Timed) -> Option<Timed> {
+pub(super) fn merge(one: &TimedFault, other: &TimedFault) -> Option<TimedFault> {
     if one.when.is_some() || other.when.is_some() {
         return None;
     }
     let fault = match (&one.fault, &other.fault) {
         (one, other) if one == other => one.clone(),
         (
-            Fault::Links { grudge: Grudge::Links { links, one_way }, clients, harm },
-            Fault::Links { grudge: Grudge::Links { links: more, one_way: as_well }, harm: other, .. },
-        ) if harm == other && one_way == as_well => {
+            Fault::Links { grudge: Grudge::Links { links, one_way }, clients, effect },
+            Fault::Links { grudge: Grudge::Links { links: more, one_way: other_one_way }, effect: other, .. },
+        ) if effect == other && one_way == other_one_way => {
             let mut links = links.clone();
             links.extend(more.iter().filter(|link| !links.contains(link)).cloned().collect::<Vec<_>>());
-            Fault::Links { grudge: Grudge::Links { links, one_way: *one_way }, clients: *clients, harm: *harm }
+            Fault::Links { grudge: Grudge::Links { links, one_way: *one_way }, clients: *clients, effect: *effect }
         }
         _ => return None,
     };
     let at = one.at.min(other.at);
-    Some(Timed { fault, at, lasts: one.end().max(other.end()) - at, ..one.clone() })
+    Some(TimedFault { fault, at, lasts: one.end().max(other.end()) - at, ..one.clone() })
 }
 
 /// Whether the trigger depends on other faults.
@@ -61,14 +61,19 @@ pub(super) fn waits_for_faults(trigger: &Trigger) -> bool {
 }
 
 /// Replaces the triggers that `select` accepts with the times at which they fired in a run.
-pub(super) fn untied(schedule: &[Timed], events: &[Event], such: fn(&Trigger) -> bool) -> Vec<Timed> {
+pub(super) fn resolve_triggers(
+    schedule: &[TimedFault],
+    events: &[Event],
+    select: fn(&Trigger) -> bool,
+) -> Vec<TimedFault> {
     let mut resolved = schedule.to_vec();
     let mut began = None;
     for event in events {
         match &event.kind {
             EventKind::Phase { phase: Phase::Main } => began = Some(event.time),
             EventKind::Fault(hit) if hit.stage == Stage::Start && !hit.hosts.is_empty() => {
-                let waited = |timed: &&mut Timed| timed.number == hit.fault && timed.when.as_ref().is_some_and(such);
+                let waited =
+                    |timed: &&mut TimedFault| timed.number == hit.fault && timed.when.as_ref().is_some_and(select);
                 if let (Some(began), Some(timed)) = (began, resolved.iter_mut().find(waited)) {
                     timed.when = None;
                     timed.at = Duration::from_nanos(event.time.0.saturating_sub(began.0));
@@ -83,7 +88,7 @@ pub(super) fn untied(schedule: &[Timed], events: &[Event], such: fn(&Trigger) ->
 
 /// Replaces selectors and grudges with the hosts and links that they resolved to in a run. Faults that matched no host
 /// are unchanged.
-pub fn concrete(schedule: &[Timed], events: &[Event]) -> Vec<Timed> {
+pub fn resolve_selectors(schedule: &[TimedFault], events: &[Event]) -> Vec<TimedFault> {
     let mut named = schedule.to_vec();
     for event in events {
         let EventKind::Fault(hit) = &event.kind else { continue };
@@ -102,7 +107,7 @@ fn name_victims(fault: &mut Fault, hit: &FaultEvent) {
         Fault::Links { grudge, clients, .. } if !hit.links.is_empty() => {
             (*grudge, *clients) = (links(&hit.links), Sides::Stay);
         }
-        Fault::Hosts { who, .. } if !hit.hosts.is_empty() => *who = Selector::Names(hit.hosts.clone()),
+        Fault::Hosts { selector, .. } if !hit.hosts.is_empty() => *selector = Selector::Names(hit.hosts.clone()),
         _ => {}
     }
 }
@@ -120,7 +125,7 @@ fn links(directed: &[(Host, Host)]) -> Grudge {
 #[cfg(test)]
 mod tests {
     use duress_core::history::Time;
-    use duress_fault::Turn;
+    use duress_fault::FaultTransition;
 
     use super::*;
 
@@ -146,16 +151,16 @@ mod tests {
                 links: vec![],
             })
         };
-        let timed = |number, at, when| Timed {
+        let timed = |number, at, when| TimedFault {
             when,
-            ..Timed::new(
+            ..TimedFault::new(
                 number,
                 Duration::from_millis(at),
                 Duration::from_millis(100),
-                Fault::Hosts { who: Selector::One, harm: duress_fault::HostHarm::power_loss(true) },
+                Fault::Hosts { selector: Selector::One, effect: duress_fault::HostFault::power_loss(true) },
             )
         };
-        let after = |number| Some(Trigger::Faults { numbers: [number].into(), turn: Turn::Ends });
+        let after = |number| Some(Trigger::Faults { numbers: [number].into(), transition: FaultTransition::Ends });
         let operations = Some(Trigger::Operations(5));
         let schedule =
             [timed(1, 50, after(2)), timed(2, 10, None), timed(3, 0, after(1)), timed(4, 0, operations.clone())];
@@ -166,7 +171,11 @@ mod tests {
             event(1160, fault(1, Stage::Start, &["n3"])),
             event(1900, fault(3, Stage::Start, &[])),
         ];
-        let wanted = [timed(3, 0, after(1)), timed(4, 0, operations), timed(2, 10, None), timed(1, 160, None)];
-        assert_eq!(untied(&schedule, &events, waits_for_faults), wanted, "3 matched no host, and 4 waits for no fault");
+        let expected = [timed(3, 0, after(1)), timed(4, 0, operations), timed(2, 10, None), timed(1, 160, None)];
+        assert_eq!(
+            resolve_triggers(&schedule, &events, waits_for_faults),
+            expected,
+            "3 matched no host, and 4 waits for no fault"
+        );
     }
 }

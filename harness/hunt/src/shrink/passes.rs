@@ -6,10 +6,10 @@ use std::time::Duration;
 use duress_core::history::{EventKind, Host};
 use duress_fault::{Fault, Grudge, Selector};
 use duress_scenario::Heal;
-use duress_sim::{Chance, Clocks, Crash, Disk, Latency, Network, Timed};
+use duress_sim::{Clocks, Crash, Disk, Latency, Network, RandomizedMessages, TimedFault};
 use smol_str::SmolStr;
 
-use super::{Shrinker, concrete, dimensions};
+use super::{Shrinker, dimensions, resolve_selectors};
 use crate::Case;
 
 impl Shrinker<'_> {
@@ -21,57 +21,57 @@ impl Shrinker<'_> {
     /// Runs each pass once. Returns whether another round is worthwhile.
     fn pass(&mut self) -> bool {
         let before = self.best.clone();
-        self.rough_pass();
+        self.coarse_pass();
         self.nodes();
-        self.operations();
+        self.remove_operations();
         self.name_victims();
-        self.join();
+        self.merge_faults();
         self.links();
-        self.durations();
+        self.shorten_faults();
         if self.best == before {
             self.chance();
         }
-        self.best != before && !self.over()
+        self.best != before && !self.is_past_deadline()
     }
 
     /// Runs the passes that remove the most.
-    pub(super) fn rough_pass(&mut self) {
+    pub(super) fn coarse_pass(&mut self) {
         // Try a constant network first. If the violation depends on individual latencies, any other removal would hide
         // it.
-        self.surroundings();
-        self.keep_numbers();
-        self.options();
-        self.faults();
+        self.simplify_environment();
+        self.pin_numbers();
+        self.reset_options();
+        self.remove_faults();
         self.stop_early();
         self.keys();
         self.slots();
-        self.sorts_of_operations();
+        self.remove_operation_classes();
     }
 
     /// Removes faults.
-    pub(super) fn faults(&mut self) {
+    pub(super) fn remove_faults(&mut self) {
         let (all, base) = (self.best.schedule.clone(), self.best.clone());
-        self.minimise(&all, |kept| Case { schedule: kept.to_vec(), ..base.clone() });
+        self.minimize(&all, |kept| Case { schedule: kept.to_vec(), ..base.clone() });
         // A fault that only triggers others can be removed once those have fixed start times.
-        let run = self.crew.simulate(&self.best);
-        let untied = dimensions::untied(&self.best.schedule, &run.events, dimensions::waits_for_faults);
-        self.crew.recycle(run);
-        if self.attempt(|case| case.schedule = untied) {
+        let run = self.workers.simulate(&self.best);
+        let resolved = dimensions::resolve_triggers(&self.best.schedule, &run.events, dimensions::waits_for_faults);
+        self.workers.recycle(run);
+        if self.attempt(|case| case.schedule = resolved) {
             let (all, base) = (self.best.schedule.clone(), self.best.clone());
-            self.minimise(&all, |kept| Case { schedule: kept.to_vec(), ..base.clone() });
+            self.minimize(&all, |kept| Case { schedule: kept.to_vec(), ..base.clone() });
         }
     }
 
     /// Ends the run soon after the violation, by bisecting the number of operations per slot.
     fn stop_early(&mut self) {
         let slots = usize::from(self.best.scenario.workload.concurrency());
-        let run = self.crew.simulate(&self.best);
+        let run = self.workers.simulate(&self.best);
         // The total number of invocations is an upper bound for each slot.
         let begun = run.events.iter().filter(|event| matches!(event.kind, EventKind::Invoke(_))).count() as u64;
-        self.crew.recycle(run);
+        self.workers.recycle(run);
         let (mut low, mut high) = (0, begun);
         // The predicate is not monotonic, so only tested limits are adopted.
-        while low < high && !self.over() {
+        while low < high && !self.is_past_deadline() {
             let middle = low + (high - low) / 2;
             let helped = self.attempt(|case| {
                 for slot in 0..slots {
@@ -81,7 +81,7 @@ impl Shrinker<'_> {
             });
             if helped { high = middle } else { low = middle + 1 }
         }
-        let end = |timed: &Timed| timed.at + timed.lasts;
+        let end = |timed: &TimedFault| timed.at + timed.lasts;
         let last = self.best.schedule.iter().map(end).max().unwrap_or_default();
         for time in [Duration::from_secs(1), last.max(Duration::from_secs(1)), self.best.scenario.time / 2] {
             let time = Duration::from_millis(time.as_millis() as u64).max(Duration::from_secs(1));
@@ -92,16 +92,16 @@ impl Shrinker<'_> {
     }
 
     /// Resets the target options that the hunt randomized.
-    fn options(&mut self) {
-        for name in self.best.scenario.target.unlike(&self.hunted) {
-            let Some(target) = self.best.scenario.target.like(&self.hunted, name) else { continue };
+    fn reset_options(&mut self) {
+        for name in self.best.scenario.target.differing_options(&self.source) {
+            let Some(target) = self.best.scenario.target.with_option_from(&self.source, name) else { continue };
             self.attempt_with_seeds(|case| case.scenario.target = target.clone());
         }
     }
 
     /// Leaves out all operations on some keys.
     fn keys(&mut self) {
-        let run = self.crew.simulate(&self.best);
+        let run = self.workers.simulate(&self.best);
         let keys: BTreeSet<SmolStr> = run
             .events
             .iter()
@@ -110,12 +110,13 @@ impl Shrinker<'_> {
                 _ => None,
             })
             .collect();
-        self.crew.recycle(run);
-        let left: Vec<SmolStr> = keys.into_iter().filter(|key| !self.best.operations.without.contains(key)).collect();
+        self.workers.recycle(run);
+        let left: Vec<SmolStr> =
+            keys.into_iter().filter(|key| !self.best.operations.excluded_keys.contains(key)).collect();
         let base = self.best.clone();
-        self.minimise(&left, |kept| {
+        self.minimize(&left, |kept| {
             let mut candidate = base.clone();
-            candidate.operations.without.extend(left.iter().filter(|key| !kept.contains(key)).cloned());
+            candidate.operations.excluded_keys.extend(left.iter().filter(|key| !kept.contains(key)).cloned());
             candidate
         });
     }
@@ -124,11 +125,11 @@ impl Shrinker<'_> {
     fn slots(&mut self) {
         let silent = |case: &Case, slot: &usize| case.operations.limits.get(slot) == Some(&0);
         let slots = usize::from(self.best.scenario.workload.concurrency());
-        let at_work: Vec<usize> = (0..slots).filter(|slot| !silent(&self.best, slot)).collect();
+        let active: Vec<usize> = (0..slots).filter(|slot| !silent(&self.best, slot)).collect();
         let base = self.best.clone();
-        self.minimise(&at_work, |kept| {
+        self.minimize(&active, |kept| {
             let mut candidate = base.clone();
-            for slot in at_work.iter().filter(|slot| !kept.contains(slot)) {
+            for slot in active.iter().filter(|slot| !kept.contains(slot)) {
                 candidate.operations.limits.insert(*slot, 0);
             }
             candidate
@@ -153,8 +154,8 @@ impl Shrinker<'_> {
         let base = self.best.clone();
         self.take_first(&mut [1, 2].into_iter().map(|keys| {
             let mut candidate = base.clone();
-            for (name, count) in base.scenario.workload.few() {
-                candidate.scenario.workload.set_within(name, count.min(keys));
+            for (name, count) in base.scenario.workload.object_counts() {
+                candidate.scenario.workload.set_clamped(name, count.min(keys));
             }
             candidate
         }));
@@ -169,26 +170,26 @@ impl Shrinker<'_> {
                 continue;
             }
             let kept = target.facts().names();
-            let gone: Vec<Host> =
+            let removed: Vec<Host> =
                 self.best.scenario.node_names().into_iter().filter(|name| !kept.contains(name)).collect();
             let fewer = self.attempt_with_seeds(|case| {
                 case.scenario.target = target.clone();
-                case.schedule.retain_mut(|timed| dimensions::keep_hosts(timed, |host| !gone.contains(host)));
+                case.schedule.retain_mut(|timed| dimensions::keep_hosts(timed, |host| !removed.contains(host)));
             });
-            if fewer || self.over() {
+            if fewer || self.is_past_deadline() {
                 break;
             }
         }
     }
 
     /// Tries a constant network, reliable disks and exact clocks.
-    fn surroundings(&mut self) {
+    fn simplify_environment(&mut self) {
         // Drop quorum-first healing unless the violation needs it.
         self.attempt(|case| case.scenario.limits.heal = Some(Heal::All));
-        let always = |time| Latency::between(time, time);
+        let constant = |time| Latency::between(time, time);
         let millisecond = Duration::from_millis(1);
-        let plain = Network { latency: always(millisecond), ..Network::default() };
-        let undisturbed = |case: &mut Case| (case.network, case.chance) = (plain, Chance::All);
+        let plain = Network { latency: constant(millisecond), ..Network::default() };
+        let undisturbed = |case: &mut Case| (case.network, case.chance) = (plain, RandomizedMessages::All);
         if !self.attempt_with_seeds(undisturbed) && !self.attempt(|case| case.network = Network::default()) {
             self.attempt(|case| case.network.transport = plain.transport);
             self.attempt(|case| (case.network.duplicate, case.network.reorder) = (0.0, 0.0));
@@ -197,20 +198,20 @@ impl Shrinker<'_> {
             self.attempt(|case| case.network.latency.spikes = 0.0);
             self.attempt(|case| case.network.latency = plain.latency);
         }
-        let sound = Disk { sync: always(millisecond), ..Disk::default() };
-        if !self.attempt(|case| case.disk = sound) {
+        let reliable = Disk { sync: constant(millisecond), ..Disk::default() };
+        if !self.attempt(|case| case.disk = reliable) {
             self.attempt(|case| case.disk.crash = Crash::Kill);
-            self.attempt(|case| case.disk.sync = sound.sync);
+            self.attempt(|case| case.disk.sync = reliable.sync);
         }
-        self.attempt(|case| case.startup = always(millisecond * 10));
+        self.attempt(|case| case.startup = constant(millisecond * 10));
         self.attempt(|case| case.clocks = Clocks { offset: Duration::ZERO, drift_ppm: 0 });
     }
 
     /// Replaces selectors with the hosts that they chose.
     fn name_victims(&mut self) {
-        let run = self.crew.simulate(&self.best);
-        let named = concrete(&self.best.schedule, &run.events);
-        self.crew.recycle(run);
+        let run = self.workers.simulate(&self.best);
+        let named = resolve_selectors(&self.best.schedule, &run.events);
+        self.workers.recycle(run);
         if self.attempt(|case| case.schedule = named.clone()) {
             return;
         }
@@ -220,11 +221,11 @@ impl Shrinker<'_> {
     }
 
     /// Merges equivalent faults into one that spans both.
-    fn join(&mut self) {
+    fn merge_faults(&mut self) {
         let mut at = 0;
         while at < self.best.schedule.len() {
             let joined = (at + 1..self.best.schedule.len()).any(|other| {
-                let Some(one) = dimensions::joined(&self.best.schedule[at], &self.best.schedule[other]) else {
+                let Some(one) = dimensions::merge(&self.best.schedule[at], &self.best.schedule[other]) else {
                     return false;
                 };
                 self.attempt(|case| {
@@ -255,12 +256,14 @@ impl Shrinker<'_> {
             let names = |names: &[Host]| (!names.is_empty()).then(|| Selector::Names(names.to_vec()));
             let or_base = |fault: Option<Fault>| fault.map_or_else(|| base.clone(), with);
             match base.schedule[at].fault.clone() {
-                Fault::Links { grudge: Grudge::Links { links, one_way }, clients, harm } => {
-                    let with = |grudge| Fault::Links { grudge, clients, harm };
-                    self.minimise(&links, |kept| or_base(grudge(kept, one_way).map(with)));
+                Fault::Links { grudge: Grudge::Links { links, one_way }, clients, effect } => {
+                    let with = |grudge| Fault::Links { grudge, clients, effect };
+                    self.minimize(&links, |kept| or_base(grudge(kept, one_way).map(with)));
                 }
-                Fault::Hosts { who: Selector::Names(hosts), harm } => {
-                    self.minimise(&hosts, |kept| or_base(names(kept).map(|who| Fault::Hosts { who, harm })));
+                Fault::Hosts { selector: Selector::Names(hosts), effect } => {
+                    self.minimize(&hosts, |kept| {
+                        or_base(names(kept).map(|selector| Fault::Hosts { selector, effect }))
+                    });
                 }
                 _ => {}
             }
@@ -268,7 +271,7 @@ impl Shrinker<'_> {
     }
 
     /// Shortens faults and rounds their times.
-    fn durations(&mut self) {
+    fn shorten_faults(&mut self) {
         for at in 0..self.best.schedule.len() {
             while self.best.schedule[at].lasts > Duration::from_millis(20) {
                 let shorter = Duration::from_millis(self.best.schedule[at].lasts.as_millis() as u64 / 2);

@@ -8,53 +8,53 @@
 use std::time::Duration;
 
 use duress_core::seed::Seed;
-use duress_fault::{Fault, Grudge, LinkHarm, Timed};
+use duress_fault::{Fault, Grudge, LinkFault, TimedFault};
 
-use super::operations::leave_out;
-use super::{Shrinker, Size, dimensions};
-use crate::{Case, Done};
+use super::operations::replace_with_gap;
+use super::{CaseSize, Shrinker, dimensions};
+use crate::{Case, ExecutedOp};
 
 /// The number of candidates per step.
 const TRIES: u64 = 60;
 /// The number of sideways moves after a step that finds no smaller case.
-const ASIDE: u64 = 6;
+const SIDEWAYS_MOVES: u64 = 6;
 /// The search ends after this many rounds without improvement.
-const IN_VAIN: u64 = 60;
+const MAX_STALLED_ROUNDS: u64 = 60;
 /// The maximum numbers of faults and operations in a short counterexample.
-pub(super) const FAULTS: usize = 5;
-const OPERATIONS: usize = 15;
+pub(super) const SHORT_FAULTS: usize = 5;
+const SHORT_OPERATIONS: usize = 15;
 
-impl Size {
+impl CaseSize {
     /// Whether the counterexample fits in a few lines.
     pub(super) fn is_short(&self) -> bool {
-        self.faults <= FAULTS && self.operations <= OPERATIONS
+        self.faults <= SHORT_FAULTS && self.operations <= SHORT_OPERATIONS
     }
 }
 
 impl Shrinker<'_> {
     /// Searches until the case is short or stops improving. No fault grows beyond the longest of its kind in
     /// `original`, because that could exceed the target's assumptions.
-    pub(super) fn shake(&mut self, original: &Case) {
+    pub(super) fn perturb(&mut self, original: &Case) {
         let (mut smallest, mut size) = (self.best.clone(), self.size());
         if !size.is_short() {
-            let run = self.crew.simulate(&self.best);
-            let timed = dimensions::untied(&self.best.schedule, &run.events, |_| true);
-            self.crew.recycle(run);
+            let run = self.workers.simulate(&self.best);
+            let timed = dimensions::resolve_triggers(&self.best.schedule, &run.events, |_| true);
+            self.workers.recycle(run);
             self.attempt(|case| case.schedule = timed);
         }
-        let mut in_vain = 0;
-        while !size.is_short() && in_vain < IN_VAIN && !self.over() {
-            in_vain += 1;
-            let done = self.crew.operations(&self.best);
-            if !self.step(original, |case, seed| smaller(case, &size, &done, seed)) {
-                (0..ASIDE).for_each(|_| _ = self.step(original, |_, _| {}));
+        let mut stalled = 0;
+        while !size.is_short() && stalled < MAX_STALLED_ROUNDS && !self.is_past_deadline() {
+            stalled += 1;
+            let executed = self.workers.operations(&self.best);
+            if !self.step(original, |case, seed| remove_some(case, &size, &executed, seed)) {
+                (0..SIDEWAYS_MOVES).for_each(|_| _ = self.step(original, |_, _| {}));
                 continue;
             }
-            self.faults();
-            self.sorts_of_operations();
+            self.remove_faults();
+            self.remove_operation_classes();
             let found = self.size();
             if found.weight() < size.weight() {
-                (smallest, size, in_vain) = (self.best.clone(), found, 0);
+                (smallest, size, stalled) = (self.best.clone(), found, 0);
             }
         }
         self.best = smallest;
@@ -69,10 +69,10 @@ impl Shrinker<'_> {
             change(&mut case, seed(0));
             (0..=number % 3).for_each(|part| nudge(&mut case, original, seed(1 + part)));
             if number % 2 == 1 {
-                other_delays(&mut case, seed(4));
+                vary_delays(&mut case, seed(4));
             }
             if number % 4 >= 2 {
-                other_link(&mut case, original, seed(5));
+                toggle_link(&mut case, original, seed(5));
             }
             case.schedule.sort_by_key(|timed| (timed.at, timed.number));
             case
@@ -82,22 +82,24 @@ impl Shrinker<'_> {
 }
 
 /// Removes a fault or a range of operations, depending on which limit is exceeded.
-fn smaller(case: &mut Case, size: &Size, done: &[Done], seed: Seed) {
+fn remove_some(case: &mut Case, size: &CaseSize, executed: &[ExecutedOp], seed: Seed) {
     let below = |key: u64, bound: usize| seed.decide(&[key]).below(bound.max(1) as u64) as usize;
     let faults = case.schedule.len();
-    if faults > FAULTS && (size.operations <= OPERATIONS || below(0, 2) == 0) {
-        let gone = case.schedule.remove(below(1, faults));
+    if faults > SHORT_FAULTS && (size.operations <= SHORT_OPERATIONS || below(0, 2) == 0) {
+        let removed = case.schedule.remove(below(1, faults));
         let other = &mut case.schedule[below(2, faults - 1)];
-        if let Some(both) = dimensions::joined(other, &gone) {
+        if let Some(both) = dimensions::merge(other, &removed) {
             *other = both;
         }
         return;
     }
-    let count = seed.decide(&[3]).log_uniform(1.0, (done.len() as f64 * 0.9).max(1.0)) as usize;
+    let count = seed.decide(&[3]).log_uniform(1.0, (executed.len() as f64 * 0.9).max(1.0)) as usize;
     // Prefer a prefix, which often only sets up the target's state.
-    let from = if below(4, 2) == 0 { 0 } else { below(5, done.len()) };
-    done.iter().skip(from).take(count).for_each(|done| leave_out(case, done));
-    if let Some(target) = case.scenario.target.with_less(1 + below(6, done.len().saturating_sub(count)) as u64) {
+    let from = if below(4, 2) == 0 { 0 } else { below(5, executed.len()) };
+    executed.iter().skip(from).take(count).for_each(|executed| replace_with_gap(case, executed));
+    if let Some(target) =
+        case.scenario.target.with_max_period(1 + below(6, executed.len().saturating_sub(count)) as u64)
+    {
         case.scenario.target = target;
     }
 }
@@ -107,10 +109,10 @@ fn nudge(case: &mut Case, original: &Case, seed: Seed) {
     let Some(one) = seed.decide(&[0]).pick(&case.schedule).cloned() else { return };
     let by = Duration::from_millis(seed.decide(&[1]).log_uniform(1.0, 1_000.0) as u64);
     let moved = |time: Duration| if seed.decide(&[2]).chance(0.5) { time + by } else { time.saturating_sub(by) };
-    let how = seed.decide(&[3]).below(5);
+    let mode = seed.decide(&[3]).below(5);
     let since = |moment: Duration, time: Duration| if time >= moment { moved(time) } else { time };
     for timed in &mut case.schedule {
-        let (at, end) = match how {
+        let (at, end) = match mode {
             0 => (since(one.at, timed.at), since(one.at, timed.end())),
             1 => (since(one.end(), timed.at), since(one.end(), timed.end())),
             _ if timed.number != one.number => continue,
@@ -118,19 +120,19 @@ fn nudge(case: &mut Case, original: &Case, seed: Seed) {
             3 => (timed.at, moved(timed.end())),
             _ => (moved(timed.at), moved(timed.end())),
         };
-        let alike = |other: &&Timed| other.fault.kind() == timed.fault.kind();
+        let alike = |other: &&TimedFault| other.fault.kind() == timed.fault.kind();
         let longest = original.schedule.iter().filter(alike).map(|other| other.lasts).fold(timed.lasts, Duration::max);
         (timed.at, timed.lasts) = (at, end.saturating_sub(at).min(longest).max(Duration::from_millis(1)));
     }
-    let end = case.schedule.iter().map(Timed::end).max().unwrap_or_default();
+    let end = case.schedule.iter().map(TimedFault::end).max().unwrap_or_default();
     let end = Duration::from_millis(end.as_millis() as u64 + 1);
     case.scenario.time = case.scenario.time.max(end.min(original.scenario.time));
 }
 
 /// Varies the delay faults, without exceeding the longest delay.
-fn other_delays(case: &mut Case, seed: Seed) {
+fn vary_delays(case: &mut Case, seed: Seed) {
     let delays = case.schedule.iter_mut().filter_map(|timed| match &mut timed.fault {
-        Fault::Links { harm: LinkHarm::Delay { by, .. }, .. } => Some(by),
+        Fault::Links { effect: LinkFault::Delay { by, .. }, .. } => Some(by),
         _ => None,
     });
     let delays: Vec<&mut Duration> = delays.collect();
@@ -143,16 +145,16 @@ fn other_delays(case: &mut Case, seed: Seed) {
 
 /// Removes a link from a fault, or adds one that has the same fault in `original`. This may make another fault
 /// redundant.
-fn other_link(case: &mut Case, original: &Case, seed: Seed) {
+fn toggle_link(case: &mut Case, original: &Case, seed: Seed) {
     let hosts = case.scenario.host_names();
     let at = seed.decide(&[0]).below(case.schedule.len().max(1) as u64) as usize;
-    let Some(Timed { fault: Fault::Links { grudge: Grudge::Links { links, .. }, harm, .. }, .. }) =
+    let Some(TimedFault { fault: Fault::Links { grudge: Grudge::Links { links, .. }, effect, .. }, .. }) =
         case.schedule.get_mut(at)
     else {
         return;
     };
     let alike = original.schedule.iter().filter_map(|timed| match &timed.fault {
-        Fault::Links { grudge: Grudge::Links { links, .. }, harm: other, .. } if other == harm => Some(links),
+        Fault::Links { grudge: Grudge::Links { links, .. }, effect: other, .. } if other == effect => Some(links),
         _ => None,
     });
     let known: Vec<_> =

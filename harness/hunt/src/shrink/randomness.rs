@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use duress_core::history::Host;
-use duress_sim::{Chance, Numbered, Numbering, Numbers, SimRun};
+use duress_sim::{Numbered, Numbering, Numbers, RandomizedMessages, SimRun};
 
-use super::{Shrinker, steady};
+use super::{Shrinker, is_constant};
 use crate::Case;
 
 /// Refinement stops when more than this many groups of messages are needed.
@@ -16,36 +16,38 @@ type Link = (Host, Host);
 
 impl Shrinker<'_> {
     /// Switches to numbering messages by send time. This does not change the run.
-    pub(super) fn keep_numbers(&mut self) {
-        let chance = !steady(&self.best.network) || self.best.disk.sync.low != self.best.disk.sync.high;
+    pub(super) fn pin_numbers(&mut self) {
+        let chance = !is_constant(&self.best.network) || self.best.disk.sync.low != self.best.disk.sync.high;
         if chance && self.best.numbering == Numbering::Counted {
-            let run = self.crew.simulate(&Case { numbering: Numbering::Told, ..self.best.clone() });
-            let numbers = Numbering::Kept(run.numbers.clone());
-            self.crew.recycle(run);
+            let run = self.workers.simulate(&Case { numbering: Numbering::Recorded, ..self.best.clone() });
+            let numbers = Numbering::Replayed(run.numbers.clone());
+            self.workers.recycle(run);
             self.attempt(|case| case.numbering = numbers);
         }
     }
 
     /// Minimizes the set of randomized messages: first by link, then by repeated halving.
     pub(super) fn chance(&mut self) {
-        if steady(&self.best.network) || self.attempt(|case| case.chance = Chance::Only(BTreeMap::new())) {
+        if is_constant(&self.best.network)
+            || self.attempt(|case| case.chance = RandomizedMessages::Only(BTreeMap::new()))
+        {
             return;
         }
-        let run = self.crew.simulate(&Case { numbering: told(&self.best.numbering), ..self.best.clone() });
+        let run = self.workers.simulate(&Case { numbering: with_recording(&self.best.numbering), ..self.best.clone() });
         let mut pieces: Vec<(Link, Vec<u64>)> = Vec::new();
         for (link, sent) in run.numbers.links().iter().filter(|((from, to), _)| from != to) {
             let drawn =
-                sent.iter().map(|(_, number)| *number).filter(|number| is_drawn(&self.best.chance, link, *number));
+                sent.iter().map(|(_, number)| *number).filter(|number| is_randomized(&self.best.chance, link, *number));
             let drawn: BTreeSet<u64> = drawn.collect();
             pieces.extend((!drawn.is_empty()).then(|| (link.clone(), drawn.into_iter().collect())));
         }
-        self.crew.recycle(run);
+        self.workers.recycle(run);
         let base = self.best.clone();
         let with = |pieces: &[(Link, Vec<u64>)]| Case { chance: only(pieces), ..base.clone() };
         loop {
-            pieces = self.minimise(&pieces, with);
+            pieces = self.minimize(&pieces, with);
             let single = pieces.iter().all(|(_, numbers)| numbers.len() == 1);
-            if pieces.len() > MAX_PIECES || single || self.over() {
+            if pieces.len() > MAX_PIECES || single || self.is_past_deadline() {
                 return;
             }
             pieces = pieces.into_iter().flat_map(halves).collect();
@@ -55,24 +57,24 @@ impl Shrinker<'_> {
     /// Drops the links of removed hosts, which a repro file must not name.
     pub(super) fn forget_hosts(&mut self) {
         let hosts = self.best.scenario.host_names();
-        if let Chance::Only(links) = &mut self.best.chance {
+        if let RandomizedMessages::Only(links) = &mut self.best.chance {
             links.retain(|(from, to), _| hosts.contains(from) && hosts.contains(to));
         }
     }
 
     /// Drops the message numbers that do not affect the trace. `run` is the run of the best case.
     pub(super) fn forget_numbers(&mut self, run: &SimRun) {
-        if !matches!(self.best.numbering, Numbering::Kept(_)) {
+        if !matches!(self.best.numbering, Numbering::Replayed(_)) {
             return;
         }
         let disks = self.best.disk.sync.low != self.best.disk.sync.high || self.best.disk.sync.spikes > 0.0;
         let links = run.numbers.links().iter().filter(|((from, to), _)| from != to || disks);
-        let few = Numbers::new(links.map(|link| without_ordinary(&self.best.chance, link)).collect());
-        for numbering in [Numbering::Counted, Numbering::Kept(few), Numbering::Kept(run.numbers.clone())] {
+        let few = Numbers::new(links.map(|link| compact(&self.best.chance, link)).collect());
+        for numbering in [Numbering::Counted, Numbering::Replayed(few), Numbering::Replayed(run.numbers.clone())] {
             let candidate = Case { numbering, ..self.best.clone() };
-            let again = self.crew.simulate(&candidate);
-            let same = again.trace_hash == run.trace_hash;
-            self.crew.recycle(again);
+            let rerun = self.workers.simulate(&candidate);
+            let same = rerun.trace_hash == run.trace_hash;
+            self.workers.recycle(rerun);
             if same {
                 self.best = candidate;
                 return;
@@ -82,22 +84,24 @@ impl Shrinker<'_> {
 }
 
 /// An equivalent numbering that also records its numbers in the run.
-pub(super) fn told(numbering: &Numbering) -> Numbering {
-    if *numbering == Numbering::Counted { Numbering::Told } else { numbering.clone() }
+pub(super) fn with_recording(numbering: &Numbering) -> Numbering {
+    if *numbering == Numbering::Counted { Numbering::Recorded } else { numbering.clone() }
 }
 
 /// Whether the delivery of this message is randomized.
-pub(super) fn is_drawn(chance: &Chance, link: &Link, number: u64) -> bool {
+pub(super) fn is_randomized(chance: &RandomizedMessages, link: &Link, number: u64) -> bool {
     match chance {
-        Chance::All => true,
-        Chance::Only(links) => links.get(link).is_some_and(|ranges| ranges.iter().any(|range| range.contains(&number))),
+        RandomizedMessages::All => true,
+        RandomizedMessages::Only(links) => {
+            links.get(link).is_some_and(|ranges| ranges.iter().any(|range| range.contains(&number)))
+        }
     }
 }
 
 /// Compacts a link's numbers: messages that are not randomized get 0, and consecutive equal entries are merged.
-fn without_ordinary(chance: &Chance, (link, sent): &Numbered) -> Numbered {
+fn compact(chance: &RandomizedMessages, (link, sent): &Numbered) -> Numbered {
     let disk = link.0 == link.1;
-    let number = |number: u64| if disk || is_drawn(chance, link, number) { number } else { 0 };
+    let number = |number: u64| if disk || is_randomized(chance, link, number) { number } else { 0 };
     let alone = |at: usize| {
         let time = |at: usize| sent.get(at).map(|(time, _)| *time);
         time(at) != time(at + 1) && (at == 0 || time(at) != time(at - 1))
@@ -121,7 +125,7 @@ fn halves((link, numbers): (Link, Vec<u64>)) -> Vec<(Link, Vec<u64>)> {
 }
 
 /// Randomizes only these messages. Adjacent numbers are merged into ranges.
-fn only(pieces: &[(Link, Vec<u64>)]) -> Chance {
+fn only(pieces: &[(Link, Vec<u64>)]) -> RandomizedMessages {
     let mut links: BTreeMap<Link, Vec<RangeInclusive<u64>>> = BTreeMap::new();
     for (link, numbers) in pieces {
         let ranges = links.entry(link.clone()).or_default();
@@ -132,5 +136,5 @@ fn only(pieces: &[(Link, Vec<u64>)]) -> Chance {
             }
         }
     }
-    Chance::Only(links)
+    RandomizedMessages::Only(links)
 }

@@ -7,36 +7,36 @@
 use std::time::{Duration, Instant};
 
 use duress_core::seed::Seed;
-use duress_fault::{Timed, Trigger};
-use duress_sim::{Chance, Clocks, Disk, Latency, Network, Numbering};
+use duress_fault::{TimedFault, Trigger};
+use duress_sim::{Clocks, Disk, Latency, Network, Numbering, RandomizedMessages};
 
-use super::{Shrinker, Size};
+use super::{CaseSize, Shrinker};
 use crate::{Case, Selection};
 
 /// The number of runs per round.
 const TRIES: u64 = 1_500;
 /// The search ends after this many rounds without improvement, which tries each shape twice.
-pub(super) const IN_VAIN: u64 = 2 * SHAPES;
+pub(super) const MAX_STALLED_ROUNDS: u64 = 2 * SHAPES;
 /// Operation counts. A round's shape is one of these, with either a constant or the original network.
 const OPERATIONS: [u64; 4] = [16, 32, 8, 64];
 const SHAPES: u64 = 2 * OPERATIONS.len() as u64;
 
 /// Whether further shrinking is not worth the time.
-fn is_small(size: &Size) -> bool {
-    size.faults <= 3 && size.operations <= 8 && size.chance == 0
+fn is_small(size: &CaseSize) -> bool {
+    size.faults <= 3 && size.operations <= 8 && size.random_messages == 0
 }
 
 impl Shrinker<'_> {
     /// Searches until the case is small, `max_stalled` consecutive rounds bring no improvement, or `until` passes.
     /// `original` is the case before shrinking.
-    pub(super) fn look_again(&mut self, original: &Case, patience: u64, until: Instant) {
+    pub(super) fn restart_search(&mut self, original: &Case, max_stalled: u64, until: Instant) {
         let mut size = self.size();
-        let mut in_vain = 0;
+        let mut stalled = 0;
         loop {
-            if is_small(&size) || in_vain == patience || Instant::now() >= until {
+            if is_small(&size) || stalled == max_stalled || Instant::now() >= until {
                 return;
             }
-            in_vain += 1;
+            stalled += 1;
             let round = self.rounds;
             self.rounds += 1;
             let before = self.best.clone();
@@ -47,7 +47,7 @@ impl Shrinker<'_> {
             self.all_passes();
             let found = self.size();
             if found.weight() < size.weight() {
-                (size, in_vain) = (found, 0);
+                (size, stalled) = (found, 0);
             } else {
                 self.best = before;
             }
@@ -60,20 +60,20 @@ fn shape(best: &Case, original: &Case, round: u64) -> Case {
     let operations = OPERATIONS[(round / 2 % OPERATIONS.len() as u64) as usize];
     let mut case = Case { schedule: best.schedule.clone(), ..original.clone() };
     case.scenario.target = best.scenario.target.clone();
-    if let Some(target) = best.scenario.target.with_less(operations / 4) {
+    if let Some(target) = best.scenario.target.with_max_period(operations / 4) {
         case.scenario.target = target;
     }
     case.operations = Selection::default();
-    (case.numbering, case.chance) = (Numbering::Counted, Chance::All);
+    (case.numbering, case.chance) = (Numbering::Counted, RandomizedMessages::All);
     case.scenario.limits.heal = best.scenario.limits.heal;
     if round.is_multiple_of(2) {
-        let always = |time| Latency::between(time, time);
+        let constant = |time| Latency::between(time, time);
         let millisecond = Duration::from_millis(1);
-        case.network = Network { latency: always(millisecond), ..Network::default() };
-        case.disk = Disk { sync: always(millisecond), ..best.disk };
+        case.network = Network { latency: constant(millisecond), ..Network::default() };
+        case.disk = Disk { sync: constant(millisecond), ..best.disk };
         case.clocks = Clocks { offset: Duration::ZERO, drift_ppm: best.clocks.drift_ppm };
     }
-    let end = best.schedule.iter().map(Timed::end).max().unwrap_or_default();
+    let end = best.schedule.iter().map(TimedFault::end).max().unwrap_or_default();
     let time = Duration::from_millis(end.as_millis() as u64 + 300).max(Duration::from_secs(1));
     case.scenario.time = time.min(original.scenario.time);
     let workload = &mut case.scenario.workload;

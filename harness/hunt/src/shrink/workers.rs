@@ -3,31 +3,36 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 
-use duress_checker_api::Judge;
+use duress_checker_api::Checker;
 use duress_sim::SimRun;
 use rayon::prelude::*;
 
-use crate::repro::has_possible_faults;
-use crate::{BUDGET, Case, Done, MakeSimulator, Property, Simulator, Violation, judge};
+use crate::repro::has_valid_faults;
+use crate::{BUDGET, Case, CaseRunner, ExecutedOp, Property, RunnerFactory, Violation, check_run};
 
-pub(super) struct Crew<'a> {
+pub(super) struct WorkerPool<'a> {
     /// `None` when running on one thread.
     pool: Option<rayon::ThreadPool>,
     /// One per thread. The lock is held during simulation, but not during checking.
-    simulators: Vec<Mutex<Box<dyn Simulator>>>,
-    checkers: Vec<Box<dyn Judge>>,
+    simulators: Vec<Mutex<Box<dyn CaseRunner>>>,
+    checkers: Vec<Box<dyn Checker>>,
     property: &'a Property,
     tried: AtomicU64,
 }
 
-impl Crew<'_> {
-    pub(super) fn new<'a>(case: &Case, property: &'a Property, make: &MakeSimulator<'_>, jobs: usize) -> Crew<'a> {
+impl WorkerPool<'_> {
+    pub(super) fn new<'a>(
+        case: &Case,
+        property: &'a Property,
+        make: &RunnerFactory<'_>,
+        jobs: usize,
+    ) -> WorkerPool<'a> {
         // Fall back to one thread if the pool cannot be built.
         let pool = (jobs > 1).then(|| rayon::ThreadPoolBuilder::new().num_threads(jobs).build().ok()).flatten();
         let simulators: Vec<_> = (0..pool.as_ref().map_or(1, |_| jobs)).map(|_| make()).collect();
         let checkers = simulators[0].checkers(&case.scenario);
         let simulators = simulators.into_iter().map(Mutex::new).collect();
-        Crew { pool, simulators, checkers, property, tried: AtomicU64::new(0) }
+        WorkerPool { pool, simulators, checkers, property, tried: AtomicU64::new(0) }
     }
 
     /// How many candidates are tried at a time.
@@ -40,14 +45,14 @@ impl Crew<'_> {
         self.tried.load(Ordering::Relaxed)
     }
 
-    /// Simulates a case. Pass the run to [`recycle`](Crew::recycle) to reuse its memory.
+    /// Simulates a case. Pass the run to [`recycle`](WorkerPool::recycle) to reuse its memory.
     pub(super) fn simulate(&self, case: &Case) -> SimRun {
         let mut simulator = self.simulator().lock().unwrap_or_else(PoisonError::into_inner);
         simulator.simulate(case)
     }
 
     /// The operations of a case's run, in the order in which they began.
-    pub(super) fn operations(&self, case: &Case) -> Vec<Done> {
+    pub(super) fn operations(&self, case: &Case) -> Vec<ExecutedOp> {
         self.simulator().lock().unwrap_or_else(PoisonError::into_inner).operations(case)
     }
 
@@ -55,14 +60,14 @@ impl Crew<'_> {
         self.simulator().lock().unwrap_or_else(PoisonError::into_inner).recycle(run);
     }
 
-    fn simulator(&self) -> &Mutex<Box<dyn Simulator>> {
+    fn simulator(&self) -> &Mutex<Box<dyn CaseRunner>> {
         let thread = self.pool.as_ref().and_then(|pool| pool.current_thread_index());
         &self.simulators[thread.unwrap_or(0)]
     }
 
     /// The run's violation of the property, if any.
     pub(super) fn violation(&self, run: &SimRun) -> Option<Violation> {
-        let violations = judge(run, &self.checkers, &BUDGET).violations;
+        let violations = check_run(run, &self.checkers, &BUDGET).violations;
         violations.into_iter().find(|violation| violation.property == *self.property)
     }
 
@@ -72,7 +77,7 @@ impl Crew<'_> {
         let run = self.simulate(case);
         let violates = self.violation(&run).is_some();
         self.recycle(run);
-        violates && has_possible_faults(case)
+        violates && has_valid_faults(case)
     }
 
     /// The index of the first violating candidate, regardless of the number of threads.

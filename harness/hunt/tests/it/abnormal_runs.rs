@@ -3,14 +3,16 @@
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use duress_checker_api::{Budget, Class, Judge, Limit, Report, Run, Settings};
+use duress_checker_api::{Budget, Checker, Class, Limit, Report, Run, Settings};
 use duress_core::history::{Function, Op, Outcome, Process, Value};
-use duress_core::plugin::Plugs;
-use duress_hunt::{Case, Extras, Hunted, Options, Progress, Property, Simulator, Step, hunt, shrink};
+use duress_core::plugin::PluginCatalog;
+use duress_hunt::{
+    Case, CaseRunner, ExtraFaults, HuntProgress, HuntSummary, Property, SearchOptions, TraceStep, hunt, shrink,
+};
 use duress_scenario::Scenario;
-use duress_sim::{Done, Service, SimRun, Typed, World};
-use duress_target_api::client::{self, Answer, Disposition, Policy};
-use duress_target_api::{Effects, Input, Machine, NodeId, Observation, Reading, Role, Status};
+use duress_sim::{Done, Service, SimRun, Simulator, TypedNodes};
+use duress_target_api::client::{self, Answer, Disposition, RetryPolicy};
+use duress_target_api::{ClockReading, Effects, Input, Machine, NodeId, Observation, Role, Status};
 use duress_workload_api::{FinalOp, Generator, Next, Slot};
 
 /// The defect to simulate.
@@ -22,7 +24,7 @@ enum Flaw {
     /// Never answers.
     Silent,
     /// Stops responding after this many requests.
-    Deaf(u32),
+    StopsAfter(u32),
     /// The harness itself fails.
     Harness,
 }
@@ -32,13 +34,13 @@ enum Flaw {
 struct Toy {
     flaw: Flaw,
     me: NodeId,
-    asked: u32,
+    requests: u32,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
-struct Done1;
+struct Ack;
 
-impl Answer for Done1 {
+impl Answer for Ack {
     fn disposition(&self) -> Disposition {
         Disposition::Ok
     }
@@ -50,30 +52,30 @@ impl Machine for Toy {
     type Record = ();
     type Timer = ();
     type Request = ();
-    type Response = Done1;
+    type Response = Ack;
 
     fn new(flaw: &Flaw, me: NodeId) -> Toy {
-        Toy { flaw: *flaw, me, asked: 0 }
+        Toy { flaw: *flaw, me, requests: 0 }
     }
 
-    fn step(&mut self, input: Input<Toy>, now: Reading, effects: &mut Effects<Toy>) {
+    fn step(&mut self, input: Input<Toy>, now: ClockReading, effects: &mut Effects<Toy>) {
         match input {
             Input::Started { .. } => effects.observe(Observation::Status(self.status(now))),
             Input::Request { id, .. } => {
-                self.asked += 1;
+                self.requests += 1;
                 match self.flaw {
-                    Flaw::Panics(at) => assert!(self.asked < at, "request {at} is too much"),
+                    Flaw::Panics(at) => assert!(self.requests < at, "request {at} is too much"),
                     Flaw::Silent => return,
-                    Flaw::Deaf(after) if self.asked > after && self.me == NodeId(1) => return,
+                    Flaw::StopsAfter(after) if self.requests > after && self.me == NodeId(1) => return,
                     _ => {}
                 }
-                effects.respond(id, Done1);
+                effects.respond(id, Ack);
             }
             _ => {}
         }
     }
 
-    fn status(&self, _: Reading) -> Status {
+    fn status(&self, _: ClockReading) -> Status {
         Status { role: Role::Replica, term: 0, leader: None, commit_index: 0, digest: 0 }
     }
 }
@@ -86,7 +88,7 @@ impl Service<Toy> for Clients {
         Some(())
     }
 
-    fn completion(&self, _: &Op, outcome: client::Outcome<Done1>) -> Done {
+    fn completion(&self, _: &Op, outcome: client::Outcome<Ack>) -> Done {
         let outcome = match outcome {
             client::Outcome::Ok { .. } => Outcome::Ok,
             client::Outcome::Failed { .. } => Outcome::Fail,
@@ -96,8 +98,8 @@ impl Service<Toy> for Clients {
         Done { outcome, result: Value::Nil, error, node: None, term: None }
     }
 
-    fn policy(&self) -> Policy {
-        Policy {
+    fn policy(&self) -> RetryPolicy {
+        RetryPolicy {
             timeout: Duration::from_millis(500),
             attempt_timeout: Duration::from_millis(200),
             max_attempts: 5,
@@ -137,33 +139,34 @@ impl Generator for Writes {
     }
 }
 
-struct Toys {
-    world: World,
-    fleet: Typed<Toy, Clients>,
+struct ToyRunner {
+    world: Simulator,
+    nodes: TypedNodes<Toy, Clients>,
     flaw: Flaw,
 }
 
-impl Toys {
-    fn run(&mut self, case: &Case, done: &mut Vec<duress_hunt::Done>) -> SimRun {
+impl ToyRunner {
+    fn run(&mut self, case: &Case, done: &mut Vec<duress_hunt::ExecutedOp>) -> SimRun {
         let plan = case.plan(Duration::from_millis(500));
         let writes = Writes { left: 20, harness: self.flaw == Flaw::Harness };
-        let mut generator = duress_hunt::Selected::new(writes, &case.operations, plan.course.concurrency).noting(done);
-        self.world.run(&mut self.fleet, &plan, &mut generator)
+        let mut generator =
+            duress_hunt::FilteredGenerator::new(writes, &case.operations, plan.config.concurrency).with_log(done);
+        self.world.run(&mut self.nodes, &plan, &mut generator)
     }
 }
 
-impl Simulator for Toys {
+impl CaseRunner for ToyRunner {
     fn simulate(&mut self, case: &Case) -> SimRun {
         self.run(case, &mut Vec::new())
     }
 
-    fn operations(&mut self, case: &Case) -> Vec<duress_hunt::Done> {
+    fn operations(&mut self, case: &Case) -> Vec<duress_hunt::ExecutedOp> {
         let mut done = Vec::new();
         self.run(case, &mut done);
         done
     }
 
-    fn traced(&mut self, case: &Case, _: &mut dyn FnMut(Step)) -> SimRun {
+    fn traced(&mut self, case: &Case, _: &mut dyn FnMut(TraceStep)) -> SimRun {
         self.simulate(case)
     }
 
@@ -171,27 +174,34 @@ impl Simulator for Toys {
         self.world.recycle(run);
     }
 
-    fn checkers(&self, _: &Scenario) -> Vec<Box<dyn Judge>> {
+    fn checkers(&self, _: &Scenario) -> Vec<Box<dyn Checker>> {
         Vec::new()
     }
 }
 
 fn scenario() -> Scenario {
     let text = "target: {kind: quorum, nodes: 3}\nworkload: {kind: register, concurrency: 3}\ntime: 2s\nseed: 1\n";
-    let plugs = Plugs {
+    let plugins = PluginCatalog {
         targets: duress_kv::target::TARGETS,
-        workloads: duress_standard_workloads::plugs(),
-        judges: duress_catalog::plugs(),
+        workloads: duress_standard_workloads::definitions(),
+        judges: duress_catalog::definitions(),
     };
-    Scenario::parse(text, "toy", &[], &plugs).unwrap()
+    Scenario::parse(text, "toy", &[], &plugins).unwrap()
 }
 
-fn hunted(flaw: Flaw, runs: u64) -> Hunted {
-    let make =
-        || -> Box<dyn Simulator> { Box::new(Toys { world: World::new(), fleet: Typed::new(flaw, Clients), flaw }) };
-    let options =
-        Options { runs: Some(runs), time: None, jobs: 2, keep_going: true, base: 1, extras: Extras::default() };
-    let progress = Progress::default();
+fn hunted(flaw: Flaw, runs: u64) -> HuntSummary {
+    let make = || -> Box<dyn CaseRunner> {
+        Box::new(ToyRunner { world: Simulator::new(), nodes: TypedNodes::new(flaw, Clients), flaw })
+    };
+    let options = SearchOptions {
+        runs: Some(runs),
+        time: None,
+        jobs: 2,
+        keep_going: true,
+        base: 1,
+        extras: ExtraFaults::default(),
+    };
+    let progress = HuntProgress::default();
     let hunted = hunt(&scenario(), &options, &make, &progress).unwrap();
     assert_eq!(progress.runs.load(Ordering::Relaxed), hunted.runs);
     for (property, found) in &hunted.findings {
@@ -200,7 +210,7 @@ fn hunted(flaw: Flaw, runs: u64) -> Hunted {
             shrink(&scenario(), &case, property, &make, 2, Duration::from_secs(20)).expect("the violation repeats");
         assert!(shrunk.complete, "shrinking reached its deadline");
         assert!(
-            shrunk.after.faults == 0 && shrunk.after.operations <= 2 && shrunk.after.chance == 0,
+            shrunk.after.faults == 0 && shrunk.after.operations <= 2 && shrunk.after.random_messages == 0,
             "{:?}",
             shrunk.after
         );
@@ -222,7 +232,7 @@ fn a_panic_names_its_node_and_says_why() {
     assert_eq!(found.count, 10);
     let summary = &found.violation.summary;
     assert!(summary.starts_with('n') && summary.ends_with(" panicked: request 3 is too much"), "{summary}");
-    assert_eq!(hunted.broken, None);
+    assert_eq!(hunted.harness_failure, None);
 }
 
 #[test]
@@ -234,7 +244,7 @@ fn a_target_that_never_serves_is_unavailable() {
 
 #[test]
 fn a_target_that_stops_serving_is_unavailable_and_named() {
-    let hunted = hunted(Flaw::Deaf(1), 5);
+    let hunted = hunted(Flaw::StopsAfter(1), 5);
     let violation = &hunted.findings[&Property::Unavailable].violation;
     assert!(violation.summary.contains("n2 did not serve again"), "{}", violation.summary);
     assert!(violation.explanation.iter().any(|line| line.starts_with("n2: ")), "{violation:?}");
@@ -244,15 +254,15 @@ fn a_target_that_stops_serving_is_unavailable_and_named() {
 fn a_harness_that_fails_is_no_finding() {
     let hunted = hunted(Flaw::Harness, 1_000);
     assert!(hunted.findings.is_empty(), "{:?}", hunted.findings.keys());
-    let (_, said) = hunted.broken.expect("the failure is recorded");
-    assert_eq!(said, "the harness is out of order");
+    let (_, message) = hunted.harness_failure.expect("the failure is recorded");
+    assert_eq!(message, "the harness is out of order");
     assert!(hunted.runs < 1_000, "and the hunt ended");
 }
 
 /// A checker that reports an exhausted budget a given number of times, as if its process had been stopped.
-struct KeptWaiting(Limit, AtomicU32);
+struct Starved(Limit, AtomicU32);
 
-impl Judge for KeptWaiting {
+impl Checker for Starved {
     fn name(&self) -> &'static str {
         "kept-waiting"
     }
@@ -273,10 +283,10 @@ impl Judge for KeptWaiting {
 
 #[test]
 fn a_search_that_ran_out_of_time_is_tried_once_more() {
-    let mut toys = Toys { world: World::new(), fleet: Typed::new(Flaw::None, Clients), flaw: Flaw::None };
-    let run = toys.simulate(&Case::of(&scenario()));
+    let mut toys = ToyRunner { world: Simulator::new(), nodes: TypedNodes::new(Flaw::None, Clients), flaw: Flaw::None };
+    let run = toys.simulate(&Case::from_scenario(&scenario()));
     let unknown = |limit: Limit, times: u32| {
-        duress_hunt::judge(&run, &[Box::new(KeptWaiting(limit, times.into()))], &Budget::default()).unknown
+        duress_hunt::check_run(&run, &[Box::new(Starved(limit, times.into()))], &Budget::default()).unknown
     };
     assert_eq!(unknown(Limit::Time, 1), None);
     assert_eq!(unknown(Limit::Time, 2).as_deref(), Some("Given up."));

@@ -2,34 +2,34 @@
 
 use std::time::{Duration, Instant};
 
-use duress_core::plugin::Plugs;
+use duress_core::plugin::PluginCatalog;
 use duress_core::seed::Seed;
 use duress_fault::Kind;
-use duress_hunt::{Case, Extras, Property, Repro, draw};
+use duress_hunt::{Case, ExtraFaults, Property, Repro, draw};
 use duress_scenario::Scenario;
-use duress_sim::Chance;
+use duress_sim::RandomizedMessages;
 use proptest::prelude::*;
 
 const SCENARIO: &str = include_str!("../../../../examples/atc-split-brain.yaml");
 
-fn plugs() -> Plugs<'static> {
-    Plugs {
+fn plugins() -> PluginCatalog<'static> {
+    PluginCatalog {
         targets: duress_kv::target::TARGETS,
-        workloads: duress_standard_workloads::plugs(),
-        judges: duress_catalog::plugs(),
+        workloads: duress_standard_workloads::definitions(),
+        judges: duress_catalog::definitions(),
     }
 }
 
 /// A valid file that uses the optional sections.
 fn good() -> String {
-    let scenario = Scenario::parse(SCENARIO, "atc", &[], &plugs()).unwrap();
-    let extras = Extras { kinds: Kind::ALL.iter().map(|(kind, _)| *kind).collect(), asked: true };
+    let scenario = Scenario::parse(SCENARIO, "atc", &[], &plugins()).unwrap();
+    let extras = ExtraFaults { kinds: Kind::ALL.iter().map(|(kind, _)| *kind).collect(), requested: true };
     let cases = (0..).map(|seed| draw(&scenario, &extras, Seed(seed)));
     let mut case: Case = cases.into_iter().find(|case| case.schedule.len() > 4).unwrap();
     case.scenario.faults = duress_scenario::Faults::None;
     case.operations.limits.insert(2, 5);
     case.operations.skipped.insert((1, 3));
-    case.chance = Chance::Only([(("n1".into(), "c1".into()), vec![1..=4, 7..=7])].into());
+    case.chance = RandomizedMessages::Only([(("n1".into(), "c1".into()), vec![1..=4, 7..=7])].into());
     let repro = Repro {
         version: "0.1.0".into(),
         property: Property::Checker("linearizable".into()),
@@ -38,18 +38,18 @@ fn good() -> String {
         case,
     };
     let text = repro.to_yaml();
-    assert_eq!(Repro::parse(text.as_bytes(), "good", &plugs()).unwrap(), repro, "{text}");
+    assert_eq!(Repro::parse(text.as_bytes(), "good", &plugins()).unwrap(), repro, "{text}");
     text
 }
 
 /// Replaces the first line that starts with `line`, at any indentation.
-fn with(good: &str, line: &str, instead: &str) -> Vec<u8> {
+fn with(good: &str, line: &str, replacement: &str) -> Vec<u8> {
     let mut done = false;
     let replace = |old: &str| {
         let bare = old.trim_start_matches([' ', '-']);
         if !done && bare.starts_with(line) {
             done = true;
-            return format!("{}{instead}\n", &old[..old.len() - bare.len()]);
+            return format!("{}{replacement}\n", &old[..old.len() - bare.len()]);
         }
         format!("{old}\n")
     };
@@ -60,7 +60,7 @@ fn with(good: &str, line: &str, instead: &str) -> Vec<u8> {
 
 fn refused(name: &str, bytes: &[u8]) -> String {
     let began = Instant::now();
-    let error = match Repro::parse(bytes, "hostile.repro.yaml", &plugs()) {
+    let error = match Repro::parse(bytes, "hostile.repro.yaml", &plugins()) {
         Ok(_) => panic!("{name} was taken"),
         Err(error) => error.to_string(),
     };
@@ -72,7 +72,7 @@ fn refused(name: &str, bytes: &[u8]) -> String {
 }
 
 #[test]
-fn one_wrong_thing_is_refused_and_located() {
+fn rejects_and_locates_each_invalid_field() {
     let good = good();
     // The line to replace, its replacement, and text that the error must contain.
     let wrong = [
@@ -119,18 +119,18 @@ fn one_wrong_thing_is_refused_and_located() {
     ];
     assert!(wrong.len() >= 30);
     let mut others = Vec::new();
-    for (line, instead, said) in wrong {
+    for (line, replacement, expected) in wrong {
         let instead_of = if line.starts_with("crash") && !good.contains("crash: kill") { "crash: " } else { line };
-        let error = refused(instead, &with(&good, instead_of, instead));
-        if !error.contains(said) {
-            others.push(format!("{instead}: {error}"));
+        let error = refused(replacement, &with(&good, instead_of, replacement));
+        if !error.contains(expected) {
+            others.push(format!("{replacement}: {error}"));
         }
     }
     assert!(others.is_empty(), "{others:#?}");
 }
 
 #[test]
-fn what_is_no_repro_file_is_refused() {
+fn rejects_other_files() {
     let good = good();
     // Aliases of aliases: a few lines that stand for a thousand million values.
     let mut bomb = String::from("a0: &a0 [x, x, x, x, x, x, x, x, x, x]\n");
@@ -212,8 +212,8 @@ proptest! {
             bytes.splice(at..end, piece);
         }
         // A file that still parses must round-trip.
-        if let Ok(repro) = Repro::parse(&bytes, "tampered", &plugs()) {
-            let again = Repro::parse(repro.to_yaml().as_bytes(), "again", &plugs()).expect("what was read can be written");
+        if let Ok(repro) = Repro::parse(&bytes, "tampered", &plugins()) {
+            let again = Repro::parse(repro.to_yaml().as_bytes(), "again", &plugins()).expect("what was read can be written");
             prop_assert_eq!(again, repro);
         }
     }

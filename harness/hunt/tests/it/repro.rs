@@ -1,11 +1,11 @@
 //! Cases round-trip through repro files, and invalid files are rejected.
 
-use duress_core::plugin::Plugs;
+use duress_core::plugin::PluginCatalog;
 use duress_core::seed::Seed;
 use duress_fault::{Kind, Leeway};
-use duress_hunt::{Case, Extras, Property, Repro, draw};
+use duress_hunt::{Case, ExtraFaults, Property, Repro, draw};
 use duress_scenario::{Options, Scenario};
-use duress_sim::{Chance, Numbering, Numbers};
+use duress_sim::{Numbering, Numbers, RandomizedMessages};
 
 const SCENARIOS: &[(&str, &str)] = &[
     ("atc-split-brain", include_str!("../../../../examples/atc-split-brain.yaml")),
@@ -30,25 +30,25 @@ faults:
   - {when: {starts: a}, lasts: 1s, pause: one}
 ";
 
-fn plugs() -> Plugs<'static> {
-    Plugs {
+fn plugins() -> PluginCatalog<'static> {
+    PluginCatalog {
         targets: duress_kv::target::TARGETS,
-        workloads: duress_standard_workloads::plugs(),
-        judges: duress_catalog::plugs(),
+        workloads: duress_standard_workloads::definitions(),
+        judges: duress_catalog::definitions(),
     }
 }
 
 fn scenarios() -> Vec<Scenario> {
     let mut all: Vec<Scenario> =
-        SCENARIOS.iter().map(|(name, text)| Scenario::parse(text, name, &[], &plugs()).unwrap()).collect();
+        SCENARIOS.iter().map(|(name, text)| Scenario::parse(text, name, &[], &plugins()).unwrap()).collect();
     all.push(
-        Scenario::from_options(&Options { workload: Some("set".into()), ..Options::default() }, &plugs()).unwrap(),
+        Scenario::from_options(&Options { workload: Some("set".into()), ..Options::default() }, &plugins()).unwrap(),
     );
     all
 }
 
-fn every_extra() -> Extras {
-    Extras { kinds: Kind::ALL.iter().map(|(kind, _)| *kind).collect(), asked: true }
+fn every_extra() -> ExtraFaults {
+    ExtraFaults { kinds: Kind::ALL.iter().map(|(kind, _)| *kind).collect(), requested: true }
 }
 
 fn repro(case: Case) -> Repro {
@@ -62,26 +62,26 @@ fn repro(case: Case) -> Repro {
 }
 
 #[test]
-fn what_is_drawn_is_read_again_as_it_was() {
+fn drawn_cases_round_trip() {
     for scenario in scenarios() {
         for seed in 0..100 {
             let mut case = draw(&scenario, &every_extra(), Seed(seed));
             case.operations.limits.insert(2, seed);
             case.operations.skipped.insert((1, seed));
             if seed % 2 == 1 {
-                case.operations.without.insert("r7".into());
-                let leeways = [Leeway::Time, Leeway::TimeAndAim].into_iter().cycle();
+                case.operations.excluded_keys.insert("r7".into());
+                let leeways = [Leeway::Time, Leeway::TimeAndTarget].into_iter().cycle();
                 case.schedule.iter_mut().zip(leeways).for_each(|(timed, leeway)| timed.leeway = leeway);
                 let disk = (("n1".into(), "n1".into()), vec![(5, 1), (5, 2), (1_000_000_007, 0)]);
                 let link = (("n2".into(), "c1".into()), vec![(seed, seed)]);
-                case.numbering = Numbering::Kept(Numbers::new(vec![link, disk]));
+                case.numbering = Numbering::Replayed(Numbers::new(vec![link, disk]));
                 let left = (("n2".into(), "c1".into()), vec![0..=0, 3..=seed + 3]);
-                case.chance = Chance::Only([left].into());
+                case.chance = RandomizedMessages::Only([left].into());
             }
             case.scenario.faults = duress_scenario::Faults::None;
             let repro = repro(case);
             let text = repro.to_yaml();
-            let read = Repro::parse(text.as_bytes(), "file", &plugs()).unwrap_or_else(|e| panic!("{e}\n{text}"));
+            let read = Repro::parse(text.as_bytes(), "file", &plugins()).unwrap_or_else(|e| panic!("{e}\n{text}"));
             assert_eq!(read, repro, "seed {seed}\n{text}");
         }
     }
@@ -90,30 +90,30 @@ fn what_is_drawn_is_read_again_as_it_was() {
 #[test]
 fn a_repro_of_the_first_release_gets_todays_names() {
     let scenario = "target: {kind: primary-backup, nodes: 2}\nworkload: set\nfaults: [{at: 1s, lasts: 1s, crash: one}]";
-    let case = Case::of(&Scenario::parse(scenario, "old", &[], &plugs()).unwrap());
+    let case = Case::from_scenario(&Scenario::parse(scenario, "old", &[], &plugins()).unwrap());
     let old = repro(case.clone()).to_yaml().replace("violates: linearizable", "violates: set");
     assert!(old.contains("crash: one"), "{old}");
-    let read = Repro::parse(old.replace("crash: one", "crash: minority").as_bytes(), "file", &plugs()).unwrap();
+    let read = Repro::parse(old.replace("crash: one", "crash: minority").as_bytes(), "file", &plugins()).unwrap();
     assert_eq!((read.property.name(), read.case.schedule), ("set-replicas", case.schedule));
 }
 
 #[test]
 fn draws_stay_within_the_scenario_and_differ() {
     for scenario in scenarios() {
-        let cases: Vec<Case> = (0..100).map(|seed| draw(&scenario, &Extras::default(), Seed(seed))).collect();
+        let cases: Vec<Case> = (0..100).map(|seed| draw(&scenario, &ExtraFaults::default(), Seed(seed))).collect();
         for case in &cases {
-            let (drawn, asked) = (&case.scenario, &scenario);
-            assert!(drawn.clients >= 1 && drawn.clients <= asked.clients);
-            assert!(drawn.workload.concurrency() <= asked.workload.concurrency());
-            assert!(drawn.workload.concurrency() >= drawn.clients.min(asked.workload.concurrency()));
-            assert!(drawn.time <= asked.time && drawn.time.as_secs_f64() >= 1.0);
+            let (drawn, source) = (&case.scenario, &scenario);
+            assert!(drawn.clients >= 1 && drawn.clients <= source.clients);
+            assert!(drawn.workload.concurrency() <= source.workload.concurrency());
+            assert!(drawn.workload.concurrency() >= drawn.clients.min(source.workload.concurrency()));
+            assert!(drawn.time <= source.time && drawn.time.as_secs_f64() >= 1.0);
             let free = |name| {
-                let mut options = asked.target.options().iter();
-                options.any(|(option, value)| option.name == name && option.fixed().as_ref() == Some(value))
+                let mut options = source.target.options().iter();
+                options.any(|(option, value)| option.name == name && option.fixed_default().as_ref() == Some(value))
             };
-            assert!(drawn.target.unlike(&asked.target).into_iter().all(free), "explicit options are kept");
-            assert_eq!(drawn.target.nodes(), asked.target.nodes());
-            let asked_kinds: Vec<&str> = match &asked.faults {
+            assert!(drawn.target.differing_options(&source.target).into_iter().all(free), "explicit options are kept");
+            assert_eq!(drawn.target.nodes(), source.target.nodes());
+            let source_kinds: Vec<&str> = match &source.faults {
                 duress_scenario::Faults::None => vec![],
                 duress_scenario::Faults::Planned(plan) => plan.kinds.iter().map(|kind| kind.name()).collect(),
                 duress_scenario::Faults::Scripted(faults) => {
@@ -121,19 +121,19 @@ fn draws_stay_within_the_scenario_and_differ() {
                     faults.iter().map(|timed| timed.fault.kind().name()).collect()
                 }
             };
-            assert!(case.schedule.iter().all(|timed| asked_kinds.contains(&timed.fault.kind().name())));
+            assert!(case.schedule.iter().all(|timed| source_kinds.contains(&timed.fault.kind().name())));
         }
-        assert_eq!(cases[7], draw(&scenario, &Extras::default(), Seed(7)), "a draw is a function of its seed");
+        assert_eq!(cases[7], draw(&scenario, &ExtraFaults::default(), Seed(7)), "a draw is a function of its seed");
         let networks: Vec<_> = cases.iter().map(|case| format!("{:?}", case.network)).collect();
         assert!(networks.iter().collect::<std::collections::BTreeSet<_>>().len() > 90, "networks differ");
     }
 }
 
 #[test]
-fn clear_words_for_what_can_not_be() {
+fn errors_name_the_problem() {
     let scenario = &scenarios()[0];
-    let good = repro(draw(scenario, &Extras::default(), Seed(1))).to_yaml();
-    for (from, to, said) in [
+    let good = repro(draw(scenario, &ExtraFaults::default(), Seed(1))).to_yaml();
+    for (from, to, expected) in [
         ("format: 2", "format: 1", "format is 1"),
         ("format: 2", "format: 2\nextra: 3", "unknown field `extra`"),
         ("- n2", "- n9", "no host named `n9`"),
@@ -151,16 +151,16 @@ fn clear_words_for_what_can_not_be() {
             continue;
         }
         let error =
-            Repro::parse(good.replace(from, to).as_bytes(), "bad.repro.yaml", &plugs()).unwrap_err().to_string();
-        assert!(error.starts_with("bad.repro.yaml: ") && error.contains(said), "{from} -> {to}: {error}");
+            Repro::parse(good.replace(from, to).as_bytes(), "bad.repro.yaml", &plugins()).unwrap_err().to_string();
+        assert!(error.starts_with("bad.repro.yaml: ") && error.contains(expected), "{from} -> {to}: {error}");
     }
-    let error = Repro::parse(&vec![b'a'; 2 << 20], "big", &plugs()).unwrap_err().to_string();
+    let error = Repro::parse(&vec![b'a'; 2 << 20], "big", &plugins()).unwrap_err().to_string();
     assert!(error.contains("longer than 1024 KiB"), "{error}");
 }
 
 #[test]
-fn an_edited_file_is_known() {
-    let written = repro(draw(&scenarios()[0], &Extras::default(), Seed(1))).to_yaml();
+fn detects_an_edited_file() {
+    let written = repro(draw(&scenarios()[0], &ExtraFaults::default(), Seed(1))).to_yaml();
     assert_eq!(Repro::is_edited(&written), Some(false));
     assert_eq!(Repro::is_edited(&format!("# a remark\n{}", written.replace('\n', "\r\n"))), Some(false));
     assert_eq!(Repro::is_edited(&written.replace("seed: 1", "seed: 2")), Some(true));
@@ -188,17 +188,19 @@ fn rubbish_is_refused_without_a_panic() {
                 bytes.splice(at..at, piece);
             }
         }
-        refused += usize::from(Repro::parse(&bytes, "rubbish", &plugs()).is_err());
+        refused += usize::from(Repro::parse(&bytes, "rubbish", &plugins()).is_err());
     }
     assert!(refused > 700, "only {refused} of 1500 damaged files were refused");
     for text in ["", "[]", "{", "a: &a [*a, *a]", "- - - - -", "\u{0}", "format: 1"] {
-        assert!(Repro::parse(text.as_bytes(), "rubbish", &plugs()).is_err(), "{text}");
+        assert!(Repro::parse(text.as_bytes(), "rubbish", &plugins()).is_err(), "{text}");
     }
     let deep = "[".repeat(100_000);
     // The depth limit applies before the full YAML parser runs.
-    assert!(Repro::parse(deep.as_bytes(), "deep", &plugs()).unwrap_err().to_string().contains("nested deeper than 64"));
+    assert!(
+        Repro::parse(deep.as_bytes(), "deep", &plugins()).unwrap_err().to_string().contains("nested deeper than 64")
+    );
     let hidden = "[\"]\",".repeat(30_000);
     assert!(
-        Repro::parse(hidden.as_bytes(), "deep", &plugs()).unwrap_err().to_string().contains("nested deeper than 64")
+        Repro::parse(hidden.as_bytes(), "deep", &plugins()).unwrap_err().to_string().contains("nested deeper than 64")
     );
 }

@@ -6,19 +6,19 @@ mod stages;
 
 use std::time::Duration;
 
-use duress_scheduler::Course;
+use duress_scheduler::RunConfig;
 
 /// Four nodes of which three serve clients, two client hosts and two slots.
-fn course() -> Course {
-    Course {
+fn course() -> RunConfig {
+    RunConfig {
         nodes: ["n1", "n2", "n3", "n4"].map(Into::into).into(),
-        asked: 3,
+        serving_nodes: 3,
         clients: vec!["c1".into(), "c2".into()],
         concurrency: 2,
         time: secs(60),
         min_time: secs(20),
         recovery: secs(10),
-        ..Course::default()
+        ..RunConfig::default()
     }
 }
 

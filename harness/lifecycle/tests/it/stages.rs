@@ -4,7 +4,7 @@ use duress_core::history::Phase;
 use duress_core::seed::Seed;
 use duress_lifecycle::Milestone::*;
 use duress_lifecycle::{Ending, Lifecycle, Milestone, Profile, Stage, Task};
-use duress_scheduler::HeldBack;
+use duress_scheduler::QuorumSplit;
 
 use crate::{course, secs};
 
@@ -23,9 +23,9 @@ fn drive(profile: Profile, milestones: &[Milestone]) -> (Vec<Phase>, Vec<Task>, 
 }
 
 fn healed_except_n2() -> Milestone {
-    let drawn = HeldBack::draw(&course().nodes, &[], 3, Seed(0)).unwrap();
+    let drawn = QuorumSplit::draw(&course().nodes, &[], 3, Seed(0)).unwrap();
     let healed = ["n1", "n3", "n4"].map(Into::into).into();
-    QuorumHealed(Box::new(HeldBack { healed, away: vec!["n2".into()], ..drawn }))
+    QuorumHealed(Box::new(QuorumSplit { healed, unavailable: vec!["n2".into()], ..drawn }))
 }
 
 #[test]

@@ -5,7 +5,7 @@ use duress_kv::bugs::Bug;
 use duress_kv::config::Config;
 use duress_kv::primary_backup::{self, Failover};
 use duress_kv::{paxos, quorum};
-use duress_model_check::{Bounds, Outcome, Search, Stopped};
+use duress_model_check::{Bounds, Exploration, SearchLimits, StopReason};
 
 use duress_core::seed::Seed;
 
@@ -43,25 +43,25 @@ fn bounds(operations: usize, timeouts: u8, crashes: u8) -> Bounds {
     Bounds { timeouts, crashes, ..Bounds::new(&register(), operations) }
 }
 
-fn check(config: Config, bounds: Bounds, threads: usize) -> Outcome {
-    duress_model_check::check(explored(config), register(), bounds, &Search::on(threads), &mut |_| {})
+fn check(config: Config, bounds: Bounds, threads: usize) -> Exploration {
+    duress_model_check::check(explored(config), register(), bounds, &SearchLimits::with_threads(threads), &mut |_| {})
 }
 
 /// Asserts a complete, non-vacuous exploration without a violation.
 #[track_caller]
 fn clean(config: Config, bounds: Bounds, states: usize) {
     let outcome = check(config, bounds, 2);
-    assert!(outcome.complete() && outcome.never_seen.is_empty() && outcome.counterexample.is_none(), "{outcome}");
+    assert!(outcome.is_complete() && outcome.never_seen.is_empty() && outcome.counterexample.is_none(), "{outcome}");
     assert_eq!(outcome.unique_states, states, "{outcome}");
 }
 
 /// Asserts a linearizability violation whose shortest path has `steps` steps.
 #[track_caller]
-fn broken(config: Config, bounds: Bounds, steps: usize) -> Outcome {
+fn broken(config: Config, bounds: Bounds, steps: usize) -> Exploration {
     let outcome = check(config, bounds, 1);
-    let story = outcome.counterexample.as_ref().unwrap_or_else(|| panic!("{outcome}"));
-    assert_eq!((story.broken, story.steps.len()), ("what clients are told is linearizable", steps), "{outcome}");
-    assert!(!outcome.complete());
+    let path = outcome.counterexample.as_ref().unwrap_or_else(|| panic!("{outcome}"));
+    assert_eq!((path.property, path.steps.len()), ("what clients are told is linearizable", steps), "{outcome}");
+    assert!(!outcome.is_complete());
     outcome
 }
 
@@ -105,7 +105,7 @@ fn quorums_are_clean() {
 
 /// The exactly-once modes apply a retried request once.
 #[test]
-fn requests_asked_again_are_applied_once() {
+fn retries_are_applied_once() {
     let seeing_it_twice =
         || Bounds { clients: vec![vec!["write"], vec!["read", "write", "read"]], retries: 1, ..bounds(0, 0, 0) };
     clean(paxos(2), seeing_it_twice(), 3494);
@@ -123,8 +123,8 @@ fn small_quorums_miss_writes() {
 fn without_write_back_reads_go_backwards() {
     let config = quorum::Config { write_back: false, ..quorum_of(3, 2, 2) };
     let outcome = broken(Config::Quorum(config), bounds(3, 0, 0), 9);
-    let story = outcome.counterexample.unwrap();
-    assert!(story.to_string().contains("n1 tells client 2: it is a"), "{story}");
+    let path = outcome.counterexample.unwrap();
+    assert!(path.to_string().contains("n1 tells client 2: it is a"), "{path}");
 }
 
 #[test]
@@ -138,7 +138,7 @@ fn clocks_that_differ_undo_writes() {
 #[test]
 fn failover_by_timeout_splits_the_brain() {
     let outcome = broken(primary_backup(2, Failover::Timeout), bounds(2, 1, 0), 3);
-    let story = outcome.counterexample.unwrap().to_string();
+    let path = outcome.counterexample.unwrap().to_string();
     let expected = "\
 Broken: what clients are told is linearizable.
 At first n1 is primary in term 0.
@@ -147,7 +147,7 @@ At first n1 is primary in term 0.
 3. client 2 asks n1 to read → n1 tells client 2: it is unset
 No order of the operations explains what clients saw: client 1 asks n2 to write a; n2 tells client 1: done; \
                     client 2 asks n1 to read; n1 tells client 2: it is unset.";
-    assert_eq!(story, expected);
+    assert_eq!(path, expected);
 }
 
 #[test]
@@ -170,31 +170,31 @@ fn planted_bugs_are_found() {
 }
 
 #[test]
-fn giving_up_is_not_completing() {
+fn the_step_limit_makes_the_search_incomplete() {
     let outcome = check(paxos(3), Bounds { max_steps: 2_000, ..bounds(2, 1, 1) }, 1);
-    assert!(!outcome.complete() && outcome.counterexample.is_none(), "{outcome}");
+    assert!(!outcome.is_complete() && outcome.counterexample.is_none(), "{outcome}");
     assert!(outcome.to_string().contains("not exhaustive up to"), "{outcome}");
 }
 
 /// Also checks that progress is reported.
 #[test]
-fn a_search_that_is_cut_short_says_by_what() {
+fn reports_the_limit_that_was_reached() {
     let wide = || bounds(3, 2, 1);
     let mut seen = Vec::new();
-    let few = Search { max_states: 1_000, ..Search::on(2) };
+    let few = SearchLimits { max_states: 1_000, ..SearchLimits::with_threads(2) };
     let outcome = duress_model_check::check(explored(paxos(3)), register(), wide(), &few, &mut |progress| {
         seen.push(progress.unique_states)
     });
-    assert_eq!((outcome.stopped, outcome.unique_states >= 1_000), (Some(Stopped::States), true), "{outcome}");
+    assert_eq!((outcome.stopped, outcome.unique_states >= 1_000), (Some(StopReason::States), true), "{outcome}");
     assert!(seen.is_sorted() && seen.last() <= Some(&outcome.unique_states), "{seen:?}");
-    let short = Search { time: std::time::Duration::ZERO, ..Search::on(1) };
+    let short = SearchLimits { time: std::time::Duration::ZERO, ..SearchLimits::with_threads(1) };
     let outcome = duress_model_check::check(explored(paxos(3)), register(), wide(), &short, &mut |_| {});
-    assert_eq!(outcome.stopped, Some(Stopped::Time), "{outcome}");
+    assert_eq!(outcome.stopped, Some(StopReason::Time), "{outcome}");
 }
 
 /// No leader can be elected within these bounds, so the result is reported as vacuous.
 #[test]
-fn what_never_happens_is_told() {
+fn reports_unreached_properties() {
     let outcome = check(paxos(2), Bounds { terms: 0, warm: false, ..bounds(1, 0, 0) }, 1);
     assert_eq!(outcome.never_seen.len(), 2, "{outcome}");
 }

@@ -15,12 +15,12 @@ use crate::support::{explored, register};
 fn the_explorer_serves_states_at_an_address() {
     let any = SocketAddr::from(([127, 0, 0, 1], 0));
     let config = Config::PrimaryBackup(primary_backup::Config::new(2, Seed(1)));
-    let (say, said) = std::sync::mpsc::channel();
+    let (sender, receiver) = std::sync::mpsc::channel();
     // It serves until the process ends.
     std::thread::spawn(move || {
-        explore(explored(config), register(), Bounds::new(&register(), 1), any, |addr| say.send(addr).unwrap())
+        explore(explored(config), register(), Bounds::new(&register(), 1), any, |addr| sender.send(addr).unwrap())
     });
-    let states = get(said.recv_timeout(Duration::from_secs(10)).unwrap(), "/.states");
+    let states = get(receiver.recv_timeout(Duration::from_secs(10)).unwrap(), "/.states");
     assert!(states.contains("200 OK") && states.contains("PrimaryBackup"), "{states}");
 }
 

@@ -6,11 +6,11 @@ use duress_checker_api::Verdict;
 use quick_xml::events::{BytesDecl, BytesText, Event};
 use quick_xml::{ElementWriter, Writer};
 
-use super::{Promise, Told, word};
+use super::{CiCheck, CiRun, outcome_name};
 use crate::markup::sanitize;
 
 /// Renders the runs as JUnit XML.
-pub fn junit(all: &[Told]) -> String {
+pub fn junit(all: &[CiRun]) -> String {
     let mut xml = Writer::new_with_indent(Vec::new(), b' ', 2);
     suites(&mut xml, all).expect("writing to memory cannot fail");
     String::from_utf8_lossy(&xml.into_inner()).into_owned() + "\n"
@@ -26,14 +26,14 @@ fn element<'x>(xml: &'x mut Xml, name: &'static str, attributes: &[(&str, &str)]
 }
 
 /// The attributes `tests`, `failures`, `errors` and `time` of some runs.
-fn totals(runs: &[Told]) -> [String; 4] {
-    let cases = || runs.iter().flat_map(|run| &run.promises);
+fn totals(runs: &[CiRun]) -> [String; 4] {
+    let cases = || runs.iter().flat_map(|run| &run.checks);
     let count = |verdict| cases().filter(|case| case.verdict == verdict).count().to_string();
     let seconds: f64 = runs.iter().map(|run| run.seconds).sum();
     [cases().count().to_string(), count(Verdict::Invalid), count(Verdict::Unknown), format!("{seconds:.3}")]
 }
 
-fn suites(xml: &mut Xml, runs: &[Told]) -> io::Result<()> {
+fn suites(xml: &mut Xml, runs: &[CiRun]) -> io::Result<()> {
     xml.write_event(Event::Decl(BytesDecl::new("1.0", Some("UTF-8"), None)))?;
     let [tests, failures, errors, time] = &totals(runs);
     let attributes = [("name", "duress"), ("tests", tests), ("failures", failures), ("errors", errors), ("time", time)];
@@ -42,7 +42,7 @@ fn suites(xml: &mut Xml, runs: &[Told]) -> io::Result<()> {
     Ok(())
 }
 
-fn suite(xml: &mut Xml, run: &Told) -> io::Result<()> {
+fn suite(xml: &mut Xml, run: &CiRun) -> io::Result<()> {
     let [tests, failures, errors, time] = &totals(std::slice::from_ref(run));
     let attributes = [
         ("name", &*run.name),
@@ -59,33 +59,33 @@ fn suite(xml: &mut Xml, run: &Told) -> io::Result<()> {
             }
             element(xml, "property", &[("name", "file"), ("value", &run.file)]).write_empty().map(drop)
         })?;
-        run.promises.iter().enumerate().try_for_each(|(index, promise)| case(xml, run, promise, index == 0))
+        run.checks.iter().enumerate().try_for_each(|(index, check)| case(xml, run, check, index == 0))
     })?;
     Ok(())
 }
 
 /// The run's time is that of its first case: readers add them up.
-fn case(xml: &mut Xml, run: &Told, promise: &Promise, first: bool) -> io::Result<()> {
+fn case(xml: &mut Xml, run: &CiRun, check: &CiCheck, first: bool) -> io::Result<()> {
     let (class, time) = (format!("duress.{}", run.name), format!("{:.3}", if first { run.seconds } else { 0.0 }));
-    let case = element(xml, "testcase", &[("classname", &class), ("name", &promise.name), ("time", &time)]);
-    let kind = match promise.verdict {
+    let case = element(xml, "testcase", &[("classname", &class), ("name", &check.name), ("time", &time)]);
+    let kind = match check.verdict {
         Verdict::Valid => return case.write_empty().map(drop),
         Verdict::Invalid => "failure",
         Verdict::Unknown => "error",
     };
     case.write_inner_content(|xml| {
-        element(xml, kind, &[("type", &word(promise.class)), ("message", &promise.summary)])
-            .write_text_content(BytesText::new(&sanitize(&promise.explanation.join("\n"))))?;
+        element(xml, kind, &[("type", &outcome_name(check.class)), ("message", &check.summary)])
+            .write_text_content(BytesText::new(&sanitize(&check.explanation.join("\n"))))?;
         xml.create_element("system-out").write_text_content(BytesText::new(&sanitize(&system_out(run)))).map(drop)
     })?;
     Ok(())
 }
 
-fn system_out(run: &Told) -> String {
+fn system_out(run: &CiRun) -> String {
     let replay = (!run.replay.is_empty()).then(|| format!("again: {}", run.replay));
     // Jenkins and GitLab show these files with the test.
     let attachments = run.attachments.iter().map(|file| format!("[[ATTACHMENT|{file}]]"));
-    run.story.iter().cloned().chain(replay).chain(attachments).map(|line| line + "\n").collect()
+    run.counterexample.iter().cloned().chain(replay).chain(attachments).map(|line| line + "\n").collect()
 }
 
 #[cfg(test)]

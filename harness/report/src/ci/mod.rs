@@ -1,6 +1,6 @@
 //! Reports for CI systems: test results, code annotations and job summaries.
 //!
-//! All formats share one [taxonomy](word): a violation is a failure, and an unknown verdict is an error, never a
+//! All formats share one [taxonomy](outcome_name): a violation is a failure, and an unknown verdict is an error, never a
 //! failure of the target.
 
 mod annotations;
@@ -17,7 +17,7 @@ use duress_checker_api::{Class, Results, Verdict};
 
 /// The result of a run, hunt or suite entry, as reported to CI.
 #[derive(Clone, Debug, Default)]
-pub struct Told {
+pub struct CiRun {
     /// The scenario's name, unique within a report.
     pub name: String,
     /// The scenario's path, as given or as stored.
@@ -27,11 +27,11 @@ pub struct Told {
     /// The run's seed.
     pub seed: Option<u64>,
     /// A one-sentence summary.
-    pub words: String,
+    pub summary: String,
     /// The result of each check.
-    pub promises: Vec<Promise>,
+    pub checks: Vec<CiCheck>,
     /// The steps of the counterexample, if any.
-    pub story: Vec<String>,
+    pub counterexample: Vec<String>,
     /// The command that reproduces the run.
     pub replay: String,
     /// Paths of files with more detail.
@@ -42,7 +42,7 @@ pub struct Told {
 
 /// The result of one check.
 #[derive(Clone, Debug)]
-pub struct Promise {
+pub struct CiCheck {
     /// The name of the checker or of the violated property.
     pub name: String,
     /// The verdict.
@@ -55,75 +55,77 @@ pub struct Promise {
     pub explanation: Vec<String>,
 }
 
-impl Promise {
+impl CiCheck {
     /// One entry for each checker report.
-    pub fn of(results: &Results) -> Vec<Promise> {
-        let promise = |report: &duress_checker_api::Report| Promise {
+    pub fn from_results(results: &Results) -> Vec<CiCheck> {
+        let check = |report: &duress_checker_api::Report| CiCheck {
             name: report.checker.to_string(),
             verdict: report.verdict,
             class: report.class,
             summary: report.summary.clone(),
             explanation: report.explanation.clone(),
         };
-        results.reports.iter().map(promise).collect()
+        results.reports.iter().map(check).collect()
     }
 }
 
-impl Told {
+impl CiRun {
     /// The combined verdict of all checks.
     pub fn verdict(&self) -> Verdict {
-        self.promises.iter().map(|promise| promise.verdict).max().unwrap_or(Verdict::Unknown)
+        self.checks.iter().map(|check| check.verdict).max().unwrap_or(Verdict::Unknown)
     }
 
     /// The class of the combined verdict. `None` if it is valid.
     pub fn class(&self) -> Option<Class> {
         let verdict = self.verdict();
-        let worst = self.promises.iter().filter(|promise| promise.verdict == verdict).filter_map(|one| one.class).max();
+        let worst = self.checks.iter().filter(|check| check.verdict == verdict).filter_map(|one| one.class).max();
         if verdict == Verdict::Valid { None } else { worst.or(Some(Class::Inconclusive)) }
     }
 }
 
 /// The outcome name in machine-readable output: `ok`, `bug`, `unavailable`, `inconclusive` or `infrastructure`.
-pub fn word(class: Option<Class>) -> String {
+pub fn outcome_name(class: Option<Class>) -> String {
     class.map_or_else(|| "ok".to_string(), |class| class.to_string())
 }
 
 /// Percent-encodes text for a URL path or query (RFC 3986, section 2.1).
-pub fn encoded(text: &str) -> String {
-    let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~/".contains(&byte);
-    text.bytes().map(|byte| if plain(byte) { char::from(byte).to_string() } else { format!("%{byte:02X}") }).collect()
+pub fn percent_encode(text: &str) -> String {
+    let is_unreserved = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~/".contains(&byte);
+    text.bytes()
+        .map(|byte| if is_unreserved(byte) { char::from(byte).to_string() } else { format!("%{byte:02X}") })
+        .collect()
 }
 
 #[cfg(test)]
-fn examples() -> Vec<Told> {
-    let promise = |name: &str, verdict, class, summary: &str| Promise {
+fn examples() -> Vec<CiRun> {
+    let check = |name: &str, verdict, class, summary: &str| CiCheck {
         name: name.into(),
         verdict,
         class,
         summary: summary.into(),
         explanation: vec!["  why | <so> & \u{1b}[31mred".into()],
     };
-    let bad = Told {
+    let bad = CiRun {
         name: "atc".into(),
         file: "examples/atc.yaml".into(),
         line: 3,
         seed: Some(7),
-        words: "A read of \"x\" was stale, 100 % sure.".into(),
-        promises: vec![
-            promise("linearizable", Verdict::Invalid, Some(Class::Bug), "A read of \"x\" was stale, 100 % sure."),
-            promise("stats", Verdict::Valid, None, "12 succeeded."),
+        summary: "A read of \"x\" was stale, 100 % sure.".into(),
+        checks: vec![
+            check("linearizable", Verdict::Invalid, Some(Class::Bug), "A read of \"x\" was stale, 100 % sure."),
+            check("stats", Verdict::Valid, None, "12 succeeded."),
         ],
-        story: vec!["1. At 1s: <n1> is cut off.".into(), "2. At 2s: p1 reads x.".into()],
+        counterexample: vec!["1. At 1s: <n1> is cut off.".into(), "2. At 2s: p1 reads x.".into()],
         replay: "duress run examples/atc.yaml --seed 7".into(),
         attachments: vec!["/runs/report.html".into()],
         seconds: 1.25,
     };
-    let unsure = Told {
+    let unsure = CiRun {
         name: "ring".into(),
         file: "ring.yaml".into(),
         line: 1,
-        promises: vec![promise("faults-proven", Verdict::Unknown, Some(Class::Infrastructure), "Not proven.")],
-        ..Told::default()
+        checks: vec![check("faults-proven", Verdict::Unknown, Some(Class::Infrastructure), "Not proven.")],
+        ..CiRun::default()
     };
     vec![bad, unsure]
 }
@@ -133,9 +135,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_it_is_called_is_the_same_everywhere() {
+    fn outcome_names_follow_class() {
         let [bad, unsure] = &examples()[..] else { panic!("two examples") };
-        assert_eq!([word(bad.class()), word(unsure.class()), word(None)], ["bug", "infrastructure", "ok"]);
-        assert_eq!(word(Told::default().class()), "inconclusive", "a run without checks is not ok");
+        assert_eq!(
+            [outcome_name(bad.class()), outcome_name(unsure.class()), outcome_name(None)],
+            ["bug", "infrastructure", "ok"]
+        );
+        assert_eq!(outcome_name(CiRun::default().class()), "inconclusive", "a run without checks is not ok");
     }
 }

@@ -5,22 +5,23 @@ use std::collections::BTreeMap;
 use duress_checker_api::{Class, Verdict};
 use serde_json::{Value, json};
 
-use super::{Told, encoded, word};
+use super::{CiRun, outcome_name, percent_encode};
 
 /// The maximum number of results that code hosts accept per file.
-const RESULTS: usize = 5_000;
+const MAX_RESULTS: usize = 5_000;
 /// Code hosts truncate longer messages.
-const LONGEST: usize = 1_000;
+const MAX_MESSAGE_CHARS: usize = 1_000;
 
 /// Renders the checks that are not valid as SARIF. `version` is the version of Duress.
-pub fn sarif(all: &[Told], version: &str) -> Value {
-    let bad = |told: &&Told| told.verdict() != Verdict::Valid;
+pub fn sarif(all: &[CiRun], version: &str) -> Value {
+    let bad = |ci_run: &&CiRun| ci_run.verdict() != Verdict::Valid;
     let mut rules: BTreeMap<&str, usize> = BTreeMap::new();
-    for promise in all.iter().flat_map(|told| &told.promises).filter(|promise| promise.verdict != Verdict::Valid) {
-        rules.entry(&promise.name).or_default();
+    for check in all.iter().flat_map(|ci_run| &ci_run.checks).filter(|check| check.verdict != Verdict::Valid) {
+        rules.entry(&check.name).or_default();
     }
-    rules.values_mut().enumerate().for_each(|(at, place)| *place = at);
-    let results: Vec<Value> = all.iter().filter(bad).flat_map(|told| results(told, &rules)).take(RESULTS).collect();
+    rules.values_mut().enumerate().for_each(|(at, index)| *index = at);
+    let results: Vec<Value> =
+        all.iter().filter(bad).flat_map(|ci_run| results(ci_run, &rules)).take(MAX_RESULTS).collect();
     let rule = |name: &&str| {
         json!({
             "id": format!("duress/{name}"),
@@ -43,28 +44,28 @@ pub fn sarif(all: &[Told], version: &str) -> Value {
     })
 }
 
-fn results(told: &Told, rules: &BTreeMap<&str, usize>) -> Vec<Value> {
-    let place = json!({
-        "artifactLocation": { "uri": uri(&told.file) },
-        "region": { "startLine": told.line.max(1) },
+fn results(ci_run: &CiRun, rules: &BTreeMap<&str, usize>) -> Vec<Value> {
+    let location = json!({
+        "artifactLocation": { "uri": uri(&ci_run.file) },
+        "region": { "startLine": ci_run.line.max(1) },
     });
     let step =
-        |point: &String| json!({ "location": { "physicalLocation": place, "message": { "text": clip(point) } } });
-    let steps: Vec<Value> = told.story.iter().map(step).collect();
-    let bad = told.promises.iter().filter(|promise| promise.verdict != Verdict::Valid);
-    let result = |promise: &super::Promise| {
-        let again = if told.replay.is_empty() { String::new() } else { format!("\nAgain: {}", told.replay) };
+        |point: &String| json!({ "location": { "physicalLocation": location, "message": { "text": clip(point) } } });
+    let steps: Vec<Value> = ci_run.counterexample.iter().map(step).collect();
+    let bad = ci_run.checks.iter().filter(|check| check.verdict != Verdict::Valid);
+    let result = |check: &super::CiCheck| {
+        let replay = if ci_run.replay.is_empty() { String::new() } else { format!("\nAgain: {}", ci_run.replay) };
         let mut result = json!({
-            "ruleId": format!("duress/{}", promise.name),
-            "ruleIndex": rules[promise.name.as_str()],
-            "level": if promise.class == Some(Class::Bug) { "error" } else { "warning" },
-            "message": { "text": format!("{}: {}{again}", told.name, clip(&promise.summary)) },
-            "locations": [{ "physicalLocation": place }],
+            "ruleId": format!("duress/{}", check.name),
+            "ruleIndex": rules[check.name.as_str()],
+            "level": if check.class == Some(Class::Bug) { "error" } else { "warning" },
+            "message": { "text": format!("{}: {}{replay}", ci_run.name, clip(&check.summary)) },
+            "locations": [{ "physicalLocation": location }],
             // A stable fingerprint deduplicates findings across runs.
-            "partialFingerprints": { "duress/v1": format!("{}/{}", told.name, promise.name) },
-            "properties": { "outcome": word(promise.class), "seed": told.seed },
+            "partialFingerprints": { "duress/v1": format!("{}/{}", ci_run.name, check.name) },
+            "properties": { "outcome": outcome_name(check.class), "seed": ci_run.seed },
         });
-        if promise.verdict == Verdict::Invalid && !steps.is_empty() {
+        if check.verdict == Verdict::Invalid && !steps.is_empty() {
             result["codeFlows"] = json!([{ "threadFlows": [{ "locations": steps }] }]);
         }
         result
@@ -73,18 +74,18 @@ fn results(told: &Told, rules: &BTreeMap<&str, usize>) -> Vec<Value> {
 }
 
 fn clip(text: &str) -> String {
-    text.chars().take(LONGEST).collect()
+    text.chars().take(MAX_MESSAGE_CHARS).collect()
 }
 
 /// A path as a URI reference. Relative paths stay relative.
 fn uri(file: &str) -> String {
-    encoded(file.trim_start_matches("./"))
+    percent_encode(file.trim_start_matches("./"))
 }
 
 #[cfg(test)]
 mod tests {
     #[test]
-    fn findings_stand_at_the_scenarios_line_with_their_story() {
+    fn findings_have_scenario_location_and_counterexample() {
         let sarif = super::sarif(&super::super::examples(), "1.2.3");
         let run = &sarif["runs"][0];
         let results = run["results"].as_array().unwrap();
@@ -93,9 +94,9 @@ mod tests {
             let rule = &run["tool"]["driver"]["rules"][result["ruleIndex"].as_u64().unwrap() as usize];
             assert_eq!(rule["id"], result["ruleId"]);
         }
-        let place = &results[0]["locations"][0]["physicalLocation"];
+        let location = &results[0]["locations"][0]["physicalLocation"];
         assert_eq!(
-            (&place["artifactLocation"]["uri"], &place["region"]["startLine"]),
+            (&location["artifactLocation"]["uri"], &location["region"]["startLine"]),
             (&"examples/atc.yaml".into(), &3.into())
         );
         assert_eq!(results[0]["codeFlows"][0]["threadFlows"][0]["locations"].as_array().unwrap().len(), 2);

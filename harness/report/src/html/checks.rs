@@ -8,7 +8,7 @@ use super::{graph, intervals};
 use crate::timeline::{Row, Timeline, orders as orders_of};
 
 /// The number of explanation lines shown before the rest is collapsed.
-const LINES: usize = 60;
+const MAX_VISIBLE_LINES: usize = 60;
 
 /// Renders each checker's report. Valid ones start collapsed.
 pub(super) fn checks(results: &Results, run: Option<&Run<'_>>) -> Markup {
@@ -37,7 +37,7 @@ pub(super) fn checks(results: &Results, run: Option<&Run<'_>>) -> Markup {
 
 /// Renders the diagrams and text that explain a verdict.
 fn explanation(report: &Report, run: Option<&Run<'_>>) -> Markup {
-    let (shown, folded) = report.explanation.split_at(report.explanation.len().min(LINES));
+    let (shown, folded) = report.explanation.split_at(report.explanation.len().min(MAX_VISIBLE_LINES));
     html! {
         @if let Some(drawing) = &report.drawing { (graph::svg(drawing)) }
         (intervals::bars(&report.bars))
@@ -62,12 +62,12 @@ fn core(report: &Report, run: &Run<'_>) -> Markup {
             @if !key.is_empty() { h3 { "key " (key) } }
             (intervals::operations(&rows, timeline.columns))
         }
-        @if timeline.left_out > 0 { p { (timeline.left_out) " operations before these are not shown." } }
+        @if timeline.omitted > 0 { p { (timeline.omitted) " operations before these are not shown." } }
         table {
             tr { th { "line" } th { "process" } th { "key" } th { "operation" } th { "answered" } }
             @for row in &timeline.rows {
                 tr {
-                    td { (row.lines.0) } td { (row.process) } td { (row.key) } td { (row.words) }
+                    td { (row.lines.0) } td { (row.process) } td { (row.key) } td { (row.label) }
                     td { @if let Some(line) = row.lines.1 { "line " (line) } @else { "never" } }
                 }
             }
@@ -89,32 +89,33 @@ fn orders(report: &Report, run: &Run<'_>) -> Markup {
 }
 
 /// The maximum number of acknowledgements shown for two concurrent leaders.
-const ROWS: usize = 24;
+const MAX_ROWS: usize = 24;
 
 /// Renders the writes that two leaders acknowledged, side by side, from the start of their overlap.
 fn both_acknowledged(run: &Run<'_>) -> Markup {
-    let changes = |o: &&Operation| o.outcome == Outcome::Ok && !o.op.f.reads() && o.node.is_some() && !o.op.is_probe();
-    let mut acts: Vec<&Operation> = run.operations.iter().filter(changes).collect();
-    acts.sort_by_key(|o| o.completed.map(|moment| moment.index));
+    let changes =
+        |o: &&Operation| o.outcome == Outcome::Ok && !o.op.f.is_read() && o.node.is_some() && !o.op.is_probe();
+    let mut acks: Vec<&Operation> = run.operations.iter().filter(changes).collect();
+    acks.sort_by_key(|o| o.completed.map(|moment| moment.index));
     // Find the first acknowledgement after another node acknowledged in a higher term.
     let mut newest: Option<(usize, &Operation)> = None;
-    let late = acts.iter().enumerate().find_map(|(at, act)| match newest {
-        Some((first, new)) if act.term < new.term && act.node != new.node => Some((first, new, *act, at)),
-        Some((_, new)) if act.term <= new.term => None,
+    let late = acks.iter().enumerate().find_map(|(at, ack)| match newest {
+        Some((first, new)) if ack.term < new.term && ack.node != new.node => Some((first, new, *ack, at)),
+        Some((_, new)) if ack.term <= new.term => None,
         _ => {
-            newest = Some((at, act));
+            newest = Some((at, ack));
             None
         }
     });
     let Some((first, new, old, at)) = late else { return Markup::default() };
     let (old, new) = (&old.node, &new.node);
     let name = |node: &Option<duress_core::history::Host>| node.as_ref().map_or(String::new(), ToString::to_string);
-    let begin = first.saturating_sub(3).max(at.saturating_sub(ROWS / 2));
-    let both: Vec<_> = acts[begin..].iter().filter(|act| act.node == *old || act.node == *new).take(ROWS).collect();
-    let row = |act: &&&Operation| {
-        let words = format!("{} (process {}, term {})", act.op, act.process.0, act.term.unwrap_or_default());
-        let (left, right) = if act.node == *old { (words, String::new()) } else { (String::new(), words) };
-        vec![act.ended().unwrap_or_default().to_string(), left, right]
+    let begin = first.saturating_sub(3).max(at.saturating_sub(MAX_ROWS / 2));
+    let both: Vec<_> = acks[begin..].iter().filter(|ack| ack.node == *old || ack.node == *new).take(MAX_ROWS).collect();
+    let row = |ack: &&&Operation| {
+        let label = format!("{} (process {}, term {})", ack.op, ack.process.0, ack.term.unwrap_or_default());
+        let (left, right) = if ack.node == *old { (label, String::new()) } else { (String::new(), label) };
+        vec![ack.completed_at().unwrap_or_default().to_string(), left, right]
     };
     let columns = vec!["at".into(), format!("{} acknowledged", name(old)), format!("{} acknowledged", name(new))];
     let title = "Who acknowledged what".into();

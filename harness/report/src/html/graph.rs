@@ -10,12 +10,12 @@ const WIDTH: f64 = 900.0;
 const NODE: f64 = 22.0;
 
 /// The maximum number of nodes.
-const MOST: usize = 24;
+const MAX_NODES: usize = 24;
 
 /// Draws the nodes on a circle, with labelled edges. Empty if there are no nodes or too many.
 pub(super) fn svg(drawing: &Drawing) -> Markup {
     let count = drawing.nodes.len();
-    if count == 0 || count > MOST {
+    if count == 0 || count > MAX_NODES {
         return Markup::default();
     }
     let radius = 60.0 + 26.0 * count as f64;
@@ -66,12 +66,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn words_can_do_no_harm_and_too_much_is_not_drawn() {
+    fn escapes_labels_and_skips_large_graphs() {
         let edge = |from, to| (from, to, "<script>".to_string());
         let drawing = Drawing { nodes: vec!["T1".into(), "T2".into()], edges: vec![edge(0, 1), edge(1, 0)] };
         let drawn = svg(&drawing).into_string();
         assert!(drawn.contains("&lt;script&gt;") && !drawn.contains("<script>"), "{drawn}");
         assert_eq!(drawn.matches("marker-end").count(), 2);
-        assert_eq!(svg(&Drawing { nodes: vec![String::new(); MOST + 1], edges: Vec::new() }).into_string(), "");
+        assert_eq!(svg(&Drawing { nodes: vec![String::new(); MAX_NODES + 1], edges: Vec::new() }).into_string(), "");
     }
 }

@@ -29,7 +29,7 @@ pub(super) fn operations(rows: &[&Row], columns: usize) -> Markup {
             Outcome::Fail => "fail",
             Outcome::Info => "info",
         };
-        bar(class, lane, (LABEL + from * step, length), &row.words, &hover(row))
+        bar(class, lane, (LABEL + from * step, length), &row.label, &hover(row))
     };
     let content = html! {
         @for (lane, process) in processes.iter().enumerate() { (label(lane, width, &format!("process {process}"))) }
@@ -87,7 +87,7 @@ fn bar(class: &str, lane: usize, (x, length): (usize, usize), caption: &str, too
         g {
             title { (tooltip) }
             rect class=(class) x=(x) y=(y) width=(length) height=(LANE - 8) {}
-            text.words x=(x + 4) y=(y + 17) { (caption) }
+            text.label x=(x + 4) y=(y + 17) { (caption) }
         }
     }
 }
@@ -98,7 +98,7 @@ fn hover(row: &Row) -> String {
     format!(
         "process {}: {}\nasked at line {}{}, answered {end}{}",
         row.process,
-        row.words,
+        row.label,
         row.lines.0,
         ms(row.times_ns.0),
         ms(row.times_ns.1)

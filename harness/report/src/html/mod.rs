@@ -14,23 +14,23 @@ use maud::{DOCTYPE, Markup, PreEscaped, html};
 
 use self::chart::Chart;
 use self::chart::source::Source;
-use crate::checked::Checked;
-use crate::logs::Line;
+use crate::checked::HistoryReport;
+use crate::logs::MergedLogLine;
 pub use crate::markup::{escape, finish};
 
 /// The content of an HTML report. Empty parts are omitted.
 #[derive(Default)]
-pub struct Page<'a> {
+pub struct HtmlReport<'a> {
     /// The scenario's name, or the history's.
     pub name: &'a str,
     /// The verdict in a sentence.
     pub verdict: String,
     /// The guarantees and their assumptions.
-    pub promised: Vec<String>,
+    pub guarantees: Vec<String>,
     /// A one-sentence description of the run.
     pub subject: String,
     /// The steps of the counterexample. Leading numbers become list numbers.
-    pub story: Vec<String>,
+    pub counterexample: Vec<String>,
     /// Commands to copy, as `(label, command)`.
     pub commands: Vec<(&'static str, String)>,
     /// Further details, as `(label, text)`.
@@ -42,7 +42,7 @@ pub struct Page<'a> {
     /// The verdict, where there are no results.
     pub outcome: Option<Verdict>,
     /// Runs that have their own reports.
-    pub listed: Vec<Listed>,
+    pub listed: Vec<ListedRun>,
     /// The findings of a hunt.
     pub findings: Vec<Finding>,
     /// Progress curves.
@@ -50,22 +50,22 @@ pub struct Page<'a> {
     /// Messages between nodes, as a drawing of [`crate::diagram`].
     pub diagram: String,
     /// Node log lines around the violation.
-    pub logs: Vec<Line>,
+    pub logs: Vec<MergedLogLine>,
     /// The scenario's text.
     pub scenario: String,
 }
 
 /// A run in a list.
 #[derive(Clone, Debug)]
-pub struct Listed {
+pub struct ListedRun {
     /// The run's name.
     pub name: String,
     /// The verdict.
     pub verdict: Verdict,
-    /// The [outcome name](crate::ci::word).
+    /// The [outcome name](crate::ci::outcome_name).
     pub outcome: String,
     /// A one-sentence summary.
-    pub words: String,
+    pub summary: String,
     /// The duration in seconds.
     pub seconds: f64,
     /// The link to the run's report. Empty if there is none.
@@ -82,7 +82,7 @@ pub struct Finding {
     /// Notes on frequency and shrinking.
     pub remarks: Vec<String>,
     /// The steps of the counterexample.
-    pub story: Vec<String>,
+    pub counterexample: Vec<String>,
     /// The command that reproduces the violation.
     pub replay: String,
     /// Messages between nodes, as a drawing of [`crate::diagram`].
@@ -108,11 +108,11 @@ pub const NO_ICON: &str = "<link rel=\"icon\" href=\"data:,\">";
 /// A content security policy that blocks all external loads, even by injected content.
 const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; img-src data:";
 
-impl Page<'_> {
+impl HtmlReport<'_> {
     /// The whole page.
     pub fn html(&self) -> String {
         let reports = self.results.map_or(&[][..], |results| &results.reports);
-        self.with_chart(self.run.and_then(|run| Chart::of(run, Source::Full(&run.operations), reports)))
+        self.with_chart(self.run.and_then(|run| Chart::new(run, Source::Full(&run.operations), reports)))
     }
 
     fn with_chart(&self, chart: Option<Chart>) -> String {
@@ -166,10 +166,10 @@ impl Page<'_> {
     fn summary(&self) -> Markup {
         html! {
             @if !self.subject.is_empty() { p.subject { (self.subject) } }
-            @if !self.promised.is_empty() {
-                section.promised { h2 { "What was promised" } @for guarantee in &self.promised { p { (guarantee) } } }
+            @if !self.guarantees.is_empty() {
+                section.guarantees { h2 { "What was promised" } @for guarantee in &self.guarantees { p { (guarantee) } } }
             }
-            @if !self.story.is_empty() { section #story { h2 { "What happened" } (sections::story(&self.story)) } }
+            @if !self.counterexample.is_empty() { section #story { h2 { "What happened" } (sections::counterexample(&self.counterexample)) } }
             @if !self.commands.is_empty() {
                 section #again {
                     h2 { "Again" }
@@ -181,18 +181,18 @@ impl Page<'_> {
 }
 
 /// Renders the HTML report of a checked history file.
-pub fn page(checked: &Checked<'_>) -> String {
+pub fn page(checked: &HistoryReport<'_>) -> String {
     let (run, results) = (Run::imported(checked.history), checked.renumbered_results());
     let source = checked.whole.filter(|whole| whole.is_packed()).map_or(Source::Full(&run.operations), Source::Packed);
-    Page {
+    HtmlReport {
         name: checked.name,
         verdict: checked.verdict(),
-        facts: checked.facts().into_iter().map(|(what, words)| (what.to_string(), words)).collect(),
+        facts: checked.facts().into_iter().map(|(label, description)| (label.to_string(), description)).collect(),
         results: Some(&results),
         run: Some(&run),
-        ..Page::default()
+        ..HtmlReport::default()
     }
-    .with_chart(Chart::of(&run, source, &checked.results.reports))
+    .with_chart(Chart::new(&run, source, &checked.results.reports))
 }
 
 #[cfg(test)]
@@ -203,30 +203,30 @@ mod tests {
     use duress_checker_api::{Budget, Report, Results};
     use duress_formats::{Options, compact};
 
-    fn judged(text: &str, core: Vec<usize>, look: impl FnOnce(&Checked<'_>)) {
+    fn with_report(text: &str, core: Vec<usize>, inspect: impl FnOnce(&HistoryReport<'_>)) {
         let history = compact::read(text.as_bytes(), None, &Options::default()).unwrap();
         let mut report = Report::invalid("register", "A read saw <7>.");
         report.core = core;
-        let results = Results::of(vec![report]);
-        look(&Checked {
+        let results = Results::from_reports(vec![report]);
+        inspect(&HistoryReport {
             name: "a<b>.edn",
             bytes: None,
             whole: Some(&history),
             history: history.expanded(),
             read: Duration::from_millis(1),
-            places: &Default::default(),
-            judgements: &[],
+            cited_indices: &Default::default(),
+            model_summaries: &[],
             budget: Budget::default(),
             results: &results,
         });
     }
 
     #[test]
-    fn a_page_holds_what_is_needed_and_nothing_from_outside() {
+    fn report_is_self_contained_and_escaped() {
         let text = "{:process 0, :type :invoke, :f :write, :value \"</script><script>alert('&')</script>\"}\n\
                     {:process 1, :type :invoke, :f :read, :value nil}\n\
                     {:process 1, :type :ok, :f :read, :value 7}\n";
-        judged(text, vec![0, 1], |checked| {
+        with_report(text, vec![0, 1], |checked| {
             // The icon that keeps browsers from asking for one.
             let page = page(checked).replace(NO_ICON, "");
             // The page's own script and data, and no other.
@@ -244,15 +244,15 @@ mod tests {
                 let opened = page.matches(&format!("<{tag}>")).count() + page.matches(&format!("<{tag} ")).count();
                 assert_eq!(opened, page.matches(&format!("</{tag}>")).count(), "{tag}");
             }
-            let told = checked.text(true, crate::terminal::Options::default());
-            assert!(told.contains("read → 7") && told.contains("|---|"), "{told}");
+            let rendered = checked.text(true, crate::terminal::Options::default());
+            assert!(rendered.contains("read → 7") && rendered.contains("|---|"), "{rendered}");
             assert_eq!(checked.timeline(&checked.results.reports[0]).rows[1].lines.1, Some(3));
-            assert_eq!(Checked { whole: None, ..*checked }.format_name(), "unknown");
+            assert_eq!(HistoryReport { whole: None, ..*checked }.format_name(), "unknown");
         });
     }
 
     #[test]
-    fn a_long_history_makes_no_long_page_and_loses_nothing() {
+    fn long_history_is_aggregated_without_loss() {
         let mut text = String::new();
         let count = 45_000;
         for at in 0..count {
@@ -260,14 +260,14 @@ mod tests {
             text.push_str(&format!("{{:process {process}, :type :invoke, :f :write, :value {at}}}\n"));
             text.push_str(&format!("{{:process {process}, :type :ok, :f :write, :value {at}}}\n"));
         }
-        judged(&text, vec![5, 40_000], |checked| {
+        with_report(&text, vec![5, 40_000], |checked| {
             let page = page(checked);
             assert!(page.len() < 5_000_000, "{}", page.len());
             let whole = checked.whole.filter(|whole| whole.is_packed()).unwrap();
             let (cited, places) = (whole.select(vec![5, 40_000]).history, [(5, 0), (40_000, 1)].into());
-            assert!(page == super::page(&Checked { history: &cited, places: &places, ..*checked }));
-            let unpacked = compact::Compact::from(checked.history.clone());
-            assert!(page == super::page(&Checked { whole: Some(&unpacked), ..*checked }));
+            assert!(page == super::page(&HistoryReport { history: &cited, cited_indices: &places, ..*checked }));
+            let unpacked = compact::CompactHistory::from(checked.history.clone());
+            assert!(page == super::page(&HistoryReport { whole: Some(&unpacked), ..*checked }));
             let data = page.split("type=\"application/json\">").nth(1).unwrap().split("</script>").next().unwrap();
             let data: serde_json::Value = serde_json::from_str(data).unwrap();
             let drawn = data["operations"]["began"].as_array().unwrap().len();
@@ -276,8 +276,8 @@ mod tests {
             assert_eq!((drawn as u64 + counted, data["operations"]["total"].as_u64()), (count, Some(count)));
             // Both operations of the violation are there, wherever they are.
             let core: Vec<u64> = serde_json::from_value(data["anomalies"][0]["operations"].clone()).unwrap();
-            let words = |at: u64| data["operations"]["words"][at as usize].as_str().unwrap().to_owned();
-            assert_eq!([words(core[0]), words(core[1])], ["write 5 → ok", "write 40000 → ok"]);
+            let description = |at: u64| data["operations"]["words"][at as usize].as_str().unwrap().to_owned();
+            assert_eq!([description(core[0]), description(core[1])], ["write 5 → ok", "write 40000 → ok"]);
         });
     }
 }

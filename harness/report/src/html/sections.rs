@@ -3,15 +3,15 @@
 use maud::{Markup, PreEscaped, html};
 
 use super::chart::Chart;
-use super::{Curve, Finding, Listed};
-use crate::logs::Line;
+use super::{Curve, Finding, ListedRun};
+use crate::logs::MergedLogLine;
 use crate::markup::script_data;
 
 /// Renders the steps of a counterexample, keeping any leading numbers.
-pub(super) fn story(steps: &[String]) -> Markup {
+pub(super) fn counterexample(steps: &[String]) -> Markup {
     let is_number = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
     html! {
-        ol.story {
+        ol.counterexample {
             @for step in steps {
                 @let (number, text) = step.split_once(". ").filter(|parts| is_number(parts.0)).unwrap_or(("", step));
                 @if number.is_empty() { li.gap { (text) } } @else { li value=(number) { (text) } }
@@ -29,7 +29,7 @@ pub(super) fn finding(finding: &Finding) -> Markup {
     html! {
         section.finding {
             h2 { (finding.property) ": " (finding.summary) }
-            @if !finding.story.is_empty() { (story(&finding.story)) }
+            @if !finding.counterexample.is_empty() { (counterexample(&finding.counterexample)) }
             (command("repeats it exactly", &finding.replay))
             @for remark in &finding.remarks { p.remark { (remark) } }
             @if !finding.diagram.is_empty() {
@@ -95,7 +95,7 @@ pub(super) fn timeline(chart: &Chart) -> Markup {
 }
 
 /// Runs with their verdicts, each with a link to its page.
-pub(super) fn list(runs: &[Listed]) -> Markup {
+pub(super) fn list(runs: &[ListedRun]) -> Markup {
     html! {
         section {
             table.list {
@@ -106,7 +106,7 @@ pub(super) fn list(runs: &[Listed]) -> Markup {
                         td { @if run.page.is_empty() { (run.name) } @else { a href=(run.page) { (run.name) } } }
                         td { (run.outcome) }
                         td { (format_args!("{:.1} s", run.seconds)) }
-                        td { (run.words) }
+                        td { (run.summary) }
                     }
                 }
             }
@@ -115,7 +115,7 @@ pub(super) fn list(runs: &[Listed]) -> Markup {
 }
 
 /// Renders the merged node logs.
-pub(super) fn logs(lines: &[Line]) -> Markup {
+pub(super) fn logs(lines: &[MergedLogLine]) -> Markup {
     html! {
         section #logs {
             h2 { "What the nodes logged then" }

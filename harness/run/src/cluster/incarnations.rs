@@ -8,31 +8,31 @@ use std::time::{Duration, Instant};
 use duress_deploy_api::{Process, ProcessState, Resource};
 use tokio::sync::oneshot;
 
-use super::{Cluster, Setup, control, data, lock, spawn};
-use crate::error::End;
+use super::{Cluster, SetupState, control, data_directory, lock, spawn};
+use crate::error::LogTail;
 use crate::{ProcessPlan, RunError, clock_skew, frames};
 
 /// How often to check that a starting node is still running.
-const GLANCE: Duration = Duration::from_millis(20);
+const READY_POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How long after its time limit the outcome of a setup command may arrive.
 const SETUP_GRACE: Duration = Duration::from_secs(2);
 /// How long to wait for a process to exit before checking that its handle is still in use.
-const LOOK: Duration = Duration::from_millis(500);
+const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Signals the exit of a process that has no control channel of its own.
-fn ended(process: &Arc<dyn Process>) -> oneshot::Receiver<()> {
-    let (tell, ends) = oneshot::channel();
+fn watch_exit(process: &Arc<dyn Process>) -> oneshot::Receiver<()> {
+    let (notify, exit_signal) = oneshot::channel();
     let process = Arc::downgrade(process);
     // The waiting thread must not keep the process alive or block the runtime's shutdown.
     std::thread::spawn(move || {
         while let Some(process) = process.upgrade() {
-            if !matches!(process.wait(LOOK), Ok(None)) {
+            if !matches!(process.wait(EXIT_POLL_INTERVAL), Ok(None)) {
                 break;
             }
         }
-        let _ = tell.send(());
+        let _ = notify.send(());
     });
-    ends
+    exit_signal
 }
 
 impl Cluster {
@@ -46,15 +46,15 @@ impl Cluster {
     pub(super) fn replace_process(self: &Arc<Self>, node: usize, exited: Option<u64>) -> Result<(), RunError> {
         let name = &self.node_names[node];
         let directory = self.directory.join("nodes").join(name.as_str());
-        let data = data(&self.directory, name);
+        let data = data_directory(&self.directory, name);
         let _power = lock(&self.power);
         let mut state = lock(&self.nodes[node]);
-        if state.process.is_some().then_some(state.life) != exited {
+        if state.process.is_some().then_some(state.incarnation) != exited {
             return Ok(());
         }
         let plan = self.target.node(node, &lock(&self.addresses), &data)?;
         let failed_before = self.disk(node).map_or(0, |disk| disk.counters().failed());
-        let (attendant, stop) = (plan.attendant.clone(), plan.stop);
+        let (monitor, stop) = (plan.monitor.clone(), plan.stop);
         let prepared = self.skews.prepare(&*self.site, name);
         let process = spawn(&*self.site, name, plan, &directory.join("log"), Some(data))?;
         if !prepared {
@@ -69,31 +69,31 @@ impl Cluster {
         if state.paused {
             process.pause()?;
         }
-        let attendant = attendant.map(|args| {
+        let monitor = monitor.map(|args| {
             let log = directory.join("attendant.log");
             spawn(&*self.site, name, ProcessPlan::this_program(args), &log, None)
         });
-        let attendant = attendant.transpose()?;
-        let (sender, receiver) = frames::open(control(name, &**attendant.as_ref().unwrap_or(&process))?)?;
+        let monitor = monitor.transpose()?;
+        let (sender, receiver) = frames::open(control(name, &**monitor.as_ref().unwrap_or(&process))?)?;
         if let Some(tamper) = &state.tamper {
             sender.send(tamper.clone());
         }
-        state.life += 1;
-        let life = state.life;
-        let ends = attendant.is_some().then(|| ended(&process));
-        state.attendant = attendant;
+        state.incarnation += 1;
+        let incarnation = state.incarnation;
+        let exit_signal = monitor.is_some().then(|| watch_exit(&process));
+        state.monitor = monitor;
         state.process = Some(process);
         state.control = Some(sender);
         state.stop = stop;
         state.failed_before = failed_before;
         drop(state);
-        tokio::spawn(super::messages::listen(self.clone(), node, life, receiver, ends));
+        tokio::spawn(super::messages::listen(self.clone(), node, incarnation, receiver, exit_signal));
         Ok(())
     }
 
     /// Applies the active clock faults to a new process, for backends that can't do so before it starts.
     fn skew(&self, host: &str, process: &dyn Process) {
-        let skews = self.skews.of(host);
+        let skews = self.skews.active_on(host);
         if skews.is_empty() {
             return;
         }
@@ -101,8 +101,8 @@ impl Cluster {
         let skewed = stopped.and_then(|()| clock_skew::apply_all(&*self.site, host, process.id(), &skews));
         let resumed = process.resume().map_err(|e| e.to_string());
         // If the process has already exited, its control channel reports that.
-        if let Err(trouble) = skewed.and(resumed) {
-            tracing::warn!(host, "clocks not skewed at the start: {trouble}");
+        if let Err(error) = skewed.and(resumed) {
+            tracing::warn!(host, "clocks not skewed at the start: {error}");
         }
     }
 
@@ -135,30 +135,31 @@ impl Cluster {
 
     /// Waits until the current incarnation of a node is ready. Fails if the node exits, a setup command fails, or
     /// `within` passes. A setup command that is running then still gets its own time limit.
-    pub(crate) async fn wait_ready(&self, node: usize, within: Duration) -> Result<(), RunError> {
-        let life = lock(&self.nodes[node]).life;
+    pub(crate) async fn wait_ready(&self, node: usize, timeout: Duration) -> Result<(), RunError> {
+        let incarnation = lock(&self.nodes[node]).incarnation;
         let mut ready = self.ready[node].subscribe();
-        let deadline = Instant::now() + within;
+        let deadline = Instant::now() + timeout;
         let (name, log) = (self.node_names[node].clone(), self.log(node));
         let fails = async {
             while self.is_up(node) {
                 let setup = lock(&self.nodes[node]).setup.clone();
                 match setup {
-                    Setup::Failed(why) => return RunError::Setup { node: name, why },
-                    Setup::Running(until) if Instant::now() < until + SETUP_GRACE => {}
+                    SetupState::Failed(why) => return RunError::Setup { node: name, why },
+                    SetupState::Running(until) if Instant::now() < until + SETUP_GRACE => {}
                     _ if Instant::now() >= deadline => {
                         // This node may have been waiting for the setup of another one.
-                        let not_ready = || RunError::NotReady { node: name, within, end: End::of(&log), log };
+                        let not_ready =
+                            || RunError::NotReady { node: name, within: timeout, end: LogTail::read(&log), log };
                         return self.failed_setup().unwrap_or_else(not_ready);
                     }
                     _ => {}
                 }
-                tokio::time::sleep(GLANCE).await;
+                tokio::time::sleep(READY_POLL_INTERVAL).await;
             }
-            RunError::Ended { node: name, end: End::of(&log), log }
+            RunError::Ended { node: name, end: LogTail::read(&log), log }
         };
         tokio::select! {
-            Ok(_) = ready.wait_for(|ready| *ready >= life) => Ok(()),
+            Ok(_) = ready.wait_for(|ready| *ready >= incarnation) => Ok(()),
             error = fails => Err(error),
         }
     }
@@ -166,7 +167,7 @@ impl Cluster {
     /// The first node whose setup has failed, as an error.
     fn failed_setup(&self) -> Option<RunError> {
         self.nodes.iter().zip(&self.node_names).find_map(|(node, name)| match &lock(node).setup {
-            Setup::Failed(why) => Some(RunError::Setup { node: name.clone(), why: why.clone() }),
+            SetupState::Failed(why) => Some(RunError::Setup { node: name.clone(), why: why.clone() }),
             _ => None,
         })
     }
@@ -179,10 +180,10 @@ impl Cluster {
     pub(crate) fn kill_node(&self, node: usize) -> Result<(), RunError> {
         let mut state = lock(&self.nodes[node]);
         // The monitor must outlive the node: a program whose input closes may run its shutdown code.
-        let _held = (state.control.take(), state.attendant.take());
-        if let Some(process) = state.gone() {
+        let _held = (state.control.take(), state.monitor.take());
+        if let Some(process) = state.take_process() {
             process.kill()?;
-            self.conducting.down(node);
+            self.scheduler.down(node);
         }
         Ok(())
     }
@@ -193,9 +194,9 @@ impl Cluster {
         let (process, stop, _held) = {
             let mut state = lock(&self.nodes[node]);
             // The monitor must outlive the node.
-            let held = (state.control.take(), state.attendant.take());
-            let Some(process) = state.gone() else { return Ok(format!("{name} was not running")) };
-            self.conducting.down(node);
+            let held = (state.control.take(), state.monitor.take());
+            let Some(process) = state.take_process() else { return Ok(format!("{name} was not running")) };
+            self.scheduler.down(node);
             (process, state.stop, held)
         };
         if process.state() == ProcessState::Stopped {
@@ -204,11 +205,13 @@ impl Cluster {
         }
         let began = Instant::now();
         process.ask_to_end(stop.signal)?;
-        match process.wait(stop.within)? {
-            Some(how) => Ok(format!("{name} ended {} ms after it was asked to ({how})", began.elapsed().as_millis())),
+        match process.wait(stop.timeout)? {
+            Some(status) => {
+                Ok(format!("{name} ended {} ms after it was asked to ({status})", began.elapsed().as_millis()))
+            }
             None => {
                 process.kill()?;
-                Ok(format!("{name} didn't end within {:?} and was killed", stop.within))
+                Ok(format!("{name} didn't end within {:?} and was killed", stop.timeout))
             }
         }
     }
@@ -220,19 +223,19 @@ impl Cluster {
 
     /// Registers or unregisters a fault that may kill the node. While one is active, an exit is attributed to it, and
     /// the node stays down until it is explicitly restarted.
-    pub(crate) fn set_mortal(&self, node: usize, mortal: bool) {
+    pub(crate) fn set_may_die(&self, node: usize, may_die: bool) {
         let mut state = lock(&self.nodes[node]);
-        if mortal {
-            state.mortal += 1;
+        if may_die {
+            state.lethal_faults += 1;
             return;
         }
         // The node may have exited without the closed control channel being noticed yet.
         if state.process.as_ref().is_some_and(|process| process.state() == ProcessState::Gone) {
-            state.gone();
+            state.take_process();
             state.deaths += 1;
-            self.conducting.down(node);
+            self.scheduler.down(node);
         }
-        state.mortal -= 1;
+        state.lethal_faults -= 1;
     }
 
     /// The number of exits attributed to faults so far.

@@ -6,11 +6,11 @@ use std::time::{Duration, Instant};
 
 use duress_core::history::observed::{ROLE_POLLS, SidecarExit};
 use duress_core::history::{EventKind, Host, NodeReport, Sample};
-use duress_scheduler::NodeSight;
+use duress_scheduler::NodeSnapshot;
 use tokio::sync::{mpsc, oneshot};
 
-use super::{Cluster, Node, Setup, data, lock};
-use crate::error::End;
+use super::{Cluster, Node, SetupState, data_directory, lock};
+use crate::error::LogTail;
 use crate::frames::Receiver;
 use crate::{NodeMessage, RunError};
 
@@ -21,25 +21,28 @@ impl Cluster {
     }
 
     /// The state of each node, for the fault scheduler.
-    pub(crate) fn sight(&self) -> Vec<NodeSight> {
-        let sight = |node: &Mutex<Node>| {
+    pub(crate) fn node_views(&self) -> Vec<NodeSnapshot> {
+        let node_views = |node: &Mutex<Node>| {
             let node = lock(node);
             let leader = node.report.as_ref().filter(|report| report.leads);
-            NodeSight { runs: node.process.is_some(), leads: leader.map(|report| report.term.unwrap_or_default()) }
+            NodeSnapshot {
+                is_up: node.process.is_some(),
+                leader_term: leader.map(|report| report.term.unwrap_or_default()),
+            }
         };
-        self.nodes.iter().map(sight).collect()
+        self.nodes.iter().map(node_views).collect()
     }
 
     /// Stores and records a node's report.
-    fn heard(&self, node: usize, life: u64, report: NodeReport) {
+    fn handle_report(&self, node: usize, incarnation: u64, report: NodeReport) {
         let mut state = lock(&self.nodes[node]);
-        if state.life != life || state.process.is_none() {
+        if state.incarnation != incarnation || state.process.is_none() {
             return;
         }
         let Some(last) = &mut state.report else {
             state.report = Some(report.clone());
             drop(state);
-            self.conducting.report(node, &report);
+            self.scheduler.report(node, &report);
             self.recorder.record(EventKind::Observation(report));
             return;
         };
@@ -51,26 +54,33 @@ impl Cluster {
             *last = report.clone();
         }
         drop(state);
-        self.conducting.report(node, &report);
+        self.scheduler.report(node, &report);
         if checkpoint || changed {
             self.recorder.record(EventKind::Observation(report));
         }
     }
 
     /// Handles the end of an incarnation: restarts the node if the target asks for that, and records the exit otherwise.
-    fn exited(self: &Arc<Self>, node: usize, life: u64) {
-        let process = Some(lock(&self.nodes[node])).filter(|state| state.life == life).and_then(|s| s.process.clone());
+    fn exited(self: &Arc<Self>, node: usize, incarnation: u64) {
+        let process = Some(lock(&self.nodes[node]))
+            .filter(|state| state.incarnation == incarnation)
+            .and_then(|s| s.process.clone());
         let name = &self.node_names[node];
         if let Some(exit) = process.and_then(|process| process.wait(Duration::ZERO).ok().flatten())
-            && self.target.restarts(node, &data(&self.directory, name), exit.0 == 0, !self.conducting.has_begun())
+            && self.target.restarts(
+                node,
+                &data_directory(&self.directory, name),
+                exit.0 == 0,
+                !self.scheduler.has_begun(),
+            )
         {
             tracing::info!("{name} ended ({exit}) and is started again");
-            if let Err(error) = self.replace_process(node, Some(life)) {
+            if let Err(error) = self.replace_process(node, Some(incarnation)) {
                 tracing::warn!("can't restart {name}: {error}");
             }
         }
         // Does nothing if the incarnation was replaced.
-        self.lost(node, life);
+        self.handle_channel_closed(node, incarnation);
     }
 
     /// Waits until some node exits without ever having been ready, which may never happen.
@@ -78,22 +88,22 @@ impl Cluster {
         loop {
             if let Some(node) = (0..self.nodes.len()).find(|n| !self.is_up(*n) && *self.ready[*n].borrow() == 0) {
                 let log = self.log(node);
-                return RunError::Ended { node: self.node_names[node].clone(), end: End::of(&log), log };
+                return RunError::Ended { node: self.node_names[node].clone(), end: LogTail::read(&log), log };
             }
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     }
 
-    fn setup_progressed(&self, node: usize, life: u64, setup: Setup) {
+    fn setup_progressed(&self, node: usize, incarnation: u64, setup: SetupState) {
         let mut state = lock(&self.nodes[node]);
-        if state.is_running(life) {
+        if state.is_running(incarnation) {
             state.setup = setup;
         }
     }
 
     /// Records that a poll found the node still in the role that was last recorded.
-    fn role_confirmed(&self, node: usize, life: u64, count: u64) {
-        if lock(&self.nodes[node]).is_running(life) {
+    fn role_confirmed(&self, node: usize, incarnation: u64, count: u64) {
+        if lock(&self.nodes[node]).is_running(incarnation) {
             let (host, value) = (self.node_names[node].clone(), count as f64);
             self.recorder.record(EventKind::Sample(Sample { host, what: ROLE_POLLS.into(), value }));
         }
@@ -101,12 +111,12 @@ impl Cluster {
 
     /// Records the exit of a sidecar, unless its node is being stopped. The exit is expected under the same
     /// conditions as the exit of the node itself, and when the sidecar finished successfully.
-    fn sidecar_exited(&self, node: usize, life: u64, name: &str, status: i32) {
+    fn sidecar_exited(&self, node: usize, incarnation: u64, name: &str, status: i32) {
         let state = lock(&self.nodes[node]);
-        if !state.is_running(life) {
+        if !state.is_running(incarnation) {
             return;
         }
-        let provoked = state.mortal > 0 || self.broken_disk(node, state.failed_before).is_some();
+        let provoked = state.lethal_faults > 0 || self.broken_disk(node, state.failed_before).is_some();
         let expected = status == 0 || provoked || self.target.may_end();
         let exit = SidecarExit { node: self.node_names[node].clone(), name: name.into(), status, expected };
         self.recorder.record(EventKind::Fact(exit.to_fact()));
@@ -128,25 +138,25 @@ impl Cluster {
 pub(super) async fn listen(
     cluster: Arc<Cluster>,
     node: usize,
-    life: u64,
+    incarnation: u64,
     mut from: Receiver,
-    ends: Option<oneshot::Receiver<()>>,
+    exit_signal: Option<oneshot::Receiver<()>>,
 ) {
-    match ends {
-        None => hear(&cluster, node, life, &mut from).await,
-        Some(mut ends) => {
+    match exit_signal {
+        None => receive_messages(&cluster, node, incarnation, &mut from).await,
+        Some(mut exit_signal) => {
             tokio::select! {
-                () = hear(&cluster, node, life, &mut from) => {
-                    let _ = ends.await;
+                () = receive_messages(&cluster, node, incarnation, &mut from) => {
+                    let _ = exit_signal.await;
                 }
-                _ = &mut ends => {}
+                _ = &mut exit_signal => {}
             }
         }
     }
-    let _ = tokio::task::spawn_blocking(move || cluster.exited(node, life)).await;
+    let _ = tokio::task::spawn_blocking(move || cluster.exited(node, incarnation)).await;
 }
 
-async fn hear(cluster: &Arc<Cluster>, node: usize, life: u64, from: &mut Receiver) {
+async fn receive_messages(cluster: &Arc<Cluster>, node: usize, incarnation: u64, from: &mut Receiver) {
     loop {
         let frame = match from.next().await {
             Ok(Some(frame)) => frame,
@@ -159,32 +169,36 @@ async fn hear(cluster: &Arc<Cluster>, node: usize, life: u64, from: &mut Receive
         match cluster.target.node_message(node, &frame) {
             Ok(None) => {}
             Ok(Some(NodeMessage::Ready)) => {
-                cluster.is_back(node, life);
-                cluster.ready[node].send_replace(life);
+                cluster.handle_ready(node, incarnation);
+                cluster.ready[node].send_replace(incarnation);
             }
-            Ok(Some(NodeMessage::Report(report))) => cluster.heard(node, life, report),
+            Ok(Some(NodeMessage::Report(report))) => cluster.handle_report(node, incarnation, report),
             Ok(Some(NodeMessage::Fact(fact))) => {
                 cluster.recorder.record(EventKind::Fact(fact));
             }
             Ok(Some(NodeMessage::Sent { messages, bytes })) => {
-                for (what, count) in [("messages", Some(messages)), ("bytes", bytes)] {
+                for (metric, count) in [("messages", Some(messages)), ("bytes", bytes)] {
                     if let Some(count) = count {
                         let (host, value) = (cluster.node_names[node].clone(), count as f64);
-                        cluster.recorder.record(EventKind::Sample(Sample { host, what: what.into(), value }));
+                        cluster.recorder.record(EventKind::Sample(Sample { host, what: metric.into(), value }));
                     }
                 }
             }
             Ok(Some(NodeMessage::SetupStarted(within))) => {
-                cluster.setup_progressed(node, life, Setup::Running(Instant::now() + within));
+                cluster.setup_progressed(node, incarnation, SetupState::Running(Instant::now() + within));
             }
-            Ok(Some(NodeMessage::SetupFailed(why))) => cluster.setup_progressed(node, life, Setup::Failed(why)),
-            Ok(Some(NodeMessage::RoleConfirmed(count))) => cluster.role_confirmed(node, life, count),
-            Ok(Some(NodeMessage::SidecarExited { name, status })) => cluster.sidecar_exited(node, life, &name, status),
+            Ok(Some(NodeMessage::SetupFailed(why))) => {
+                cluster.setup_progressed(node, incarnation, SetupState::Failed(why))
+            }
+            Ok(Some(NodeMessage::RoleConfirmed(count))) => cluster.role_confirmed(node, incarnation, count),
+            Ok(Some(NodeMessage::SidecarExited { name, status })) => {
+                cluster.sidecar_exited(node, incarnation, &name, status)
+            }
             Ok(Some(NodeMessage::Tampered(tampered))) => lock(&cluster.nodes[node]).tampered = tampered,
             Ok(Some(NodeMessage::Fence(victim))) => {
                 let cluster = cluster.clone();
                 tokio::task::spawn_blocking(move || {
-                    if let Err(e) = cluster.fence(node, life, victim) {
+                    if let Err(e) = cluster.fence(node, incarnation, victim) {
                         tracing::error!("fencing failed: {e}");
                     }
                 });

@@ -20,26 +20,26 @@ use std::time::Duration;
 use duress_core::history::{EventKind, Host, NodeReport, Sample};
 use duress_core::seed::Seed;
 use duress_deploy_api::disks::{Disk, Model};
-use duress_deploy_api::{Process, ProcessId, ProcessSpec, ProcessState, Resource, Site, Slowness};
+use duress_deploy_api::{Deployment, DutyCycle, Process, ProcessId, ProcessSpec, ProcessState, Resource};
 use duress_fault::DiskModel;
-use duress_fault::HostHarm;
-use duress_scheduler::{Conductor, Wake};
+use duress_fault::HostFault;
+use duress_scheduler::{FaultScheduler, FaultTimer};
 use tokio::sync::{mpsc, watch};
 
 use crate::clock_skew::Skews;
 use crate::frames::{self, Sender};
-use crate::scheduler::Conducting;
-use crate::{Ending, Plan, ProcessPlan, Recorder, RunError, Tampered, Target};
+use crate::scheduler::SchedulerHandle;
+use crate::{GracefulStop, ProcessPlan, Recorder, RunError, RunPlan, Tampered, Target};
 
 /// How often disk counters are sampled.
-const SAMPLED: Duration = Duration::from_millis(250);
+const DISK_SAMPLE_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The deployed target.
 pub(crate) struct Cluster {
-    pub(crate) site: Box<dyn Site>,
+    pub(crate) site: Box<dyn Deployment>,
     pub(crate) target: Arc<dyn Target>,
     pub(crate) recorder: Recorder,
-    pub(crate) conducting: Conducting,
+    pub(crate) scheduler: SchedulerHandle,
     /// The active clock faults.
     pub(crate) skews: Skews,
     pub(crate) node_names: Vec<Host>,
@@ -58,7 +58,7 @@ pub(crate) struct Cluster {
     /// For each node, the latest incarnation that became ready.
     ready: Vec<watch::Sender<u64>>,
     /// How long a node may take to become ready.
-    pub(crate) patience: Duration,
+    pub(crate) ready_timeout: Duration,
     /// Held while a node is fenced or started. If two nodes fence each other, one must win, and the winner must be
     /// notified before the loser restarts.
     power: Mutex<()>,
@@ -68,26 +68,26 @@ pub(crate) struct Cluster {
 struct Node {
     process: Option<Arc<dyn Process>>,
     /// The monitor that reports for the node, if the node has no control channel itself.
-    attendant: Option<Arc<dyn Process>>,
+    monitor: Option<Arc<dyn Process>>,
     control: Option<Sender>,
     /// How to stop the node gracefully.
-    stop: Ending,
+    stop: GracefulStop,
     /// The number of starts so far.
-    life: u64,
+    incarnation: u64,
     /// The node's latest report.
     report: Option<NodeReport>,
     /// How far the setup commands of this incarnation have come.
-    setup: Setup,
+    setup: SetupState,
     /// The disk's count of failed calls when this incarnation started.
     failed_before: u64,
     /// The number of active faults that may kill the node.
-    mortal: usize,
+    lethal_faults: usize,
     /// The number of exits attributed to such faults.
     deaths: u64,
     /// The active resource limits, applied to every incarnation.
     limits: BTreeMap<Resource, u64>,
     /// The active CPU throttle, applied to every incarnation.
-    slowness: Option<Slowness>,
+    slowness: Option<DutyCycle>,
     /// Whether the node is paused. An incarnation that starts meanwhile is paused too.
     paused: bool,
     /// The latest command to tamper with messages, sent to every incarnation.
@@ -98,7 +98,7 @@ struct Node {
 
 /// The state of a node's setup commands.
 #[derive(Clone, Default)]
-enum Setup {
+enum SetupState {
     /// No command has started.
     #[default]
     Pending,
@@ -110,17 +110,17 @@ enum Setup {
 
 impl Node {
     /// Whether `incarnation` is the current one and has not been stopped.
-    fn is_running(&self, life: u64) -> bool {
-        self.life == life && self.process.is_some()
+    fn is_running(&self, incarnation: u64) -> bool {
+        self.incarnation == incarnation && self.process.is_some()
     }
 
     /// Takes the process and clears the state of its incarnation.
-    fn gone(&mut self) -> Option<Arc<dyn Process>> {
+    fn take_process(&mut self) -> Option<Arc<dyn Process>> {
         self.control = None;
         self.report = None;
-        self.setup = Setup::Pending;
+        self.setup = SetupState::Pending;
         // Dropping the last handle stops the monitor.
-        self.attendant = None;
+        self.monitor = None;
         self.process.take()
     }
 }
@@ -137,24 +137,24 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 impl Cluster {
     /// Starts every process of the target on existing hosts.
     pub(crate) fn start(
-        site: Box<dyn Site>,
+        site: Box<dyn Deployment>,
         target: Arc<dyn Target>,
         recorder: Recorder,
-        plan: &Plan,
+        plan: &RunPlan,
         client_frames: mpsc::Sender<Vec<u8>>,
-        woken: mpsc::UnboundedSender<Wake>,
+        wakeups: mpsc::UnboundedSender<FaultTimer>,
     ) -> Result<Arc<Cluster>, RunError> {
         let mut addresses = Vec::new();
-        for name in plan.course.nodes.iter().chain(&plan.course.clients) {
+        for name in plan.config.nodes.iter().chain(&plan.config.clients) {
             addresses.push(site.address(name).ok_or_else(|| RunError::Harness(format!("host {name} has no address")))?);
         }
         // An interactive run may inject any disk fault, if the backend supports them.
-        let wanted = plan.hand.is_some() && site.disks().is_ok();
-        let disks: Vec<Arc<dyn Disk>> = match wanted || plan.harms_disks() {
+        let wanted = plan.control.is_some() && site.disks().is_ok();
+        let disks: Vec<Arc<dyn Disk>> = match wanted || plan.has_disk_faults() {
             true => {
                 let disks = site.disks().map_err(duress_deploy_api::Error::from)?;
-                let mount = |name: &Host| disks.mount(name, &data(&plan.directory, name));
-                plan.course.nodes.iter().map(mount).collect::<Result<_, _>>()?
+                let mount = |name: &Host| disks.mount(name, &data_directory(&plan.directory, name));
+                plan.config.nodes.iter().map(mount).collect::<Result<_, _>>()?
             }
             false => Vec::new(),
         };
@@ -163,7 +163,7 @@ impl Cluster {
             disks.iter().try_for_each(|disk| disk.set_model(Model::Posix))?;
         }
         let mut clients = Vec::new();
-        for name in &plan.course.clients {
+        for name in &plan.config.clients {
             skews.prepare(&*site, name);
             let started = target.client_host(&addresses)?;
             let log = plan.directory.join("clients").join(name.as_str()).join("log");
@@ -173,25 +173,25 @@ impl Cluster {
             tokio::spawn(messages::forward(name.clone(), receiver, client_frames.clone()));
             clients.push(Mutex::new(ClientHost { process, control: sender }));
         }
-        let conductor = Conductor::new(&plan.course);
-        let conducting = Conducting::new(conductor, recorder.clone(), woken);
+        let fault_scheduler = FaultScheduler::new(&plan.config);
+        let scheduler = SchedulerHandle::new(fault_scheduler, recorder.clone(), wakeups);
         let cluster = Arc::new(Cluster {
             site,
             target,
             recorder,
-            conducting,
+            scheduler,
             skews,
-            node_names: plan.course.nodes.clone(),
-            client_names: plan.course.clients.clone(),
+            node_names: plan.config.nodes.clone(),
+            client_names: plan.config.clients.clone(),
             directory: plan.directory.clone(),
             addresses: Mutex::new(addresses),
-            nodes: plan.course.nodes.iter().map(|_| Mutex::default()).collect(),
+            nodes: plan.config.nodes.iter().map(|_| Mutex::default()).collect(),
             clients,
             disks,
             disk_model: plan.disk_model(),
-            is_manual: plan.hand.is_some(),
-            ready: plan.course.nodes.iter().map(|_| watch::Sender::new(0)).collect(),
-            patience: plan.ready,
+            is_manual: plan.control.is_some(),
+            ready: plan.config.nodes.iter().map(|_| watch::Sender::new(0)).collect(),
+            ready_timeout: plan.ready_timeout,
             power: Mutex::default(),
         });
         for node in 0..cluster.nodes.len() {
@@ -235,7 +235,7 @@ impl Cluster {
     }
 
     /// Sets or removes the CPU throttle for the current and future incarnations on a host.
-    pub(crate) fn set_slowness(&self, host: &str, slowness: Option<Slowness>) -> Result<(), RunError> {
+    pub(crate) fn set_slowness(&self, host: &str, slowness: Option<DutyCycle>) -> Result<(), RunError> {
         if let Some(node) = self.node_index(host) {
             lock(&self.nodes[node]).slowness = slowness;
         }
@@ -245,15 +245,15 @@ impl Cluster {
 
     /// Makes the current and future incarnations of a node tamper with their messages. Returns the command's sequence
     /// number, or `None` if the target does not support tampering.
-    pub(crate) fn tamper(&self, node: usize, harms: &[HostHarm], seed: Seed) -> Option<u64> {
+    pub(crate) fn tamper(&self, node: usize, faults: &[HostFault], seed: Seed) -> Option<u64> {
         let mut state = lock(&self.nodes[node]);
         let order = state.tamper_orders + 1;
-        let frame = self.target.tamper(order, harms, seed.derive(&self.node_names[node]))?;
+        let frame = self.target.tamper(order, faults, seed.derive(&self.node_names[node]))?;
         state.tamper_orders = order;
         if let Some(control) = &state.control {
             control.send(frame.clone());
         }
-        state.tamper = Some(frame).filter(|_| !harms.is_empty());
+        state.tamper = Some(frame).filter(|_| !faults.is_empty());
         Some(order)
     }
 
@@ -284,7 +284,7 @@ impl Cluster {
     }
 
     /// Sends a frame to a client host.
-    pub(crate) fn tell_client(&self, client: usize, frame: Vec<u8>) {
+    pub(crate) fn send_to_client(&self, client: usize, frame: Vec<u8>) {
         lock(&self.clients[client]).control.send(frame);
     }
 
@@ -309,7 +309,7 @@ impl Cluster {
                 let value = disk.counters().syncs as f64;
                 self.recorder.record(EventKind::Sample(Sample { host: host.clone(), what: "syncs".into(), value }));
             }
-            tokio::time::sleep(SAMPLED).await;
+            tokio::time::sleep(DISK_SAMPLE_INTERVAL).await;
         }
     }
 
@@ -336,20 +336,20 @@ impl Cluster {
 }
 
 /// The data directory of a node.
-fn data(directory: &Path, name: &Host) -> PathBuf {
+fn data_directory(directory: &Path, name: &Host) -> PathBuf {
     directory.join("nodes").join(name.as_str()).join("data")
 }
 
 /// Starts a process, with a control channel unless it has a monitor.
 fn spawn(
-    site: &dyn Site,
+    site: &dyn Deployment,
     host: &str,
     plan: ProcessPlan,
     log: &Path,
     data_dir: Option<PathBuf>,
 ) -> Result<Arc<dyn Process>, RunError> {
-    let ProcessPlan { program, args, env, working_dir, attendant, stop: _ } = plan;
-    let control = attendant.is_none();
+    let ProcessPlan { program, args, env, working_dir, monitor, stop: _ } = plan;
+    let control = monitor.is_none();
     Ok(site.spawn(host, ProcessSpec { program, args, env, log: log.into(), control, working_dir, data_dir })?)
 }
 

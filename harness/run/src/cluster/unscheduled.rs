@@ -5,71 +5,72 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use duress_deploy_api::ProcessState;
-use duress_scheduler::{Departure, Fencing};
+use duress_scheduler::{FenceDecision, OutageCause};
 
 use super::{Cluster, lock};
 use crate::RunError;
 
 impl Cluster {
     /// Starts a node again if it was fenced off or died by itself.
-    pub(crate) async fn repair_node(self: &Arc<Self>, node: usize, within: Duration) -> Result<(), RunError> {
-        let Some(fault) = self.conducting.lock().down_by(node) else { return Ok(()) };
+    pub(crate) async fn repair_node(self: &Arc<Self>, node: usize, timeout: Duration) -> Result<(), RunError> {
+        let Some(fault) = self.scheduler.lock().outage(node) else { return Ok(()) };
         self.start_node(node)?;
-        let serves = self.wait_ready(node, within).await.map_err(|e| e.to_string());
+        let readiness = self.wait_ready(node, timeout).await.map_err(|e| e.to_string());
         // The node may have exited again meanwhile, which is a separate fault.
-        self.conducting.tell(|conductor, _| match conductor.down_by(node) == Some(fault) {
-            true => conductor.runs(node, serves),
+        self.scheduler.notify(|scheduler, _| match scheduler.outage(node) == Some(fault) {
+            true => scheduler.restarted(node, readiness),
             false => Vec::new(),
         });
         Ok(())
     }
 
     /// Handles an incarnation becoming ready. This ends the node's unscheduled outage, regardless of what restarted it.
-    pub(super) fn is_back(&self, node: usize, life: u64) {
+    pub(super) fn handle_ready(&self, node: usize, incarnation: u64) {
         let state = lock(&self.nodes[node]);
-        if state.life == life && state.process.is_some() {
+        if state.incarnation == incarnation && state.process.is_some() {
             // A halted node becomes ready even on a broken disk, until it uses the disk.
-            self.conducting.tell(|conductor, _| match conductor.is_halted(node) {
+            self.scheduler.notify(|scheduler, _| match scheduler.is_halted(node) {
                 true => Vec::new(),
-                false => conductor.runs(node, Ok(())),
+                false => scheduler.restarted(node, Ok(())),
             });
         }
     }
 
     /// Handles a fencing request: kills the victim and notifies the requester, unless the request is stale or invalid.
-    pub(super) fn fence(&self, asker: usize, life: u64, victim: usize) -> Result<(), RunError> {
+    pub(super) fn fence(&self, requester: usize, incarnation: u64, victim: usize) -> Result<(), RunError> {
         let _power = lock(&self.power);
-        let lives = {
-            let state = lock(&self.nodes[asker]);
-            state.life == life && state.process.is_some()
+        let requester_alive = {
+            let state = lock(&self.nodes[requester]);
+            state.incarnation == incarnation && state.process.is_some()
         };
-        let runs = victim < self.nodes.len() && self.is_up(victim);
-        match Fencing::of(self.nodes.len(), asker, lives, victim, runs) {
-            Fencing::Void => return Ok(()),
-            Fencing::Nonsense => {
-                return Err(RunError::Harness(format!("{} asks to fence node {victim}", self.node_names[asker])));
+        let victim_running = victim < self.nodes.len() && self.is_up(victim);
+        match FenceDecision::decide(self.nodes.len(), requester, requester_alive, victim, victim_running) {
+            FenceDecision::Stale => return Ok(()),
+            FenceDecision::Invalid => {
+                return Err(RunError::Harness(format!("{} asks to fence node {victim}", self.node_names[requester])));
             }
-            Fencing::ShutOff => {
+            FenceDecision::Kill => {
                 self.kill_node(victim)?;
                 let gone = self.process_state(&self.node_names[victim]) == ProcessState::Gone;
-                self.conducting
-                    .tell(|conductor, now| conductor.left(victim, Departure::Fenced { by: asker, gone }, now));
+                self.scheduler.notify(|scheduler, now| {
+                    scheduler.outage_started(victim, OutageCause::Fenced { by: requester, gone }, now)
+                });
             }
-            Fencing::Told => {}
+            FenceDecision::AlreadyDown => {}
         }
-        if let Some(control) = &lock(&self.nodes[asker]).control {
+        if let Some(control) = &lock(&self.nodes[requester]).control {
             control.send(self.target.fenced(victim));
         }
         Ok(())
     }
 
     /// Handles a closed control channel. Unless the harness stopped that incarnation, the node died.
-    pub(super) fn lost(&self, node: usize, life: u64) {
+    pub(super) fn handle_channel_closed(&self, node: usize, incarnation: u64) {
         let mut state = lock(&self.nodes[node]);
-        if state.life != life || state.process.is_none() {
+        if state.incarnation != incarnation || state.process.is_none() {
             return;
         }
-        let status = match state.gone() {
+        let status = match state.take_process() {
             Some(process) => {
                 let status = process.wait(Duration::from_secs(2)).ok().flatten();
                 let _ = process.kill();
@@ -78,23 +79,23 @@ impl Cluster {
             None => None,
         };
         let broken = self.broken_disk(node, state.failed_before);
-        if state.mortal > 0 && broken.is_none() {
+        if state.lethal_faults > 0 && broken.is_none() {
             state.deaths += 1;
             drop(state);
-            self.conducting.down(node);
+            self.scheduler.down(node);
             return;
         }
         let name = &self.node_names[node];
-        self.conducting.down(node);
-        let how = status.map_or_else(|| "closed its control channel".into(), |status| format!("ended: {status}"));
+        self.scheduler.down(node);
+        let outcome = status.map_or_else(|| "closed its control channel".into(), |status| format!("ended: {status}"));
         let log = self.log(node);
-        let left = match &broken {
-            Some(broken) => Departure::Halt(format!("{name} {how}, for {broken}; see {}", log.display())),
-            None if self.target.may_end() => Departure::Halt(format!("{name} {how}; see {}", log.display())),
-            None => Departure::Exit(format!("{name} {how}, and nobody asked it to; see {}", log.display())),
+        let departure = match &broken {
+            Some(broken) => OutageCause::Halt(format!("{name} {outcome}, for {broken}; see {}", log.display())),
+            None if self.target.may_end() => OutageCause::Halt(format!("{name} {outcome}; see {}", log.display())),
+            None => OutageCause::Exit(format!("{name} {outcome}, and nobody asked it to; see {}", log.display())),
         };
         // Record the exit before other threads can see that the node is down.
-        self.conducting.tell(|conductor, now| conductor.left(node, left, now));
+        self.scheduler.notify(|scheduler, now| scheduler.outage_started(node, departure, now));
         drop(state);
     }
 
@@ -113,24 +114,24 @@ impl Cluster {
     /// Whether a node is down because its disk failed.
     pub(crate) fn is_halted(&self, node: usize) -> bool {
         let state = lock(&self.nodes[node]);
-        state.process.is_none() && self.conducting.lock().is_halted(node)
+        state.process.is_none() && self.scheduler.lock().is_halted(node)
     }
 
     /// The recorded reason why a node is down although no fault keeps it down: fencing, its disk or a resource limit.
     /// An unexpected exit does not count.
-    pub(crate) fn why_down(&self, node: usize) -> Option<&'static str> {
+    pub(crate) fn down_reason(&self, node: usize) -> Option<&'static str> {
         // Fencing in progress has taken the process but is not recorded yet.
         let _power = lock(&self.power);
         let state = lock(&self.nodes[node]);
-        let conductor = self.conducting.lock();
+        let scheduler = self.scheduler.lock();
         if state.process.is_some() {
             None
-        } else if conductor.is_fenced(node) {
+        } else if scheduler.is_fenced(node) {
             Some("it was shut off")
-        } else if conductor.is_halted(node) {
+        } else if scheduler.is_halted(node) {
             Some(if self.target.may_end() { "it has ended by itself" } else { "its disk is broken" })
         } else {
-            (state.mortal > 0).then_some("it died of a limit")
+            (state.lethal_faults > 0).then_some("it died of a limit")
         }
     }
 }

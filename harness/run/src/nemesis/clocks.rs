@@ -5,32 +5,32 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use duress_core::history::{Host, Stage};
-use duress_deploy_api::clocks::{Enough, Watch};
+use duress_deploy_api::clocks::{ClockSamples, SamplingGoal};
 use duress_deploy_api::{ErrorKind, Process, ProcessState};
-use duress_fault::{ClockChange, Clocks, Resolved};
+use duress_fault::{ClockChange, Clocks, ResolvedFault};
 use smol_str::{SmolStr, format_smolstr};
 use tokio::time::Instant;
 
-use super::{Found, InForce, Nemesis, blocking};
+use super::{FaultFindings, InjectedFault, Nemesis, blocking};
 use crate::RunError;
-use crate::clock_skew::{self, Hand, Skew};
+use crate::clock_skew::{self, ActiveSkew, ClockGroup};
 
 /// Within this time a process must read the skewed clock, and a strobe must flip.
-const WATCHED: Duration = Duration::from_millis(700);
+const WATCH_TIMEOUT: Duration = Duration::from_millis(700);
 /// The delay before looking for a new process after one has exited.
-const AGAIN: Duration = Duration::from_millis(5);
+const RETRY_INTERVAL: Duration = Duration::from_millis(5);
 /// Rates are measured over at least this long, in nanoseconds.
-const SPAN: i64 = 30_000_000;
+const MIN_SPAN_NS: i64 = 30_000_000;
 /// The tolerance for rates, in parts per million.
-const TOLERATED_PPM: f64 = 50.0;
+const RATE_TOLERANCE_PPM: f64 = 50.0;
 /// The tolerance for offsets, in nanoseconds.
-const TOLERATED: f64 = 1e6;
+const OFFSET_TOLERANCE_NS: f64 = 1e6;
 
 impl Nemesis {
     /// Skews the clocks of a fault's hosts, for their current processes and for those that start before the heal.
     pub(super) async fn skew_clocks(
         self: &Arc<Self>,
-        resolved: &Resolved,
+        resolved: &ResolvedFault,
         (clocks, change): (Clocks, ClockChange),
         real: bool,
     ) -> Result<(), RunError> {
@@ -41,10 +41,10 @@ impl Nemesis {
                 cluster.with_process(&host, |process| {
                     let process = process.map(Process::id);
                     let before = process.and_then(|process| cluster.site.clocks().ok()?.read(&host, process).ok());
-                    let mut skew = Skew { clocks, change, before, trouble: None, sabotaged: !real };
-                    let mut all = cluster.skews.of(&host);
+                    let mut skew = ActiveSkew { clocks, change, before, error: None, sabotaged: !real };
+                    let mut all = cluster.skews.active_on(&host);
                     all.push(skew.clone());
-                    skew.trouble =
+                    skew.error =
                         process.and_then(|process| clock_skew::apply(&*cluster.site, &host, process, &all).err());
                     cluster.skews.add(&host, skew);
                     if process.is_none() {
@@ -58,9 +58,9 @@ impl Nemesis {
     }
 
     /// Heals a clock fault.
-    pub(super) async fn mend_clocks(
+    pub(super) async fn heal_clocks(
         self: &Arc<Self>,
-        resolved: &Resolved,
+        resolved: &ResolvedFault,
         (clocks, change): (Clocks, ClockChange),
     ) -> Result<(), RunError> {
         for host in &resolved.hosts {
@@ -68,7 +68,7 @@ impl Nemesis {
             let healing = move || {
                 cluster.with_process(&name, |process| match (process, cluster.skews.remove(&name, clocks, change)) {
                     (Some(process), Some(skew)) => {
-                        clock_skew::heal(&*cluster.site, &name, process.id(), &skew, &cluster.skews.of(&name))
+                        clock_skew::heal(&*cluster.site, &name, process.id(), &skew, &cluster.skews.active_on(&name))
                     }
                     (None, Some(_)) => {
                         // The node is down, but other programs may run on its host.
@@ -78,36 +78,36 @@ impl Nemesis {
                     (_, None) => Ok(()),
                 })
             };
-            if let Err(trouble) = blocking(healing).await? {
+            if let Err(failure) = blocking(healing).await? {
                 // The following measurement reports the resulting state.
-                tracing::warn!(%host, "clocks not healed: {trouble}");
+                tracing::warn!(%host, "clocks not healed: {failure}");
             }
         }
         Ok(())
     }
 
     /// Lists problems with the clocks that a fault is about to skew.
-    pub(super) async fn wrong_clocks(self: &Arc<Self>, resolved: &Resolved, clocks: Clocks) -> Vec<String> {
-        let mut found = Found::default();
+    pub(super) async fn clock_problems(self: &Arc<Self>, resolved: &ResolvedFault, clocks: Clocks) -> Vec<String> {
+        let mut findings = FaultFindings::default();
         for host in &resolved.hosts {
-            self.measure_clocks_of(host, clocks, None, &mut found).await;
+            self.measure_clocks_of(host, clocks, None, &mut findings).await;
         }
-        found.wrong
+        findings.problems
     }
 
     /// Compares the time that processes see with the expected skew.
     pub(super) async fn measure_clocks(
         self: &Arc<Self>,
-        in_force: &InForce,
+        active: &InjectedFault,
         (clocks, change): (Clocks, ClockChange),
         stage: Stage,
-    ) -> Found {
-        let mut found = Found::default();
+    ) -> FaultFindings {
+        let mut findings = FaultFindings::default();
         let changed = (stage == Stage::Start).then_some(change);
-        for host in &in_force.resolved.hosts {
-            self.measure_clocks_of(host, clocks, changed, &mut found).await;
+        for host in &active.resolved.hosts {
+            self.measure_clocks_of(host, clocks, changed, &mut findings).await;
         }
-        found
+        findings
     }
 
     /// Measures one host's clocks, either just after the change `changed` or in a steady state.
@@ -116,82 +116,88 @@ impl Nemesis {
         host: &Host,
         clocks: Clocks,
         changed: Option<ClockChange>,
-        found: &mut Found,
+        findings: &mut FaultFindings,
     ) {
-        let all = self.cluster.skews.of(host);
-        let trouble = all.last().and_then(|skew| skew.trouble.clone()).filter(|_| changed.is_some());
+        let all = self.cluster.skews.active_on(host);
+        let failure = all.last().and_then(|skew| skew.error.clone()).filter(|_| changed.is_some());
         let state = self.cluster.process_state(host);
-        if let Some(trouble) = trouble {
-            return found.wrong.push(format!("{host}: {trouble}"));
+        if let Some(failure) = failure {
+            return findings.problems.push(format!("{host}: {failure}"));
         }
         // A paused process reads no clock, and machine-wide clocks can't be bypassed.
-        let asks =
-            changed.is_some() && state != ProcessState::Stopped && !clock_skew::of_machine(&*self.cluster.site, host);
-        let hands = Hand::of(clocks);
-        let strobes: Vec<Option<i64>> = hands.iter().map(|hand| clock_skew::strobe(&all, *hand)).collect();
-        let of = |(hand, strobe): (&Hand, &Option<i64>)| Enough {
-            clock: hand.clock(),
-            span_ns: SPAN,
+        let expects_reads = changed.is_some()
+            && state != ProcessState::Stopped
+            && !clock_skew::is_machine_wide(&*self.cluster.site, host);
+        let groups = ClockGroup::selected_by(clocks);
+        let strobes: Vec<Option<i64>> = groups.iter().map(|group| clock_skew::strobe(&all, *group)).collect();
+        let threshold = |(group, strobe): (&ClockGroup, &Option<i64>)| SamplingGoal {
+            clock: group.clock(),
+            span_ns: MIN_SPAN_NS,
             range_ns: strobe.map_or(0, |by| by.abs() / 2),
-            reads: u64::from(asks),
+            reads: u64::from(expects_reads),
         };
-        let enough: Vec<Enough> = hands.iter().zip(&strobes).map(of).collect();
-        let seen = match self.watched(host, &enough).await {
+        let enough: Vec<SamplingGoal> = groups.iter().zip(&strobes).map(threshold).collect();
+        let seen = match self.watch_clocks(host, &enough).await {
             Ok(Some(seen)) => seen,
             // Without a process there is nothing to heal.
-            Ok(None) if changed.is_none() => return found.seen.push(format!("{host} has no process")),
-            Ok(None) => return found.wrong.push(format!("{host} has no process")),
-            Err(words) => return found.wrong.push(format!("{host}: {words}")),
+            Ok(None) if changed.is_none() => return findings.confirmed.push(format!("{host} has no process")),
+            Ok(None) => return findings.problems.push(format!("{host} has no process")),
+            Err(message) => return findings.problems.push(format!("{host}: {message}")),
         };
-        let processes = match self.verified(host).await {
+        let processes = match self.verify_clock_use(host).await {
             Ok(processes) => processes,
-            Err(error) => return found.wrong.push(format!("{host}: {error}")),
+            Err(error) => return findings.problems.push(format!("{host}: {error}")),
         };
         if let Some(processes) = processes {
-            found.figure("processes", host, processes as f64);
+            findings.add_metric("processes", host, processes as f64);
         }
-        for (hand, strobe) in hands.iter().zip(strobes) {
-            let one = Measured { host, hand: *hand, seen: &seen, strobe, ppm: clock_skew::ppm(&all, *hand) };
-            let before = all.last().and_then(|skew| skew.before.as_ref()).map(|state| state.of(hand.clock()));
+        for (group, strobe) in groups.iter().zip(strobes) {
+            let measurement =
+                ClockMeasurement { host, group: *group, seen: &seen, strobe, ppm: clock_skew::ppm(&all, *group) };
+            let before = all.last().and_then(|skew| skew.before.as_ref()).map(|state| state.reading(group.clock()));
             let (by, before) = match changed {
                 Some(ClockChange::Jump(by)) => (by, before),
                 Some(_) => (0, before),
                 None => (0, None),
             };
-            let mut wrong = one.wrong(clock_skew::touched(&all, *hand));
-            wrong.extend(before.and_then(|before| one.wrong_jump(by, before.ahead_ns, before.at_ns)));
-            if asks && seen.reads(hand.clock()) == 0 {
-                let (clock, watched) = (hand.name(), WATCHED.as_millis());
-                wrong.push(format!("no process of {host} read the {clock} clock within {watched} ms"));
+            let mut problems = measurement.problems(clock_skew::is_skewed(&all, *group));
+            problems.extend(before.and_then(|before| measurement.jump_problem(by, before.ahead_ns, before.at_ns)));
+            if expects_reads && seen.reads(group.clock()) == 0 {
+                let (clock, timeout_ms) = (group.name(), WATCH_TIMEOUT.as_millis());
+                problems.push(format!("no process of {host} read the {clock} clock within {timeout_ms} ms"));
             }
-            one.figures(&mut found.figures);
-            if wrong.is_empty() { found.seen.push(one.words(asks, processes)) } else { found.wrong.append(&mut wrong) }
+            measurement.metrics(&mut findings.metrics);
+            if problems.is_empty() {
+                findings.confirmed.push(measurement.description(expects_reads, processes))
+            } else {
+                findings.problems.append(&mut problems)
+            }
         }
     }
 }
 
 impl Nemesis {
     /// Checks that all processes of a host use its clock, and counts them where the backend can.
-    async fn verified(&self, host: &Host) -> Result<Option<usize>, RunError> {
+    async fn verify_clock_use(&self, host: &Host) -> Result<Option<usize>, RunError> {
         let (cluster, host) = (self.cluster.clone(), host.clone());
         Ok(blocking(move || cluster.site.clocks()?.verify(&host)).await??)
     }
 
     /// Watches a host's process until the thresholds in `enough` are met. If the process exits, watches its successor
     /// if that starts in time. Retries while the program is still loading.
-    async fn watched(&self, host: &Host, enough: &[Enough]) -> Result<Option<Watch>, String> {
-        let deadline = Instant::now() + WATCHED;
+    async fn watch_clocks(&self, host: &Host, enough: &[SamplingGoal]) -> Result<Option<ClockSamples>, String> {
+        let deadline = Instant::now() + WATCH_TIMEOUT;
         loop {
             let last = Instant::now() >= deadline;
             if let Some(process) = self.cluster.process_id(host) {
                 let (cluster, name, enough) = (self.cluster.clone(), host.clone(), enough.to_vec());
-                let watch = move || cluster.site.clocks()?.watch(&name, process, WATCHED, &enough);
+                let watch = move || cluster.site.clocks()?.watch(&name, process, WATCH_TIMEOUT, &enough);
                 match blocking(watch).await {
                     Ok(Ok(seen)) => return Ok(Some(seen)),
                     Ok(Err(e)) => {
                         let ended = e.kind == ErrorKind::Gone || self.cluster.process_id(host) != Some(process);
-                        let lives = !ended && self.cluster.process_state(host) != ProcessState::Gone;
-                        if lives && last {
+                        let alive = !ended && self.cluster.process_state(host) != ProcessState::Gone;
+                        if alive && last {
                             return Err(e.to_string());
                         }
                     }
@@ -201,103 +207,108 @@ impl Nemesis {
             if last {
                 return Ok(None);
             }
-            tokio::time::sleep(AGAIN).await;
+            tokio::time::sleep(RETRY_INTERVAL).await;
         }
     }
 }
 
 /// The measurement of one clock.
-struct Measured<'a> {
+struct ClockMeasurement<'a> {
     host: &'a Host,
-    hand: Hand,
-    seen: &'a Watch,
+    group: ClockGroup,
+    seen: &'a ClockSamples,
     /// The expected strobe amplitude.
     strobe: Option<i64>,
     /// The expected drift.
     ppm: f64,
 }
 
-impl Measured<'_> {
+impl ClockMeasurement<'_> {
     /// The clock's name: "the wall clock of n1".
     fn name(&self) -> String {
-        format!("the {} clock of {}", self.hand.name(), self.host)
+        format!("the {} clock of {}", self.group.name(), self.host)
     }
 
     /// Lists deviations in rate and strobe amplitude, and any offset of a clock that is not `skewed`.
-    fn wrong(&self, touched: bool) -> Vec<String> {
-        let clock = self.hand.clock();
-        let ((least, most), ppm) = (self.seen.range(clock), self.seen.ppm(clock));
-        let mut wrong = Vec::new();
-        if !touched && !clock.ascends() && (least, most) != (0, 0) {
-            wrong.push(format!("{} is {}, and nothing is in force", self.name(), off(most)));
+    fn problems(&self, skewed: bool) -> Vec<String> {
+        let clock = self.group.clock();
+        let ((min, max), ppm) = (self.seen.range(clock), self.seen.ppm(clock));
+        let mut problems = Vec::new();
+        if !skewed && !clock.is_monotonic() && (min, max) != (0, 0) {
+            problems.push(format!("{} is {}, and nothing is in force", self.name(), describe_offset(max)));
         }
         match self.strobe {
-            Some(by) if ((most - least) as f64 - by.abs() as f64).abs() > self.tolerated() => {
-                wrong.push(format!(
+            Some(by) if ((max - min) as f64 - by.abs() as f64).abs() > self.tolerance() => {
+                problems.push(format!(
                     "{} flips by {}, not by {}",
                     self.name(),
-                    milliseconds(most - least),
+                    milliseconds(max - min),
                     milliseconds(by)
                 ));
             }
             // A strobing clock has no meaningful rate.
             Some(_) => {}
-            None if (ppm - self.ppm).abs() > TOLERATED_PPM => {
-                wrong.push(format!("{} {}, but should run {:+.1} ppm fast", self.name(), runs(ppm), self.ppm));
+            None if (ppm - self.ppm).abs() > RATE_TOLERANCE_PPM => {
+                problems.push(format!(
+                    "{} {}, but should run {:+.1} ppm fast",
+                    self.name(),
+                    describe_rate(ppm),
+                    self.ppm
+                ));
             }
             None => {}
         }
-        wrong
+        problems
     }
 
     /// Checks that the clock jumped by `by`, given its offset `ahead` at time `at`.
-    fn wrong_jump(&self, by: i64, ahead: i64, at: i64) -> Option<String> {
-        let first = self.seen.first.of(self.hand.clock());
+    fn jump_problem(&self, by: i64, ahead: i64, at: i64) -> Option<String> {
+        let first = self.seen.first.reading(self.group.clock());
         let gained = self.ppm / 1e6 * (first.at_ns - at) as f64;
         let moved = (first.ahead_ns - ahead) as f64;
         // Between `at` and the change, the clock drifted at a different rate.
-        let slack = self.tolerated() + gained.abs() + self.strobe.map_or(0.0, |by| by.abs() as f64);
-        let off = moved - by as f64;
-        (off.abs() > slack).then(|| {
+        let slack = self.tolerance() + gained.abs() + self.strobe.map_or(0.0, |by| by.abs() as f64);
+        let deviation = moved - by as f64;
+        (deviation.abs() > slack).then(|| {
             format!("{} has moved by {}, not by {}", self.name(), milliseconds(moved as i64), milliseconds(by))
         })
     }
 
-    fn tolerated(&self) -> f64 {
-        TOLERATED + (self.ppm / 1e6 * self.seen.took(self.hand.clock()) as f64).abs()
+    fn tolerance(&self) -> f64 {
+        OFFSET_TOLERANCE_NS + (self.ppm / 1e6 * self.seen.elapsed(self.group.clock()) as f64).abs()
     }
 
-    fn words(&self, asks: bool, processes: Option<usize>) -> String {
-        let clock = self.hand.clock();
-        let (ahead, ppm) = (self.seen.last.of(clock).ahead_ns, self.seen.ppm(clock));
-        let mut words = match self.strobe {
+    fn description(&self, expects_reads: bool, processes: Option<usize>) -> String {
+        let clock = self.group.clock();
+        let (ahead, ppm) = (self.seen.last.reading(clock).ahead_ns, self.seen.ppm(clock));
+        let mut description = match self.strobe {
             Some(_) => {
-                let (least, most) = self.seen.range(clock);
-                format!("{} flips between {} and {}", self.name(), milliseconds(least), milliseconds(most))
+                let (min, max) = self.seen.range(clock);
+                format!("{} flips between {} and {}", self.name(), milliseconds(min), milliseconds(max))
             }
             None if ahead == 0 && ppm == 0.0 => format!("{} is true", self.name()),
-            None if ppm.abs() < 0.5 => format!("{} is {}", self.name(), off(ahead)),
-            None => format!("{} is {} and {}", self.name(), off(ahead), runs(ppm)),
+            None if ppm.abs() < 0.5 => format!("{} is {}", self.name(), describe_offset(ahead)),
+            None => format!("{} is {} and {}", self.name(), describe_offset(ahead), describe_rate(ppm)),
         };
         if let Some(processes @ 2..) = processes {
-            words.push_str(&format!(" in all {processes} processes"));
+            description.push_str(&format!(" in all {processes} processes"));
         }
-        if asks {
-            words.push_str(&format!(
+        if expects_reads {
+            description.push_str(&format!(
                 " (asked {} times in {})",
                 self.seen.reads(clock),
-                milliseconds(self.seen.took(clock))
+                milliseconds(self.seen.elapsed(clock))
             ));
         }
-        words
+        description
     }
 
-    fn figures(&self, figures: &mut BTreeMap<SmolStr, f64>) {
-        let clock = self.hand.clock();
-        let mut put = |what: &str, value: f64| {
-            figures.insert(format_smolstr!("{}_{}_{what}", self.host, self.hand.name()), value);
+    fn metrics(&self, metrics: &mut BTreeMap<SmolStr, f64>) {
+        let clock = self.group.clock();
+        let mut put = |name: &str, value: f64| {
+            metrics.insert(format_smolstr!("{}_{}_{name}", self.host, self.group.name()), value);
         };
-        put("ahead_ms", self.seen.last.of(clock).ahead_ns as f64 / 1e6);
+        put("ahead_ms", self.seen.last.reading(clock).ahead_ns as f64 / 1e6);
         // A strobing clock has no meaningful rate.
         if self.strobe.is_none() {
             put("ppm", self.seen.ppm(clock));
@@ -307,14 +318,14 @@ impl Measured<'_> {
 }
 
 /// Describes a clock's offset.
-fn off(ahead: i64) -> String {
+fn describe_offset(ahead: i64) -> String {
     format!("{} {}", milliseconds(ahead.abs()), if ahead < 0 { "behind" } else { "ahead" })
 }
 
 /// Describes a clock's rate.
-fn runs(ppm: f64) -> String {
+fn describe_rate(ppm: f64) -> String {
     match ppm {
-        _ if ppm <= -1e6 + TOLERATED_PPM => "stands still".into(),
+        _ if ppm <= -1e6 + RATE_TOLERANCE_PPM => "stands still".into(),
         _ if ppm < 0.0 => format!("runs {:.1} ppm slow", -ppm),
         _ => format!("runs {ppm:.1} ppm fast"),
     }

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use duress_fault::Effect;
-use duress_scheduler::Found;
+use duress_scheduler::FaultFindings;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::{Force, InForce, Nemesis};
+use super::{FaultState, InjectedFault, Nemesis};
 use crate::RunError;
 
 /// A fault that is due but has no evidence yet stays for at most this much longer. Healing it at once would make
@@ -38,49 +38,49 @@ impl Nemesis {
         &self,
         work: impl Future<Output = Result<T, RunError>>,
     ) -> Result<T, Interrupted> {
-        let conducting = &self.cluster.conducting;
-        let next = conducting.lock().next_heal();
+        let scheduler = &self.cluster.scheduler;
+        let next = scheduler.lock().next_heal();
         let Some((due, number)) = next else { return Ok(work.await?) };
-        if due <= conducting.now() {
+        if due <= scheduler.now() {
             return Err(Interrupted::HealDue(number));
         }
         tokio::select! {
             biased;
             done = work => Ok(done?),
-            () = sleep_until(conducting.moment(due)) => Err(Interrupted::HealDue(number)),
+            () = sleep_until(scheduler.instant_at(due)) => Err(Interrupted::HealDue(number)),
         }
     }
 
     /// Runs the probes that verify a fault, and falls back on the link counters if the fault is due first.
     pub(super) async fn verify_in_time(
         self: &Arc<Self>,
-        in_force: &InForce,
-        force: &Force,
-        probes: impl Future<Output = Result<Found, RunError>>,
-    ) -> Result<Found, RunError> {
-        let conducting = &self.cluster.conducting;
-        let due = conducting.lock().fault(in_force.number).and_then(duress_scheduler::InForce::due);
+        active: &InjectedFault,
+        state: &FaultState,
+        probes: impl Future<Output = Result<FaultFindings, RunError>>,
+    ) -> Result<FaultFindings, RunError> {
+        let scheduler = &self.cluster.scheduler;
+        let due = scheduler.lock().fault(active.number).and_then(duress_scheduler::ActiveFault::due);
         let fallback = async {
             let Some(due) = due else { return pending().await };
-            let due = conducting.moment(due);
+            let due = scheduler.instant_at(due);
             sleep_until(due).await;
             loop {
-                if let Effect::Links(_) = in_force.resolved.effect
-                    && let Some(found) = self.counter_evidence(in_force, force).await?
+                if let Effect::Links(_) = active.resolved.effect
+                    && let Some(findings) = self.counter_evidence(active, state).await?
                 {
-                    return Ok(found);
+                    return Ok(findings);
                 }
                 if Instant::now() >= due + GRACE {
                     let why = "the probes had not finished when the fault was due to be healed; raise `lasts`";
-                    return Ok(Found { wrong: vec![why.into()], ..Found::default() });
+                    return Ok(FaultFindings { problems: vec![why.into()], ..FaultFindings::default() });
                 }
                 sleep(POLL_INTERVAL).await;
             }
         };
         tokio::select! {
             biased;
-            found = probes => found,
-            found = fallback => found,
+            findings = probes => findings,
+            findings = fallback => findings,
         }
     }
 }

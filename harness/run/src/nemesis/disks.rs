@@ -10,26 +10,27 @@ use std::time::Duration;
 use duress_core::history::{Host, Stage};
 use duress_core::seed::Seed;
 use duress_deploy_api::disks::{
-    Call, Calls, Conditions, Counters, Disk, Flip, LossReport, MAX_PROBE_DELAY, PowerCut, Syncs,
+    Disk, DiskConditions, DiskCounters, DiskProbe, FlippedBit, LossReport, MAX_PROBE_DELAY, PowerCut, SyncBehavior,
+    SyscallResult,
 };
-use duress_fault::{DiskHarm, Effect, HostHarm, Resolved};
+use duress_fault::{DiskFault, Effect, HostFault, ResolvedFault};
 use tokio::time::Instant;
 
-use super::{Found, InForce, Nemesis, blocking};
+use super::{FaultFindings, InjectedFault, Nemesis, blocking};
 use crate::RunError;
 
 /// How many times to try a measurement before accepting that it failed. Calls can be slow on a busy machine.
 const ATTEMPTS: usize = 4;
 /// How often to poll a node that halted because of its disk.
-const GLANCE: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The state of the active disk faults.
 #[derive(Default)]
-pub(super) struct Force {
+pub(super) struct DiskFaultState {
     /// The active faults of each node's disk, with their numbers.
-    harms: BTreeMap<Host, Vec<(u64, DiskHarm)>>,
+    faults: BTreeMap<Host, Vec<(u64, DiskFault)>>,
     /// The bits that each fault has flipped.
-    flips: BTreeMap<(u64, Host), Flip>,
+    flips: BTreeMap<(u64, Host), FlippedBit>,
     /// The data that each power loss destroyed.
     losses: BTreeMap<(u64, Host), LossReport>,
     /// Power losses that switched a machine off. Their effect is visible only after the reboot.
@@ -37,25 +38,25 @@ pub(super) struct Force {
     /// The probe data synced just before the latest power loss.
     planted: BTreeMap<Host, Vec<u8>>,
     /// The disk counters before each fault.
-    before: BTreeMap<(u64, Host), Counters>,
+    before: BTreeMap<(u64, Host), DiskCounters>,
     /// The modifications of all disks when the workload started.
     at_start: u64,
 }
 
-impl Force {
+impl DiskFaultState {
     /// The combined conditions that a node's disk should have.
-    fn conditions(&self, host: &Host) -> Conditions {
-        let mut all = Conditions::default();
-        for (_, harm) in self.harms.get(host).into_iter().flatten() {
-            match harm {
-                DiskHarm::Slow(by) => all.slow = all.slow.max(*by),
-                DiskHarm::Full => all.full = true,
-                DiskHarm::ReadOnly => all.read_only = true,
-                DiskHarm::ReadError => all.read_error = true,
-                DiskHarm::SyncFails => all.syncs = Syncs::Fail,
+    fn conditions(&self, host: &Host) -> DiskConditions {
+        let mut all = DiskConditions::default();
+        for (_, fault) in self.faults.get(host).into_iter().flatten() {
+            match fault {
+                DiskFault::Slow(by) => all.slow = all.slow.max(*by),
+                DiskFault::Full => all.full = true,
+                DiskFault::ReadOnly => all.read_only = true,
+                DiskFault::ReadError => all.read_error = true,
+                DiskFault::SyncFails => all.syncs = SyncBehavior::Fail,
                 // Failing syncs take precedence over lying ones.
-                DiskHarm::SyncLies if all.syncs != Syncs::Fail => all.syncs = Syncs::Lie,
-                DiskHarm::SyncLies | DiskHarm::BitFlip => {}
+                DiskFault::SyncLies if all.syncs != SyncBehavior::Fail => all.syncs = SyncBehavior::Lie,
+                DiskFault::SyncLies | DiskFault::BitFlip => {}
             }
         }
         all
@@ -68,46 +69,46 @@ impl Nemesis {
         disk.ok_or_else(|| RunError::Harness(format!("{host} has no disk that fails on demand")))
     }
 
-    pub(super) async fn harm_disks(
+    pub(super) async fn inject_disk_fault(
         self: &Arc<Self>,
-        in_force: &InForce,
-        harm: HostHarm,
-        force: &mut super::Force,
+        active: &InjectedFault,
+        fault: HostFault,
+        state: &mut super::FaultState,
         real: bool,
     ) -> Result<(), RunError> {
-        let (number, resolved) = (in_force.number, &in_force.resolved);
+        let (number, resolved) = (active.number, &active.resolved);
         for host in &resolved.hosts {
             let disk = self.disk(host)?;
-            force.disks.before.insert((number, host.clone()), disk.counters());
-            if let HostHarm::PowerLoss { .. } = harm {
+            state.disks.before.insert((number, host.clone()), disk.counters());
+            if let HostFault::PowerLoss { .. } = fault {
                 let planted = blocking(move || disk.plant()).await??;
-                force.disks.planted.insert(host.clone(), planted);
+                state.disks.planted.insert(host.clone(), planted);
             }
         }
-        match harm {
-            HostHarm::PowerLoss { torn, reorder, .. } => {
-                self.harm_processes(resolved, HostHarm::Kill, force, real).await?;
+        match fault {
+            HostFault::PowerLoss { torn, reorder, .. } => {
+                self.inject_process_fault(resolved, HostFault::Kill, state, real).await?;
                 for host in resolved.hosts.iter().filter(|_| real) {
                     let (disk, seed) = (self.disk(host)?, self.seed_of("torn", number, host));
                     let loss = blocking(move || disk.cut_power(PowerCut { torn, reorder, seed: seed.0 })).await??;
-                    force.disks.losses.insert((number, host.clone()), loss);
+                    state.disks.losses.insert((number, host.clone()), loss);
                     if self.disk(host)?.is_off() {
-                        force.disks.off.insert((number, host.clone()));
+                        state.disks.off.insert((number, host.clone()));
                     }
                 }
             }
-            HostHarm::Disk(harm) => {
+            HostFault::Disk(fault) => {
                 for host in &resolved.hosts {
-                    force.disks.harms.entry(host.clone()).or_default().push((number, harm));
+                    state.disks.faults.entry(host.clone()).or_default().push((number, fault));
                     if !real {
                         continue;
                     }
                     let (disk, seed) = (self.disk(host)?, self.seed_of("flip", number, host));
-                    self.set_conditions(host, force.disks.conditions(host)).await?;
-                    if harm == DiskHarm::BitFlip
+                    self.set_conditions(host, state.disks.conditions(host)).await?;
+                    if fault == DiskFault::BitFlip
                         && let Some(flip) = blocking(move || disk.flip(seed)).await??
                     {
-                        force.disks.flips.insert((number, host.clone()), flip);
+                        state.disks.flips.insert((number, host.clone()), flip);
                     }
                 }
             }
@@ -116,21 +117,25 @@ impl Nemesis {
         Ok(())
     }
 
-    async fn set_conditions(&self, host: &Host, conditions: Conditions) -> Result<(), RunError> {
+    async fn set_conditions(&self, host: &Host, conditions: DiskConditions) -> Result<(), RunError> {
         let disk = self.disk(host)?;
         blocking(move || disk.set(conditions)).await
     }
 
     /// A process that waits for a stalled disk reacts to no signal. Lifts the stalls of the nodes that a fault is
     /// about to kill or stop, so that it takes effect on time. Returns those nodes.
-    pub(super) async fn lift_stalls(&self, resolved: &Resolved, force: &super::Force) -> Result<Vec<Host>, RunError> {
-        use HostHarm::{Kill, NewAddress, PowerLoss, Stop};
+    pub(super) async fn lift_stalls(
+        &self,
+        resolved: &ResolvedFault,
+        state: &super::FaultState,
+    ) -> Result<Vec<Host>, RunError> {
+        use HostFault::{Kill, NewAddress, PowerLoss, Stop};
         let signals = matches!(resolved.effect, Effect::Hosts(Kill | NewAddress | PowerLoss { .. } | Stop));
         let mut lifted = Vec::new();
         for host in resolved.hosts.iter().filter(|_| signals) {
-            let conditions = force.disks.conditions(host);
+            let conditions = state.disks.conditions(host);
             if conditions.slow > MAX_PROBE_DELAY && !self.disk(host)?.is_off() {
-                self.set_conditions(host, Conditions { slow: MAX_PROBE_DELAY, ..conditions }).await?;
+                self.set_conditions(host, DiskConditions { slow: MAX_PROBE_DELAY, ..conditions }).await?;
                 lifted.push(host.clone());
             }
         }
@@ -138,47 +143,47 @@ impl Nemesis {
     }
 
     /// Undoes [`lift_stalls`](Self::lift_stalls).
-    pub(super) async fn restore_stalls(&self, hosts: Vec<Host>, force: &super::Force) -> Result<(), RunError> {
+    pub(super) async fn restore_stalls(&self, hosts: Vec<Host>, state: &super::FaultState) -> Result<(), RunError> {
         for host in hosts {
-            self.set_conditions(&host, force.disks.conditions(&host)).await?;
+            self.set_conditions(&host, state.disks.conditions(&host)).await?;
         }
         Ok(())
     }
 
     /// The disks of a power loss whose machines have yet to boot.
-    pub(super) fn machines_off(&self, resolved: &Resolved) -> Vec<Arc<dyn Disk>> {
-        let power_loss = matches!(resolved.effect, Effect::Hosts(HostHarm::PowerLoss { .. }));
+    pub(super) fn machines_off(&self, resolved: &ResolvedFault) -> Vec<Arc<dyn Disk>> {
+        let power_loss = matches!(resolved.effect, Effect::Hosts(HostFault::PowerLoss { .. }));
         let disks = resolved.hosts.iter().filter(|_| power_loss).filter_map(|host| self.disk(host).ok());
         disks.filter(|disk| disk.is_off()).collect()
     }
 
     /// The seed for one fault's random decisions on one disk.
-    fn seed_of(&self, what: &str, number: u64, host: &Host) -> Seed {
+    fn seed_of(&self, label: &str, number: u64, host: &Host) -> Seed {
         let node = self.cluster.node_index(host).unwrap_or_default() as u64;
-        Seed(self.seed.derive(what).decide(&[number, node]).bits())
+        Seed(self.seed.derive(label).decide(&[number, node]).bits())
     }
 
-    pub(super) async fn mend_disks(
+    pub(super) async fn heal_disk_fault(
         self: &Arc<Self>,
-        in_force: &InForce,
-        harm: HostHarm,
-        force: &mut super::Force,
+        active: &InjectedFault,
+        fault: HostFault,
+        state: &mut super::FaultState,
     ) -> Result<(), RunError> {
-        let (number, resolved) = (in_force.number, &in_force.resolved);
-        if let HostHarm::PowerLoss { .. } = harm {
+        let (number, resolved) = (active.number, &active.resolved);
+        if let HostFault::PowerLoss { .. } = fault {
             for host in &resolved.hosts {
                 let disk = self.disk(host)?;
                 blocking(move || disk.wait_until_up()).await??;
             }
-            return self.mend_processes(resolved, HostHarm::Kill, force).await;
+            return self.heal_process_fault(resolved, HostFault::Kill, state).await;
         }
         for host in &resolved.hosts {
-            if let Some(harms) = force.disks.harms.get_mut(host) {
-                harms.retain(|(other, _)| *other != number);
+            if let Some(faults) = state.disks.faults.get_mut(host) {
+                faults.retain(|(other, _)| *other != number);
             }
-            self.set_conditions(host, force.disks.conditions(host)).await?;
+            self.set_conditions(host, state.disks.conditions(host)).await?;
             let disk = self.disk(host)?;
-            if let Some(flip) = force.disks.flips.get(&(number, host.clone())).cloned() {
+            if let Some(flip) = state.disks.flips.get(&(number, host.clone())).cloned() {
                 blocking(move || disk.mend(&flip)).await??;
             }
         }
@@ -186,61 +191,60 @@ impl Nemesis {
     }
 
     /// Lists problems with the disks that a fault is about to affect.
-    pub(super) async fn wrong_disks(
+    pub(super) async fn disk_problems(
         self: &Arc<Self>,
-        resolved: &Resolved,
-        harm: HostHarm,
-        force: &super::Force,
+        resolved: &ResolvedFault,
+        fault: HostFault,
+        state: &super::FaultState,
     ) -> Result<Vec<String>, RunError> {
-        let mut wrong = match harm {
-            HostHarm::PowerLoss { .. } => self.wrong_processes(resolved, force).await,
+        let mut problems = match fault {
+            HostFault::PowerLoss { .. } => self.process_problems(resolved, state).await,
             _ => Vec::new(),
         };
         for host in &resolved.hosts {
-            wrong.extend(self.probe_disk(host, force, None).await?.err());
+            problems.extend(self.probe_disk(host, state, None).await?.err());
         }
-        Ok(wrong)
+        Ok(problems)
     }
 
     /// Verifies one stage of a fault on its disks and the nodes that use them.
     pub(super) async fn measure_disks(
         self: &Arc<Self>,
-        in_force: &InForce,
-        harm: HostHarm,
-        force: &super::Force,
+        active: &InjectedFault,
+        fault: HostFault,
+        state: &super::FaultState,
         stage: Stage,
-    ) -> Result<Found, RunError> {
-        let mut found = match (harm, stage) {
-            (HostHarm::PowerLoss { .. }, _) => self.measure_processes(in_force, HostHarm::Kill, force, stage).await,
-            _ => Found::default(),
+    ) -> Result<FaultFindings, RunError> {
+        let mut findings = match (fault, stage) {
+            (HostFault::PowerLoss { .. }, _) => self.measure_processes(active, HostFault::Kill, state, stage).await,
+            _ => FaultFindings::default(),
         };
-        let healed = match harm {
-            HostHarm::Disk(DiskHarm::Slow(by)) if stage == Stage::End => Some(by.min(MAX_PROBE_DELAY)),
+        let healed = match fault {
+            HostFault::Disk(DiskFault::Slow(by)) if stage == Stage::End => Some(by.min(MAX_PROBE_DELAY)),
             _ => None,
         };
-        for host in &in_force.resolved.hosts {
-            let key = (in_force.number, host.clone());
-            let was_off = force.disks.off.contains(&key);
-            let claim = match (harm, stage, was_off) {
-                (HostHarm::PowerLoss { .. }, Stage::Start, true) => Ok(format!("{host}: its machine is off")),
+        for host in &active.resolved.hosts {
+            let key = (active.number, host.clone());
+            let was_off = state.disks.off.contains(&key);
+            let claim = match (fault, stage, was_off) {
+                (HostFault::PowerLoss { .. }, Stage::Start, true) => Ok(format!("{host}: its machine is off")),
                 // Measure at the first opportunity only, because probes of other faults overwrite the data.
-                (HostHarm::PowerLoss { .. }, Stage::Start, false) | (HostHarm::PowerLoss { .. }, Stage::End, true) => {
-                    self.measure_loss(&key, force).await?
-                }
-                (HostHarm::Disk(DiskHarm::BitFlip), Stage::Start, _) => self.measure_flip(&key, force).await?,
-                _ => self.probe_disk(host, force, healed).await?,
+                (HostFault::PowerLoss { .. }, Stage::Start, false)
+                | (HostFault::PowerLoss { .. }, Stage::End, true) => self.measure_loss(&key, state).await?,
+                (HostFault::Disk(DiskFault::BitFlip), Stage::Start, _) => self.measure_flip(&key, state).await?,
+                _ => self.probe_disk(host, state, healed).await?,
             };
             match claim {
-                Ok(seen) => found.seen.push(seen),
-                Err(wrong) => found.wrong.push(wrong),
+                Ok(seen) => findings.confirmed.push(seen),
+                Err(problems) => findings.problems.push(problems),
             }
-            if let (HostHarm::Disk(_), Stage::End) = (harm, stage) {
-                match self.is_served(host, force).await? {
-                    Ok(seen) => found.seen.push(seen),
-                    Err(wrong) => found.wrong.push(wrong),
+            if let (HostFault::Disk(_), Stage::End) = (fault, stage) {
+                match self.ensure_running(host, state).await? {
+                    Ok(seen) => findings.confirmed.push(seen),
+                    Err(problems) => findings.problems.push(problems),
                 }
             }
-            let before = force.disks.before.get(&key).copied().unwrap_or_default();
+            let before = state.disks.before.get(&key).copied().unwrap_or_default();
             let now = self.disk(host)?.counters();
             for (name, now, before) in [
                 ("calls_failed", now.failed(), before.failed()),
@@ -251,30 +255,34 @@ impl Nemesis {
                 ("names_lost", now.names_lost, before.names_lost),
                 ("bytes_torn", now.bytes_torn, before.bytes_torn),
             ] {
-                *found.figures.entry(name.into()).or_default() += now.saturating_sub(before) as f64;
+                *findings.metrics.entry(name.into()).or_default() += now.saturating_sub(before) as f64;
             }
         }
-        let power_loss = matches!(harm, HostHarm::PowerLoss { .. });
+        let power_loss = matches!(fault, HostFault::PowerLoss { .. });
         // A power loss acts on earlier writes, the other faults on the calls during them.
         if power_loss == (stage == Stage::Start) {
-            self.check_usage(in_force, power_loss, &force.disks, &mut found)?;
+            self.check_usage(active, power_loss, &state.disks, &mut findings)?;
         }
         if power_loss && stage == Stage::Start {
-            usage::report_losses(in_force, &force.disks, &mut found);
+            usage::report_losses(active, &state.disks, &mut findings);
         }
-        found.figures.retain(|_, figure| *figure > 0.0);
-        Ok(found)
+        findings.metrics.retain(|_, metric| *metric > 0.0);
+        Ok(findings)
     }
 
     /// Verifies that synced data survived a power loss and unsynced data did not.
-    async fn measure_loss(&self, key: &(u64, Host), force: &super::Force) -> Result<Result<String, String>, RunError> {
+    async fn measure_loss(
+        &self,
+        key: &(u64, Host),
+        state: &super::FaultState,
+    ) -> Result<Result<String, String>, RunError> {
         let host = &key.1;
-        let Some(planted) = force.disks.planted.get(host).cloned() else {
+        let Some(planted) = state.disks.planted.get(host).cloned() else {
             return Ok(Err(format!("{host}: nothing was written for the power loss to take")));
         };
         let disk = self.disk(host)?;
         let read = blocking(move || disk.planted()).await?;
-        let loss = force.disks.losses.get(key).map(|report| report.loss).unwrap_or_default();
+        let loss = state.disks.losses.get(key).map(|report| report.loss).unwrap_or_default();
         let torn = if loss.torn > 0 { format!(", {} of a torn write kept", loss.torn) } else { String::new() };
         Ok(match read {
             Ok(bytes) if bytes == planted => Ok(format!(
@@ -282,29 +290,33 @@ impl Nemesis {
                 loss.bytes
             )),
             // An overlapping read-error fault explains the failed read.
-            Err(_) if force.disks.conditions(host).read_error => Ok(format!("{host}: {} bytes lost{torn}", loss.bytes)),
+            Err(_) if state.disks.conditions(host).read_error => Ok(format!("{host}: {} bytes lost{torn}", loss.bytes)),
             Ok(_) => Err(format!("{host}: what was not synced is still there")),
             Err(error) => Err(format!("{host}: what was synced can't be read: {error}")),
         })
     }
 
     /// Verifies that programs read the flipped byte.
-    async fn measure_flip(&self, key: &(u64, Host), force: &super::Force) -> Result<Result<String, String>, RunError> {
+    async fn measure_flip(
+        &self,
+        key: &(u64, Host),
+        state: &super::FaultState,
+    ) -> Result<Result<String, String>, RunError> {
         let host = &key.1;
-        let Some(flip) = force.disks.flips.get(key).cloned() else {
+        let Some(flip) = state.disks.flips.get(key).cloned() else {
             return Ok(Err(format!("{host}: no bit was flipped")));
         };
-        let Flip { path, offset, before, after, .. } = flip;
-        let place = format!("byte {offset} of {}", path.display());
+        let FlippedBit { path, offset, before, after, .. } = flip;
+        let location = format!("byte {offset} of {}", path.display());
         let disk = self.disk(host)?;
         let read = blocking(move || disk.byte(&path, offset)).await?;
         Ok(match read {
             Ok(read) if read == after && (before ^ after).count_ones() == 1 => {
-                Ok(format!("{host}: {place} reads {after:#04x} instead of {before:#04x}"))
+                Ok(format!("{host}: {location} reads {after:#04x} instead of {before:#04x}"))
             }
-            Err(_) if force.disks.conditions(host).read_error => Ok(format!("{host}: a bit of {place} is flipped")),
-            Ok(read) => Err(format!("{host}: {place} reads {read:#04x}")),
-            Err(error) => Err(format!("{host}: {place} can't be read: {error}")),
+            Err(_) if state.disks.conditions(host).read_error => Ok(format!("{host}: a bit of {location} is flipped")),
+            Ok(read) => Err(format!("{host}: {location} reads {read:#04x}")),
+            Err(error) => Err(format!("{host}: {location} can't be read: {error}")),
         })
     }
 
@@ -313,99 +325,100 @@ impl Nemesis {
     async fn probe_disk(
         &self,
         host: &Host,
-        force: &super::Force,
+        state: &super::FaultState,
         healed: Option<Duration>,
     ) -> Result<Result<String, String>, RunError> {
-        let claimed = force.disks.conditions(host);
+        let expected = state.disks.conditions(host);
         let mut result = Ok(String::new());
         for _ in 0..ATTEMPTS {
             let disk = self.disk(host)?;
             let seen = blocking(move || disk.probe()).await?;
-            result = against(&seen, &claimed, healed);
+            result = compare_probe(&seen, &expected, healed);
             if result.is_ok() {
                 break;
             }
         }
-        let named = |words: String| format!("{host}: {words}");
+        let named = |message: String| format!("{host}: {message}");
         Ok(result.map(named).map_err(named))
     }
 
     /// Restarts a node that halted because of its disk and waits until it is ready, unless another fault keeps it down.
-    async fn is_served(
+    async fn ensure_running(
         self: &Arc<Self>,
         host: &Host,
-        force: &super::Force,
+        state: &super::FaultState,
     ) -> Result<Result<String, String>, RunError> {
         let node = self.node(host)?;
-        let deadline = Instant::now() + self.cluster.patience;
-        if force.processes.down().any(|down| down == host) || force.disks.conditions(host) != Conditions::default() {
+        let deadline = Instant::now() + self.cluster.ready_timeout;
+        if state.processes.down().any(|down| down == host) || state.disks.conditions(host) != DiskConditions::default()
+        {
             return Ok(Ok(format!("{host} is not free yet")));
         }
         loop {
             // The node may react to the last failed call only now.
             if self.cluster.is_halted(node) {
-                self.cluster.repair_node(node, self.cluster.patience).await?;
+                self.cluster.repair_node(node, self.cluster.ready_timeout).await?;
             }
             if !self.cluster.is_up(node) {
                 return Ok(Ok(format!("{host} is kept down by something else")));
             }
-            let ready = self.cluster.wait_ready(node, self.cluster.patience).await;
+            let ready = self.cluster.wait_ready(node, self.cluster.ready_timeout).await;
             if ready.is_ok() && self.cluster.is_up(node) {
                 return Ok(Ok(format!("{host} runs")));
             }
             if Instant::now() > deadline {
                 return Ok(Err(format!("{host} doesn't run")));
             }
-            tokio::time::sleep(GLANCE).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 }
 
 /// Compares probe results with the expected conditions. Describes the results if they match, and the mismatches
 /// otherwise.
-fn against(answered: &Calls, claimed: &Conditions, healed: Option<Duration>) -> Result<String, String> {
-    let Conditions { slow, full, read_only, read_error, syncs } = *claimed;
+fn compare_probe(results: &DiskProbe, expected: &DiskConditions, healed: Option<Duration>) -> Result<String, String> {
+    let DiskConditions { slow, full, read_only, read_error, syncs } = *expected;
     let slow = slow.min(MAX_PROBE_DELAY);
     let fails = |fails: bool, error: i32| if fails { Err(error) } else { Ok(()) };
     let write = fails(read_only, libc::EROFS);
     let mut calls = vec![
-        ("writes", answered.write, write),
-        ("reads", answered.read, fails(read_error, libc::EIO)),
-        ("longer files", answered.grow, write.and(fails(full, libc::ENOSPC))),
+        ("writes", results.write, write),
+        ("reads", results.read, fails(read_error, libc::EIO)),
+        ("longer files", results.grow, write.and(fails(full, libc::ENOSPC))),
     ];
     if !read_only {
-        calls.push(("syncs", answered.sync, fails(syncs == Syncs::Fail, libc::EIO)));
+        calls.push(("syncs", results.sync, fails(syncs == SyncBehavior::Fail, libc::EIO)));
     }
-    let mut wrong: Vec<String> = calls
+    let mut problems: Vec<String> = calls
         .iter()
-        .filter(|(_, found, claimed)| found != claimed)
-        .map(|(what, found, _)| format!("{what} {}", outcome(*found)))
+        .filter(|(_, actual, expected)| actual != expected)
+        .map(|(label, actual, _)| format!("{label} {}", outcome(*actual)))
         .collect();
-    if !read_only && answered.durable != (syncs == Syncs::Work) {
-        wrong.push(format!("what is synced is {}durable", if answered.durable { "" } else { "not " }));
+    if !read_only && results.durable != (syncs == SyncBehavior::Work) {
+        problems.push(format!("what is synced is {}durable", if results.durable { "" } else { "not " }));
     }
-    if answered.quickest < slow {
-        wrong.push(format!("a call took {:?} only", answered.quickest));
+    if results.quickest < slow {
+        problems.push(format!("a call took {:?} only", results.quickest));
     }
     if let Some(healed) = healed
         && slow < healed
-        && answered.quickest >= healed
+        && results.quickest >= healed
     {
-        wrong.push(format!("every call still takes {:?} or more", answered.quickest));
+        problems.push(format!("every call still takes {:?} or more", results.quickest));
     }
-    if !wrong.is_empty() {
-        return Err(wrong.join(", "));
+    if !problems.is_empty() {
+        return Err(problems.join(", "));
     }
     let mut seen: Vec<String> = calls
         .iter()
-        .filter(|(_, found, _)| found.is_err())
-        .map(|(what, found, _)| format!("{what} {}", outcome(*found)))
+        .filter(|(_, actual, _)| actual.is_err())
+        .map(|(label, actual, _)| format!("{label} {}", outcome(*actual)))
         .collect();
-    if !read_only && syncs == Syncs::Lie {
+    if !read_only && syncs == SyncBehavior::Lie {
         seen.push("syncs succeed and nothing is durable".into());
     }
     if !slow.is_zero() {
-        seen.push(format!("calls are delayed (the probe's by {:?} or more)", answered.quickest));
+        seen.push(format!("calls are delayed (the probe's by {:?} or more)", results.quickest));
     }
     if seen.is_empty() {
         seen.push("writes, syncs and reads work".into());
@@ -413,7 +426,7 @@ fn against(answered: &Calls, claimed: &Conditions, healed: Option<Duration>) -> 
     Ok(seen.join(", "))
 }
 
-fn outcome(call: Call) -> String {
+fn outcome(call: SyscallResult) -> String {
     match call {
         Ok(()) => "work".into(),
         Err(libc::EIO) => "fail with EIO".into(),

@@ -12,33 +12,36 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use duress_core::history::{Host, Stage};
-use duress_deploy_api::links::{Connection, Counters, Link, Links, Probed, Rule, Shots, Volley};
-use duress_fault::{Effect, LinkHarm, Resolved};
+use duress_deploy_api::links::{BurstResult, BurstSpec, Link, LinkCounters, LinkProbe, Links, ProbeConnection, Rule};
+use duress_fault::{Effect, LinkFault, ResolvedFault};
 
-use super::{Found, InForce, Nemesis, blocking};
+use super::{FaultFindings, InjectedFault, Nemesis, blocking};
 use crate::RunError;
-use evidence::{SILENCE, harmed, is_hidden, judge, passes_probes, quickest, rule_of, shots, slowest};
+use evidence::{
+    PROBE_TIMEOUT, affected_count, check_bursts, is_masked, latency_lower_bound, latency_upper_bound, passes_probes,
+    plan_bursts, rule_of,
+};
 
 /// The extra wait for each attempt at a measurement. Failed measurements are retried, because on a busy machine several
 /// probes in a row may be late.
-pub(super) const LONGER_WAITS: [Duration; 4] =
+pub(super) const EXTRA_WAITS: [Duration; 4] =
     [Duration::ZERO, Duration::from_millis(100), Duration::from_millis(500), Duration::from_secs(2)];
 /// The maximum number of links tested with bursts or connections. Larger sets are sampled evenly.
-const LOOKED_AT: usize = 24;
+const MAX_SAMPLED_LINKS: usize = 24;
 
 /// The state of the active link faults.
 #[derive(Default)]
-pub(super) struct Force {
-    harms: BTreeMap<Link, Vec<LinkHarm>>,
+pub(super) struct LinkFaultState {
+    faults: BTreeMap<Link, Vec<LinkFault>>,
     /// Connections opened before a reset fault, to observe the reset.
-    connections: Mutex<Vec<Box<dyn Connection>>>,
+    connections: Mutex<Vec<Box<dyn ProbeConnection>>>,
 }
 
-impl Force {
+impl LinkFaultState {
     /// The combined rule that the link should have.
     fn rule(&self, link: &Link) -> Rule {
-        let harms = self.harms.get(link).into_iter().flatten();
-        harms.map(rule_of).fold(Rule::OPEN, Rule::and)
+        let faults = self.faults.get(link).into_iter().flatten();
+        faults.map(rule_of).fold(Rule::OPEN, Rule::combine)
     }
 
     /// Whether both directions between two hosts are free of faults.
@@ -47,50 +50,50 @@ impl Force {
     }
 
     fn rules(&self) -> BTreeMap<Link, Rule> {
-        self.harms.keys().map(|link| (link.clone(), self.rule(link))).collect()
+        self.faults.keys().map(|link| (link.clone(), self.rule(link))).collect()
     }
 
-    fn release(&mut self, link: &Link, harm: LinkHarm) {
-        if let Some(harms) = self.harms.get_mut(link) {
-            if let Some(at) = harms.iter().position(|other| *other == harm) {
-                harms.swap_remove(at);
+    fn release(&mut self, link: &Link, fault: LinkFault) {
+        if let Some(faults) = self.faults.get_mut(link) {
+            if let Some(at) = faults.iter().position(|other| *other == fault) {
+                faults.swap_remove(at);
             }
-            if harms.is_empty() {
-                self.harms.remove(link);
+            if faults.is_empty() {
+                self.faults.remove(link);
             }
         }
     }
 }
 
 impl Nemesis {
-    pub(super) async fn harm_links(
+    pub(super) async fn inject_link_fault(
         self: &Arc<Self>,
-        resolved: &Resolved,
-        harm: LinkHarm,
-        force: &mut super::Force,
+        resolved: &ResolvedFault,
+        fault: LinkFault,
+        state: &mut super::FaultState,
         real: bool,
     ) -> Result<(), RunError> {
-        if harm == LinkHarm::Reset {
-            let links = connectable(resolved, &force.links);
+        if fault == LinkFault::Reset {
+            let links = connectable(resolved, &state.links);
             let connections = self.connect(links).await?.into_iter().flatten().collect();
-            *force.links.connections.lock().unwrap_or_else(PoisonError::into_inner) = connections;
+            *state.links.connections.lock().unwrap_or_else(PoisonError::into_inner) = connections;
         }
         for link in &resolved.links {
-            force.links.harms.entry(link.clone()).or_default().push(harm);
+            state.links.faults.entry(link.clone()).or_default().push(fault);
         }
-        if real { self.set_rules(&force.links, &resolved.links).await } else { Ok(()) }
+        if real { self.set_rules(&state.links, &resolved.links).await } else { Ok(()) }
     }
 
-    pub(super) async fn mend_links(
+    pub(super) async fn heal_link_fault(
         self: &Arc<Self>,
-        resolved: &Resolved,
-        harm: LinkHarm,
-        force: &mut super::Force,
+        resolved: &ResolvedFault,
+        fault: LinkFault,
+        state: &mut super::FaultState,
     ) -> Result<(), RunError> {
         for link in &resolved.links {
-            force.links.release(link, harm);
+            state.links.release(link, fault);
         }
-        self.set_rules(&force.links, &resolved.links).await
+        self.set_rules(&state.links, &resolved.links).await
     }
 
     fn links(&self) -> Result<&dyn Links, RunError> {
@@ -98,215 +101,226 @@ impl Nemesis {
     }
 
     /// Atomically installs the current rules of the changed links.
-    async fn set_rules(self: &Arc<Self>, force: &Force, changed: &BTreeSet<Link>) -> Result<(), RunError> {
-        let rules: Vec<_> = changed.iter().map(|link| (link.clone(), force.rule(link))).collect();
+    async fn set_rules(self: &Arc<Self>, state: &LinkFaultState, changed: &BTreeSet<Link>) -> Result<(), RunError> {
+        let rules: Vec<_> = changed.iter().map(|link| (link.clone(), state.rule(link))).collect();
         let nemesis = self.clone();
         blocking(move || Ok(nemesis.links()?.set(&rules)?)).await?
     }
 
     /// Reads the rules and counters of these links from the site.
-    async fn look(self: &Arc<Self>, links: &BTreeSet<Link>) -> Result<Vec<(Rule, Counters)>, RunError> {
+    async fn read_links(self: &Arc<Self>, links: &BTreeSet<Link>) -> Result<Vec<(Rule, LinkCounters)>, RunError> {
         let (nemesis, links) = (self.clone(), links.iter().cloned().collect::<Vec<_>>());
         blocking(move || Ok(nemesis.links()?.look(&links)?)).await?
     }
 
     /// The number of frames on a fault's links that this kind of fault has affected so far; 0 for a host fault.
-    pub(super) async fn harmed_frames(self: &Arc<Self>, resolved: &Resolved) -> Result<u64, RunError> {
-        let Effect::Links(harm) = resolved.effect else { return Ok(0) };
-        let seen = self.look(&resolved.links).await?;
-        Ok(seen.iter().map(|(_, counters)| harmed(&harm, counters)).sum())
+    pub(super) async fn affected_frames(self: &Arc<Self>, resolved: &ResolvedFault) -> Result<u64, RunError> {
+        let Effect::Links(fault) = resolved.effect else { return Ok(0) };
+        let seen = self.read_links(&resolved.links).await?;
+        Ok(seen.iter().map(|(_, counters)| affected_count(&fault, counters)).sum())
     }
 
     /// Probes all links and lists those that don't behave as expected.
-    pub(super) async fn wrong_links(self: &Arc<Self>, force: &super::Force) -> Result<Vec<String>, RunError> {
-        Ok(self.probe(&force.links).await?.wrong)
+    pub(super) async fn link_problems(self: &Arc<Self>, state: &super::FaultState) -> Result<Vec<String>, RunError> {
+        Ok(self.probe(&state.links).await?.problems)
     }
 
     /// Lists problems on a fault's links before injection or after the heal. Links without other faults must deliver
     /// every datagram once, intact and in order.
-    pub(super) async fn wrong_volley(
+    pub(super) async fn burst_problems(
         self: &Arc<Self>,
-        resolved: &Resolved,
-        force: &super::Force,
+        resolved: &ResolvedFault,
+        state: &super::FaultState,
     ) -> Result<Vec<String>, RunError> {
-        let links = open_links(resolved, &force.links);
-        let mut wrong = Vec::new();
-        for longer in LONGER_WAITS {
-            let shots = Shots { count: 10, size: 1400, every: Duration::ZERO, wait: SILENCE + longer };
-            let volleys = self.fire(links.clone(), vec![shots]).await?;
-            let harmed = |v: &Volley| v.arrived() < v.sent || v.copies + v.damaged + v.overtaken > 0;
-            wrong = links
+        let links = open_links(resolved, &state.links);
+        let mut problems = Vec::new();
+        for longer in EXTRA_WAITS {
+            let specs = BurstSpec { count: 10, size: 1400, every: Duration::ZERO, wait: PROBE_TIMEOUT + longer };
+            let bursts = self.send_bursts(links.clone(), vec![specs]).await?;
+            let affected = |v: &BurstResult| v.arrived() < v.sent || v.copies + v.damaged + v.overtaken > 0;
+            problems = links
                 .iter()
-                .zip(volleys.first().into_iter().flatten())
-                .filter(|(_, volley)| harmed(volley))
-                .map(|((from, to), volley)| {
-                    let (arrived, sent) = (volley.arrived(), volley.sent);
-                    format!("of {sent} datagrams over the open link {from} -> {to} {arrived} arrived, {} of them twice, {} damaged and {} out of order", volley.copies, volley.damaged, volley.overtaken)
+                .zip(bursts.first().into_iter().flatten())
+                .filter(|(_, burst)| affected(burst))
+                .map(|((from, to), burst)| {
+                    let (arrived, sent) = (burst.arrived(), burst.sent);
+                    format!("of {sent} datagrams over the open link {from} -> {to} {arrived} arrived, {} of them twice, {} damaged and {} out of order", burst.copies, burst.damaged, burst.overtaken)
                 })
                 .collect();
-            if wrong.is_empty() {
+            if problems.is_empty() {
                 break;
             }
         }
-        Ok(wrong)
+        Ok(problems)
     }
 
     /// Verifies one stage of a link fault.
     pub(super) async fn measure_links(
         self: &Arc<Self>,
-        in_force: &InForce,
-        harm: LinkHarm,
-        force: &super::Force,
+        active: &InjectedFault,
+        fault: LinkFault,
+        state: &super::FaultState,
         stage: Stage,
-    ) -> Result<Found, RunError> {
-        let resolved = &in_force.resolved;
-        let probed = self.probe(&force.links).await?;
-        let mut found = Found { wrong: probed.wrong, ..Found::default() };
-        for (name, figure) in [
+    ) -> Result<FaultFindings, RunError> {
+        let resolved = &active.resolved;
+        let probed = self.probe(&state.links).await?;
+        let mut findings = FaultFindings { problems: probed.problems, ..FaultFindings::default() };
+        for (name, value) in [
             ("links", resolved.links.len() as f64),
             ("probes_arrived", probed.arrived as f64),
             ("probes_silent", probed.silent as f64),
         ] {
-            found.figures.insert(name.into(), figure);
+            findings.metrics.insert(name.into(), value);
         }
-        let word = if harm == LinkHarm::Cut { "dropped" } else { "harmed" };
+        let verb = if fault == LinkFault::Cut { "dropped" } else { "harmed" };
         match stage {
             Stage::Start => {
                 let (silent, arrived) = (probed.silent, probed.arrived);
-                found.seen.push(format!("probes: {silent} links silent, {arrived} open, all as claimed"));
-                let counts = match harm {
-                    LinkHarm::Cut => true,
-                    LinkHarm::Reset => self.see_resets(resolved, &force.links, &mut found).await?,
-                    _ => self.see_volleys(resolved, harm, &force.links, &mut found).await?,
+                findings.confirmed.push(format!("probes: {silent} links silent, {arrived} open, all as claimed"));
+                let counts = match fault {
+                    LinkFault::Cut => true,
+                    LinkFault::Reset => self.verify_resets(resolved, &state.links, &mut findings).await?,
+                    _ => self.verify_with_bursts(resolved, fault, &state.links, &mut findings).await?,
                 };
-                if counts && self.harmed_frames(resolved).await? == in_force.harmed_before {
-                    found.wrong.push(format!("no frame was {word} on the links that are hit"));
+                if counts && self.affected_frames(resolved).await? == active.affected_before {
+                    findings.problems.push(format!("no frame was {verb} on the links that are hit"));
                 }
             }
             Stage::End => {
-                found.seen.push("probes: the links carry frames again".into());
-                match harm {
-                    LinkHarm::Cut => {}
-                    LinkHarm::Reset => {
-                        let made = self.connect(connectable(resolved, &force.links)).await?;
-                        found
-                            .wrong
+                findings.confirmed.push("probes: the links carry frames again".into());
+                match fault {
+                    LinkFault::Cut => {}
+                    LinkFault::Reset => {
+                        let made = self.connect(connectable(resolved, &state.links)).await?;
+                        findings
+                            .problems
                             .extend(made.into_iter().filter_map(|made| {
                                 made.and_then(|made| made.carry().map_err(|e| e.to_string())).err()
                             }));
                     }
-                    _ => found.wrong.extend(self.wrong_volley(resolved, force).await?),
+                    _ => findings.problems.extend(self.burst_problems(resolved, state).await?),
                 }
             }
         }
-        let harmed = self.harmed_frames(resolved).await?.saturating_sub(in_force.harmed_before);
-        found.figures.insert(format!("frames_{word}").into(), harmed as f64);
-        found.seen.push(format!("{harmed} frames were {word}"));
-        Ok(found)
+        let affected = self.affected_frames(resolved).await?.saturating_sub(active.affected_before);
+        findings.metrics.insert(format!("frames_{verb}").into(), affected as f64);
+        findings.confirmed.push(format!("{affected} frames were {verb}"));
+        Ok(findings)
     }
 
     /// Evidence for a fault that is due before its probes finish: the links have its rules, and have applied them
     /// to at least one frame. `None` if that is not so yet.
     pub(super) async fn counter_evidence(
         self: &Arc<Self>,
-        in_force: &InForce,
-        force: &super::Force,
-    ) -> Result<Option<Found>, RunError> {
-        let resolved = &in_force.resolved;
-        let frames = self.harmed_frames(resolved).await?.saturating_sub(in_force.harmed_before);
-        let hidden = matches!(resolved.effect, Effect::Links(harm)
-            if harm != LinkHarm::Cut && resolved.links.iter().all(|link| is_hidden(&harm, &force.links.rule(link))));
-        if (frames == 0 && !hidden) || !self.wrong_rules(resolved, &force.links).await?.is_empty() {
+        active: &InjectedFault,
+        state: &super::FaultState,
+    ) -> Result<Option<FaultFindings>, RunError> {
+        let resolved = &active.resolved;
+        let frames = self.affected_frames(resolved).await?.saturating_sub(active.affected_before);
+        let hidden = matches!(resolved.effect, Effect::Links(fault)
+            if fault != LinkFault::Cut && resolved.links.iter().all(|link| is_masked(&fault, &state.links.rule(link))));
+        if (frames == 0 && !hidden) || !self.rule_problems(resolved, &state.links).await?.is_empty() {
             return Ok(None);
         }
         let links = resolved.links.len();
-        let word = if resolved.effect == Effect::Links(LinkHarm::Cut) { "dropped" } else { "harmed" };
+        let verb = if resolved.effect == Effect::Links(LinkFault::Cut) { "dropped" } else { "harmed" };
         let seen = format!("{links} links have the rule and applied it to {frames} frames; the probes were cut short");
-        let figures = [("links".into(), links as f64), (format!("frames_{word}").into(), frames as f64)].into();
-        Ok(Some(Found { seen: vec![seen], figures, ..Found::default() }))
+        let metrics = [("links".into(), links as f64), (format!("frames_{verb}").into(), frames as f64)].into();
+        Ok(Some(FaultFindings { confirmed: vec![seen], metrics, ..FaultFindings::default() }))
     }
 
     /// Lists a fault's links whose installed rule differs from the expected one.
-    async fn wrong_rules(self: &Arc<Self>, resolved: &Resolved, force: &Force) -> Result<Vec<String>, RunError> {
-        let seen = self.look(&resolved.links).await?;
-        let unset = resolved.links.iter().zip(seen).filter(|(link, (rule, _))| *rule != force.rule(link));
+    async fn rule_problems(
+        self: &Arc<Self>,
+        resolved: &ResolvedFault,
+        state: &LinkFaultState,
+    ) -> Result<Vec<String>, RunError> {
+        let seen = self.read_links(&resolved.links).await?;
+        let unset = resolved.links.iter().zip(seen).filter(|(link, (rule, _))| *rule != state.rule(link));
         Ok(unset.map(|((from, to), _)| format!("another rule is in force on the link {from} -> {to}")).collect())
     }
 
     /// Verifies that the connections opened beforehand were reset. Returns false if other faults prevented opening any.
-    async fn see_resets(
+    async fn verify_resets(
         self: &Arc<Self>,
-        resolved: &Resolved,
-        force: &Force,
-        found: &mut Found,
+        resolved: &ResolvedFault,
+        state: &LinkFaultState,
+        findings: &mut FaultFindings,
     ) -> Result<bool, RunError> {
-        found.wrong.extend(self.wrong_rules(resolved, force).await?);
-        let connections = std::mem::take(&mut *force.connections.lock().unwrap_or_else(PoisonError::into_inner));
+        findings.problems.extend(self.rule_problems(resolved, state).await?);
+        let connections = std::mem::take(&mut *state.connections.lock().unwrap_or_else(PoisonError::into_inner));
         let count = connections.len();
         if count == 0 {
-            found.seen.push(format!("{} links have the rule, which other faults hide", resolved.links.len()));
+            findings.confirmed.push(format!("{} links have the rule, which other faults hide", resolved.links.len()));
             return Ok(false);
         }
-        let reset = |all: Vec<Box<dyn Connection>>| {
+        let reset = |all: Vec<Box<dyn ProbeConnection>>| {
             all.into_iter().filter_map(|one| one.see_reset().err().map(|e| e.to_string())).collect::<Vec<_>>()
         };
-        found.wrong.extend(blocking(move || reset(connections)).await?);
-        found.figures.insert("connections_reset".into(), count as f64);
-        found.seen.push(format!("{count} connections were reset at both ends"));
+        findings.problems.extend(blocking(move || reset(connections)).await?);
+        findings.metrics.insert("connections_reset".into(), count as f64);
+        findings.confirmed.push(format!("{count} connections were reset at both ends"));
         Ok(true)
     }
 
     /// Verifies a fault with probe bursts on its links, or from the installed rules if other faults mask it. Returns
     /// true if the bursts must have moved the frame counters.
-    async fn see_volleys(
+    async fn verify_with_bursts(
         self: &Arc<Self>,
-        resolved: &Resolved,
-        harm: LinkHarm,
-        force: &Force,
-        found: &mut Found,
+        resolved: &ResolvedFault,
+        fault: LinkFault,
+        state: &LinkFaultState,
+        findings: &mut FaultFindings,
     ) -> Result<bool, RunError> {
-        found.wrong.extend(self.wrong_rules(resolved, force).await?);
+        findings.problems.extend(self.rule_problems(resolved, state).await?);
         let (hidden, seen): (Vec<&Link>, Vec<&Link>) =
-            resolved.links.iter().partition(|link| is_hidden(&harm, &force.rule(link)));
+            resolved.links.iter().partition(|link| is_masked(&fault, &state.rule(link)));
         if seen.is_empty() {
-            found.seen.push(format!("{} links have the rule, which other faults hide", hidden.len()));
+            findings.confirmed.push(format!("{} links have the rule, which other faults hide", hidden.len()));
             return Ok(false);
         }
-        let links = spread(seen);
-        let rules: Vec<Rule> = links.iter().map(|link| force.rule(link)).collect();
-        let patience = rules.iter().map(slowest).max().unwrap_or_default();
-        let mut wrong = String::new();
-        for longer in LONGER_WAITS {
-            let shots = shots(&harm, links.len(), patience + longer);
-            if shots.is_empty() {
+        let links = sample_evenly(seen);
+        let rules: Vec<Rule> = links.iter().map(|link| state.rule(link)).collect();
+        let max_latency = rules.iter().map(latency_upper_bound).max().unwrap_or_default();
+        let mut problems = String::new();
+        for longer in EXTRA_WAITS {
+            let specs = plan_bursts(&fault, links.len(), max_latency + longer);
+            if specs.is_empty() {
                 return Ok(false);
             }
-            let volleys = self.fire(links.clone(), shots.clone()).await?;
-            let (good, words, figures) = judge(&harm, &rules, &shots, &volleys);
-            found.figures.extend(figures.into_iter().map(|(name, figure)| (name.into(), figure)));
+            let bursts = self.send_bursts(links.clone(), specs.clone()).await?;
+            let (good, description, metrics) = check_bursts(&fault, &rules, &specs, &bursts);
+            findings.metrics.extend(metrics.into_iter().map(|(name, value)| (name.into(), value)));
             if good {
-                found.seen.push(words);
+                findings.confirmed.push(description);
                 return Ok(true);
             }
-            wrong = words;
+            problems = description;
         }
-        found.wrong.push(format!("{wrong}, which doesn't fit a {harm}"));
+        findings.problems.push(format!("{problems}, which doesn't fit a {fault}"));
         Ok(true)
     }
 
     /// Sends probe bursts over links, one after another.
-    async fn fire(self: &Arc<Self>, links: Vec<Link>, shots: Vec<Shots>) -> Result<Vec<Vec<Volley>>, RunError> {
+    async fn send_bursts(
+        self: &Arc<Self>,
+        links: Vec<Link>,
+        specs: Vec<BurstSpec>,
+    ) -> Result<Vec<Vec<BurstResult>>, RunError> {
         let nemesis = self.clone();
         blocking(move || {
-            let _alone = nemesis.probing.lock().unwrap_or_else(PoisonError::into_inner);
+            let _guard = nemesis.probing.lock().unwrap_or_else(PoisonError::into_inner);
             let site = nemesis.links()?;
-            shots.iter().map(|shots| Ok(site.volley(&links, shots)?)).collect()
+            specs.iter().map(|specs| Ok(site.volley(&links, specs)?)).collect()
         })
         .await?
     }
 
     /// Makes a connection over each of these links.
-    async fn connect(self: &Arc<Self>, links: Vec<Link>) -> Result<Vec<Result<Box<dyn Connection>, String>>, RunError> {
+    async fn connect(
+        self: &Arc<Self>,
+        links: Vec<Link>,
+    ) -> Result<Vec<Result<Box<dyn ProbeConnection>, String>>, RunError> {
         let nemesis = self.clone();
         let connect = move || {
             let site = nemesis.links()?;
@@ -316,37 +330,37 @@ impl Nemesis {
     }
 
     /// Probes every link and compares the result with its rule.
-    async fn probe(self: &Arc<Self>, force: &Force) -> Result<LinksMeasured, RunError> {
-        let mut measured = LinksMeasured::default();
-        let rules = Arc::new(force.rules());
-        for longer in LONGER_WAITS {
+    async fn probe(self: &Arc<Self>, state: &LinkFaultState) -> Result<ProbeSummary, RunError> {
+        let mut measured = ProbeSummary::default();
+        let rules = Arc::new(state.rules());
+        for longer in EXTRA_WAITS {
             let (nemesis, rules) = (self.clone(), rules.clone());
-            measured = blocking(move || nemesis.probe_links(&rules, SILENCE + longer)).await??;
-            if measured.wrong.is_empty() {
+            measured = blocking(move || nemesis.probe_links(&rules, PROBE_TIMEOUT + longer)).await??;
+            if measured.problems.is_empty() {
                 break;
             }
         }
         Ok(measured)
     }
 
-    fn probe_links(&self, rules: &BTreeMap<Link, Rule>, silence: Duration) -> Result<LinksMeasured, RunError> {
-        let _alone = self.probing.lock().unwrap_or_else(PoisonError::into_inner);
-        let longest = rules.values().map(slowest).max().unwrap_or_default();
-        let mut measured = LinksMeasured::default();
-        for Probed { link, latency } in self.links()?.probe(silence + longest)? {
+    fn probe_links(&self, rules: &BTreeMap<Link, Rule>, timeout: Duration) -> Result<ProbeSummary, RunError> {
+        let _guard = self.probing.lock().unwrap_or_else(PoisonError::into_inner);
+        let longest = rules.values().map(latency_upper_bound).max().unwrap_or_default();
+        let mut measured = ProbeSummary::default();
+        for LinkProbe { link, latency } in self.links()?.probe(timeout + longest)? {
             let reached = latency.is_some();
             *(if reached { &mut measured.arrived } else { &mut measured.silent }) += 1;
             let rule = rules.get(&link).copied().unwrap_or(Rule::OPEN);
             let (a, b) = link;
             if passes_probes(&rule).is_some_and(|expected| expected != reached) {
                 let claim = if reached { "carries frames though it is cut" } else { "is silent though it is open" };
-                measured.wrong.push(format!("link {a} -> {b} {claim}"));
+                measured.problems.push(format!("link {a} -> {b} {claim}"));
             }
             if let Some(latency) = latency
-                && latency < quickest(&rule)
+                && latency < latency_lower_bound(&rule)
             {
-                let delay = quickest(&rule);
-                measured.wrong.push(format!("link {a} -> {b} takes {latency:?}, less than its delay of {delay:?}"));
+                let delay = latency_lower_bound(&rule);
+                measured.problems.push(format!("link {a} -> {b} takes {latency:?}, less than its delay of {delay:?}"));
             }
         }
         Ok(measured)
@@ -354,25 +368,25 @@ impl Nemesis {
 }
 
 /// Up to [`MAX_SAMPLED_LINKS`] of a fault's links that are currently open.
-fn open_links(resolved: &Resolved, force: &Force) -> Vec<Link> {
-    spread(resolved.links.iter().filter(|link| force.rule(link).is_open()).collect())
+fn open_links(resolved: &ResolvedFault, state: &LinkFaultState) -> Vec<Link> {
+    sample_evenly(resolved.links.iter().filter(|link| state.rule(link).is_open()).collect())
 }
 
 /// Like [`open_links`], but open in both directions, as a connection requires.
-fn connectable(resolved: &Resolved, force: &Force) -> Vec<Link> {
-    spread(resolved.links.iter().filter(|(from, to)| force.is_open_between(from, to)).collect())
+fn connectable(resolved: &ResolvedFault, state: &LinkFaultState) -> Vec<Link> {
+    sample_evenly(resolved.links.iter().filter(|(from, to)| state.is_open_between(from, to)).collect())
 }
 
 /// An even sample of up to [`MAX_SAMPLED_LINKS`] links.
-fn spread(links: Vec<&Link>) -> Vec<Link> {
-    let step = links.len().div_ceil(LOOKED_AT).max(1);
+fn sample_evenly(links: Vec<&Link>) -> Vec<Link> {
+    let step = links.len().div_ceil(MAX_SAMPLED_LINKS).max(1);
     links.into_iter().step_by(step).cloned().collect()
 }
 
 /// The result of probing all links.
 #[derive(Default)]
-struct LinksMeasured {
+struct ProbeSummary {
     arrived: usize,
     silent: usize,
-    wrong: Vec<String>,
+    problems: Vec<String>,
 }

@@ -18,8 +18,8 @@ use std::time::Duration;
 use duress_core::history::{Host, Stage};
 use duress_core::seed::Seed;
 use duress_deploy_api::ProcessId;
-use duress_fault::{Effect, Fault, HostHarm, Resolved};
-use duress_scheduler::{Conductor, Found, Order, Sight, Wake};
+use duress_fault::{Effect, Fault, HostFault, ResolvedFault};
+use duress_scheduler::{ClusterSnapshot, FaultCommand, FaultFindings, FaultScheduler, FaultTimer};
 use smol_str::SmolStr;
 use tokio::sync::{Mutex, mpsc};
 use tokio::task::JoinHandle;
@@ -30,7 +30,7 @@ use crate::{Progress, RunError};
 use deadline::Interrupted;
 
 /// The maximum number of network problems listed in an error.
-const TOLD: usize = 5;
+const MAX_REPORTED_PROBLEMS: usize = 5;
 
 /// Applies faults to a cluster.
 pub(crate) struct Nemesis {
@@ -41,7 +41,7 @@ pub(crate) struct Nemesis {
     sabotage: Vec<SmolStr>,
     /// Held while a command and its follow-up commands run, so that a measurement sees one state and nothing intervenes
     /// between choosing a fault's targets and injecting it.
-    force: Mutex<Force>,
+    state: Mutex<FaultState>,
     /// Held while links are probed. Probes that a heal has interrupted run to their end in the background, and
     /// must not mix with the next ones.
     probing: std::sync::Mutex<()>,
@@ -49,28 +49,28 @@ pub(crate) struct Nemesis {
 
 /// The state of the active faults. Faults may overlap, so effects are reference-counted.
 #[derive(Default)]
-struct Force {
-    links: links::Force,
-    processes: processes::Force,
-    disks: disks::Force,
+struct FaultState {
+    links: links::LinkFaultState,
+    processes: processes::ProcessFaultState,
+    disks: disks::DiskFaultState,
     /// The processes that were suspended last, by host.
     suspended: BTreeMap<Host, ProcessId>,
     /// The number of faults that keep each node's machine suspended.
-    standing: BTreeMap<Host, usize>,
+    suspended_machines: BTreeMap<Host, usize>,
     /// The old and the new address of nodes that have come back under another one.
     moved: BTreeMap<Host, (Ipv4Addr, Ipv4Addr)>,
     /// The fault that is being applied.
     applying: u64,
-    faults: BTreeMap<u64, Arc<InForce>>,
+    faults: BTreeMap<u64, Arc<InjectedFault>>,
     /// The first harness error.
-    trouble: Option<RunError>,
+    error: Option<RunError>,
 }
 
 /// An injected fault, with its frame count from before the injection.
-struct InForce {
+struct InjectedFault {
     number: u64,
-    resolved: Resolved,
-    harmed_before: u64,
+    resolved: ResolvedFault,
+    affected_before: u64,
 }
 
 impl Nemesis {
@@ -87,178 +87,182 @@ impl Nemesis {
             progress,
             seed,
             sabotage,
-            force: Mutex::default(),
+            state: Mutex::default(),
             probing: Default::default(),
         })
     }
 
     /// Checks that all hosts can reach each other before any fault is injected.
     pub(crate) async fn check_network(self: &Arc<Self>) -> Result<(), RunError> {
-        let wrong = self.wrong_links(&Force::default()).await?;
-        let more = match wrong.len().saturating_sub(TOLD) {
+        let problems = self.link_problems(&FaultState::default()).await?;
+        let more = match problems.len().saturating_sub(MAX_REPORTED_PROBLEMS) {
             0 => String::new(),
             more => format!(", and {more} more"),
         };
-        let told = wrong.iter().take(TOLD).map(String::as_str).collect::<Vec<_>>().join(", ");
-        if wrong.is_empty() { Ok(()) } else { Err(RunError::Network(told + &more)) }
+        let summary = problems.iter().take(MAX_REPORTED_PROBLEMS).map(String::as_str).collect::<Vec<_>>().join(", ");
+        if problems.is_empty() { Ok(()) } else { Err(RunError::Network(summary + &more)) }
     }
 
     /// Handles the fault scheduler's timers until the channel closes.
-    pub(crate) async fn follow(self: Arc<Self>, mut woken: mpsc::UnboundedReceiver<Wake>) {
-        while let Some(wake) = woken.recv().await {
-            let mut force = self.force.lock().await;
-            self.carry_out(&mut force, |conductor, _| conductor.wake(wake)).await;
+    pub(crate) async fn handle_timers(self: Arc<Self>, mut wakeups: mpsc::UnboundedReceiver<FaultTimer>) {
+        while let Some(wake) = wakeups.recv().await {
+            let mut state = self.state.lock().await;
+            self.dispatch(&mut state, |scheduler, _| scheduler.wake(wake)).await;
         }
     }
 
     /// Ends the main phase, after which no scheduled fault is injected. If `hold` is true, the nodes outside the quorum
     /// that heals first are kept unavailable.
-    pub(crate) async fn main_over(self: &Arc<Self>, hold: bool) {
-        let mut force = self.force.lock().await;
-        self.carry_out(&mut force, |conductor, now| conductor.main_over(hold, now)).await;
+    pub(crate) async fn end_main_phase(self: &Arc<Self>, hold: bool) {
+        let mut state = self.state.lock().await;
+        self.dispatch(&mut state, |scheduler, now| scheduler.end_main_phase(hold, now)).await;
     }
 
     /// Heals all active faults except those that hold nodes outside the quorum. Returns the first harness error so far.
     pub(crate) async fn heal_all(self: &Arc<Self>) -> Result<(), RunError> {
-        let mut force = self.force.lock().await;
-        self.carry_out(&mut force, |conductor, _| conductor.heal_all()).await;
-        self.carry_out(&mut force, |conductor, _| conductor.quorum()).await;
-        force.trouble.take().map_or(Ok(()), Err)
+        let mut state = self.state.lock().await;
+        self.dispatch(&mut state, |scheduler, _| scheduler.heal_all()).await;
+        self.dispatch(&mut state, |scheduler, _| scheduler.repair_quorum()).await;
+        state.error.take().map_or(Ok(()), Err)
     }
 
     /// Injects a manual fault and returns its number.
-    pub(crate) async fn harm(self: &Arc<Self>, fault: Fault, lasts: Duration) -> u64 {
-        let mut force = self.force.lock().await;
-        let number = self.cluster.conducting.lock().next_number();
-        self.carry_out(&mut force, |conductor, now| conductor.add(number, fault, lasts, now)).await;
+    pub(crate) async fn inject(self: &Arc<Self>, fault: Fault, duration: Duration) -> u64 {
+        let mut state = self.state.lock().await;
+        let number = self.cluster.scheduler.lock().next_number();
+        self.dispatch(&mut state, |scheduler, now| scheduler.add(number, fault, duration, now)).await;
         number
     }
 
     /// Heals the given faults, or all if the list is empty. Returns those that were active.
-    pub(crate) async fn heal_these(self: &Arc<Self>, faults: &[u64]) -> Vec<u64> {
-        let mut force = self.force.lock().await;
-        let there: Vec<u64> = self.cluster.conducting.lock().in_force().iter().map(|one| one.number).collect();
+    pub(crate) async fn heal_selected(self: &Arc<Self>, faults: &[u64]) -> Vec<u64> {
+        let mut state = self.state.lock().await;
+        let active: Vec<u64> = self.cluster.scheduler.lock().active_faults().iter().map(|one| one.number).collect();
         let wanted: Vec<u64> =
-            there.into_iter().filter(|number| faults.is_empty() || faults.contains(number)).collect();
+            active.into_iter().filter(|number| faults.is_empty() || faults.contains(number)).collect();
         for number in &wanted {
-            self.carry_out(&mut force, |conductor, _| conductor.heal(*number)).await;
+            self.dispatch(&mut state, |scheduler, _| scheduler.heal(*number)).await;
         }
         wanted
     }
 
     /// Heals the faults that hold nodes outside the quorum.
     pub(crate) async fn end_hold(self: &Arc<Self>) -> Result<(), RunError> {
-        let mut force = self.force.lock().await;
-        self.carry_out(&mut force, |conductor, _| conductor.end_hold()).await;
-        force.trouble.take().map_or(Ok(()), Err)
+        let mut state = self.state.lock().await;
+        self.dispatch(&mut state, |scheduler, _| scheduler.end_hold()).await;
+        state.error.take().map_or(Ok(()), Err)
     }
 
     /// Restarts the nodes that the cluster itself shut down, as an operator would.
     pub(crate) async fn repair(self: &Arc<Self>) -> Result<(), RunError> {
-        let mut force = self.force.lock().await;
-        self.carry_out(&mut force, |conductor, _| conductor.operator()).await;
-        force.trouble.take().map_or(Ok(()), Err)
+        let mut state = self.state.lock().await;
+        self.dispatch(&mut state, |scheduler, _| scheduler.repair()).await;
+        state.error.take().map_or(Ok(()), Err)
     }
 
     /// Stops handling the fault scheduler's timers.
-    pub(crate) async fn end(&self, follower: JoinHandle<()>) {
+    pub(crate) async fn end(&self, timer_task: JoinHandle<()>) {
         // Don't abort in the middle of a command.
-        let _force = self.force.lock().await;
-        follower.abort();
+        let _force = self.state.lock().await;
+        timer_task.abort();
     }
 
     /// Passes an event to the fault scheduler and executes the resulting commands. A failed command does not stop the
     /// rest, so that other faults are still healed.
-    async fn carry_out(
+    async fn dispatch(
         self: &Arc<Self>,
-        force: &mut Force,
-        told: impl FnOnce(&mut Conductor, u64) -> Vec<Order> + Send,
+        state: &mut FaultState,
+        event: impl FnOnce(&mut FaultScheduler, u64) -> Vec<FaultCommand> + Send,
     ) {
-        let mut orders = VecDeque::from(self.cluster.conducting.ask(told));
-        while let Some(order) = orders.pop_front() {
-            let more = match self.obey(order.clone(), force).await {
+        let mut commands = VecDeque::from(self.cluster.scheduler.step(event));
+        while let Some(command) = commands.pop_front() {
+            let more = match self.execute(command.clone(), state).await {
                 Ok(more) => more,
                 Err(Interrupted::HealDue(number)) => {
-                    orders.push_front(order);
-                    self.cluster.conducting.ask(|conductor, _| conductor.heal(number))
+                    commands.push_front(command);
+                    self.cluster.scheduler.step(|scheduler, _| scheduler.heal(number))
                 }
-                Err(Interrupted::Failed(trouble)) => {
-                    force.trouble.get_or_insert(trouble);
+                Err(Interrupted::Failed(error)) => {
+                    state.error.get_or_insert(error);
                     continue;
                 }
             };
             // Follow-up commands run before the next command, except for the verification of a heal, which may wait for
             // a node to start and must not delay other heals.
-            for order in more.into_iter().rev() {
-                match order {
-                    Order::Measure { stage: Stage::End, .. } => orders.push_back(order),
-                    _ => orders.push_front(order),
+            for command in more.into_iter().rev() {
+                match command {
+                    FaultCommand::Measure { stage: Stage::End, .. } => commands.push_back(command),
+                    _ => commands.push_front(command),
                 }
             }
         }
     }
 
     /// Executes one command and returns its follow-up commands.
-    async fn obey(self: &Arc<Self>, order: Order, force: &mut Force) -> Result<Vec<Order>, Interrupted> {
-        let conducting = &self.cluster.conducting;
-        match order {
-            Order::Look { number } => {
-                let sight = Sight { nodes: self.cluster.sight(), holder: self.clients.holder() };
-                Ok(conducting.ask(|conductor, now| conductor.choose(number, &sight, now)))
+    async fn execute(
+        self: &Arc<Self>,
+        command: FaultCommand,
+        state: &mut FaultState,
+    ) -> Result<Vec<FaultCommand>, Interrupted> {
+        let handle = &self.cluster.scheduler;
+        match command {
+            FaultCommand::Observe { number } => {
+                let view = ClusterSnapshot { nodes: self.cluster.node_views(), holder: self.clients.holder() };
+                Ok(handle.step(|scheduler, now| scheduler.choose(number, &view, now)))
             }
-            Order::Apply { number, resolved } => {
+            FaultCommand::Inject { number, resolved } => {
                 if let Some(why) = self.refusal(&resolved) {
-                    return Ok(conducting.ask(|conductor, now| conductor.refused(number, why, now)));
+                    return Ok(handle.step(|scheduler, now| scheduler.refused(number, why, now)));
                 }
                 // The state that the fault is to cause must not exist already.
-                let before = self.until_heal(self.measure_before(&resolved, force)).await?;
-                self.apply(number, resolved, force).await?;
-                let orders = conducting.ask(|conductor, now| conductor.applied(number, before, now));
-                self.note(force, number, Stage::Start);
-                Ok(orders)
+                let before = self.until_heal(self.measure_before(&resolved, state)).await?;
+                self.apply(number, resolved, state).await?;
+                let commands = handle.step(|scheduler, now| scheduler.applied(number, before, now));
+                self.note(state, number, Stage::Start);
+                Ok(commands)
             }
-            Order::Measure { number, stage } => {
-                let in_force = of(force, number)?;
-                let probes = self.measure(&in_force, force, stage);
-                let found = match stage {
-                    Stage::Start => self.until_heal(self.verify_in_time(&in_force, force, probes)).await?,
+            FaultCommand::Measure { number, stage } => {
+                let active = active_fault(state, number)?;
+                let probes = self.measure(&active, state, stage);
+                let findings = match stage {
+                    Stage::Start => self.until_heal(self.verify_in_time(&active, state, probes)).await?,
                     Stage::End => self.until_heal(probes).await?,
                 };
                 if stage == Stage::End {
-                    force.faults.remove(&number);
+                    state.faults.remove(&number);
                 }
-                Ok(conducting.ask(|conductor, now| conductor.measured(number, stage, found, now)))
+                Ok(handle.step(|scheduler, now| scheduler.measured(number, stage, findings, now)))
             }
-            Order::Undo { number } => {
-                let in_force = of(force, number)?;
-                let booting = self.machines_off(&in_force.resolved);
+            FaultCommand::Heal { number } => {
+                let active = active_fault(state, number)?;
+                let booting = self.machines_off(&active.resolved);
                 if !booting.is_empty() {
                     let boot = move || booting.iter().try_for_each(|disk| disk.wait_until_up());
                     self.until_heal(async { Ok(blocking(boot).await??) }).await?;
                 }
-                self.undo(&in_force, force).await?;
+                self.undo(&active, state).await?;
                 // The following measurement waits for starting nodes.
-                let orders = conducting.ask(|conductor, now| conductor.undone(number, Vec::new(), now));
-                self.note(force, number, Stage::End);
-                Ok(orders)
+                let commands = handle.step(|scheduler, now| scheduler.healed(number, Vec::new(), now));
+                self.note(state, number, Stage::End);
+                Ok(commands)
             }
-            Order::Start { node } => {
-                self.until_heal(self.cluster.repair_node(node, self.cluster.patience)).await?;
+            FaultCommand::Start { node } => {
+                self.until_heal(self.cluster.repair_node(node, self.cluster.ready_timeout)).await?;
                 Ok(Vec::new())
             }
             // Crash loops run their own timers.
-            Order::Strike { .. } => Ok(Vec::new()),
-            order => {
-                conducting.obey(&order);
+            FaultCommand::Repeat { .. } => Ok(Vec::new()),
+            command => {
+                handle.execute(&command);
                 Ok(Vec::new())
             }
         }
     }
 
     /// The reason why a fault cannot be injected into this cluster, if there is one.
-    fn refusal(&self, resolved: &Resolved) -> Option<&'static str> {
+    fn refusal(&self, resolved: &ResolvedFault) -> Option<&'static str> {
         match resolved.effect {
-            Effect::Hosts(HostHarm::NewAddress) if !self.can_move(resolved) => {
+            Effect::Hosts(HostFault::NewAddress) if !self.can_move(resolved) => {
                 Some("nodes of this target can't be told of each other's new addresses")
             }
             Effect::Hosts(fault) if fault.disk_model().is_some_and(|model| model != self.cluster.disk_model) => {
@@ -269,58 +273,69 @@ impl Nemesis {
     }
 
     /// Reports a fault's start or end to the site and the progress display.
-    fn note(&self, force: &Force, number: u64, stage: Stage) {
-        let Some(what) = force.faults.get(&number).map(|one| &one.resolved.what) else { return };
-        let (word, now) = if stage == Stage::Start { ("starts", Some(what.clone())) } else { ("ends", None) };
-        self.cluster.site.note(&format!("fault {number} {word}: {what}"));
+    fn note(&self, state: &FaultState, number: u64, stage: Stage) {
+        let Some(description) = state.faults.get(&number).map(|one| &one.resolved.description) else { return };
+        let (verb, now) = if stage == Stage::Start { ("starts", Some(description.clone())) } else { ("ends", None) };
+        self.cluster.site.note(&format!("fault {number} {verb}: {description}"));
         self.progress.fault(number, now);
     }
 
     /// Applies a fault.
-    async fn apply(self: &Arc<Self>, number: u64, resolved: Resolved, force: &mut Force) -> Result<(), RunError> {
-        let harmed_before = self.harmed_frames(&resolved).await?;
-        let in_force = Arc::new(InForce { number, resolved, harmed_before });
-        force.faults.insert(number, in_force.clone());
-        force.applying = number;
-        let resolved = &in_force.resolved;
+    async fn apply(
+        self: &Arc<Self>,
+        number: u64,
+        resolved: ResolvedFault,
+        state: &mut FaultState,
+    ) -> Result<(), RunError> {
+        let affected_before = self.affected_frames(&resolved).await?;
+        let active = Arc::new(InjectedFault { number, resolved, affected_before });
+        state.faults.insert(number, active.clone());
+        state.applying = number;
+        let resolved = &active.resolved;
         let real = !self.sabotage.iter().any(|kind| kind == resolved.kind);
-        let unstalled = self.lift_stalls(resolved, force).await?;
+        let unstalled = self.lift_stalls(resolved, state).await?;
         match resolved.effect {
-            Effect::Links(fault) => self.harm_links(resolved, fault, force, real).await?,
-            Effect::Hosts(HostHarm::Clock { clocks, change }) => {
+            Effect::Links(fault) => self.inject_link_fault(resolved, fault, state, real).await?,
+            Effect::Hosts(HostFault::Clock { clocks, change }) => {
                 self.skew_clocks(resolved, (clocks, change), real).await?;
             }
-            Effect::Hosts(HostHarm::Suspend) => self.suspend(resolved, force, real).await?,
-            Effect::Hosts(fault) if fault.needs_disk() => self.harm_disks(&in_force, fault, force, real).await?,
-            Effect::Hosts(HostHarm::NewAddress) => self.harm_processes(resolved, HostHarm::Kill, force, real).await?,
-            Effect::Hosts(fault) => self.harm_processes(resolved, fault, force, real).await?,
+            Effect::Hosts(HostFault::Suspend) => self.suspend(resolved, state, real).await?,
+            Effect::Hosts(fault) if fault.needs_disk() => self.inject_disk_fault(&active, fault, state, real).await?,
+            Effect::Hosts(HostFault::NewAddress) => {
+                self.inject_process_fault(resolved, HostFault::Kill, state, real).await?
+            }
+            Effect::Hosts(fault) => self.inject_process_fault(resolved, fault, state, real).await?,
         }
-        self.restore_stalls(unstalled, force).await
+        self.restore_stalls(unstalled, state).await
     }
 
-    async fn undo(self: &Arc<Self>, in_force: &InForce, force: &mut Force) -> Result<(), RunError> {
-        let resolved = &in_force.resolved;
+    async fn undo(self: &Arc<Self>, active: &InjectedFault, state: &mut FaultState) -> Result<(), RunError> {
+        let resolved = &active.resolved;
         match resolved.effect {
-            Effect::Links(fault) => self.mend_links(resolved, fault, force).await,
-            Effect::Hosts(HostHarm::Clock { clocks, change }) => self.mend_clocks(resolved, (clocks, change)).await,
-            Effect::Hosts(HostHarm::Suspend) => self.go_on(resolved, force).await,
-            Effect::Hosts(fault) if fault.needs_disk() => self.mend_disks(in_force, fault, force).await,
-            Effect::Hosts(HostHarm::NewAddress) => self.move_nodes(resolved, force).await,
-            Effect::Hosts(fault) => self.mend_processes(resolved, fault, force).await,
+            Effect::Links(fault) => self.heal_link_fault(resolved, fault, state).await,
+            Effect::Hosts(HostFault::Clock { clocks, change }) => self.heal_clocks(resolved, (clocks, change)).await,
+            Effect::Hosts(HostFault::Suspend) => self.resume(resolved, state).await,
+            Effect::Hosts(fault) if fault.needs_disk() => self.heal_disk_fault(active, fault, state).await,
+            Effect::Hosts(HostFault::NewAddress) => self.move_nodes(resolved, state).await,
+            Effect::Hosts(fault) => self.heal_process_fault(resolved, fault, state).await,
         }
     }
 
     /// Lists the problems that exist before a fault is injected.
-    async fn measure_before(self: &Arc<Self>, resolved: &Resolved, force: &Force) -> Result<Vec<String>, RunError> {
+    async fn measure_before(
+        self: &Arc<Self>,
+        resolved: &ResolvedFault,
+        state: &FaultState,
+    ) -> Result<Vec<String>, RunError> {
         match resolved.effect {
             Effect::Links(_) => {
-                let mut wrong = self.wrong_links(force).await?;
-                wrong.extend(self.wrong_volley(resolved, force).await?);
-                Ok(wrong)
+                let mut problems = self.link_problems(state).await?;
+                problems.extend(self.burst_problems(resolved, state).await?);
+                Ok(problems)
             }
-            Effect::Hosts(HostHarm::Clock { clocks, .. }) => Ok(self.wrong_clocks(resolved, clocks).await),
-            Effect::Hosts(fault) if fault.needs_disk() => self.wrong_disks(resolved, fault, force).await,
-            Effect::Hosts(_) => Ok(self.wrong_processes(resolved, force).await),
+            Effect::Hosts(HostFault::Clock { clocks, .. }) => Ok(self.clock_problems(resolved, clocks).await),
+            Effect::Hosts(fault) if fault.needs_disk() => self.disk_problems(resolved, fault, state).await,
+            Effect::Hosts(_) => Ok(self.process_problems(resolved, state).await),
         }
     }
 
@@ -330,23 +345,28 @@ impl Nemesis {
     }
 
     /// Verifies one stage of a fault.
-    async fn measure(self: &Arc<Self>, in_force: &InForce, force: &Force, stage: Stage) -> Result<Found, RunError> {
-        match in_force.resolved.effect {
-            Effect::Links(fault) => self.measure_links(in_force, fault, force, stage).await,
-            Effect::Hosts(HostHarm::Clock { clocks, change }) => {
-                Ok(self.measure_clocks(in_force, (clocks, change), stage).await)
+    async fn measure(
+        self: &Arc<Self>,
+        active: &InjectedFault,
+        state: &FaultState,
+        stage: Stage,
+    ) -> Result<FaultFindings, RunError> {
+        match active.resolved.effect {
+            Effect::Links(fault) => self.measure_links(active, fault, state, stage).await,
+            Effect::Hosts(HostFault::Clock { clocks, change }) => {
+                Ok(self.measure_clocks(active, (clocks, change), stage).await)
             }
-            Effect::Hosts(HostHarm::Suspend) => Ok(self.measure_suspended(in_force, force, stage).await),
-            Effect::Hosts(fault) if fault.needs_disk() => self.measure_disks(in_force, fault, force, stage).await,
-            Effect::Hosts(HostHarm::NewAddress) => self.measure_moves(in_force, force, stage).await,
-            Effect::Hosts(fault) => Ok(self.measure_processes(in_force, fault, force, stage).await),
+            Effect::Hosts(HostFault::Suspend) => Ok(self.measure_suspended(active, state, stage).await),
+            Effect::Hosts(fault) if fault.needs_disk() => self.measure_disks(active, fault, state, stage).await,
+            Effect::Hosts(HostFault::NewAddress) => self.measure_moves(active, state, stage).await,
+            Effect::Hosts(fault) => Ok(self.measure_processes(active, fault, state, stage).await),
         }
     }
 }
 
 /// Looks up an active fault.
-fn of(force: &Force, number: u64) -> Result<Arc<InForce>, RunError> {
-    let known = force.faults.get(&number).cloned();
+fn active_fault(state: &FaultState, number: u64) -> Result<Arc<InjectedFault>, RunError> {
+    let known = state.faults.get(&number).cloned();
     known.ok_or_else(|| RunError::Harness(format!("fault {number} is not in force")))
 }
 

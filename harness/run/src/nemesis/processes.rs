@@ -8,35 +8,35 @@ use std::time::Duration;
 
 use duress_core::history::Host;
 use duress_deploy_api::Resource;
-use duress_fault::{HostHarm, Resolved, Share};
+use duress_fault::{HostFault, ResolvedFault, Share};
 
-use super::crash_loop::Lives;
+use super::crash_loop::CrashLoop;
 use super::throttle;
 use super::{Nemesis, blocking, release};
 use crate::RunError;
 
 /// An exit within this time after a limit was lifted is still attributed to the limit.
-const LAST_WORDS: Duration = Duration::from_millis(100);
+const EXIT_GRACE: Duration = Duration::from_millis(100);
 
 /// The state of the active process faults.
 #[derive(Default)]
-pub(super) struct Force {
+pub(super) struct ProcessFaultState {
     paused: BTreeMap<Host, usize>,
     crashed: BTreeMap<Host, usize>,
-    slowed: BTreeMap<Host, Slowed>,
-    looping: BTreeMap<Host, Lives>,
-    limited: BTreeMap<(Host, Resource), Vec<Limited>>,
+    slowed: BTreeMap<Host, Throttle>,
+    looping: BTreeMap<Host, CrashLoop>,
+    limited: BTreeMap<(Host, Resource), Vec<ActiveLimit>>,
     /// The active message faults of each node, and the sequence number of its last tamper command.
-    tampered: BTreeMap<Host, (Vec<HostHarm>, u64)>,
+    tampered: BTreeMap<Host, (Vec<HostFault>, u64)>,
     /// The outcome of each host's graceful shutdown.
     stopped: BTreeMap<Host, String>,
     /// The effects of the last healed fault on each host.
-    ended: BTreeMap<Host, Ended>,
+    ended: BTreeMap<Host, HealedFault>,
 }
 
 /// The CPU shares that active faults allow a host.
 #[derive(Default)]
-struct Slowed {
+struct Throttle {
     shares: Vec<Share>,
     /// False if the faults are only recorded, not injected.
     real: bool,
@@ -44,22 +44,22 @@ struct Slowed {
 
 /// The effects that a fault had while it was active.
 #[derive(Clone, Copy, Default)]
-struct Ended {
+struct HealedFault {
     /// The number of incarnations that the fault killed.
-    lives: u64,
+    kills: u64,
     /// The limit that the fault set.
     limit: u64,
 }
 
 /// The resource limit that one fault sets on a node.
-struct Limited {
+struct ActiveLimit {
     spare: u64,
     limit: u64,
     /// The node's death count before the fault.
     deaths: u64,
 }
 
-impl Force {
+impl ProcessFaultState {
     /// The hosts whose processes don't run.
     pub(super) fn down(&self) -> impl Iterator<Item = &Host> {
         self.paused.keys().chain(self.crashed.keys()).chain(self.looping.keys())
@@ -77,117 +77,122 @@ impl Force {
 }
 
 /// The resource that a fault limits, and the headroom above current usage.
-fn spare(harm: HostHarm) -> Option<(Resource, u64)> {
-    match harm {
-        HostHarm::Memory { headroom } => Some((Resource::Memory, headroom)),
-        HostHarm::Descriptors { spare } => Some((Resource::Descriptors, spare.into())),
+fn spare(fault: HostFault) -> Option<(Resource, u64)> {
+    match fault {
+        HostFault::Memory { headroom } => Some((Resource::Memory, headroom)),
+        HostFault::Descriptors { spare } => Some((Resource::Descriptors, spare.into())),
         _ => None,
     }
 }
 
 impl Nemesis {
-    pub(super) async fn harm_processes(
+    pub(super) async fn inject_process_fault(
         self: &Arc<Self>,
-        resolved: &Resolved,
-        harm: HostHarm,
-        force: &mut super::Force,
+        resolved: &ResolvedFault,
+        fault: HostFault,
+        state: &mut super::FaultState,
         real: bool,
     ) -> Result<(), RunError> {
-        let applying = force.applying;
-        let force = &mut force.processes;
+        let applying = state.applying;
+        let state = &mut state.processes;
         for host in &resolved.hosts {
-            match harm {
-                HostHarm::Slow(share) => self.slow(host, share, force, real).await?,
-                HostHarm::CrashLoop { .. } => {
+            match fault {
+                HostFault::Slow(share) => self.slow(host, share, state, real).await?,
+                HostFault::CrashLoop { .. } => {
                     let node = self.node(host)?;
-                    let held = force.crashed.get(host).copied().unwrap_or_default();
-                    if real && !force.looping.contains_key(host) {
-                        let lives = Lives::start(self.cluster.clone(), applying, host.clone(), node, held);
-                        force.looping.insert(host.clone(), lives);
+                    let held = state.crashed.get(host).copied().unwrap_or_default();
+                    if real && !state.looping.contains_key(host) {
+                        let crash_loop = CrashLoop::start(self.cluster.clone(), applying, host.clone(), node, held);
+                        state.looping.insert(host.clone(), crash_loop);
                     }
                 }
-                HostHarm::Memory { .. } | HostHarm::Descriptors { .. } => {
-                    if let Some((resource, spare)) = spare(harm) {
-                        self.limit(host, resource, spare, force, real)?;
+                HostFault::Memory { .. } | HostFault::Descriptors { .. } => {
+                    if let Some((resource, spare)) = spare(fault) {
+                        self.limit(host, resource, spare, state, real)?;
                     }
                 }
-                HostHarm::Lie(_) | HostHarm::Stall(_) => {
+                HostFault::Lie(_) | HostFault::Stall(_) => {
                     let node = self.node(host)?;
-                    let (harms, order) = force.tampered.entry(host.clone()).or_default();
-                    harms.push(harm);
+                    let (faults, sequence) = state.tampered.entry(host.clone()).or_default();
+                    faults.push(fault);
                     if real {
-                        *order = self.cluster.tamper(node, harms, self.seed).unwrap_or_default();
+                        *sequence = self.cluster.tamper(node, faults, self.seed).unwrap_or_default();
                     }
                 }
-                HostHarm::Stop => {
-                    *force.paused.entry(host.clone()).or_default() += 1;
+                HostFault::Stop => {
+                    *state.paused.entry(host.clone()).or_default() += 1;
                     let (cluster, host) = (self.cluster.clone(), host.clone());
                     if real {
                         blocking(move || cluster.set_paused(&host, true)).await??;
                     }
                 }
-                HostHarm::Shutdown => {
+                HostFault::Shutdown => {
                     let (cluster, node) = (self.cluster.clone(), self.node(host)?);
                     if real {
-                        let how = blocking(move || cluster.stop_node(node)).await??;
-                        force.stopped.insert(host.clone(), how);
+                        let outcome = blocking(move || cluster.stop_node(node)).await??;
+                        state.stopped.insert(host.clone(), outcome);
                     }
-                    self.hold_down(host, force, false).await?;
+                    self.hold_down(host, state, false).await?;
                 }
-                _ => self.hold_down(host, force, real).await?,
+                _ => self.hold_down(host, state, real).await?,
             }
         }
         Ok(())
     }
 
-    pub(super) async fn mend_processes(
+    pub(super) async fn heal_process_fault(
         self: &Arc<Self>,
-        resolved: &Resolved,
-        harm: HostHarm,
-        force: &mut super::Force,
+        resolved: &ResolvedFault,
+        fault: HostFault,
+        state: &mut super::FaultState,
     ) -> Result<(), RunError> {
-        let force = &mut force.processes;
-        if let Some((resource, spare)) = spare(harm) {
-            return self.unlimit(&resolved.hosts, resource, spare, force).await;
+        let state = &mut state.processes;
+        if let Some((resource, spare)) = spare(fault) {
+            return self.unlimit(&resolved.hosts, resource, spare, state).await;
         }
         for host in &resolved.hosts {
-            match harm {
-                HostHarm::Slow(share) => self.quicken(host, share, force).await?,
-                HostHarm::CrashLoop { .. } => {
-                    let ended = match force.looping.remove(host) {
-                        Some(lives) => lives.stop().await?,
+            match fault {
+                HostFault::Slow(share) => self.unthrottle(host, share, state).await?,
+                HostFault::CrashLoop { .. } => {
+                    let ended = match state.looping.remove(host) {
+                        Some(crash_loop) => crash_loop.stop().await?,
                         None => 0,
                     };
-                    force.ended.insert(host.clone(), Ended { lives: ended, limit: 0 });
-                    self.bring_up(host, force)?;
+                    state.ended.insert(host.clone(), HealedFault { kills: ended, limit: 0 });
+                    self.bring_up(host, state)?;
                 }
-                HostHarm::Lie(_) | HostHarm::Stall(_) => {
+                HostFault::Lie(_) | HostFault::Stall(_) => {
                     let node = self.node(host)?;
-                    let Some((harms, order)) = force.tampered.get_mut(host) else { continue };
-                    if let Some(at) = harms.iter().position(|other| *other == harm) {
-                        harms.swap_remove(at);
+                    let Some((faults, sequence)) = state.tampered.get_mut(host) else { continue };
+                    if let Some(at) = faults.iter().position(|other| *other == fault) {
+                        faults.swap_remove(at);
                     }
-                    *order = self.cluster.tamper(node, harms, self.seed).unwrap_or_default();
+                    *sequence = self.cluster.tamper(node, faults, self.seed).unwrap_or_default();
                 }
-                HostHarm::Stop => {
-                    release(&mut force.paused, host);
-                    if !force.paused.contains_key(host) {
+                HostFault::Stop => {
+                    release(&mut state.paused, host);
+                    if !state.paused.contains_key(host) {
                         let (cluster, host) = (self.cluster.clone(), host.clone());
                         blocking(move || cluster.set_paused(&host, false)).await??;
                     }
                 }
-                _ => self.let_up(host, force)?,
+                _ => self.release_hold(host, state)?,
             }
         }
         Ok(())
     }
 
     /// Kills a node and keeps it down until every hold is [released](Self::release_hold).
-    pub(super) async fn hold_down(&self, host: &Host, force: &mut Force, real: bool) -> Result<(), RunError> {
+    pub(super) async fn hold_down(
+        &self,
+        host: &Host,
+        state: &mut ProcessFaultState,
+        real: bool,
+    ) -> Result<(), RunError> {
         let node = self.node(host)?;
-        *force.crashed.entry(host.clone()).or_default() += 1;
-        if let Some(lives) = force.looping.get(host) {
-            lives.hold(true);
+        *state.crashed.entry(host.clone()).or_default() += 1;
+        if let Some(crash_loop) = state.looping.get(host) {
+            crash_loop.hold(true);
         }
         let cluster = self.cluster.clone();
         if real {
@@ -197,43 +202,43 @@ impl Nemesis {
     }
 
     /// Starts a node again, unless another fault holds it down.
-    pub(super) fn let_up(&self, host: &Host, force: &mut Force) -> Result<(), RunError> {
-        release(&mut force.crashed, host);
-        match force.looping.get(host) {
-            Some(lives) => lives.hold(false),
-            None => self.bring_up(host, force)?,
+    pub(super) fn release_hold(&self, host: &Host, state: &mut ProcessFaultState) -> Result<(), RunError> {
+        release(&mut state.crashed, host);
+        match state.looping.get(host) {
+            Some(crash_loop) => crash_loop.hold(false),
+            None => self.bring_up(host, state)?,
         }
         Ok(())
     }
 
-    fn bring_up(&self, host: &Host, force: &Force) -> Result<(), RunError> {
-        if force.crashed.contains_key(host) {
+    fn bring_up(&self, host: &Host, state: &ProcessFaultState) -> Result<(), RunError> {
+        if state.crashed.contains_key(host) {
             return Ok(());
         }
         self.cluster.start_node(self.node(host)?)
     }
 
-    async fn slow(&self, host: &Host, share: Share, force: &mut Force, real: bool) -> Result<(), RunError> {
-        let slowed = force.slowed.entry(host.clone()).or_default();
+    async fn slow(&self, host: &Host, share: Share, state: &mut ProcessFaultState, real: bool) -> Result<(), RunError> {
+        let slowed = state.slowed.entry(host.clone()).or_default();
         slowed.shares.push(share);
         slowed.real |= real;
         self.set_share(host, slowed).await
     }
 
-    async fn quicken(&self, host: &Host, share: Share, force: &mut Force) -> Result<(), RunError> {
-        let Some(slowed) = force.slowed.get_mut(host) else { return Ok(()) };
+    async fn unthrottle(&self, host: &Host, share: Share, state: &mut ProcessFaultState) -> Result<(), RunError> {
+        let Some(slowed) = state.slowed.get_mut(host) else { return Ok(()) };
         if let Some(at) = slowed.shares.iter().position(|other| *other == share) {
             slowed.shares.swap_remove(at);
         }
         let result = self.set_share(host, slowed).await;
         if slowed.shares.is_empty() {
-            force.slowed.remove(host);
+            state.slowed.remove(host);
         }
         result
     }
 
     /// Throttles a host to the lowest of its shares, or removes the throttle.
-    async fn set_share(&self, host: &Host, slowed: &Slowed) -> Result<(), RunError> {
+    async fn set_share(&self, host: &Host, slowed: &Throttle) -> Result<(), RunError> {
         if !slowed.real {
             return Ok(());
         }
@@ -247,43 +252,49 @@ impl Nemesis {
         host: &Host,
         resource: Resource,
         spare: u64,
-        force: &mut Force,
+        state: &mut ProcessFaultState,
         real: bool,
     ) -> Result<(), RunError> {
         let node = self.node(host)?;
         // A node that is down has no usage to measure, which the evidence will show.
         let limit = self.cluster.with_process(host, |process| process?.limit_with_spare(resource, spare).ok());
-        let limited = Limited { spare, limit: limit.unwrap_or(u64::MAX), deaths: self.cluster.deaths(node) };
-        force.limited.entry((host.clone(), resource)).or_default().push(limited);
-        self.cluster.set_mortal(node, true);
-        match force.limit(host, resource) {
+        let limited = ActiveLimit { spare, limit: limit.unwrap_or(u64::MAX), deaths: self.cluster.deaths(node) };
+        state.limited.entry((host.clone(), resource)).or_default().push(limited);
+        self.cluster.set_may_die(node, true);
+        match state.limit(host, resource) {
             Some(limit) if real => self.cluster.set_limit(node, resource, Some(limit)),
             _ => Ok(()),
         }
     }
 
     /// Lifts all limits before restarting any node, because a returning node raises the others' usage.
-    async fn unlimit(&self, hosts: &[Host], resource: Resource, spare: u64, force: &mut Force) -> Result<(), RunError> {
+    async fn unlimit(
+        &self,
+        hosts: &[Host],
+        resource: Resource,
+        spare: u64,
+        state: &mut ProcessFaultState,
+    ) -> Result<(), RunError> {
         let mut lifted = Vec::new();
         for host in hosts {
             let (node, key) = (self.node(host)?, (host.clone(), resource));
-            let Some(all) = force.limited.get_mut(&key) else { continue };
+            let Some(all) = state.limited.get_mut(&key) else { continue };
             let Some(at) = all.iter().position(|limited| limited.spare == spare) else { continue };
             lifted.push((host, node, all.swap_remove(at)));
             if all.is_empty() {
-                force.limited.remove(&key);
+                state.limited.remove(&key);
             }
-            self.cluster.set_limit(node, resource, force.limit(host, resource))?;
+            self.cluster.set_limit(node, resource, state.limit(host, resource))?;
         }
         // A node whose allocation just failed may still be about to exit.
-        tokio::time::sleep(LAST_WORDS).await;
+        tokio::time::sleep(EXIT_GRACE).await;
         for (host, node, limited) in lifted {
-            self.cluster.set_mortal(node, false);
+            self.cluster.set_may_die(node, false);
             let died = self.cluster.deaths(node) - limited.deaths;
-            force.ended.insert(host.clone(), Ended { lives: died, limit: limited.limit });
+            state.ended.insert(host.clone(), HealedFault { kills: died, limit: limited.limit });
             // Restart a node that the limit killed, unless another fault keeps it down.
-            if died > 0 && !force.looping.contains_key(host) {
-                self.bring_up(host, force)?;
+            if died > 0 && !state.looping.contains_key(host) {
+                self.bring_up(host, state)?;
             }
         }
         Ok(())

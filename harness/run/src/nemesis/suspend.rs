@@ -9,92 +9,103 @@ use std::sync::Arc;
 use duress_core::history::Stage;
 use duress_deploy_api::clocks::Clock;
 use duress_deploy_api::{Error, ProcessState};
-use duress_fault::{ClockChange, Clocks, HostHarm, Resolved};
+use duress_fault::{ClockChange, Clocks, HostFault, ResolvedFault};
 
-use super::{Force, Found, InForce, Nemesis, blocking, release};
+use super::{FaultFindings, FaultState, InjectedFault, Nemesis, blocking, release};
 use crate::RunError;
-use crate::clock_skew::{self, Skew};
+use crate::clock_skew::{self, ActiveSkew};
 
 /// The clock skew during a suspension.
-const STAND: (Clocks, ClockChange) = (Clocks::All, ClockChange::Freeze);
+const FROZEN: (Clocks, ClockChange) = (Clocks::All, ClockChange::Freeze);
 /// The skew after resuming: the clocks run at the normal rate but stay behind.
-const RUN: (Clocks, ClockChange) = (Clocks::All, ClockChange::Rate(0));
+const RESUMED: (Clocks, ClockChange) = (Clocks::All, ClockChange::Rate(0));
 
 impl Nemesis {
     pub(super) async fn suspend(
         self: &Arc<Self>,
-        resolved: &Resolved,
-        force: &mut Force,
+        resolved: &ResolvedFault,
+        faults: &mut FaultState,
         real: bool,
     ) -> Result<(), RunError> {
         for host in &resolved.hosts {
             if let Some(process) = self.cluster.process_id(host) {
-                force.suspended.insert(host.clone(), process);
+                faults.suspended.insert(host.clone(), process);
             }
         }
-        self.skew_clocks(&self.with_own_clocks(resolved), STAND, real).await?;
-        self.harm_processes(resolved, HostHarm::Stop, force, real).await?;
-        if real { self.stand_still(resolved, force, true).await } else { Ok(()) }
+        self.skew_clocks(&self.with_own_clocks(resolved), FROZEN, real).await?;
+        self.inject_process_fault(resolved, HostFault::Stop, faults, real).await?;
+        if real { self.set_machines_suspended(resolved, faults, true).await } else { Ok(()) }
     }
 
     /// Restricts a fault to the hosts with per-process clocks. A machine's clocks stop with the machine.
-    fn with_own_clocks(&self, resolved: &Resolved) -> Resolved {
+    fn with_own_clocks(&self, resolved: &ResolvedFault) -> ResolvedFault {
         let mut resolved = resolved.clone();
-        resolved.hosts.retain(|host| !clock_skew::of_machine(&*self.cluster.site, host));
+        resolved.hosts.retain(|host| !clock_skew::is_machine_wide(&*self.cluster.site, host));
         resolved
     }
 
     /// Suspends or resumes the nodes' virtual machines, if any. Another fault may keep a machine suspended.
-    async fn stand_still(
+    async fn set_machines_suspended(
         self: &Arc<Self>,
-        resolved: &Resolved,
-        force: &mut Force,
-        still: bool,
+        resolved: &ResolvedFault,
+        faults: &mut FaultState,
+        suspended: bool,
     ) -> Result<(), RunError> {
         for host in resolved.hosts.iter().filter(|host| self.cluster.node_index(host).is_some()) {
-            if still {
-                *force.standing.entry(host.clone()).or_default() += 1;
+            if suspended {
+                *faults.suspended_machines.entry(host.clone()).or_default() += 1;
             } else {
-                release(&mut force.standing, host);
+                release(&mut faults.suspended_machines, host);
             }
-            let (cluster, name, still) = (self.cluster.clone(), host.clone(), force.standing.contains_key(host));
-            let stand = move || cluster.site.machines().map_or(Ok(()), |machines| machines.stand_still(&name, still));
-            blocking(stand).await??;
+            let (cluster, name, suspended) =
+                (self.cluster.clone(), host.clone(), faults.suspended_machines.contains_key(host));
+            let apply =
+                move || cluster.site.machines().map_or(Ok(()), |machines| machines.stand_still(&name, suspended));
+            blocking(apply).await??;
         }
         Ok(())
     }
 
-    pub(super) async fn go_on(self: &Arc<Self>, resolved: &Resolved, force: &mut Force) -> Result<(), RunError> {
-        self.stand_still(resolved, force, false).await?;
+    pub(super) async fn resume(
+        self: &Arc<Self>,
+        resolved: &ResolvedFault,
+        faults: &mut FaultState,
+    ) -> Result<(), RunError> {
+        self.set_machines_suspended(resolved, faults, false).await?;
         let skewed = self.with_own_clocks(resolved);
         for host in &skewed.hosts {
-            let (clocks, change) = RUN;
+            let (clocks, change) = RESUMED;
             // An active skew prevents the clocks from being reset to true time.
-            self.cluster.skews.add(host, Skew { clocks, change, before: None, trouble: None, sabotaged: false });
+            self.cluster.skews.add(host, ActiveSkew { clocks, change, before: None, error: None, sabotaged: false });
         }
-        self.mend_clocks(&skewed, STAND).await?;
-        self.mend_processes(resolved, HostHarm::Stop, force).await
+        self.heal_clocks(&skewed, FROZEN).await?;
+        self.heal_process_fault(resolved, HostFault::Stop, faults).await
     }
 
-    pub(super) async fn measure_suspended(self: &Arc<Self>, in_force: &InForce, force: &Force, stage: Stage) -> Found {
-        let mut found = self.measure_processes(in_force, HostHarm::Stop, force, stage).await;
+    pub(super) async fn measure_suspended(
+        self: &Arc<Self>,
+        active: &InjectedFault,
+        faults: &FaultState,
+        stage: Stage,
+    ) -> FaultFindings {
+        let mut findings = self.measure_processes(active, HostFault::Stop, faults, stage).await;
         if stage == Stage::Start {
-            for host in force.standing.keys().filter(|host| in_force.resolved.hosts.contains(host)) {
+            for host in faults.suspended_machines.keys().filter(|host| active.resolved.hosts.contains(host)) {
                 let (cluster, name) = (self.cluster.clone(), host.clone());
-                let look = move || cluster.site.machines().map(|machines| machines.stands_still(&name)).transpose();
-                match blocking(look).await.and_then(|still| Ok(still?)) {
-                    Ok(Some(true)) => found.seen.push(format!("the machine of {host} stands still")),
-                    Ok(Some(false)) => found.wrong.push(format!("the machine of {host} runs")),
+                let query = move || cluster.site.machines().map(|machines| machines.stands_still(&name)).transpose();
+                match blocking(query).await.and_then(|suspended| Ok(suspended?)) {
+                    Ok(Some(true)) => findings.confirmed.push(format!("the machine of {host} stands still")),
+                    Ok(Some(false)) => findings.problems.push(format!("the machine of {host} runs")),
                     // The host is not a virtual machine.
                     Ok(None) => {}
-                    Err(error) => found.wrong.push(format!("the machine of {host} can't be looked at: {error}")),
+                    Err(error) => findings.problems.push(format!("the machine of {host} can't be looked at: {error}")),
                 }
             }
-            return found;
+            return findings;
         }
-        for host in &in_force.resolved.hosts {
+        for host in &active.resolved.hosts {
             // A restarted process sees the true time.
-            let process = self.cluster.process_id(host).filter(|process| force.suspended.get(host) == Some(process));
+            let process = self.cluster.process_id(host).filter(|process| faults.suspended.get(host) == Some(process));
             let Some(process) = process.filter(|_| self.cluster.process_state(host) == ProcessState::Running) else {
                 continue;
             };
@@ -107,13 +118,13 @@ impl Nemesis {
             };
             match blocking(read).await.and_then(|read| Ok(read?)) {
                 Ok((state, machine)) => {
-                    let behind = machine.as_secs_f64() * 1e3 - state.of(Clock::Monotonic).ahead_ns as f64 / 1e6;
-                    found.figure("behind_ms", host, behind);
-                    found.claim((format!("the clocks of {host} are {behind:.3} ms behind"), behind > 0.0));
+                    let behind = machine.as_secs_f64() * 1e3 - state.reading(Clock::Monotonic).ahead_ns as f64 / 1e6;
+                    findings.add_metric("behind_ms", host, behind);
+                    findings.record((format!("the clocks of {host} are {behind:.3} ms behind"), behind > 0.0));
                 }
-                Err(error) => found.wrong.push(format!("the clocks of {host} can't be read: {error}")),
+                Err(error) => findings.problems.push(format!("the clocks of {host} can't be read: {error}")),
             }
         }
-        found
+        findings
     }
 }

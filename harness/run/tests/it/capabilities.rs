@@ -4,16 +4,18 @@
 use std::ffi::OsString;
 use std::time::Duration;
 
-use duress_deploy_api::{Backend, Error, Family, HostSpec, Inside, Lacking, Options, Places, Site};
-use duress_fault::{
-    ClockChange, Clocks, DiskHarm, Fault, Grudge, HostHarm, LinkHarm, Schedule, Selector, Share, Timed,
+use duress_deploy_api::{
+    Backend, DeployOptions, Deployment, Error, FaultFamily, HostSpec, Placement, SandboxHandle, UnsupportedFamily,
 };
-use duress_run::{Refusal, check};
+use duress_fault::{
+    ClockChange, Clocks, DiskFault, Fault, Grudge, HostFault, LinkFault, Schedule, Selector, Share, TimedFault,
+};
+use duress_run::{UnsupportedFaults, check};
 
 /// A backend that supports all fault families except these.
-struct Without(&'static [Family]);
+struct LimitedBackend(&'static [FaultFamily]);
 
-impl Backend for Without {
+impl Backend for LimitedBackend {
     fn name(&self) -> &'static str {
         "lame"
     }
@@ -22,12 +24,12 @@ impl Backend for Without {
         "a back end that can do less"
     }
 
-    fn lacks(&self, family: Family, _: &Places) -> Option<Lacking> {
+    fn lacks(&self, family: FaultFamily, _: &Placement) -> Option<UnsupportedFamily> {
         let why = format!("{family} are out of reach. Use --world local");
-        self.0.contains(&family).then(|| Lacking { family, needs: "what this one has not".into(), why })
+        self.0.contains(&family).then(|| UnsupportedFamily { family, needs: "what this one has not".into(), why })
     }
 
-    fn enter(&self, _: &[OsString]) -> Result<Box<dyn Inside>, Error> {
+    fn enter(&self, _: &[OsString]) -> Result<Box<dyn SandboxHandle>, Error> {
         unreachable!("a capability check starts nothing")
     }
 
@@ -39,63 +41,65 @@ impl Backend for Without {
         unreachable!("a capability check starts nothing")
     }
 
-    fn up(&self, _: &[HostSpec], _: &Options) -> Result<Box<dyn Site>, Error> {
+    fn up(&self, _: &[HostSpec], _: &DeployOptions) -> Result<Box<dyn Deployment>, Error> {
         unreachable!("a capability check starts nothing")
     }
 }
 
-fn host(harm: HostHarm) -> Fault {
-    Fault::Hosts { who: Selector::One, harm }
+fn host(fault: HostFault) -> Fault {
+    Fault::Hosts { selector: Selector::One, effect: fault }
 }
 
 /// One fault of each family, and a crash.
 fn schedule() -> Schedule {
     let faults = [
         Fault::crash(Selector::One),
-        Fault::links(Grudge::IsolateOne, LinkHarm::Cut),
-        Fault::links(Grudge::IsolateOne, LinkHarm::Loss(Share::percent(5))),
-        Fault::links(Grudge::IsolateOne, LinkHarm::Reset),
-        host(HostHarm::Clock { clocks: Clocks::Wall, change: ClockChange::Jump(1) }),
-        host(HostHarm::Stop),
-        host(HostHarm::Disk(DiskHarm::Full)),
-        host(HostHarm::power_loss(false)),
+        Fault::links(Grudge::IsolateOne, LinkFault::Cut),
+        Fault::links(Grudge::IsolateOne, LinkFault::Loss(Share::percent(5))),
+        Fault::links(Grudge::IsolateOne, LinkFault::Reset),
+        host(HostFault::Clock { clocks: Clocks::Wall, change: ClockChange::Jump(1) }),
+        host(HostFault::Stop),
+        host(HostFault::Disk(DiskFault::Full)),
+        host(HostFault::power_loss(false)),
     ];
-    let timed = |(number, fault)| Timed::new(number as u64, Duration::ZERO, Duration::from_secs(1), fault);
+    let timed = |(number, fault)| TimedFault::new(number as u64, Duration::ZERO, Duration::from_secs(1), fault);
     Schedule::new(faults.into_iter().enumerate().map(timed).collect())
 }
 
-fn refused(lacking: &'static [Family], schedule: &Schedule, heal_first: bool) -> Refusal {
-    check(&Without(lacking), &Places::default(), schedule.faults(), heal_first).expect_err("the family is unsupported")
+fn refused(unsupported: &'static [FaultFamily], schedule: &Schedule, heal_first: bool) -> UnsupportedFaults {
+    check(&LimitedBackend(unsupported), &Placement::default(), schedule.faults(), heal_first)
+        .expect_err("the family is unsupported")
 }
 
 #[test]
-fn what_is_lacking_is_refused_with_the_kinds_that_need_it() {
+fn refusal_lists_kinds_that_need_the_family() {
     for (family, kinds) in [
-        (&[Family::Links], vec!["loss", "partition"]),
-        (&[Family::Frames], vec!["reset"]),
-        (&[Family::Clocks], vec!["clock-jump"]),
-        (&[Family::Processes], vec!["pause"]),
-        (&[Family::Disks], vec!["full-disk", "power-loss"]),
+        (&[FaultFamily::Links], vec!["loss", "partition"]),
+        (&[FaultFamily::Frames], vec!["reset"]),
+        (&[FaultFamily::Clocks], vec!["clock-jump"]),
+        (&[FaultFamily::Processes], vec!["pause"]),
+        (&[FaultFamily::Disks], vec!["full-disk", "power-loss"]),
     ] {
         let refusal = refused(family, &schedule(), false);
-        assert_eq!((refusal.backend, refusal.lacking.family), ("lame", family[0]));
+        assert_eq!((refusal.backend, refusal.unsupported.family), ("lame", family[0]));
         assert_eq!(refusal.kinds, kinds);
-        let said = refusal.to_string();
-        let words = [family[0].to_string(), kinds.join(", "), "what this one has not".into(), "--world local".into()];
-        assert!(words.iter().all(|word| said.contains(word)), "{said}");
+        let message = refusal.to_string();
+        let expected =
+            [family[0].to_string(), kinds.join(", "), "what this one has not".into(), "--world local".into()];
+        assert!(expected.iter().all(|word| message.contains(word)), "{message}");
     }
 }
 
 #[test]
 fn healing_a_quorum_first_needs_links_that_can_be_cut() {
     let nothing = Schedule::default();
-    assert_eq!(refused(&[Family::Links], &nothing, true).kinds, ["healing a quorum first"]);
-    assert_eq!(check(&Without(&[Family::Links]), &Places::default(), &[], false), Ok(()));
+    assert_eq!(refused(&[FaultFamily::Links], &nothing, true).kinds, ["healing a quorum first"]);
+    assert_eq!(check(&LimitedBackend(&[FaultFamily::Links]), &Placement::default(), &[], false), Ok(()));
 }
 
 #[test]
-fn what_is_not_needed_may_be_lacking() {
+fn unused_families_may_be_unsupported() {
     let crash = Schedule::new(schedule().faults().iter().take(1).cloned().collect());
-    assert_eq!(check(&Without(&Family::ALL), &Places::default(), crash.faults(), false), Ok(()));
-    assert_eq!(check(&Without(&[]), &Places::default(), schedule().faults(), true), Ok(()));
+    assert_eq!(check(&LimitedBackend(&FaultFamily::ALL), &Placement::default(), crash.faults(), false), Ok(()));
+    assert_eq!(check(&LimitedBackend(&[]), &Placement::default(), schedule().faults(), true), Ok(()));
 }

@@ -27,12 +27,12 @@ use axum::http::{HeaderMap, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response as HttpResponse};
 use axum::routing::{get, post};
 use axum::{Json, Router};
-use duress_target_api::Asker;
+use duress_target_api::RequestOrigin;
 use serde::Deserialize;
 use serde_json::json;
 
 use self::wire::{Op, Refusal, Reply};
-use super::{Api, Bad, parse, parse_checked, with_checksum};
+use super::{Api, BadRequest, parse, parse_checked, with_checksum};
 
 type Node = State<Arc<Api>>;
 
@@ -102,7 +102,8 @@ async fn scan(
     uri: Uri,
     query: Result<Query<Scan>, QueryRejection>,
 ) -> HttpResponse {
-    let op = query.map(|Query(Scan { prefix })| Op::Scan { prefix }).map_err(|rejection| Bad(rejection.body_text()));
+    let op =
+        query.map(|Query(Scan { prefix })| Op::Scan { prefix }).map_err(|rejection| BadRequest(rejection.body_text()));
     respond(&api, &headers, &uri, op).await
 }
 
@@ -118,21 +119,23 @@ async fn lock(
         "acquire" => parse(&body).map(|Acquire { lease_ms }| Op::Acquire { lock, lease: millis(lease_ms) }),
         "renew" => parse(&body).map(|Renew { token, lease_ms }| Op::Renew { lock, token, lease: millis(lease_ms) }),
         "release" => parse(&body).map(|Release { token }| Op::Release { lock, token }),
-        other => Err(Bad(format!("a lock can't `{other}`; it can `acquire`, `renew` and `release`"))),
+        other => Err(BadRequest(format!("a lock can't `{other}`; it can `acquire`, `renew` and `release`"))),
     };
     respond(&api, &headers, &uri, op).await
 }
 
 async fn rpc(State(api): Node, headers: HeaderMap, body: Bytes) -> HttpResponse {
     match parse_checked(&headers, &body) {
-        Ok(wire::Request { client, sequence, op }) => with_checksum(&call(&api, Asker { client, sequence }, &op).await),
-        Err(bad) => api.bad(&bad),
+        Ok(wire::Request { client, sequence, op }) => {
+            with_checksum(&call(&api, RequestOrigin { client, sequence }, &op).await)
+        }
+        Err(bad) => api.bad_request(&bad),
     }
 }
 
 /// Runs one operation on the node's machine.
-async fn call(api: &Api, client: Asker, op: &Op) -> wire::Response {
-    let reply = api.ask(client, op.to_history()).await;
+async fn call(api: &Api, client: RequestOrigin, op: &Op) -> wire::Response {
+    let reply = api.invoke(client, op.to_history()).await;
     wire::Response {
         node: reply.node.unwrap_or(api.node),
         term: reply.term.unwrap_or_else(|| api.term.load(Ordering::Relaxed)),
@@ -141,10 +144,10 @@ async fn call(api: &Api, client: Asker, op: &Op) -> wire::Response {
 }
 
 /// Runs one operation and renders its result as an HTTP response.
-async fn respond(api: &Api, headers: &HeaderMap, uri: &Uri, op: Result<Op, Bad>) -> HttpResponse {
-    let response = match op.and_then(|op| Ok((api.asker(headers)?, op))) {
+async fn respond(api: &Api, headers: &HeaderMap, uri: &Uri, op: Result<Op, BadRequest>) -> HttpResponse {
+    let response = match op.and_then(|op| Ok((api.request_origin(headers)?, op))) {
         Ok((client, op)) => call(api, client, &op).await,
-        Err(bad) => return api.bad(&bad),
+        Err(bad) => return api.bad_request(&bad),
     };
     let mut body = json!({ "node": response.node.to_string(), "term": response.term });
     let refusal = match response.result {

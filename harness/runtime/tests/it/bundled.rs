@@ -13,10 +13,10 @@ use duress_kv::{paxos, primary_backup, quorum};
 use duress_runtime::client::Client;
 use duress_runtime::{NodeConfig, run_node};
 use duress_target_api::NodeId;
-use duress_target_api::client::Policy;
+use duress_target_api::client::RetryPolicy;
 use nix::sys::signal::Signal;
 
-use crate::support::{Layout, Process, answer, call, child, eventually, http, op, read, write};
+use crate::support::{LoopbackLayout, Process, answer, call, child, eventually, http, op, read, write};
 
 const NODES: u16 = 3;
 
@@ -32,18 +32,18 @@ fn child_node() {
     }
 }
 
-fn start(layout: &Layout, id: u16, target: &Config) -> Process {
+fn start(layout: &LoopbackLayout, id: u16, target: &Config) -> Process {
     let config = match target {
         Config::Paxos(config) => serde_json::to_value(config),
         Config::PrimaryBackup(config) => serde_json::to_value(config),
         Config::Quorum(config) => serde_json::to_value(config),
     };
     let config = layout.node(id, target.mode(), config.unwrap());
-    Process::again("bundled::child_node", &serde_json::to_string(&config).unwrap(), None)
+    Process::reexec("bundled::child_node", &serde_json::to_string(&config).unwrap(), None)
 }
 
 /// Waits for a leader that a majority agrees on.
-fn leader(layout: &Layout, except: Option<u16>) -> u16 {
+fn leader(layout: &LoopbackLayout, except: Option<u16>) -> u16 {
     eventually("a leader", || {
         let others = (0..NODES).filter(|id| Some(*id) != except);
         let named = others.filter_map(|id| {
@@ -64,21 +64,21 @@ fn leader(layout: &Layout, except: Option<u16>) -> u16 {
 
 #[test]
 fn paxos_keeps_acknowledged_writes_while_its_leaders_die_and_stop() {
-    leaders_die_and_stop(&Config::Paxos(paxos::Config::new(NODES, Seed(1))));
+    check_leader_kills_and_pauses(&Config::Paxos(paxos::Config::new(NODES, Seed(1))));
 }
 
 #[test]
 fn voting_primary_backup_keeps_acknowledged_writes_while_its_primaries_die_and_stop() {
     let config = primary_backup::Config::new(NODES, Seed(1));
     let config = primary_backup::Config { failover: primary_backup::Failover::Vote, ..config };
-    leaders_die_and_stop(&Config::PrimaryBackup(config));
+    check_leader_kills_and_pauses(&Config::PrimaryBackup(config));
 }
 
-fn leaders_die_and_stop(target: &Config) {
+fn check_leader_kills_and_pauses(target: &Config) {
     let directory = tempfile::tempdir().unwrap();
-    let layout = Layout::new(usize::from(NODES), directory.path());
+    let layout = LoopbackLayout::new(usize::from(NODES), directory.path());
     let mut nodes: Vec<Process> = (0..NODES).map(|id| start(&layout, id, target)).collect();
-    let policy = Policy {
+    let policy = RetryPolicy {
         timeout: Duration::from_secs(10),
         attempt_timeout: Duration::from_millis(150),
         max_attempts: 500,
@@ -139,7 +139,7 @@ fn leaders_die_and_stop(target: &Config) {
 #[test]
 fn a_quorum_answers_while_one_node_is_dead() {
     let directory = tempfile::tempdir().unwrap();
-    let layout = Layout::new(usize::from(NODES), directory.path());
+    let layout = LoopbackLayout::new(usize::from(NODES), directory.path());
     let target = Config::Quorum(quorum::Config::new(NODES, 2, 2, Seed(1)));
     let mut nodes: Vec<Process> = (0..NODES).map(|id| start(&layout, id, &target)).collect();
     let put = |node: usize, value: &str| {

@@ -9,17 +9,17 @@ use std::time::Duration;
 
 use duress_core::seed::Seed;
 use duress_runtime::client::Client;
-use duress_target_api::client::{Disposition, Outcome, Policy};
+use duress_target_api::client::{Disposition, Outcome, RetryPolicy};
 use duress_target_api::{NodeId, Reply};
 
 use crate::support::{call, write};
 
 /// The sequence numbers of all requests that a server has received in full and did not definitely
 /// refuse: each of them may have taken effect.
-type Effective = Arc<Mutex<BTreeSet<u64>>>;
+type PossiblyApplied = Arc<Mutex<BTreeSet<u64>>>;
 
 /// Starts a server that fails in random ways.
-fn chaotic_server(seed: Seed, effective: Effective) -> SocketAddr {
+fn chaotic_server(seed: Seed, effective: PossiblyApplied) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
     std::thread::spawn(move || {
@@ -32,19 +32,19 @@ fn chaotic_server(seed: Seed, effective: Effective) -> SocketAddr {
     address
 }
 
-fn serve(stream: TcpStream, seed: Seed, connection: u64, effective: &Effective) -> std::io::Result<()> {
+fn serve(stream: TcpStream, seed: Seed, connection: u64, effective: &PossiblyApplied) -> std::io::Result<()> {
     let mut reader = BufReader::new(stream.try_clone()?);
     let mut stream = stream;
     for exchange in 0.. {
-        let what = seed.decide(&[connection, exchange]).below(13);
-        if what == 0 {
+        let failure_mode = seed.decide(&[connection, exchange]).below(13);
+        if failure_mode == 0 {
             return Ok(()); // before anything is read, perhaps while it is being written
         }
         let Some(request) = read_request(&mut reader)? else { return Ok(()) };
-        if ![2, 3, 5].contains(&what) {
+        if ![2, 3, 5].contains(&failure_mode) {
             effective.lock().unwrap().insert(request);
         }
-        let result = match what {
+        let result = match failure_mode {
             1 => return Ok(()), // received, not answered
             2 => Reply::refused(Disposition::Retry, "unavailable"),
             3 => Reply::refused(Disposition::Redirect(NodeId(1)), "not-leader"),
@@ -59,17 +59,17 @@ fn serve(stream: TcpStream, seed: Seed, connection: u64, effective: &Effective) 
             body.len()
         );
         let mut answer = [head.as_bytes(), &body].concat();
-        if what == 12 {
+        if failure_mode == 12 {
             // Flip one bit. The client must reject the response even if it still parses.
             effective.lock().unwrap().remove(&request);
             let bit = seed.decide(&[connection, exchange, 1]).below(body.len() as u64 * 8) as usize;
             answer[head.len() + bit / 8] ^= 1 << (bit % 8);
         }
-        if what == 6 {
+        if failure_mode == 6 {
             return stream.write_all(&answer[..answer.len() / 2]); // a truncated response
         }
         stream.write_all(&answer)?;
-        if what == 7 {
+        if failure_mode == 7 {
             return Ok(()); // an idle connection closed
         }
     }
@@ -93,13 +93,13 @@ fn read_request(reader: &mut impl BufRead) -> std::io::Result<Option<u64>> {
     }
     let mut body = vec![0; length];
     reader.read_exact(&mut body)?;
-    let question: serde_json::Value = serde_json::from_slice(&body)?;
-    question["sequence"].as_u64().map(Some).ok_or_else(|| std::io::Error::other("the request has no sequence number"))
+    let request: serde_json::Value = serde_json::from_slice(&body)?;
+    request["sequence"].as_u64().map(Some).ok_or_else(|| std::io::Error::other("the request has no sequence number"))
 }
 
 #[test]
-fn what_may_have_happened_is_never_failed() {
-    let policy = Policy {
+fn possibly_applied_requests_are_never_reported_as_failed() {
+    let policy = RetryPolicy {
         timeout: Duration::from_secs(2),
         attempt_timeout: Duration::from_millis(500),
         max_attempts: 3,
@@ -107,7 +107,7 @@ fn what_may_have_happened_is_never_failed() {
         exactly_once: false,
         roam: true,
     };
-    let effective = Effective::default();
+    let effective = PossiblyApplied::default();
     let nodes = (0..2).map(|node| chaotic_server(Seed(node), Arc::clone(&effective))).collect();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let outcomes = runtime.block_on(async {

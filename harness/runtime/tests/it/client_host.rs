@@ -8,10 +8,10 @@ use duress_checker_api::LockOp;
 use duress_core::history::{Op, Value};
 use duress_runtime::client_host::{CallOutcome, ClientHostConfig, Command, Completion, run_client_host};
 use duress_runtime::control;
-use duress_target_api::{Asker, NodeId};
+use duress_target_api::{NodeId, RequestOrigin};
 use nix::sys::signal::Signal;
 
-use crate::support::{Layout, Process, child, policy, read, spawn_toy, write};
+use crate::support::{LoopbackLayout, Process, child, policy, read, spawn_toy, write};
 
 /// The entry point of a client host's child process. Stdin is the control channel.
 #[test]
@@ -21,42 +21,42 @@ fn child_client_host() {
 }
 
 /// A client host of a one-node toy cluster, and the controller's side of its channel.
-struct Stage {
+struct ClientHostFixture {
     host: Process,
     channel: UnixStream,
     _directory: tempfile::TempDir,
 }
 
-impl Stage {
-    fn new() -> Stage {
+impl ClientHostFixture {
+    fn new() -> ClientHostFixture {
         let directory = tempfile::tempdir().unwrap();
-        let layout = Layout::new(1, directory.path());
+        let layout = LoopbackLayout::new(1, directory.path());
         // The node's thread ends with the test process.
         let _node = spawn_toy(&layout, 0, None);
         let (channel, theirs) = UnixStream::pair().unwrap();
         channel.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
         let config = ClientHostConfig { nodes: layout.http.clone(), policy: policy() };
         let host =
-            Process::again("client_host::child_client_host", &serde_json::to_string(&config).unwrap(), Some(theirs));
-        Stage { host, channel, _directory: directory }
+            Process::reexec("client_host::child_client_host", &serde_json::to_string(&config).unwrap(), Some(theirs));
+        ClientHostFixture { host, channel, _directory: directory }
     }
 
-    fn say(&mut self, command: &Command) {
+    fn send(&mut self, command: &Command) {
         self.channel.write_all(&control::encode(command).unwrap()).unwrap();
     }
 
-    fn hear(&mut self) -> Completion {
+    fn receive(&mut self) -> Completion {
         control::read_blocking(&mut self.channel).unwrap().expect("the control channel is open")
     }
 
     fn perform(&mut self, call: u64, op: Op) {
-        let who = Asker { client: 1000 + call, sequence: 1 };
-        self.say(&Command::Perform { call, who, op, first: NodeId(0) });
+        let origin = RequestOrigin { client: 1000 + call, sequence: 1 };
+        self.send(&Command::Perform { call, origin, op, first: NodeId(0) });
     }
 
     fn call(&mut self, call: u64, op: Op) -> CallOutcome {
         self.perform(call, op);
-        match self.hear() {
+        match self.receive() {
             Completion::Called { call: called, outcome } if called == call => outcome,
             other => panic!("not the end of call {call}: {other:?}"),
         }
@@ -82,13 +82,13 @@ fn refused(call: u64) -> Completion {
 
 #[test]
 fn calls_are_made_concurrently() {
-    let mut stage = Stage::new();
+    let mut fixture = ClientHostFixture::new();
     for call in 0..200 {
         let op = if call % 2 == 0 { write(&format!("k{call}"), "v") } else { read("unset") };
-        stage.perform(call, op);
+        fixture.perform(call, op);
     }
     let mut seen: Vec<u64> = (0..200)
-        .map(|_| match stage.hear() {
+        .map(|_| match fixture.receive() {
             Completion::Called { call, outcome: CallOutcome::Ok { reply, .. } } => {
                 assert_eq!((reply.result, reply.error), (Value::Nil, None), "call {call}");
                 call
@@ -102,58 +102,61 @@ fn calls_are_made_concurrently() {
 
 #[test]
 fn an_access_under_a_running_lease_reaches_the_resource_and_back() {
-    let mut stage = Stage::new();
-    stage.access(7, Duration::ZERO);
-    assert_eq!(stage.hear(), refused(7), "without a lease");
-    stage.acquire(Duration::from_secs(600));
+    let mut fixture = ClientHostFixture::new();
+    fixture.access(7, Duration::ZERO);
+    assert_eq!(fixture.receive(), refused(7), "without a lease");
+    fixture.acquire(Duration::from_secs(600));
     for (call, refused) in [(8, None), (9, Some("fenced".into()))] {
-        stage.access(call, Duration::from_millis(5));
-        assert_eq!(stage.hear(), Completion::Write { call, lock: "l".into(), token: 4 });
-        stage.say(&Command::ResourceAnswer { call, refused: refused.clone() });
-        assert_eq!(stage.hear(), Completion::Written { call, refused });
+        fixture.access(call, Duration::from_millis(5));
+        assert_eq!(fixture.receive(), Completion::Write { call, lock: "l".into(), token: 4 });
+        fixture.send(&Command::ResourceAnswer { call, refused: refused.clone() });
+        assert_eq!(fixture.receive(), Completion::Written { call, refused });
     }
     // A duplicate resource response is ignored, and a released lease is invalid.
-    stage.say(&Command::ResourceAnswer { call: 8, refused: None });
-    stage.call(10, LockOp::Release { token: 4 }.on("l"));
-    stage.access(11, Duration::ZERO);
-    assert_eq!(stage.hear(), refused(11));
+    fixture.send(&Command::ResourceAnswer { call: 8, refused: None });
+    fixture.call(10, LockOp::Release { token: 4 }.on("l"));
+    fixture.access(11, Duration::ZERO);
+    assert_eq!(fixture.receive(), refused(11));
 }
 
 #[test]
 fn an_access_after_the_lease_is_refused() {
-    let mut stage = Stage::new();
-    stage.acquire(Duration::ZERO);
-    stage.access(2, Duration::ZERO);
-    assert_eq!(stage.hear(), refused(2));
+    let mut fixture = ClientHostFixture::new();
+    fixture.acquire(Duration::ZERO);
+    fixture.access(2, Duration::ZERO);
+    assert_eq!(fixture.receive(), refused(2));
 }
 
 #[test]
 fn a_pause_between_check_and_write_lets_a_stale_write_through() {
-    let mut stage = Stage::new();
+    let mut fixture = ClientHostFixture::new();
     let lease = Duration::from_millis(1500);
-    stage.acquire(lease);
+    fixture.acquire(lease);
     // The lease started before this instant.
     let acquired = std::time::Instant::now();
-    stage.access(2, Duration::from_millis(1000));
+    fixture.access(2, Duration::from_millis(1000));
     // An answer to a later command shows that the access has passed its check.
-    stage.call(3, read("unset"));
-    stage.host.signal(Signal::SIGSTOP);
-    stage.channel.set_read_timeout(Some(lease.saturating_sub(acquired.elapsed()) + Duration::from_millis(1))).unwrap();
-    let silent = control::read_blocking::<Completion>(&mut stage.channel);
+    fixture.call(3, read("unset"));
+    fixture.host.signal(Signal::SIGSTOP);
+    fixture
+        .channel
+        .set_read_timeout(Some(lease.saturating_sub(acquired.elapsed()) + Duration::from_millis(1)))
+        .unwrap();
+    let silent = control::read_blocking::<Completion>(&mut fixture.channel);
     assert!(silent.is_err(), "a stopped process said {silent:?}");
     assert!(acquired.elapsed() > lease);
-    stage.host.signal(Signal::SIGCONT);
-    stage.channel.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
-    assert_eq!(stage.hear(), Completion::Write { call: 2, lock: "l".into(), token: 4 });
+    fixture.host.signal(Signal::SIGCONT);
+    fixture.channel.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
+    assert_eq!(fixture.receive(), Completion::Write { call: 2, lock: "l".into(), token: 4 });
     // The next check detects the expiry.
-    stage.access(4, Duration::ZERO);
-    assert_eq!(stage.hear(), refused(4));
+    fixture.access(4, Duration::ZERO);
+    assert_eq!(fixture.receive(), refused(4));
 }
 
 #[test]
 fn the_process_ends_with_its_channel() {
-    let mut stage = Stage::new();
-    stage.call(1, read("unset"));
-    stage.channel.shutdown(std::net::Shutdown::Both).unwrap();
-    assert!(stage.host.0.wait().unwrap().success());
+    let mut fixture = ClientHostFixture::new();
+    fixture.call(1, read("unset"));
+    fixture.channel.shutdown(std::net::Shutdown::Both).unwrap();
+    assert!(fixture.host.0.wait().unwrap().success());
 }

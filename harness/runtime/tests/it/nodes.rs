@@ -9,13 +9,15 @@ use std::time::Duration;
 
 use duress_core::history::Value;
 use duress_runtime::client::Client;
-use duress_runtime::control::{self, Order, Report};
+use duress_runtime::control::{self, NodeCommand, RuntimeMessage};
 use duress_runtime::run_machine;
-use duress_target_api::client::{Outcome, Policy};
+use duress_target_api::client::{Outcome, RetryPolicy};
 use duress_target_api::{NodeId, Observation};
 use nix::sys::signal::Signal;
 
-use crate::support::{Layout, Process, Toy, answer, call, child, eventually, http, op, policy, read, spawn_toy, write};
+use crate::support::{
+    LoopbackLayout, Process, Toy, answer, call, child, eventually, http, op, policy, read, spawn_toy, write,
+};
 
 fn block_on<F: Future>(future: F) -> F::Output {
     tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(future)
@@ -30,26 +32,26 @@ fn value(text: &str) -> Value {
 #[test]
 fn child_node() {
     let Some(config) = child() else { return };
-    let (layout, id): (Layout, u16) = serde_json::from_str(&config).unwrap();
-    let end = run_machine::<Toy>(layout.place(id, "toy"), &(layout.peers.len() as u16), None);
+    let (layout, id): (LoopbackLayout, u16) = serde_json::from_str(&config).unwrap();
+    let end = run_machine::<Toy>(layout.settings(id, "toy"), &(layout.peers.len() as u16), None);
     if let Err(error) = end {
         println!("NODE ENDED: {error}");
         std::process::exit(1);
     }
 }
 
-fn child_config(layout: &Layout, id: u16) -> String {
+fn child_config(layout: &LoopbackLayout, id: u16) -> String {
     serde_json::to_string(&(layout, id)).unwrap()
 }
 
 #[test]
-fn a_cluster_serves_http_as_curl_sees_it() {
+fn serves_plain_http_requests() {
     let directory = tempfile::tempdir().unwrap();
-    let layout = Layout::new(2, directory.path());
+    let layout = LoopbackLayout::new(2, directory.path());
     let _nodes: Vec<_> = (0..2).map(|id| spawn_toy(&layout, id, None)).collect();
-    let ask = |node: usize, line: &str, body: &str| eventually(line, || http(layout.http[node], line, body));
+    let request = |node: usize, line: &str, body: &str| eventually(line, || http(layout.http[node], line, body));
 
-    let op = |node: usize, op: &str| ask(node, "POST /op", op);
+    let op = |node: usize, op: &str| request(node, "POST /op", op);
 
     let (code, _, body) = op(0, r#"{"f": "write", "key": "a b", "value": "1"}"#);
     assert_eq!((code, &body["node"], &body["term"]), (200, &"n1".into(), &1.into()), "{body}");
@@ -82,11 +84,11 @@ fn a_cluster_serves_http_as_curl_sees_it() {
         ("POST /op HTTP/1.1\r\nduress-client: -1\r\nX: ", r#"{"f": "read", "key": "k"}"#),
         ("POST /ask", "{}"),
     ] {
-        let (code, _, answer) = ask(0, line, body);
+        let (code, _, answer) = request(0, line, body);
         assert!(code == 400 || code == 415, "{line} {body}: {code} {answer}");
     }
 
-    let (code, _, body) = ask(0, "GET /status", "");
+    let (code, _, body) = request(0, "GET /status", "");
     assert_eq!(
         (code, &body["node"], &body["mode"], &body["role"], &body["leader"]),
         (200, &"n1".into(), &"toy".into(), &"leader".into(), &"n1".into())
@@ -96,9 +98,9 @@ fn a_cluster_serves_http_as_curl_sees_it() {
 }
 
 #[test]
-fn the_client_follows_redirects_and_uses_connections_again() {
+fn client_follows_redirects_and_reuses_connections() {
     let directory = tempfile::tempdir().unwrap();
-    let layout = Layout::new(3, directory.path());
+    let layout = LoopbackLayout::new(3, directory.path());
     let _nodes: Vec<_> = (0..3).map(|id| spawn_toy(&layout, id, None)).collect();
     block_on(async {
         let client = Client::new(layout.http.clone(), policy());
@@ -116,9 +118,9 @@ fn the_client_follows_redirects_and_uses_connections_again() {
 #[test]
 fn no_answer_is_unknown_and_no_connection_is_failed() {
     let directory = tempfile::tempdir().unwrap();
-    let layout = Layout::new(1, directory.path());
+    let layout = LoopbackLayout::new(1, directory.path());
     let _node = spawn_toy(&layout, 0, None);
-    let short = Policy { attempt_timeout: Duration::from_millis(100), max_attempts: 100, ..policy() };
+    let short = RetryPolicy { attempt_timeout: Duration::from_millis(100), max_attempts: 100, ..policy() };
     block_on(async {
         let client = Client::new(layout.http.clone(), policy());
         let outcome = call(&client, 1, 1, &read("k"), NodeId(0)).await;
@@ -131,18 +133,19 @@ fn no_answer_is_unknown_and_no_connection_is_failed() {
         let client = Client::new(layout.http.clone(), policy());
         let outcome = call(&client, 13, 1, &read("k"), NodeId(0)).await;
         assert!(
-            matches!(&outcome, Outcome::Unknown { answer: Some(said) } if said.error.as_deref() == Some("unknown")),
+            matches!(&outcome, Outcome::Unknown { answer: Some(reply) } if reply.error.as_deref() == Some("unknown")),
             "{outcome:?}"
         );
         // The port is closed.
-        let nobody = Client::new(crate::support::free_addresses(1), Policy { max_attempts: 3, ..short });
-        let outcome = call(&nobody, 1, 3, &read("k"), NodeId(0)).await;
+        let unreachable_client =
+            Client::new(crate::support::free_addresses(1), RetryPolicy { max_attempts: 3, ..short });
+        let outcome = call(&unreachable_client, 1, 3, &read("k"), NodeId(0)).await;
         assert_eq!(outcome, Outcome::Failed { answer: None });
     });
 }
 
 #[test]
-fn a_server_that_hangs_up_makes_unknown_not_failed() {
+fn server_disconnect_is_indeterminate() {
     // The server reads the first request and closes without responding.
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
@@ -167,18 +170,18 @@ fn a_server_that_hangs_up_makes_unknown_not_failed() {
 }
 
 #[test]
-fn the_control_channel_reports_and_orders() {
+fn control_channel_carries_reports_and_commands() {
     let directory = tempfile::tempdir().unwrap();
-    let layout = Layout::new(1, directory.path());
+    let layout = LoopbackLayout::new(1, directory.path());
     let (ours, theirs) = UnixStream::pair().unwrap();
     ours.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
     let node = spawn_toy(&layout, 0, Some(theirs));
     let mut channel = &ours;
-    let mut next = || control::read_blocking::<Report>(&mut channel).unwrap().expect("the node still reports");
+    let mut next = || control::read_blocking::<RuntimeMessage>(&mut channel).unwrap().expect("the node still reports");
 
-    assert!(matches!(next(), Report::Observation(Observation::Status(_))));
-    assert!(matches!(next(), Report::Status { .. }));
-    assert_eq!(next(), Report::Ready);
+    assert!(matches!(next(), RuntimeMessage::Observation(Observation::Status(_))));
+    assert!(matches!(next(), RuntimeMessage::Status { .. }));
+    assert_eq!(next(), RuntimeMessage::Ready);
     // HTTP must work as soon as the node reports that it is ready.
     assert_eq!(http(layout.http[0], "GET /status", "").unwrap().0, 200);
     // The timer of the machine, and two periodic reports.
@@ -186,27 +189,27 @@ fn the_control_channel_reports_and_orders() {
     let mut readings = Vec::new();
     while !committed || readings.len() < 3 {
         match next() {
-            Report::Observation(Observation::Committed { digest: 7, .. }) => committed = true,
-            Report::Status { wall, monotonic, .. } => readings.push((wall, monotonic)),
+            RuntimeMessage::Observation(Observation::Committed { digest: 7, .. }) => committed = true,
+            RuntimeMessage::Status { wall, monotonic, .. } => readings.push((wall, monotonic)),
             other => panic!("unexpected: {other:?}"),
         }
     }
     assert!(readings.is_sorted_by_key(|(_, monotonic)| *monotonic), "{readings:?}");
 
-    let order = |order: Order| (&ours).write_all(&control::encode(&order).unwrap()).unwrap();
-    order(Order::Fenced { node: NodeId(5) });
-    while next() != Report::Observation(Observation::Committed { index: 5, digest: 99 }) {}
-    order(Order::Shutdown);
+    let order = |order: NodeCommand| (&ours).write_all(&control::encode(&order).unwrap()).unwrap();
+    order(NodeCommand::Fenced { node: NodeId(5) });
+    while next() != RuntimeMessage::Observation(Observation::Committed { index: 5, digest: 99 }) {}
+    order(NodeCommand::Shutdown);
     node.join().unwrap().unwrap();
 }
 
 #[test]
-fn a_node_goes_on_without_its_controller() {
+fn node_survives_controller_disconnect() {
     let directory = tempfile::tempdir().unwrap();
-    let layout = Layout::new(1, directory.path());
+    let layout = LoopbackLayout::new(1, directory.path());
     let (ours, theirs) = UnixStream::pair().unwrap();
     let _node = spawn_toy(&layout, 0, Some(theirs));
-    control::read_blocking::<Report>(&mut &ours).unwrap();
+    control::read_blocking::<RuntimeMessage>(&mut &ours).unwrap();
     drop(ours);
     for _ in 0..20 {
         let (code, _, _) = eventually("a write", || op(layout.http[0], r#"{"f": "write", "key": "k", "value": "1"}"#));
@@ -217,17 +220,17 @@ fn a_node_goes_on_without_its_controller() {
 #[test]
 fn acknowledged_writes_survive_sigkill_and_peers_reconnect() {
     let directory = tempfile::tempdir().unwrap();
-    let layout = Layout::new(2, directory.path());
+    let layout = LoopbackLayout::new(2, directory.path());
     let mut nodes: Vec<_> =
-        (0..2).map(|id| Process::again("nodes::child_node", &child_config(&layout, id), None)).collect();
-    let policy = Policy { attempt_timeout: Duration::from_secs(1), ..policy() };
+        (0..2).map(|id| Process::reexec("nodes::child_node", &child_config(&layout, id), None)).collect();
+    let policy = RetryPolicy { attempt_timeout: Duration::from_secs(1), ..policy() };
     let mut written = 0_u64;
-    for life in 0..4 {
+    for incarnation in 0..4 {
         block_on(async {
             let client = Client::new(layout.http.clone(), policy);
             let outcome = call(&client, 1, 0, &read("k"), NodeId(0)).await;
-            if life > 0 {
-                assert_eq!(answer(&outcome), Some(&value(&written.to_string())), "incarnation {life}");
+            if incarnation > 0 {
+                assert_eq!(answer(&outcome), Some(&value(&written.to_string())), "incarnation {incarnation}");
             }
             // The first write after a restart may be lost on a stale connection.
             let mut acknowledged = 0;
@@ -241,36 +244,36 @@ fn acknowledged_writes_survive_sigkill_and_peers_reconnect() {
                 }
             }
         });
-        let victim = life % 2;
+        let victim = incarnation % 2;
         nodes[victim].kill();
-        nodes[victim] = Process::again("nodes::child_node", &child_config(&layout, victim as u16), None);
+        nodes[victim] = Process::reexec("nodes::child_node", &child_config(&layout, victim as u16), None);
     }
 }
 
 #[test]
-fn a_stopped_node_makes_unknown_and_answers_again_when_it_goes_on() {
+fn paused_node_times_out_and_serves_after_resume() {
     let directory = tempfile::tempdir().unwrap();
-    let layout = Layout::new(1, directory.path());
-    let node = Process::again("nodes::child_node", &child_config(&layout, 0), None);
+    let layout = LoopbackLayout::new(1, directory.path());
+    let node = Process::reexec("nodes::child_node", &child_config(&layout, 0), None);
     block_on(async {
-        let patient = Client::new(layout.http.clone(), policy());
-        let hasty = Policy { attempt_timeout: Duration::from_millis(200), ..policy() };
-        let hasty = Client::new(layout.http.clone(), hasty);
-        let outcome = call(&patient, 1, 1, &write("k", "1"), NodeId(0)).await;
+        let client = Client::new(layout.http.clone(), policy());
+        let short_timeout = RetryPolicy { attempt_timeout: Duration::from_millis(200), ..policy() };
+        let short_timeout = Client::new(layout.http.clone(), short_timeout);
+        let outcome = call(&client, 1, 1, &write("k", "1"), NodeId(0)).await;
         assert!(matches!(outcome, Outcome::Ok { .. }), "{outcome:?}");
         node.signal(Signal::SIGSTOP);
-        let outcome = call(&hasty, 1, 2, &write("k", "2"), NodeId(0)).await;
+        let outcome = call(&short_timeout, 1, 2, &write("k", "2"), NodeId(0)).await;
         assert_eq!(outcome, Outcome::Unknown { answer: None });
         node.signal(Signal::SIGCONT);
-        let outcome = call(&patient, 1, 3, &read("k"), NodeId(0)).await;
+        let outcome = call(&client, 1, 3, &read("k"), NodeId(0)).await;
         assert!(matches!(outcome, Outcome::Ok { .. }), "{outcome:?}");
     });
 }
 
 #[test]
-fn a_full_disk_stops_the_node_and_it_says_so() {
+fn full_disk_stops_the_node_with_an_error() {
     let directory = tempfile::tempdir().unwrap();
-    let layout = Layout::new(1, directory.path());
+    let layout = LoopbackLayout::new(1, directory.path());
     // A limit on the length of files stands in for a full disk: the same call fails the same way.
     let mut node = std::process::Command::new("sh")
         .args(["-c", "trap '' XFSZ; ulimit -f 600; exec \"$0\" --exact nodes::child_node --nocapture"])
@@ -293,12 +296,12 @@ fn a_full_disk_stops_the_node_and_it_says_so() {
             assert!(acknowledged < 1000, "the limit was never reached");
         }
     });
-    let mut said = String::new();
-    node.0.stdout.take().unwrap().read_to_string(&mut said).unwrap();
+    let mut output = String::new();
+    node.0.stdout.take().unwrap().read_to_string(&mut output).unwrap();
     assert_eq!(node.0.wait().unwrap().code(), Some(1));
-    assert!(said.contains("NODE ENDED: the log can't be written, so this node stops: can't extend"), "{said}");
+    assert!(output.contains("NODE ENDED: the log can't be written, so this node stops: can't extend"), "{output}");
     // Acknowledged writes are readable once the disk has space again.
-    let _node = Process::again("nodes::child_node", &child_config(&layout, 0), None);
+    let _node = Process::reexec("nodes::child_node", &child_config(&layout, 0), None);
     assert!(acknowledged > 0);
     for key in 0..acknowledged {
         let read = format!(r#"{{"f": "read", "key": "k{key}"}}"#);
@@ -308,9 +311,9 @@ fn a_full_disk_stops_the_node_and_it_says_so() {
 }
 
 #[test]
-fn a_node_out_of_descriptors_serves_whom_it_has_and_rests() {
+fn node_out_of_descriptors_serves_open_connections_without_spinning() {
     let directory = tempfile::tempdir().unwrap();
-    let layout = Layout::new(1, directory.path());
+    let layout = LoopbackLayout::new(1, directory.path());
     let node = std::process::Command::new("sh")
         .args(["-c", "ulimit -n 40; exec \"$0\" --exact nodes::child_node --nocapture"])
         .arg(std::env::current_exe().unwrap())
@@ -327,7 +330,7 @@ fn a_node_out_of_descriptors_serves_whom_it_has_and_rests() {
         let put = async |value: &str| call(&client, 1, 1, &write("k", value), NodeId(0)).await;
         assert!(matches!(put("before").await, Outcome::Ok { .. }));
         // Open more connections than the node has descriptors. The kernel queues the excess.
-        let crowd: Vec<_> = (0..100).map(|_| std::net::TcpStream::connect(layout.http[0]).unwrap()).collect();
+        let connections: Vec<_> = (0..100).map(|_| std::net::TcpStream::connect(layout.http[0]).unwrap()).collect();
         eventually("all are in use", || if open() >= 40 { Ok(()) } else { Err(open()) });
         let used = || {
             let clock = nix::time::ClockId::pid_cpu_clock_id(nix::unistd::Pid::from_raw(pid as i32)).unwrap();
@@ -341,7 +344,7 @@ fn a_node_out_of_descriptors_serves_whom_it_has_and_rests() {
         std::thread::sleep(Duration::from_millis(500));
         let (took, used) = (began.elapsed(), used() - before);
         assert!(used < took / 2, "it used {used:?} of {took:?} without anything to do");
-        drop(crowd);
+        drop(connections);
     });
     let (code, ..) = eventually("a new connection", || op(layout.http[0], r#"{"f": "read", "key": "k"}"#));
     assert_eq!(code, 200);
@@ -350,30 +353,30 @@ fn a_node_out_of_descriptors_serves_whom_it_has_and_rests() {
 #[test]
 fn a_second_node_on_the_same_data_is_refused() {
     let directory = tempfile::tempdir().unwrap();
-    let layout = Layout::new(1, directory.path());
+    let layout = LoopbackLayout::new(1, directory.path());
     let _node = spawn_toy(&layout, 0, None);
     eventually("the first node", || http(layout.http[0], "GET /status", ""));
-    let mut second = Process::again("nodes::child_node", &child_config(&layout, 0), None);
-    let said: Vec<String> = BufReader::new(second.0.stdout.take().unwrap()).lines().map_while(Result::ok).collect();
+    let mut second = Process::reexec("nodes::child_node", &child_config(&layout, 0), None);
+    let output: Vec<String> = BufReader::new(second.0.stdout.take().unwrap()).lines().map_while(Result::ok).collect();
     assert_eq!(second.0.wait().unwrap().code(), Some(1));
-    assert!(said.iter().any(|line| line.contains("is in use by another node")), "{said:?}");
+    assert!(output.iter().any(|line| line.contains("is in use by another node")), "{output:?}");
 }
 
 #[test]
-fn rubbish_from_a_peer_closes_the_connection_and_hurts_nothing() {
+fn invalid_peer_data_closes_only_that_connection() {
     let directory = tempfile::tempdir().unwrap();
-    let layout = Layout::new(2, directory.path());
+    let layout = LoopbackLayout::new(2, directory.path());
     let _nodes: Vec<_> = (0..2).map(|id| spawn_toy(&layout, id, None)).collect();
     eventually("a node", || http(layout.http[0], "GET /status", ""));
     let hello = |cluster: u64| control::encode(&(1_u32, cluster, NodeId(1), NodeId(0))).unwrap();
-    for rubbish in [vec![0xff; 64], vec![0; 64], b"GET / HTTP/1.1\r\n\r\n".to_vec(), hello(1)] {
+    for garbage in [vec![0xff; 64], vec![0; 64], b"GET / HTTP/1.1\r\n\r\n".to_vec(), hello(1)] {
         let mut stream = std::net::TcpStream::connect(layout.peers[0]).unwrap();
         stream.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
-        stream.write_all(&rubbish).unwrap();
+        stream.write_all(&garbage).unwrap();
         match stream.read(&mut [0; 1]) {
             Ok(0) => {}
             Err(error) if error.kind() == std::io::ErrorKind::ConnectionReset => {}
-            other => panic!("not closed after {rubbish:?}: {other:?}"),
+            other => panic!("not closed after {garbage:?}: {other:?}"),
         }
     }
     // A write needs both nodes, so this shows that the real peer's connection still works.

@@ -17,10 +17,11 @@ use duress_core::plugin::{Opts, Target};
 use duress_kv::api::{ClientId, Key, Op, Refusal, Reply, Request, Response, Value};
 use duress_kv::paxos::Paxos;
 use duress_runtime::client::Client;
-use duress_runtime::{NodeConfig, NodeError, Place, run_machine};
-use duress_target_api::client::{Outcome, Policy};
+use duress_runtime::{NodeConfig, NodeError, NodeSettings, run_machine};
+use duress_target_api::client::{Outcome, RetryPolicy};
 use duress_target_api::{
-    Asker, Effect, Effects, Input, Journal, Machine, NodeId, Observation, Protocol, Reading, RequestId, Role, Status,
+    ClockReading, Effect, Effects, Input, Journal, Machine, NodeId, Observation, Protocol, RequestId, RequestOrigin,
+    Role, Status,
 };
 use serde::{Deserialize, Serialize};
 
@@ -38,7 +39,7 @@ pub(crate) struct Toy {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub(crate) enum Say {
+pub(crate) enum ToyMessage {
     Store { position: u64, key: Key, value: Value },
     Stored { position: u64 },
 }
@@ -61,7 +62,7 @@ impl Toy {
 
 impl Machine for Toy {
     type Config = u16;
-    type Message = Say;
+    type Message = ToyMessage;
     type Record = (Key, Value);
     type Timer = ();
     type Request = Request;
@@ -72,7 +73,7 @@ impl Machine for Toy {
         Toy { me, nodes: *nodes, values: BTreeMap::new(), journal, waiting: BTreeMap::new(), position: 0 }
     }
 
-    fn step(&mut self, input: Input<Self>, _now: Reading, effects: &mut Effects<Self>) {
+    fn step(&mut self, input: Input<Self>, _now: ClockReading, effects: &mut Effects<Self>) {
         match input {
             Input::Started { recovered } => {
                 self.position = recovered.len() as u64;
@@ -91,7 +92,7 @@ impl Machine for Toy {
                         self.journal.append((key.clone(), value.clone()), effects);
                         self.waiting.insert(position, (id, 0));
                         for to in (1..self.nodes).map(NodeId) {
-                            effects.send(to, Say::Store { position, key: key.clone(), value: value.clone() });
+                            effects.send(to, ToyMessage::Store { position, key: key.clone(), value: value.clone() });
                         }
                         // The leader's own acknowledgement goes through the journal. The effect is only a marker.
                         let mine = Effect::Observe(Observation::Committed { index: position, digest: 0 });
@@ -115,13 +116,13 @@ impl Machine for Toy {
                 }
                 effects.respond(id, Response { node: self.me, term: 1, result });
             }
-            Input::Message { from, message: Say::Store { position, key, value } } => {
+            Input::Message { from, message: ToyMessage::Store { position, key, value } } => {
                 self.position = self.position.max(position);
                 self.values.insert(key.clone(), value.clone());
                 self.journal.append((key, value), effects);
-                self.journal.when_durable(Effect::Send { to: from, message: Say::Stored { position } }, effects);
+                self.journal.when_durable(Effect::Send { to: from, message: ToyMessage::Stored { position } }, effects);
             }
-            Input::Message { message: Say::Stored { position }, .. } => self.stored(position, effects),
+            Input::Message { message: ToyMessage::Stored { position }, .. } => self.stored(position, effects),
             Input::Durable { through } => {
                 let mut held = Effects::default();
                 self.journal.durable(through, &mut held);
@@ -138,7 +139,7 @@ impl Machine for Toy {
         }
     }
 
-    fn status(&self, _now: Reading) -> Status {
+    fn status(&self, _now: ClockReading) -> Status {
         Toy::status(self)
     }
 }
@@ -153,8 +154,8 @@ impl Protocol for Toy {
         1
     }
 
-    fn request(who: Asker, op: &duress_core::history::Op) -> Option<Request> {
-        Paxos::request(who, op)
+    fn request(origin: RequestOrigin, op: &duress_core::history::Op) -> Option<Request> {
+        Paxos::request(origin, op)
     }
 
     fn reply(op: &duress_core::history::Op, response: &Response) -> duress_target_api::Reply {
@@ -174,26 +175,26 @@ pub(crate) fn free_addresses(count: usize) -> Vec<SocketAddr> {
 
 /// The addresses and data directory of a test cluster.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Layout {
+pub(crate) struct LoopbackLayout {
     pub(crate) peers: Vec<SocketAddr>,
     pub(crate) http: Vec<SocketAddr>,
     pub(crate) directory: PathBuf,
 }
 
-impl Layout {
-    pub(crate) fn new(nodes: usize, directory: &Path) -> Layout {
+impl LoopbackLayout {
+    pub(crate) fn new(nodes: usize, directory: &Path) -> LoopbackLayout {
         let mut addresses = free_addresses(nodes * 2);
         let http = addresses.split_off(nodes);
-        Layout { peers: addresses, http, directory: directory.to_path_buf() }
+        LoopbackLayout { peers: addresses, http, directory: directory.to_path_buf() }
     }
 
     pub(crate) fn node(&self, id: u16, target: &str, config: serde_json::Value) -> NodeConfig {
-        let Place { id, cluster, peers, http, http_peers, data_dir, .. } = self.place(id, "");
+        let NodeSettings { id, cluster, peers, http, http_peers, data_dir, .. } = self.settings(id, "");
         NodeConfig { id, cluster, peers, http, http_peers, data_dir, target: target.into(), config }
     }
 
-    pub(crate) fn place(&self, id: u16, mode: &'static str) -> Place {
-        Place {
+    pub(crate) fn settings(&self, id: u16, mode: &'static str) -> NodeSettings {
+        NodeSettings {
             id: NodeId(id),
             cluster: None,
             peers: self.peers.clone(),
@@ -207,13 +208,13 @@ impl Layout {
 
 /// Runs a toy node in this process, on a thread.
 pub(crate) fn spawn_toy(
-    layout: &Layout,
+    layout: &LoopbackLayout,
     id: u16,
     control: Option<UnixStream>,
 ) -> std::thread::JoinHandle<Result<(), NodeError>> {
-    let place = layout.place(id, "toy");
+    let settings = layout.settings(id, "toy");
     let nodes = layout.peers.len() as u16;
-    std::thread::spawn(move || run_machine::<Toy>(place, &nodes, control))
+    std::thread::spawn(move || run_machine::<Toy>(settings, &nodes, control))
 }
 
 /// A process that is killed when the test is over, however that happens.
@@ -222,7 +223,7 @@ pub(crate) struct Process(pub(crate) Child);
 
 impl Process {
     /// Starts this test program again, running only `test`, with `value` in the environment.
-    pub(crate) fn again(test: &str, value: &str, control: Option<UnixStream>) -> Process {
+    pub(crate) fn reexec(test: &str, value: &str, control: Option<UnixStream>) -> Process {
         let mut command = Command::new(std::env::current_exe().unwrap());
         command.args(["--exact", test, "--nocapture", "--test-threads=1"]).env(CHILD, value);
         command.stderr(Stdio::inherit()).stdout(Stdio::piped()).stdin(Stdio::null());
@@ -274,19 +275,21 @@ pub(crate) fn child_control() -> UnixStream {
 }
 
 /// Retries until success, for at most ten seconds.
-pub(crate) fn eventually<T, E: std::fmt::Debug>(what: &str, mut ask: impl FnMut() -> Result<T, E>) -> T {
+pub(crate) fn eventually<T, E: std::fmt::Debug>(description: &str, mut attempt: impl FnMut() -> Result<T, E>) -> T {
     let started = Instant::now();
     loop {
-        match ask() {
+        match attempt() {
             Ok(value) => return value,
-            Err(seen) if started.elapsed() > Duration::from_secs(10) => panic!("{what}: after 10 s still {seen:?}"),
+            Err(seen) if started.elapsed() > Duration::from_secs(10) => {
+                panic!("{description}: after 10 s still {seen:?}")
+            }
             Err(_) => std::thread::yield_now(),
         }
     }
 }
 
-pub(crate) fn policy() -> Policy {
-    Policy {
+pub(crate) fn policy() -> RetryPolicy {
+    RetryPolicy {
         timeout: Duration::from_secs(5),
         attempt_timeout: Duration::from_secs(2),
         max_attempts: 200,
@@ -304,7 +307,7 @@ pub(crate) async fn call(
     op: &duress_core::history::Op,
     first: NodeId,
 ) -> Outcome<duress_target_api::Reply> {
-    client.call(Asker { client: id, sequence }, op, first).await
+    client.call(RequestOrigin { client: id, sequence }, op, first).await
 }
 
 /// The result of a call, if it succeeded.

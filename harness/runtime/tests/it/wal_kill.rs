@@ -41,28 +41,28 @@ fn child_writer() {
 fn nothing_durable_is_lost_to_sigkill() {
     let directory = tempfile::tempdir().unwrap();
     let mut durable = None;
-    for life in 0..25 {
-        let mut writer = Process::again("wal_kill::child_writer", directory.path().to_str().unwrap(), None);
+    for incarnation in 0..25 {
+        let mut writer = Process::reexec("wal_kill::child_writer", directory.path().to_str().unwrap(), None);
         // Kill the child after a random number of lines.
-        let lines = Seed(5).decide(&[life]).below(120);
-        let mut said = BufReader::new(writer.0.stdout.take().unwrap()).lines().map_while(Result::ok);
-        let mut hear = |line: String| {
+        let lines = Seed(5).decide(&[incarnation]).below(120);
+        let mut output = BufReader::new(writer.0.stdout.take().unwrap()).lines().map_while(Result::ok);
+        let mut record_line = |line: String| {
             if let Some((_, number)) = line.split_once("durable ") {
                 durable = durable.max(number.trim().parse::<u64>().ok());
             }
         };
-        said.by_ref().take(5 + lines as usize).for_each(&mut hear);
+        output.by_ref().take(5 + lines as usize).for_each(&mut record_line);
         writer.kill();
         // Read the remaining output. A truncated last line cannot overstate the durable position.
-        said.for_each(&mut hear);
+        output.for_each(&mut record_line);
 
         let (log, found) = Log::open::<Record>(directory.path()).unwrap();
         drop(log);
         let first = found.first().map_or(0, |(i, _)| *i);
         let expected: Vec<Record> = (first..first + found.len() as u64).map(record).collect();
-        assert_eq!(found, expected, "incarnation {life}");
+        assert_eq!(found, expected, "incarnation {incarnation}");
         let last = found.last().map(|(i, _)| *i);
-        assert!(last >= durable, "incarnation {life}: {durable:?} was durable, {last:?} is the last");
+        assert!(last >= durable, "incarnation {incarnation}: {durable:?} was durable, {last:?} is the last");
     }
     assert!(durable > Some(500), "the writer wrote next to nothing: {durable:?}");
 }

@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use duress_core::plugin::duration;
 use duress_fault::{
-    Checksum, ClockChange, Clocks, DiskHarm, DiskModel, Effect, HostHarm, Kind, LinkHarm, Nanos, Shape, Share,
+    Checksum, ClockChange, Clocks, DelayDistribution, DiskFault, DiskModel, Effect, HostFault, Kind, LinkFault, Nanos,
+    Share,
 };
 use serde_yaml::Value;
 
@@ -22,8 +23,12 @@ const MS: Duration = Duration::from_millis(1);
 /// The maximum clock jump, in either direction.
 const MAX_JUMP: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
 
-const SHAPES: &[(&str, Shape)] =
-    &[("constant", Shape::Constant), ("uniform", Shape::Uniform), ("normal", Shape::Normal), ("pareto", Shape::Pareto)];
+const SHAPES: &[(&str, DelayDistribution)] = &[
+    ("constant", DelayDistribution::Constant),
+    ("uniform", DelayDistribution::Uniform),
+    ("normal", DelayDistribution::Normal),
+    ("pareto", DelayDistribution::Pareto),
+];
 const CHECKSUMS: &[(&str, Checksum)] = &[("wrong", Checksum::Wrong), ("right", Checksum::Right)];
 const MODELS: &[(&str, DiskModel)] = &[("ext4", DiskModel::Ext4), ("posix", DiskModel::Posix)];
 const CLOCKS: &[(&str, Clocks)] = &[("wall", Clocks::Wall), ("monotonic", Clocks::Monotonic), ("all", Clocks::All)];
@@ -52,75 +57,75 @@ pub(crate) fn example(kind: Kind) -> Option<&'static str> {
 
 /// Reads the effect of a fault of this kind. `owner` is the map that contains the fields.
 pub(crate) fn read<'a>(kind: Kind, fields: &mut Fields<'a>, owner: &Field<'a>) -> Result<Effect, Problem> {
-    let mut keys = Keys { kind, fields, owner };
+    let mut keys = ParameterReader { kind, fields, owner };
     let us = Duration::from_micros(1);
     Ok(match kind {
-        Kind::Partition => Effect::Links(LinkHarm::Cut),
-        Kind::Reset => Effect::Links(LinkHarm::Reset),
+        Kind::Partition => Effect::Links(LinkFault::Cut),
+        Kind::Reset => Effect::Links(LinkFault::Reset),
         Kind::Delay => Effect::Links(keys.delay()?),
-        Kind::Loss => Effect::Links(LinkHarm::Loss(keys.share()?)),
-        Kind::Duplicate => Effect::Links(LinkHarm::Duplicate(keys.share()?)),
+        Kind::Loss => Effect::Links(LinkFault::Loss(keys.share()?)),
+        Kind::Duplicate => Effect::Links(LinkFault::Duplicate(keys.share()?)),
         Kind::Reorder => {
-            let (share, by) = (keys.share()?, keys.must("by")?);
-            Effect::Links(LinkHarm::Reorder { share, by: by.duration(us..=MAX_DELAY)? })
+            let (share, by) = (keys.share()?, keys.required("by")?);
+            Effect::Links(LinkFault::Reorder { share, by: by.duration(us..=MAX_DELAY)? })
         }
         Kind::Corrupt => {
             let (share, checksum) = (keys.share()?, keys.fields.get("checksum"));
             let checksum = checksum.map_or(Ok(Checksum::Wrong), |field| field.choice(CHECKSUMS))?;
-            Effect::Links(LinkHarm::Corrupt { share, checksum })
+            Effect::Links(LinkFault::Corrupt { share, checksum })
         }
-        Kind::Bandwidth => Effect::Links(LinkHarm::Bandwidth { rate: bits(&keys.must("rate")?)? }),
+        Kind::Bandwidth => Effect::Links(LinkFault::Bandwidth { rate: bits(&keys.required("rate")?)? }),
         Kind::BlackHole => {
-            Effect::Links(LinkHarm::BlackHole { above: keys.must("above")?.integer(100..=65_000)? as u32 })
+            Effect::Links(LinkFault::BlackHole { above: keys.required("above")?.integer(100..=65_000)? as u32 })
         }
-        Kind::Flap => Effect::Links(LinkHarm::Flap { every: keys.must("every")?.duration(MS..=HOUR)? }),
-        Kind::Crash => Effect::Hosts(HostHarm::Kill),
-        Kind::Shutdown => Effect::Hosts(HostHarm::Shutdown),
-        Kind::Pause => Effect::Hosts(HostHarm::Stop),
-        Kind::Suspend => Effect::Hosts(HostHarm::Suspend),
-        Kind::NewAddress => Effect::Hosts(HostHarm::NewAddress),
-        Kind::Slow => Effect::Hosts(HostHarm::Slow(keys.share()?)),
-        Kind::CrashLoop => Effect::Hosts(HostHarm::CrashLoop { every: keys.must("every")?.duration(MS..=HOUR)? }),
-        Kind::Memory => Effect::Hosts(HostHarm::Memory { headroom: bytes(&keys.must("headroom")?)? }),
+        Kind::Flap => Effect::Links(LinkFault::Flap { every: keys.required("every")?.duration(MS..=HOUR)? }),
+        Kind::Crash => Effect::Hosts(HostFault::Kill),
+        Kind::Shutdown => Effect::Hosts(HostFault::Shutdown),
+        Kind::Pause => Effect::Hosts(HostFault::Stop),
+        Kind::Suspend => Effect::Hosts(HostFault::Suspend),
+        Kind::NewAddress => Effect::Hosts(HostFault::NewAddress),
+        Kind::Slow => Effect::Hosts(HostFault::Slow(keys.share()?)),
+        Kind::CrashLoop => Effect::Hosts(HostFault::CrashLoop { every: keys.required("every")?.duration(MS..=HOUR)? }),
+        Kind::Memory => Effect::Hosts(HostFault::Memory { headroom: bytes(&keys.required("headroom")?)? }),
         Kind::Descriptors => {
-            Effect::Hosts(HostHarm::Descriptors { spare: keys.must("spare")?.integer(0..=1_000_000)? as u32 })
+            Effect::Hosts(HostFault::Descriptors { spare: keys.required("spare")?.integer(0..=1_000_000)? as u32 })
         }
         Kind::ClockJump => {
-            let by = signed(&keys.must("by")?)?;
+            let by = signed(&keys.required("by")?)?;
             keys.clock(ClockChange::Jump(by))?
         }
         Kind::ClockRate => {
-            let by = rate(&keys.must("by")?)?;
+            let by = rate(&keys.required("by")?)?;
             keys.clock(ClockChange::Rate(by))?
         }
         Kind::ClockStrobe => {
-            let (by, every) = (signed(&keys.must("by")?)?, keys.must("every")?.duration(MS..=HOUR)?);
+            let (by, every) = (signed(&keys.required("by")?)?, keys.required("every")?.duration(MS..=HOUR)?);
             keys.clock(ClockChange::Strobe { by, every })?
         }
         Kind::ClockFreeze => keys.clock(ClockChange::Freeze)?,
         Kind::PowerLoss => {
             let [torn, reorder, model] = ["torn", "reorder", "model"].map(|key| keys.fields.get(key));
-            Effect::Hosts(HostHarm::PowerLoss {
+            Effect::Hosts(HostFault::PowerLoss {
                 torn: torn.map_or(Ok(false), |field| field.flag())?,
                 reorder: reorder.map_or(Ok(false), |field| field.flag())?,
                 model: model.map_or(Ok(DiskModel::default()), |field| field.choice(MODELS))?,
             })
         }
-        Kind::SlowDisk => disk(DiskHarm::Slow(keys.must("by")?.duration(MS..=MAX_DELAY)?)),
-        Kind::FullDisk => disk(DiskHarm::Full),
-        Kind::ReadOnlyDisk => disk(DiskHarm::ReadOnly),
-        Kind::SyncFails => disk(DiskHarm::SyncFails),
-        Kind::SyncLies => disk(DiskHarm::SyncLies),
-        Kind::BitFlip => disk(DiskHarm::BitFlip),
-        Kind::ReadError => disk(DiskHarm::ReadError),
-        Kind::Byzantine => Effect::Hosts(HostHarm::Lie(keys.share()?)),
-        Kind::Adversary => Effect::Hosts(HostHarm::Stall(keys.must("by")?.duration(MS..=MAX_DELAY)?)),
+        Kind::SlowDisk => disk(DiskFault::Slow(keys.required("by")?.duration(MS..=MAX_DELAY)?)),
+        Kind::FullDisk => disk(DiskFault::Full),
+        Kind::ReadOnlyDisk => disk(DiskFault::ReadOnly),
+        Kind::SyncFails => disk(DiskFault::SyncFails),
+        Kind::SyncLies => disk(DiskFault::SyncLies),
+        Kind::BitFlip => disk(DiskFault::BitFlip),
+        Kind::ReadError => disk(DiskFault::ReadError),
+        Kind::Byzantine => Effect::Hosts(HostFault::Lie(keys.share()?)),
+        Kind::Adversary => Effect::Hosts(HostFault::Stall(keys.required("by")?.duration(MS..=MAX_DELAY)?)),
     })
 }
 
 /// Refuses power losses that name different disk models: a disk has one model for the whole run.
-pub(crate) fn check_one_model<'a>(faults: impl IntoIterator<Item = (HostHarm, &'a Field<'a>)>) -> Result<(), Problem> {
-    let mut models = faults.into_iter().filter_map(|(harm, field)| Some((harm.disk_model()?, field)));
+pub(crate) fn check_one_model<'a>(faults: impl IntoIterator<Item = (HostFault, &'a Field<'a>)>) -> Result<(), Problem> {
+    let mut models = faults.into_iter().filter_map(|(fault, field)| Some((fault.disk_model()?, field)));
     let Some((first, _)) = models.next() else { return Ok(()) };
     models.find(|(model, _)| *model != first).map_or(Ok(()), |(_, field)| {
         let problem = field.problem("the power losses mix the disk models ext4 (the default) and posix");
@@ -128,18 +133,18 @@ pub(crate) fn check_one_model<'a>(faults: impl IntoIterator<Item = (HostHarm, &'
     })
 }
 
-fn disk(harm: DiskHarm) -> Effect {
-    Effect::Hosts(HostHarm::Disk(harm))
+fn disk(fault: DiskFault) -> Effect {
+    Effect::Hosts(HostFault::Disk(fault))
 }
 
-struct Keys<'k, 'f> {
+struct ParameterReader<'k, 'f> {
     kind: Kind,
     fields: &'k mut Fields<'f>,
     owner: &'k Field<'f>,
 }
 
-impl<'f> Keys<'_, 'f> {
-    fn must(&mut self, key: &'static str) -> Result<Field<'f>, Problem> {
+impl<'f> ParameterReader<'_, 'f> {
+    fn required(&mut self, key: &'static str) -> Result<Field<'f>, Problem> {
         // Register `clocks` first, so that it is not reported as unknown when `key` is missing.
         if self.kind.name().starts_with("clock-") {
             let _ = self.fields.get("clocks");
@@ -151,39 +156,45 @@ impl<'f> Keys<'_, 'f> {
     }
 
     fn share(&mut self) -> Result<Share, Problem> {
-        let field = self.must("share")?;
-        let wanted = "a share such as 5% or 0.05";
-        let text = field.text(wanted)?;
+        let field = self.required("share")?;
+        let expected = "a share such as 5% or 0.05";
+        let text = field.text(expected)?;
         let number = match text.strip_suffix('%') {
             Some(percent) => percent.trim_end().parse::<f64>().map(|percent| percent / 100.0),
             None => text.parse::<f64>(),
         };
         let ppm = number.ok().map(|share| (share * 1e6).round()).filter(|ppm| (1.0..=1e6).contains(ppm));
         ppm.map(|ppm| Share::ppm(ppm as u32)).ok_or_else(|| {
-            field.problem(format!("{} must be {wanted}, from 0.0001% to 100%, not {}", field.path, field.node.words()))
+            field.problem(format!(
+                "{} must be {expected}, from 0.0001% to 100%, not {}",
+                field.path,
+                field.node.describe()
+            ))
         })
     }
 
-    fn delay(&mut self) -> Result<LinkHarm, Problem> {
-        let by = self.must("by")?.duration(MS..=MAX_DELAY)?;
+    fn delay(&mut self) -> Result<LinkFault, Problem> {
+        let by = self.required("by")?.duration(MS..=MAX_DELAY)?;
         let (jitter, shape) = (self.fields.get("jitter"), self.fields.get("shape"));
         match (jitter, shape) {
-            (None, None) => Ok(LinkHarm::Delay { by, jitter: Duration::ZERO, shape: Shape::Constant }),
+            (None, None) => Ok(LinkFault::Delay { by, jitter: Duration::ZERO, shape: DelayDistribution::Constant }),
             (Some(jitter), shape) => {
-                let shape = shape.map_or(Ok(Shape::Uniform), |field| field.choice(SHAPES))?;
+                let shape = shape.map_or(Ok(DelayDistribution::Uniform), |field| field.choice(SHAPES))?;
                 let time = jitter.duration(Duration::ZERO..=MAX_DELAY)?;
-                if (shape == Shape::Constant) != time.is_zero() {
+                if (shape == DelayDistribution::Constant) != time.is_zero() {
                     let problem = jitter.problem(format!("{} and a constant shape don't go together", jitter.path));
                     return Err(problem.suggest("leave both out, or choose uniform, normal or pareto"));
                 }
-                if shape == Shape::Uniform && time > by {
+                if shape == DelayDistribution::Uniform && time > by {
                     let problem = jitter.problem(format!("{} must not be more than `by`", jitter.path));
                     return Err(problem.suggest("no frame arrives before it was sent"));
                 }
-                Ok(LinkHarm::Delay { by, jitter: time, shape })
+                Ok(LinkFault::Delay { by, jitter: time, shape })
             }
             (None, Some(shape)) => match shape.choice(SHAPES)? {
-                Shape::Constant => Ok(LinkHarm::Delay { by, jitter: Duration::ZERO, shape: Shape::Constant }),
+                DelayDistribution::Constant => {
+                    Ok(LinkFault::Delay { by, jitter: Duration::ZERO, shape: DelayDistribution::Constant })
+                }
                 _ => Err(shape.problem("this shape needs `jitter`").suggest("write `jitter: 20ms`")),
             },
         }
@@ -203,35 +214,35 @@ impl<'f> Keys<'_, 'f> {
                 let problem = field.problem("monotonic clocks never run backwards");
                 Err(problem.suggest("let them jump ahead, or say `clocks: wall`"))
             }
-            _ => Ok(Effect::Hosts(HostHarm::Clock { clocks, change })),
+            _ => Ok(Effect::Hosts(HostFault::Clock { clocks, change })),
         }
     }
 }
 
 /// A time with a sign, in nanoseconds.
 fn signed(field: &Field<'_>) -> Result<Nanos, Problem> {
-    let wanted = "a time such as 500ms or -2s, within ten years";
-    let text = field.text(wanted)?;
+    let expected = "a time such as 500ms or -2s, within ten years";
+    let text = field.text(expected)?;
     let (sign, rest) = match text.strip_prefix('-') {
         Some(rest) => (-1, rest),
         None => (1, text.strip_prefix('+').unwrap_or(text)),
     };
     let time = duration::parse(rest).filter(|time| *time <= MAX_JUMP && time.as_micros() > 0);
     let nanos = time.and_then(|time| Nanos::try_from(time.as_micros() * 1_000).ok());
-    nanos.map(|nanos| sign * nanos).ok_or_else(|| field.mismatch(wanted))
+    nanos.map(|nanos| sign * nanos).ok_or_else(|| field.mismatch(expected))
 }
 
 /// Reads a clock drift such as `500ppm`, `-200ppm` or `1.05x`, in parts per million.
 fn rate(field: &Field<'_>) -> Result<i32, Problem> {
-    let wanted = "a rate such as 500ppm, -200ppm or 1.05x, from half to double speed";
-    let text = field.text(wanted)?;
+    let expected = "a rate such as 500ppm, -200ppm or 1.05x, from half to double speed";
+    let text = field.text(expected)?;
     let ppm = match (text.strip_suffix("ppm"), text.strip_suffix('x')) {
         (Some(ppm), _) => ppm.trim_end().parse::<f64>().ok(),
         (_, Some(times)) => times.trim_end().parse::<f64>().ok().map(|times| (times - 1.0) * 1e6),
         _ => None,
     };
     let ppm = ppm.map(f64::round).filter(|ppm| (-500_000.0..=1_000_000.0).contains(ppm) && *ppm != 0.0);
-    ppm.map(|ppm| ppm as i32).ok_or_else(|| field.mismatch(wanted))
+    ppm.map(|ppm| ppm as i32).ok_or_else(|| field.mismatch(expected))
 }
 
 /// Splits a number from its unit.
@@ -247,25 +258,25 @@ const BYTES: &[(&str, u64)] = &[("GB", 1 << 30), ("MB", 1 << 20), ("KB", 1 << 10
 
 /// Bits per second.
 fn bits(field: &Field<'_>) -> Result<u64, Problem> {
-    let wanted = "a rate a second such as 1mbit or 64kbit, from 8kbit to 100gbit";
-    let rate = with_unit(field.text(wanted)?, BITS).filter(|rate| (8_000..=100_000_000_000).contains(rate));
-    rate.ok_or_else(|| field.mismatch(wanted))
+    let expected = "a rate a second such as 1mbit or 64kbit, from 8kbit to 100gbit";
+    let rate = with_unit(field.text(expected)?, BITS).filter(|rate| (8_000..=100_000_000_000).contains(rate));
+    rate.ok_or_else(|| field.mismatch(expected))
 }
 
 fn bytes(field: &Field<'_>) -> Result<u64, Problem> {
-    let wanted = "a size such as 512KB or 8MB, up to 64GB";
-    let size = with_unit(field.text(wanted)?, BYTES).filter(|size| *size <= 64 << 30);
-    size.ok_or_else(|| field.mismatch(wanted))
+    let expected = "a size such as 512KB or 8MB, up to 64GB";
+    let size = with_unit(field.text(expected)?, BYTES).filter(|size| *size <= 64 << 30);
+    size.ok_or_else(|| field.mismatch(expected))
 }
 
 /// Reads an effect in a plan: a map of parameters or, for a delay, just the value of `by`.
-pub(crate) fn measure(kind: Kind, field: &Field<'_>) -> Result<Effect, Problem> {
+pub(crate) fn read_planned(kind: Kind, field: &Field<'_>) -> Result<Effect, Problem> {
     if let (Kind::Delay, document::Value::Scalar { .. }) = (kind, &field.node.value) {
         let by = field.duration(MS..=MAX_DELAY)?;
-        return Ok(Effect::Links(LinkHarm::Delay { by, jitter: Duration::ZERO, shape: Shape::Constant }));
+        return Ok(Effect::Links(LinkFault::Delay { by, jitter: Duration::ZERO, shape: DelayDistribution::Constant }));
     }
-    let wanted = format!("a map such as {{{}}}", example(kind).unwrap_or(""));
-    let mut fields = field.fields(&wanted)?;
+    let expected = format!("a map such as {{{}}}", example(kind).unwrap_or(""));
+    let mut fields = field.fields(&expected)?;
     let effect = read(kind, &mut fields, field)?;
     fields.finish(&format!("a {kind}"))?;
     Ok(effect)
@@ -292,28 +303,30 @@ fn write_signed(nanos: Nanos) -> Value {
 pub(crate) fn write(effect: &Effect) -> Vec<(&'static str, Value)> {
     let share = |share: Share| ("share", Value::from(share.to_string()));
     match effect {
-        Effect::Links(harm) => match harm {
-            LinkHarm::Cut | LinkHarm::Reset => Vec::new(),
-            LinkHarm::Delay { by, shape: Shape::Constant, .. } => vec![("by", time(*by))],
-            LinkHarm::Delay { by, jitter, shape } => {
+        Effect::Links(fault) => match fault {
+            LinkFault::Cut | LinkFault::Reset => Vec::new(),
+            LinkFault::Delay { by, shape: DelayDistribution::Constant, .. } => vec![("by", time(*by))],
+            LinkFault::Delay { by, jitter, shape } => {
                 vec![("by", time(*by)), ("jitter", time(*jitter)), ("shape", name_of(SHAPES, shape))]
             }
-            LinkHarm::Loss(of) | LinkHarm::Duplicate(of) => vec![share(*of)],
-            LinkHarm::Reorder { share: of, by } => vec![share(*of), ("by", time(*by))],
-            LinkHarm::Corrupt { share: of, checksum } => vec![share(*of), ("checksum", name_of(CHECKSUMS, checksum))],
-            LinkHarm::Bandwidth { rate } => vec![("rate", unit(*rate, BITS))],
-            LinkHarm::BlackHole { above } => vec![("above", (*above).into())],
-            LinkHarm::Flap { every } => vec![("every", time(*every))],
+            LinkFault::Loss(value) | LinkFault::Duplicate(value) => vec![share(*value)],
+            LinkFault::Reorder { share: value, by } => vec![share(*value), ("by", time(*by))],
+            LinkFault::Corrupt { share: value, checksum } => {
+                vec![share(*value), ("checksum", name_of(CHECKSUMS, checksum))]
+            }
+            LinkFault::Bandwidth { rate } => vec![("rate", unit(*rate, BITS))],
+            LinkFault::BlackHole { above } => vec![("above", (*above).into())],
+            LinkFault::Flap { every } => vec![("every", time(*every))],
         },
-        Effect::Hosts(harm) => match harm {
-            HostHarm::Kill | HostHarm::Shutdown | HostHarm::Stop | HostHarm::Suspend | HostHarm::NewAddress => {
+        Effect::Hosts(fault) => match fault {
+            HostFault::Kill | HostFault::Shutdown | HostFault::Stop | HostFault::Suspend | HostFault::NewAddress => {
                 Vec::new()
             }
-            HostHarm::Slow(of) | HostHarm::Lie(of) => vec![share(*of)],
-            HostHarm::CrashLoop { every } => vec![("every", time(*every))],
-            HostHarm::Memory { headroom } => vec![("headroom", unit(*headroom, BYTES))],
-            HostHarm::Descriptors { spare } => vec![("spare", (*spare).into())],
-            HostHarm::Clock { clocks, change } => {
+            HostFault::Slow(value) | HostFault::Lie(value) => vec![share(*value)],
+            HostFault::CrashLoop { every } => vec![("every", time(*every))],
+            HostFault::Memory { headroom } => vec![("headroom", unit(*headroom, BYTES))],
+            HostFault::Descriptors { spare } => vec![("spare", (*spare).into())],
+            HostFault::Clock { clocks, change } => {
                 let mut keys = match change {
                     ClockChange::Jump(by) => vec![("by", write_signed(*by))],
                     ClockChange::Rate(ppm) => vec![("by", Value::from(format!("{ppm}ppm")))],
@@ -323,14 +336,14 @@ pub(crate) fn write(effect: &Effect) -> Vec<(&'static str, Value)> {
                 keys.push(("clocks", name_of(CLOCKS, clocks)));
                 keys
             }
-            HostHarm::PowerLoss { torn, reorder, model } => {
+            HostFault::PowerLoss { torn, reorder, model } => {
                 let mut keys = vec![("torn", (*torn).into())];
                 keys.extend(reorder.then(|| ("reorder", true.into())));
                 keys.extend((*model != DiskModel::default()).then(|| ("model", name_of(MODELS, model))));
                 keys
             }
-            HostHarm::Disk(DiskHarm::Slow(by)) | HostHarm::Stall(by) => vec![("by", time(*by))],
-            HostHarm::Disk(_) => Vec::new(),
+            HostFault::Disk(DiskFault::Slow(by)) | HostFault::Stall(by) => vec![("by", time(*by))],
+            HostFault::Disk(_) => Vec::new(),
         },
     }
 }

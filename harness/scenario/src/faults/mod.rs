@@ -8,14 +8,14 @@ mod single;
 use std::time::Duration;
 
 use duress_core::seed::Seed;
-use duress_fault::{Plan, Schedule, Timed};
+use duress_fault::{Plan, Schedule, TimedFault};
 use serde_yaml::Value;
 
 use crate::document;
 use crate::error::Problem;
 use crate::fields::Field;
 use planned::kinds;
-pub(crate) use single::Surroundings;
+pub(crate) use single::FaultContext;
 pub use single::fault_to_yaml;
 use single::{KINDS, kind};
 
@@ -27,7 +27,7 @@ pub enum Faults {
     /// Drawn from the seed.
     Planned(Plan),
     /// An explicit list.
-    Scripted(Vec<Timed>),
+    Scripted(Vec<TimedFault>),
 }
 
 impl Faults {
@@ -42,28 +42,28 @@ impl Faults {
 
     /// Reads the `faults` key. If it is absent, the default plan applies, except that a target that assumes synchrony
     /// gets no faults.
-    pub(crate) fn read(field: Option<&Field<'_>>, around: &Surroundings<'_>) -> Result<Faults, Problem> {
+    pub(crate) fn read(field: Option<&Field<'_>>, context: &FaultContext<'_>) -> Result<Faults, Problem> {
         let Some(field) = field else {
-            let none = around.target.facts().synchronous;
-            return Ok(if none { Faults::None } else { Faults::Planned(around.fit(Plan::default())) });
+            let none = context.target.facts().synchronous;
+            return Ok(if none { Faults::None } else { Faults::Planned(context.fit(Plan::default())) });
         };
-        let wanted = "`none`, a list of kinds, a list of timed faults, or a map";
+        let expected = "`none`, a list of kinds, a list of timed faults, or a map";
         match &field.node.value {
             document::Value::Scalar { text, .. } if text == "none" => Ok(Faults::None),
             document::Value::Scalar { .. } if !field.node.is_null() => {
                 let known: Vec<&str> = std::iter::once("none").chain(KINDS.iter().copied()).collect();
-                around.planned(vec![kind(field, &known)?])
+                context.planned(vec![kind(field, &known)?])
             }
             document::Value::Scalar { .. } => {
-                let problem = field.problem(format!("faults has no value; it must be {wanted}"));
+                let problem = field.problem(format!("faults has no value; it must be {expected}"));
                 Err(problem.suggest("write `faults: none` for a run without faults"))
             }
             document::Value::List(items) if items.is_empty() => Ok(Faults::None),
             document::Value::List(items) if matches!(items[0].value, document::Value::Map(_)) => {
-                Ok(Faults::Scripted(script::read(field, around)?))
+                Ok(Faults::Scripted(script::read(field, context)?))
             }
-            document::Value::List(_) => around.planned(kinds(field)?),
-            document::Value::Map(_) => around.plan(field.fields(wanted)?),
+            document::Value::List(_) => context.planned(kinds(field)?),
+            document::Value::Map(_) => context.plan(field.fields(expected)?),
         }
     }
 

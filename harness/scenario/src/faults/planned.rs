@@ -6,7 +6,7 @@ use std::time::Duration;
 use duress_fault::{Effect, Kind, On, Plan, Selector, Sides};
 use serde_yaml::Value;
 
-use super::single::{KINDS, MAX_NAMES, SIDES, Surroundings, kind, sides, write_selector};
+use super::single::{FaultContext, KINDS, MAX_NAMES, SIDES, kind, sides, write_selector};
 use super::{Faults, effects};
 use crate::document;
 use crate::error::Problem;
@@ -21,16 +21,16 @@ const MAX_WEIGHT: u64 = 100;
 const MAX_OVERLAP: u64 = 10;
 
 /// Whether a plan accepts parameters for this kind.
-fn measured(kind: Kind) -> bool {
+fn has_parameters(kind: Kind) -> bool {
     effects::example(kind).is_some() || matches!(kind, Kind::ClockFreeze | Kind::PowerLoss)
 }
 
 /// Fills in the default effects for kinds that have none configured.
-fn spelled_out(kinds: &[Kind], mut measures: BTreeMap<Kind, Vec<Effect>>) -> BTreeMap<Kind, Vec<Effect>> {
-    for kind in kinds.iter().filter(|kind| measured(**kind)) {
-        measures.entry(*kind).or_insert_with(|| kind.typical());
+fn with_default_effects(kinds: &[Kind], mut parameters: BTreeMap<Kind, Vec<Effect>>) -> BTreeMap<Kind, Vec<Effect>> {
+    for kind in kinds.iter().filter(|kind| has_parameters(**kind)) {
+        parameters.entry(*kind).or_insert_with(|| kind.default_effects());
     }
-    measures
+    parameters
 }
 
 /// Reads a list of kinds, or a map from kinds to relative weights.
@@ -64,17 +64,17 @@ fn write_kinds(kinds: &[Kind]) -> Value {
     map_of(used.map(|kind| (kind.name(), weight(kind).into())))
 }
 
-impl Surroundings<'_> {
+impl FaultContext<'_> {
     /// Removes the choices that this scenario's target does not support.
     pub(super) fn fit(&self, plan: Plan) -> Plan {
-        plan.fit(self.nodes(), self.target.leads())
+        plan.fit(self.nodes(), self.target.has_leader())
     }
 
     pub(super) fn planned(&self, kinds: Vec<Kind>) -> Result<Faults, Problem> {
-        let measures = spelled_out(&kinds, BTreeMap::new());
+        let parameters = with_default_effects(&kinds, BTreeMap::new());
         Ok(match kinds.is_empty() {
             true => Faults::None,
-            false => Faults::Planned(self.fit(Plan { kinds, measures, ..Plan::default() })),
+            false => Faults::Planned(self.fit(Plan { kinds, effects: parameters, ..Plan::default() })),
         })
     }
 
@@ -82,21 +82,20 @@ impl Surroundings<'_> {
         let keep_majority = fields.get("keep_majority").map_or(Ok(false), |field| field.flag())?;
         let default = self.fit(Plan { keep_majority, ..Plan::default() });
         let ms = Duration::from_millis;
-        let longest = Duration::from_secs(24 * 3600);
-        let mut wait = |key, least, default| {
-            fields.get(key).map_or(Ok(default), |field: Field<'_>| field.duration(least..=longest))
-        };
+        let max = Duration::from_secs(24 * 3600);
+        let mut wait =
+            |key, min, default| fields.get(key).map_or(Ok(default), |field: Field<'_>| field.duration(min..=max));
         let interval = wait("interval", ms(100), default.interval)?;
         let duration = wait("duration", ms(10), default.duration.min(interval / 2))?;
         let overlap = fields.get("overlap").map_or(Ok(1), |field| field.integer(1..=MAX_OVERLAP))? as u32;
         let kinds = fields.get("kinds").map_or(Ok(default.kinds), |field| kinds(&field))?;
-        let measures = self.measures(&mut fields)?;
-        if let Some(kind) = measures.keys().find(|kind| !kinds.contains(kind)) {
+        let parameters = self.parameters(&mut fields)?;
+        if let Some(kind) = parameters.keys().find(|kind| !kinds.contains(kind)) {
             let problem = fields.problem(kind.name(), format!("faults.{kind} is of no use: no {kind} is planned"));
             return Err(problem.suggest(format!("add {kind} to faults.kinds, or leave it out")));
         }
         let plan = Plan {
-            measures: spelled_out(&kinds, measures),
+            effects: with_default_effects(&kinds, parameters),
             kinds,
             interval,
             duration,
@@ -112,7 +111,7 @@ impl Surroundings<'_> {
             clients: fields.get("clients").map_or(Ok(Sides::Stay), |field| field.choice(SIDES))?,
             crash: self.selectors(fields.get("crash"), default.crash, Kind::Crash)?,
             pause: self.selectors(fields.get("pause"), default.pause, Kind::Pause)?,
-            who: self.selectors(fields.get("who"), default.who, Kind::Slow)?,
+            selectors: self.selectors(fields.get("who"), default.selectors, Kind::Slow)?,
         };
         fields.finish("faults")?;
         if self.origin == Origin::Stored {
@@ -141,7 +140,7 @@ impl Surroundings<'_> {
                 (_, On::Links) => ("grudges", plan.grudges.is_empty()),
                 (Kind::Crash, _) => ("crash", plan.crash.is_empty()),
                 (Kind::Pause, _) => ("pause", plan.pause.is_empty()),
-                _ => ("who", plan.who.is_empty()),
+                _ => ("who", plan.selectors.is_empty()),
             };
             if empty && plan.kinds.contains(kind) && keep_majority && !fields.has(key) {
                 let message = format!("no {kind} of this plan leaves a majority of {} nodes", self.nodes());
@@ -163,13 +162,13 @@ impl Surroundings<'_> {
         }
         let nodes = self.nodes();
         let grudge = plan.grudges.iter().find(|grudge| !grudge.leaves_majority(nodes));
-        let of =
+        let first_violation =
             |selectors: &[Selector]| selectors.iter().find(|one| !one.leaves_majority(nodes)).map(ToString::to_string);
         let found = [
             ("grudges", grudge.map(ToString::to_string)),
-            ("crash", of(&plan.crash)),
-            ("pause", of(&plan.pause)),
-            ("who", of(&plan.who)),
+            ("crash", first_violation(&plan.crash)),
+            ("pause", first_violation(&plan.pause)),
+            ("who", first_violation(&plan.selectors)),
         ];
         for (key, name) in found {
             if let Some(name) = name {
@@ -192,28 +191,28 @@ impl Surroundings<'_> {
     }
 
     /// Reads a plan's effects for each kind.
-    fn measures(&self, fields: &mut Fields<'_>) -> Result<BTreeMap<Kind, Vec<Effect>>, Problem> {
-        let mut measures = BTreeMap::new();
-        for (kind, _) in Kind::ALL.iter().filter(|(kind, _)| measured(*kind)) {
+    fn parameters(&self, fields: &mut Fields<'_>) -> Result<BTreeMap<Kind, Vec<Effect>>, Problem> {
+        let mut parameters = BTreeMap::new();
+        for (kind, _) in Kind::ALL.iter().filter(|(kind, _)| has_parameters(*kind)) {
             let Some(field) = fields.get(kind.name()) else { continue };
             let effects = match &field.node.value {
                 document::Value::List(_) => {
                     let items = field.list("a list of what such faults do", MAX_NAMES)?;
-                    items.iter().map(|item| effects::measure(*kind, item)).collect::<Result<Vec<_>, _>>()?
+                    items.iter().map(|item| effects::read_planned(*kind, item)).collect::<Result<Vec<_>, _>>()?
                 }
-                _ => vec![effects::measure(*kind, &field)?],
+                _ => vec![effects::read_planned(*kind, &field)?],
             };
             if effects.is_empty() {
                 let problem = field.problem(format!("{} is empty", field.path));
                 return Err(problem.suggest("leave it out for what is typical"));
             }
             effects::check_one_model(effects.iter().filter_map(|effect| match effect {
-                Effect::Hosts(harm) => Some((*harm, &field)),
+                Effect::Hosts(fault) => Some((*fault, &field)),
                 Effect::Links(_) => None,
             }))?;
-            measures.insert(*kind, effects);
+            parameters.insert(*kind, effects);
         }
-        Ok(measures)
+        Ok(parameters)
     }
 }
 
@@ -228,10 +227,10 @@ pub(super) fn write(plan: &Plan) -> Value {
         ("clients", sides(plan.clients)),
         ("crash", list(plan.crash.iter().map(write_selector))),
         ("pause", list(plan.pause.iter().map(write_selector))),
-        ("who", list(plan.who.iter().map(write_selector))),
+        ("who", list(plan.selectors.iter().map(write_selector))),
     ];
     entries.extend(
-        plan.measures
+        plan.effects
             .iter()
             .map(|(kind, effects)| (kind.name(), list(effects.iter().map(|effect| map_of(effects::write(effect)))))),
     );

@@ -6,29 +6,29 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use duress_fault::{Kind, Part, Schedule, Timed, Trigger, Turn};
+use duress_fault::{FaultTransition, Kind, Schedule, TimedFault, Trigger, TriggerRole};
 use serde_yaml::Value;
 
-use super::single::{KINDS, MAX_FAULTS, Surroundings, write_fault};
+use super::single::{FaultContext, KINDS, MAX_FAULTS, write_fault};
 use crate::document;
-use crate::error::{Problem, did_you_mean, shown};
+use crate::error::{Problem, did_you_mean, excerpt};
 use crate::fields::{Field, Fields};
 use crate::origin::Origin;
 use crate::yaml::{list, map_of, time};
 
 /// The maximum duration or delay.
-const LONGEST: Duration = Duration::from_secs(24 * 3600);
+const MAX_DURATION: Duration = Duration::from_secs(24 * 3600);
 /// The expected form of an entry, for error messages.
 const ENTRY: &str = "a map with `at`, `lasts` and a fault, such as {at: 5s, lasts: 2s, crash: one}";
 
 /// Reads a list of scripted faults.
-pub(crate) fn read(field: &Field<'_>, around: &Surroundings<'_>) -> Result<Vec<Timed>, Problem> {
-    let mut script = Script { around, faults: Vec::new(), names: BTreeMap::new(), waits: Vec::new() };
+pub(crate) fn read(field: &Field<'_>, context: &FaultContext<'_>) -> Result<Vec<TimedFault>, Problem> {
+    let mut script = Script { context, faults: Vec::new(), names: BTreeMap::new(), waits: Vec::new() };
     for item in field.list("a list of timed faults", MAX_FAULTS)? {
         script.entry(&item)?;
     }
     super::effects::check_one_model(script.faults.iter().filter_map(|(timed, field)| match timed.fault {
-        duress_fault::Fault::Hosts { harm, .. } => Some((harm, field)),
+        duress_fault::Fault::Hosts { effect: fault, .. } => Some((fault, field)),
         duress_fault::Fault::Links { .. } => None,
     }))?;
     script.resolve()
@@ -36,8 +36,8 @@ pub(crate) fn read(field: &Field<'_>, around: &Surroundings<'_>) -> Result<Vec<T
 
 /// The faults read so far, numbered by position starting at 1.
 struct Script<'a, 'b> {
-    around: &'b Surroundings<'b>,
-    faults: Vec<(Timed, Field<'a>)>,
+    context: &'b FaultContext<'b>,
+    faults: Vec<(TimedFault, Field<'a>)>,
     /// The faults that each name stands for.
     names: BTreeMap<&'a str, BTreeSet<u64>>,
     /// References to named faults. They are resolved last, because a name may be defined later in the file.
@@ -55,7 +55,7 @@ struct Start<'a> {
 
 /// The nesting level of an entry.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Place {
+enum EntryLevel {
     /// A top-level entry, which has its own start condition.
     Top,
     /// A step, whose block determines when it starts.
@@ -74,7 +74,7 @@ impl<'a> Script<'a, '_> {
     fn entry(&mut self, field: &Field<'a>) -> Result<(), Problem> {
         let mut fields = field.fields(ENTRY)?;
         let (at, when) = (fields.get("at"), fields.get("when"));
-        let time = self.around.time;
+        let time = self.context.time;
         let start = match (at, when) {
             (Some(at), None) => Start { at: at.duration(Duration::ZERO..=time)?, when: None, names: Vec::new() },
             (None, Some(when)) => {
@@ -94,7 +94,7 @@ impl<'a> Script<'a, '_> {
                 ));
             }
         };
-        self.begin(field, fields, Place::Top, &start).map(drop)
+        self.expand(field, fields, EntryLevel::Top, &start).map(drop)
     }
 
     /// A step of a block. Returns the faults that the block's next step waits for.
@@ -104,7 +104,7 @@ impl<'a> Script<'a, '_> {
             let problem = fields.problem(key, format!("{} stands in a block and can't have `{key}`", field.path));
             return Err(problem.suggest("the block says when its steps begin; a delay is `after`"));
         }
-        self.begin(field, fields, Place::Step, start)
+        self.expand(field, fields, EntryLevel::Step, start)
     }
 
     /// Rejects keys that an entry can't have, so that misspellings are reported.
@@ -119,22 +119,22 @@ impl<'a> Script<'a, '_> {
     }
 
     /// Reads an entry apart from its start condition. Returns the faults that must end for the entry to end.
-    fn begin(
+    fn expand(
         &mut self,
         field: &Field<'a>,
         mut fields: Fields<'a>,
-        place: Place,
+        level: EntryLevel,
         start: &Start<'a>,
     ) -> Result<BTreeSet<u64>, Problem> {
         self.known(&mut fields)?;
         let name = fields.get("name").map(|name| self.name(&name)).transpose()?;
         let mut start = start.clone();
         if let Some(after) = fields.get("after") {
-            if place == Place::Top && start.when.is_none() {
+            if level == EntryLevel::Top && start.when.is_none() {
                 let problem = after.problem("`after` is a delay after `when`, or after a block's earlier step");
                 return Err(problem.suggest("leave it out and raise `at`"));
             }
-            start.at = start.at.saturating_add(after.duration(Duration::ZERO..=LONGEST)?);
+            start.at = start.at.saturating_add(after.duration(Duration::ZERO..=MAX_DURATION)?);
         }
         let repeat = self.repeat(&mut fields, &start)?;
         let first = self.faults.len() as u64 + 1;
@@ -155,11 +155,11 @@ impl<'a> Script<'a, '_> {
     }
 
     fn name(&self, field: &Field<'a>) -> Result<&'a str, Problem> {
-        let wanted = "letters, digits, `-`, `_` and `.`, at most 64 of them";
-        let text = field.text(wanted)?;
+        let expected = "letters, digits, `-`, `_` and `.`, at most 64 of them";
+        let text = field.text(expected)?;
         let fits = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
         if text.is_empty() || text.len() > 64 || !text.chars().all(fits) {
-            return Err(field.problem(format!("{} must be {wanted}, not {}", field.path, field.node.words())));
+            return Err(field.problem(format!("{} must be {expected}, not {}", field.path, field.node.describe())));
         }
         if self.names.contains_key(text) {
             let problem = field.problem(format!("two faults are named `{text}`"));
@@ -170,8 +170,8 @@ impl<'a> Script<'a, '_> {
 
     fn repeat(&self, fields: &mut Fields<'a>, start: &Start<'a>) -> Result<Repeat, Problem> {
         let (times, every) = (fields.get("times"), fields.get("every"));
-        let most = MAX_FAULTS as u64;
-        let count = times.as_ref().map_or(Ok(1), |times| times.integer(1..=most))? as u32;
+        let max = MAX_FAULTS as u64;
+        let count = times.as_ref().map_or(Ok(1), |times| times.integer(1..=max))? as u32;
         let Some(every) = every else {
             if let Some(times) = times
                 && !matches!(start.when, Some(Trigger::Becomes { .. }))
@@ -184,7 +184,7 @@ impl<'a> Script<'a, '_> {
         if times.is_none() {
             return Err(every.problem("`every` has no bound").suggest("say how often, as in `times: 4`"));
         }
-        Ok(Repeat { times: count, every: Some(every.duration(Duration::from_millis(1)..=LONGEST)?) })
+        Ok(Repeat { times: count, every: Some(every.duration(Duration::from_millis(1)..=MAX_DURATION)?) })
     }
 
     /// Reads the body of an entry: a fault or a block of steps.
@@ -196,12 +196,12 @@ impl<'a> Script<'a, '_> {
         let blocks: Vec<_> =
             ["sequence", "parallel"].into_iter().filter_map(|key| Some((key, fields.get(key)?))).collect();
         match (&faults[..], &blocks[..]) {
-            ([(kind, what)], []) => {
+            ([(kind, spec)], []) => {
                 let lasts = lasts.ok_or_else(|| {
                     let problem = field.problem(format!("{path} has no `lasts`"));
                     problem.suggest("say how long it lasts, as in `lasts: 2s`")
                 })?;
-                let fault = self.around.fault(*kind, what)?;
+                let fault = self.context.fault(*kind, spec)?;
                 self.push(field, &lasts, start, fault)
             }
             ([], [(key, steps)]) => {
@@ -231,7 +231,7 @@ impl<'a> Script<'a, '_> {
         for step in steps {
             let mut last = self.step(step, &start)?;
             if sequence {
-                let when = Trigger::Faults { numbers: last.clone(), turn: Turn::Ends };
+                let when = Trigger::Faults { numbers: last.clone(), transition: FaultTransition::Ends };
                 start = Start { at: Duration::ZERO, when: Some(when), names: Vec::new() };
                 ends = last;
             } else {
@@ -252,8 +252,8 @@ impl<'a> Script<'a, '_> {
             return Err(field.problem(format!("with its repetitions this makes more than {MAX_FAULTS} faults")));
         }
         let number = self.faults.len() as u64 + 1;
-        let longest = lasts.duration(Duration::from_millis(1)..=LONGEST)?;
-        let timed = Timed { when: start.when, ..Timed::new(number, start.at, longest, fault) };
+        let duration = lasts.duration(Duration::from_millis(1)..=MAX_DURATION)?;
+        let timed = TimedFault { when: start.when, ..TimedFault::new(number, start.at, duration, fault) };
         if !start.names.is_empty() {
             self.waits.push((number, start.names));
         }
@@ -267,8 +267,8 @@ impl<'a> Script<'a, '_> {
         let [node, becomes, nth] = ["node", "becomes", "nth"].map(|key| fields.get(key));
         let [starts, ends, operations] = ["starts", "ends", "operations"].map(|key| fields.get(key));
         fields.finish("a trigger")?;
-        let what = [becomes.is_some(), starts.is_some(), ends.is_some(), operations.is_some()];
-        if what.into_iter().filter(|given| *given).count() != 1 {
+        let conditions = [becomes.is_some(), starts.is_some(), ends.is_some(), operations.is_some()];
+        if conditions.into_iter().filter(|given| *given).count() != 1 {
             let problem = field.problem(format!("{} must say one thing to wait for", field.path));
             return Err(problem.suggest("give exactly one of becomes, starts, ends, operations"));
         }
@@ -278,7 +278,7 @@ impl<'a> Script<'a, '_> {
                 None => None,
             };
             let nth = nth.map_or(Ok(1), |nth| nth.integer(1..=MAX_FAULTS as u64))? as u32;
-            return Ok((Trigger::Becomes { node, part: self.part(becomes)?, nth }, Vec::new()));
+            return Ok((Trigger::Becomes { node, role: self.role(becomes)?, nth }, Vec::new()));
         }
         for (key, given) in [("node", &node), ("nth", &nth)] {
             if let Some(given) = given {
@@ -288,9 +288,9 @@ impl<'a> Script<'a, '_> {
         if let Some(operations) = operations {
             return Ok((Trigger::Operations(operations.integer(1..=50_000_000)?), Vec::new()));
         }
-        let (named, turn) = match (starts, ends) {
-            (Some(starts), _) => (starts, Turn::Starts),
-            (None, ends) => (ends.unwrap_or_else(|| field.clone()), Turn::Ends),
+        let (named, edge) = match (starts, ends) {
+            (Some(starts), _) => (starts, FaultTransition::Starts),
+            (None, ends) => (ends.unwrap_or_else(|| field.clone()), FaultTransition::Ends),
         };
         let names = match &named.node.value {
             document::Value::List(_) => named.list("the names of faults", MAX_FAULTS)?,
@@ -299,7 +299,7 @@ impl<'a> Script<'a, '_> {
         if names.is_empty() {
             return Err(named.problem(format!("{} is empty", named.path)).suggest("name at least one fault"));
         }
-        Ok((Trigger::Faults { numbers: BTreeSet::new(), turn }, names))
+        Ok((Trigger::Faults { numbers: BTreeSet::new(), transition: edge }, names))
     }
 
     fn node(&self, field: &Field<'a>) -> Result<Option<duress_fault::Host>, Problem> {
@@ -307,41 +307,42 @@ impl<'a> Script<'a, '_> {
         if text == "any" {
             return Ok(None);
         }
-        let host = self.around.host(field)?;
-        if !self.around.is_node(&host) {
+        let host = self.context.host(field)?;
+        if !self.context.is_node(&host) {
             let problem = field.problem(format!("{host} is a client host, and only nodes say what they are"));
             return Err(problem.suggest("name a node, or any"));
         }
         Ok(Some(host))
     }
 
-    fn part(&self, field: &Field<'a>) -> Result<Part, Problem> {
+    fn role(&self, field: &Field<'a>) -> Result<TriggerRole, Problem> {
         let text = field.text("what a node becomes, such as primary or down")?;
-        let leads = self.around.target.leads();
-        let known: Vec<&str> = Part::ALL.iter().filter(|(part, _)| part.fits(leads)).map(|(p, _)| p.name()).collect();
-        match Part::named(text) {
-            Some(part) if part.fits(leads) => Ok(part),
+        let leads = self.context.target.has_leader();
+        let known: Vec<&str> =
+            TriggerRole::ALL.iter().filter(|(role, _)| role.fits(leads)).map(|(p, _)| p.name()).collect();
+        match TriggerRole::named(text) {
+            Some(role) if role.fits(leads) => Ok(role),
             Some(_) => {
-                let kind = self.around.target.kind();
-                let problem = field.problem(format!("no node of a {kind} target becomes `{}`", shown(text)));
+                let kind = self.context.target.kind();
+                let problem = field.problem(format!("no node of a {kind} target becomes `{}`", excerpt(text)));
                 Err(problem.suggest(format!("choose from {}", known.join(", "))))
             }
             None => {
-                let problem = field.problem(format!("no node becomes `{}`", shown(text)));
+                let problem = field.problem(format!("no node becomes `{}`", excerpt(text)));
                 Err(problem.suggest(did_you_mean(text, &known, "parts")))
             }
         }
     }
 
     /// Resolves names to numbers, and rejects faults that can't start or end within the scenario's time.
-    fn resolve(mut self) -> Result<Vec<Timed>, Problem> {
+    fn resolve(mut self) -> Result<Vec<TimedFault>, Problem> {
         let known: Vec<&str> = self.names.keys().copied().collect();
         for (waiting, names) in &self.waits {
             let mut waited = BTreeSet::new();
             for name in names {
                 let text = name.text("the name of a fault")?;
                 let Some(numbers) = self.names.get(text) else {
-                    let problem = name.problem(format!("there is no fault named `{}`", shown(text)));
+                    let problem = name.problem(format!("there is no fault named `{}`", excerpt(text)));
                     return Err(match known.is_empty() {
                         true => problem.suggest("give the other fault a `name`"),
                         false => problem.suggest(did_you_mean(text, &known, "names")),
@@ -363,8 +364,8 @@ impl<'a> Script<'a, '_> {
                 return Err(problem.suggest("let one of the faults that wait for each other begin at a time"));
             };
             let end = begins.saturating_add(timed.lasts);
-            let all = self.around.time;
-            if end > all && self.around.origin == Origin::User {
+            let all = self.context.time;
+            if end > all && self.context.origin == Origin::User {
                 let message = match timed.when {
                     None => format!("{path} ends at {end:?}, after the scenario's time of {all:?}"),
                     Some(_) => format!("{path} ends at {end:?} at the earliest, after the scenario's time of {all:?}"),
@@ -383,7 +384,7 @@ fn name(number: u64) -> String {
 }
 
 /// Writes faults numbered by position starting at 1. The output reads back unchanged.
-pub(crate) fn write(faults: &[Timed]) -> Value {
+pub(crate) fn write(faults: &[TimedFault]) -> Value {
     let waited: BTreeSet<u64> = faults
         .iter()
         .filter_map(|timed| match &timed.when {
@@ -412,13 +413,13 @@ pub(crate) fn write(faults: &[Timed]) -> Value {
 
 fn write_trigger(trigger: &Trigger) -> Value {
     match trigger {
-        Trigger::Becomes { node, part, nth } => map_of([
+        Trigger::Becomes { node, role, nth } => map_of([
             ("node", node.as_deref().unwrap_or("any").into()),
-            ("becomes", part.name().into()),
+            ("becomes", role.name().into()),
             ("nth", (*nth).into()),
         ]),
-        Trigger::Faults { numbers, turn } => {
-            let key = if *turn == Turn::Starts { "starts" } else { "ends" };
+        Trigger::Faults { numbers, transition: edge } => {
+            let key = if *edge == FaultTransition::Starts { "starts" } else { "ends" };
             map_of([(key, list(numbers.iter().map(|number| name(*number).into())))])
         }
         Trigger::Operations(count) => map_of([("operations", (*count).into())]),

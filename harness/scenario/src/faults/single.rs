@@ -2,23 +2,23 @@
 
 use std::time::Duration;
 
-use duress_fault::{Effect, Fault, Grudge, Host, HostHarm, Kind, On, Selector, Sides};
+use duress_fault::{Effect, Fault, Grudge, Host, HostFault, Kind, On, Selector, Sides};
 use serde_yaml::Value;
 
 use super::effects;
 use crate::document;
-use crate::error::{Problem, did_you_mean, shown};
+use crate::error::{Problem, did_you_mean, excerpt};
 use crate::fields::{Field, Fields};
 use crate::origin::Origin;
 use crate::yaml::{list, map_of};
 use crate::{Target, Workload};
 
 /// The parts of a scenario that faults are validated against.
-pub(crate) struct Surroundings<'a> {
+pub(crate) struct FaultContext<'a> {
     pub(crate) target: &'a Target,
     pub(crate) workload: &'a Workload,
     /// A workload that takes locks, to suggest in errors.
-    pub(crate) holding: Option<&'static str>,
+    pub(crate) lock_workload: Option<&'static str>,
     pub(crate) clients: u16,
     pub(crate) time: Duration,
     pub(crate) origin: Origin,
@@ -44,24 +44,24 @@ pub(crate) const KINDS: &[&str] = &{
 pub(super) fn kind(field: &Field<'_>, known: &[&str]) -> Result<Kind, Problem> {
     let text = field.text("a kind of fault")?;
     Kind::named(text).ok_or_else(|| {
-        let problem = field.problem(format!("there is no kind of fault named `{}`", shown(text)));
+        let problem = field.problem(format!("there is no kind of fault named `{}`", excerpt(text)));
         problem.suggest(did_you_mean(text, known, "kinds"))
     })
 }
 
-impl Surroundings<'_> {
+impl FaultContext<'_> {
     pub(super) fn nodes(&self) -> usize {
         self.target.nodes().into()
     }
 
     /// Reads a map from exactly one fault kind to its specification.
-    pub(crate) fn lone_fault(&self, field: &Field<'_>) -> Result<Fault, Problem> {
+    pub(crate) fn single_fault(&self, field: &Field<'_>) -> Result<Fault, Problem> {
         let mut fields = field.fields("a fault such as {crash: one}")?;
         let found: Vec<(Kind, Field<'_>)> =
             Kind::ALL.iter().filter_map(|(kind, _)| Some((*kind, fields.get(kind.name())?))).collect();
         fields.finish("a fault")?;
         match &found[..] {
-            [(kind, what)] => self.fault(*kind, what),
+            [(kind, spec)] => self.fault(*kind, spec),
             _ => Err(field.problem(format!("{} must have exactly one kind of fault", field.path))),
         }
     }
@@ -69,23 +69,23 @@ impl Surroundings<'_> {
     /// Reads the effect and the targets of a fault.
     pub(crate) fn fault(&self, kind: Kind, field: &Field<'_>) -> Result<Fault, Problem> {
         match kind.on() {
-            On::Links => self.fault_of_links(kind, field),
-            On::Hosts => self.fault_of_hosts(kind, field),
+            On::Links => self.link_fault(kind, field),
+            On::Hosts => self.host_fault(kind, field),
         }
     }
 
-    fn fault_of_links(&self, kind: Kind, field: &Field<'_>) -> Result<Fault, Problem> {
+    fn link_fault(&self, kind: Kind, field: &Field<'_>) -> Result<Fault, Problem> {
         if let (None, document::Value::Scalar { .. }) = (effects::example(kind), &field.node.value) {
-            let Effect::Links(harm) = effects::read(kind, &mut Fields::none(&field.path), field)? else {
+            let Effect::Links(action) = effects::read(kind, &mut Fields::none(&field.path), field)? else {
                 return Err(field.problem(format!("a {kind} is no fault of links")));
             };
-            return Ok(Fault::links(self.grudge(field)?, harm));
+            return Ok(Fault::links(self.grudge(field)?, action));
         }
-        let wanted = match effects::example(kind) {
+        let expected = match effects::example(kind) {
             None => "a grudge or a map".to_owned(),
             Some(example) => format!("a map such as {{links: [[n1, n2]], {example}}}"),
         };
-        let mut fields = field.fields(&wanted)?;
+        let mut fields = field.fields(&expected)?;
         let grudge = self.links(kind, &mut fields, field)?;
         let clients = fields.get("clients");
         let effect = effects::read(kind, &mut fields, field)?;
@@ -96,24 +96,24 @@ impl Surroundings<'_> {
                 let message = format!("a {} {kind} has no sides to put client hosts on", grudge.name());
                 Err(clients.problem(message).suggest("leave `clients` out"))
             }
-            (_, Effect::Links(harm)) => Ok(Fault::Links { grudge, clients: sides, harm }),
+            (_, Effect::Links(action)) => Ok(Fault::Links { grudge, clients: sides, effect: action }),
             (_, Effect::Hosts(_)) => Err(field.problem(format!("a {kind} is no fault of links"))),
         }
     }
 
-    fn fault_of_hosts(&self, kind: Kind, field: &Field<'_>) -> Result<Fault, Problem> {
-        let (who, effect) = match (&field.node.value, effects::example(kind)) {
+    fn host_fault(&self, kind: Kind, field: &Field<'_>) -> Result<Fault, Problem> {
+        let (targets, effect) = match (&field.node.value, effects::example(kind)) {
             (document::Value::Map(_), _) => {
                 let mut fields = field.fields("whom to hit, or a map")?;
-                let who = fields.get("who");
+                let targets = fields.get("who");
                 let effect = effects::read(kind, &mut fields, field);
                 // An unknown key is a more likely cause than a missing one.
                 fields.finish(&format!("a {kind}"))?;
-                let who = who.ok_or_else(|| {
+                let targets = targets.ok_or_else(|| {
                     let problem = field.problem(format!("{} doesn't say whom it hits", field.path));
                     problem.suggest("write `who: one` or `who: [n1, n2]`")
                 })?;
-                (who, effect?)
+                (targets, effect?)
             }
             (_, Some(example)) => {
                 let problem = field.problem(format!("{} doesn't say how much", field.path));
@@ -121,9 +121,9 @@ impl Surroundings<'_> {
             }
             (_, None) => (field.clone(), effects::read(kind, &mut Fields::none(&field.path), field)?),
         };
-        let who = self.selector(&who, kind)?;
+        let targets = self.selector(&targets, kind)?;
         match effect {
-            Effect::Hosts(harm) => Ok(Fault::Hosts { who, harm }),
+            Effect::Hosts(action) => Ok(Fault::Hosts { selector: targets, effect: action }),
             Effect::Links(_) => Err(field.problem(format!("a {kind} is no fault of hosts"))),
         }
     }
@@ -157,9 +157,9 @@ impl Surroundings<'_> {
                 }
             }
             (None, Some(field)) => {
-                let wanted = "a list of pairs of hosts, such as [[n1, n2], [c1, n1]], or [{from: primary, to: all}]";
+                let expected = "a list of pairs of hosts, such as [[n1, n2], [c1, n1]], or [{from: primary, to: all}]";
                 let mut links = Vec::new();
-                let pairs = field.list(wanted, MAX_NAMES)?;
+                let pairs = field.list(expected, MAX_NAMES)?;
                 if pairs.iter().any(|pair| matches!(pair.node.value, document::Value::Map(_))) {
                     let groups = pairs.iter().map(|pair| self.between(pair)).collect::<Result<Vec<_>, _>>()?;
                     let one_way = one_way.map_or(Ok(false), |field| field.flag())?;
@@ -209,7 +209,7 @@ impl Surroundings<'_> {
             (Selector::Names(a), Selector::Names(b)) if a.iter().all(|host| b.iter().all(|other| host == other)) => {
                 Err(pair.problem(format!("{} leads from {from} to itself", pair.path)))
             }
-            _ if self.nodes() < 2 && from.is_of_nodes() && to.is_of_nodes() => {
+            _ if self.nodes() < 2 && from.selects_only_nodes() && to.selects_only_nodes() => {
                 Err(pair.problem(format!("{} has no links: target.nodes is 1", pair.path)))
             }
             _ => Ok((from, to)),
@@ -220,7 +220,7 @@ impl Surroundings<'_> {
         let text = field.text("a grudge")?;
         let Some(grudge) = Grudge::named(text) else {
             let known: Vec<&str> = Grudge::ALL.iter().map(|(grudge, _)| grudge.name()).collect();
-            let problem = field.problem(format!("there is no grudge named `{}`", shown(text)));
+            let problem = field.problem(format!("there is no grudge named `{}`", excerpt(text)));
             if text.contains(['|', ',']) {
                 return Err(problem.suggest("links between hosts are named like `{links: [[n1, n2], [n1, n3]]}`"));
             }
@@ -234,21 +234,21 @@ impl Surroundings<'_> {
                 other => other,
             });
         }
-        if grudge.needs_primary() && !self.target.leads() {
-            return Err(self.nobody_leads(field, text));
+        if grudge.needs_primary() && !self.target.has_leader() {
+            return Err(self.leaderless_error(field, text));
         }
-        if self.nodes() < grudge.least_nodes() {
-            let (least, nodes) = (grudge.least_nodes(), self.nodes());
+        if self.nodes() < grudge.min_nodes() {
+            let (min, nodes) = (grudge.min_nodes(), self.nodes());
             return Err(field
-                .problem(format!("the grudge {text} needs at least {least} nodes, and target.nodes is {nodes}"))
+                .problem(format!("the grudge {text} needs at least {min} nodes, and target.nodes is {nodes}"))
                 .suggest("choose another grudge or raise target.nodes"));
         }
         Ok(grudge)
     }
 
-    fn nobody_leads(&self, field: &Field<'_>, what: &str) -> Problem {
+    fn leaderless_error(&self, field: &Field<'_>, spec: &str) -> Problem {
         let kind = self.target.kind();
-        let problem = field.problem(format!("`{what}` needs a node that leads, and in a {kind} target nobody does"));
+        let problem = field.problem(format!("`{spec}` needs a node that leads, and in a {kind} target nobody does"));
         problem.suggest("choose nodes by name or number, such as one or minority")
     }
 
@@ -275,7 +275,7 @@ impl Surroundings<'_> {
         for host in &hosts {
             let name = self.host(host)?;
             if nodes_only(kind) && !self.is_node(&name) {
-                return Err(only_nodes(kind, host));
+                return Err(nodes_only_error(kind, host));
             }
             names.push(name);
         }
@@ -288,26 +288,26 @@ impl Surroundings<'_> {
             // In early versions a minority had at least one node.
             return Ok(if selector == Selector::Minority && self.nodes() < 3 { Selector::One } else { selector });
         }
-        if selector.needs_primary() && !self.target.leads() {
-            return Err(self.nobody_leads(field, selector.name()));
+        if selector.needs_primary() && !self.target.has_leader() {
+            return Err(self.leaderless_error(field, selector.name()));
         }
-        if self.nodes() < selector.least_nodes() {
-            let (name, least, nodes) = (selector.name(), selector.least_nodes(), self.nodes());
-            let message = format!("`{name}` needs at least {least} nodes, and target.nodes is {nodes}");
+        if self.nodes() < selector.min_nodes() {
+            let (name, min, nodes) = (selector.name(), selector.min_nodes(), self.nodes());
+            let message = format!("`{name}` needs at least {min} nodes, and target.nodes is {nodes}");
             return Err(field.problem(message));
         }
-        if selector == Selector::Holder && !self.workload.plug.holds() {
+        if selector == Selector::Holder && !self.workload.plugin.holds() {
             let message = format!(
                 "`holder` is a client host that holds a lock, and the {} workload takes none",
                 self.workload.kind()
             );
-            return Err(field.problem(message).suggest(match self.holding {
-                Some(holding) => format!("use the {holding} workload, or another selector"),
+            return Err(field.problem(message).suggest(match self.lock_workload {
+                Some(lock_workload) => format!("use the {lock_workload} workload, or another selector"),
                 None => "use another selector".into(),
             }));
         }
         if hits_a_client {
-            return Err(only_nodes(kind, field));
+            return Err(nodes_only_error(kind, field));
         }
         Ok(selector)
     }
@@ -330,7 +330,7 @@ impl Surroundings<'_> {
         let groups = self.target.facts().groups.iter().filter(|group| group.count > 0);
         let nodes: Vec<String> = groups.map(|group| span(&group.prefix, group.count)).collect();
         let (nodes, clients) = (nodes.join(" and "), span("c", self.clients));
-        let problem = field.problem(format!("there is no host named `{}`", shown(text)));
+        let problem = field.problem(format!("there is no host named `{}`", excerpt(text)));
         let hosts = format!("nodes are {nodes}, client hosts are {clients}");
         Err(match Selector::named(text) {
             Some(_) => problem.suggest(format!("a selector stands alone, not in a list; {hosts}")),
@@ -352,10 +352,10 @@ pub(super) fn write_selector(selector: &Selector) -> Value {
 
 /// Whether faults of this kind hit nodes only.
 fn nodes_only(kind: Kind) -> bool {
-    kind.typical().iter().any(|effect| matches!(effect, Effect::Hosts(harm) if harm.nodes_only()))
+    kind.default_effects().iter().any(|effect| matches!(effect, Effect::Hosts(action) if action.nodes_only()))
 }
 
-fn only_nodes(kind: Kind, field: &Field<'_>) -> Problem {
+fn nodes_only_error(kind: Kind, field: &Field<'_>) -> Problem {
     let problem = field.problem(format!("a {kind} hits nodes only, not client hosts"));
     problem.suggest("client hosts can be paused, and their clocks skewed")
 }
@@ -363,8 +363,8 @@ fn only_nodes(kind: Kind, field: &Field<'_>) -> Problem {
 pub(crate) fn write_fault(fault: &Fault) -> Value {
     let keys = effects::write(&fault.effect());
     match fault {
-        Fault::Hosts { who, harm: HostHarm::Kill | HostHarm::Stop } => write_selector(who),
-        Fault::Hosts { who, .. } => map_of(std::iter::once(("who", write_selector(who))).chain(keys)),
+        Fault::Hosts { selector: targets, effect: HostFault::Kill | HostFault::Stop } => write_selector(targets),
+        Fault::Hosts { selector: targets, .. } => map_of(std::iter::once(("who", write_selector(targets))).chain(keys)),
         Fault::Links { grudge: Grudge::Links { links, one_way }, .. } => {
             map_of([("links", write_links(links)), ("one_way", (*one_way).into())].into_iter().chain(keys))
         }
@@ -376,8 +376,8 @@ pub(crate) fn write_fault(fault: &Fault) -> Value {
                 [("links", list(groups.iter().map(group))), ("one_way", (*one_way).into())].into_iter().chain(keys);
             map_of(keys)
         }
-        Fault::Links { grudge: Grudge::OneWay(of), clients, .. } => {
-            let named = [("grudge", of.name().into()), ("one_way", true.into()), ("clients", sides(*clients))];
+        Fault::Links { grudge: Grudge::OneWay(inner), clients, .. } => {
+            let named = [("grudge", inner.name().into()), ("one_way", true.into()), ("clients", sides(*clients))];
             map_of(named.into_iter().chain(keys))
         }
         Fault::Links { grudge, clients, .. } => {

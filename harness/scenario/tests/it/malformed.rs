@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 use std::path::Path;
 
-use duress_core::plugin::Plugs;
+use duress_core::plugin::PluginCatalog;
 use duress_scenario::Scenario;
 
 #[test]
@@ -15,15 +15,15 @@ fn malformed_files_are_refused_with_clear_errors() {
         .collect();
     names.sort();
     assert!(names.len() >= 50, "only {} malformed scenarios", names.len());
-    let plugs = Plugs {
+    let plugins = PluginCatalog {
         targets: duress_kv::target::TARGETS,
-        workloads: duress_standard_workloads::plugs(),
-        judges: duress_catalog::plugs(),
+        workloads: duress_standard_workloads::definitions(),
+        judges: duress_catalog::definitions(),
     };
     let mut all = String::new();
     for name in &names {
         let bytes = std::fs::read(folder.join(name)).expect("a readable file");
-        match Scenario::parse_bytes(&bytes, name, &[], &plugs) {
+        match Scenario::parse_bytes(&bytes, name, &[], &plugins) {
             Ok(scenario) => panic!("{name} is accepted: {scenario:?}"),
             Err(error) => {
                 assert!(error.message.len() < 300, "{name}: the message is too long");

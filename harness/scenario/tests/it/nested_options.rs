@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use duress_core::plugin::{Facts, Group, Opt, Opts, Plugs, Problem, Target};
+use duress_core::plugin::{Group, Opt, OptionError, Opts, PluginCatalog, Target, TargetFacts};
 use duress_scenario::{Override, Scenario};
 
 struct Program;
@@ -33,19 +33,23 @@ impl Target for Program {
         OPTIONS
     }
 
-    fn facts(&self, options: &Opts) -> Result<Facts, Problem> {
+    fn facts(&self, options: &Opts) -> Result<TargetFacts, OptionError> {
         if let Some(at) = options.list("setup").iter().position(|step| step.words("run").is_empty()) {
-            return Err(Problem::at(format!("setup.{at}"), "it runs nothing"));
+            return Err(OptionError::at(format!("setup.{at}"), "it runs nothing"));
         }
-        Ok(Facts { groups: vec![Group::servers(1)], open: true, ..Facts::default() })
+        Ok(TargetFacts { groups: vec![Group::servers(1)], open: true, ..TargetFacts::default() })
     }
 }
 
 fn parse(text: &str, set: &[&str]) -> Result<Scenario, String> {
     let targets: &[&'static dyn Target] = &[&Program];
-    let plugs = Plugs { targets, workloads: duress_standard_workloads::plugs(), judges: duress_catalog::plugs() };
+    let plugins = PluginCatalog {
+        targets,
+        workloads: duress_standard_workloads::definitions(),
+        judges: duress_catalog::definitions(),
+    };
     let set: Vec<_> = set.iter().map(|set| Override::set(set).unwrap()).collect();
-    Scenario::parse(text, "/some/where/x.yaml", &set, &plugs).map_err(|error| error.to_string())
+    Scenario::parse(text, "/some/where/x.yaml", &set, &plugins).map_err(|error| error.to_string())
 }
 
 const TEXT: &str = "\
@@ -63,7 +67,7 @@ faults: none
 ";
 
 #[test]
-fn what_is_nested_is_read_set_and_written() {
+fn nested_options_are_read_overridden_and_written() {
     let scenario = parse(TEXT, &["target.command.2=4", "target.ready.within=2s", "target.setup.1.again=true"]).unwrap();
     let options = scenario.target.options();
     assert_eq!(options.words("command"), ["a", "b c", "4"]);
@@ -79,8 +83,8 @@ fn what_is_nested_is_read_set_and_written() {
 }
 
 #[test]
-fn mistakes_in_what_is_nested_have_their_place() {
-    for (from, to, place, words) in [
+fn nested_option_errors_have_locations() {
+    for (from, to, location, message) in [
         ("port: 7", "port: 70", ":5:", "target.ready.port must be a whole number from 1 to 9"),
         ("port: 7", "prot: 7", ":5:", "unknown key `prot` in target.ready"),
         ("{run: [r]}", "{rnu: [r]}", ":7:", "unknown key `rnu` in target.requests.read"),
@@ -90,6 +94,6 @@ fn mistakes_in_what_is_nested_have_their_place() {
         ("again: true}", "again: 1}", ":9:", "target.setup.0.again must be true or false"),
     ] {
         let error = parse(&TEXT.replacen(from, to, 1), &[]).unwrap_err();
-        assert!(error.contains(place) && error.contains(words), "{to}:\n{error}");
+        assert!(error.contains(location) && error.contains(message), "{to}:\n{error}");
     }
 }

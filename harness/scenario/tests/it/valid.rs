@@ -5,40 +5,41 @@ use std::path::Path;
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
-use duress_core::plugin::{Plugs, Target};
+use duress_core::plugin::{PluginCatalog, Target};
 use duress_core::seed::Seed;
 use duress_fault::{
-    ClockChange, Clocks, Effect, Fault, Grudge, HostHarm, Kind, LinkHarm, Selector, Shape, Share, Timed,
+    ClockChange, Clocks, DelayDistribution, Effect, Fault, Grudge, HostFault, Kind, LinkFault, Selector, Share,
+    TimedFault,
 };
 use duress_scenario::{Error, Faults, Heal, Options, Override, Scenario};
 use proptest::prelude::*;
 
-fn plugs() -> Plugs<'static> {
-    Plugs {
+fn plugins() -> PluginCatalog<'static> {
+    PluginCatalog {
         targets: duress_kv::target::TARGETS,
-        workloads: duress_standard_workloads::plugs(),
-        judges: duress_catalog::plugs(),
+        workloads: duress_standard_workloads::definitions(),
+        judges: duress_catalog::definitions(),
     }
 }
 
 /// The plugins, including the additional targets that the examples use.
-fn all_plugs() -> Plugs<'static> {
+fn all_plugins() -> PluginCatalog<'static> {
     static TARGETS: LazyLock<Vec<&'static dyn Target>> =
-        LazyLock::new(|| duress_bundled::TARGETS.iter().map(|kit| kit.target()).collect());
+        LazyLock::new(|| duress_bundled::TARGETS.iter().map(|adapter| adapter.target()).collect());
     static WORKLOADS: LazyLock<Vec<&'static dyn duress_core::plugin::Workload>> = LazyLock::new(|| {
         let others =
             duress_failure_detection::WORKLOADS.iter().map(|workload| *workload as &dyn duress_core::plugin::Workload);
-        duress_standard_workloads::plugs().iter().copied().chain(others).collect()
+        duress_standard_workloads::definitions().iter().copied().chain(others).collect()
     });
-    Plugs { targets: &TARGETS, workloads: &WORKLOADS, judges: duress_catalog::plugs() }
+    PluginCatalog { targets: &TARGETS, workloads: &WORKLOADS, judges: duress_catalog::definitions() }
 }
 
 fn parse(text: &str, file: &str, overrides: &[Override]) -> Result<Scenario, Error> {
-    Scenario::parse(text, file, overrides, &plugs())
+    Scenario::parse(text, file, overrides, &plugins())
 }
 
 fn from_options(options: &Options) -> Result<Scenario, Error> {
-    Scenario::from_options(options, &plugs())
+    Scenario::from_options(options, &plugins())
 }
 
 fn examples() -> Vec<(String, String)> {
@@ -69,16 +70,16 @@ fn refused(text: &str, assignments: &[&str]) -> String {
 fn round_trip(scenario: &Scenario) {
     let yaml = scenario.to_yaml();
     let again =
-        Scenario::parse(&yaml, "resolved.yaml", &[], &all_plugs()).unwrap_or_else(|error| panic!("{error}\n{yaml}"));
+        Scenario::parse(&yaml, "resolved.yaml", &[], &all_plugins()).unwrap_or_else(|error| panic!("{error}\n{yaml}"));
     assert_eq!(&again, scenario, "{yaml}");
 }
 
 #[test]
-fn examples_are_right_and_survive_a_round_trip() {
+fn examples_parse_and_round_trip() {
     let examples = examples();
     assert!(examples.len() >= 7);
     for (file, text) in examples {
-        let scenario = Scenario::parse(&text, &file, &[], &all_plugs()).unwrap_or_else(|error| panic!("{error}"));
+        let scenario = Scenario::parse(&text, &file, &[], &all_plugins()).unwrap_or_else(|error| panic!("{error}"));
         assert_eq!(format!("{}.yaml", scenario.name), file);
         assert!(scenario.time <= Duration::from_secs(15), "{file} is too long for a quick check");
         let none = scenario.schedule(Seed(1)).faults().is_empty();
@@ -88,7 +89,7 @@ fn examples_are_right_and_survive_a_round_trip() {
 }
 
 #[test]
-fn the_other_endings_of_the_stories_are_right_too() {
+fn example_variants_parse() {
     let failover = |value| {
         let target = example("atc-split-brain.yaml", &[value]).target;
         (target.options().choice("failover"), target.nodes())
@@ -117,15 +118,15 @@ fn without_options_everything_has_a_default() {
         scenario.schedule(Seed(4)).faults().iter().map(|timed| timed.fault.kind()).collect();
     assert_eq!(kinds.len(), 3);
     round_trip(&scenario);
-    for target in plugs().targets {
-        round_trip(&Scenario::default_for(target.name(), &plugs()).unwrap());
+    for target in plugins().targets {
+        round_trip(&Scenario::default_for(target.name(), &plugins()).unwrap());
     }
-    let error = Scenario::default_for("raft", &plugs()).unwrap_err();
+    let error = Scenario::default_for("raft", &plugins()).unwrap_err();
     assert_eq!((error.line, error.file.as_str()), (0, "--target raft"));
 }
 
 #[test]
-fn options_set_what_they_name() {
+fn options_override_their_keys() {
     let some = |text: &str| Some(text.to_string());
     let options = Options {
         target: some("quorum"),
@@ -168,7 +169,7 @@ fn setting_one_weight_leaves_the_others_alone() {
 }
 
 #[test]
-fn a_list_is_no_scenario_whatever_is_set() {
+fn rejects_list_root_regardless_of_overrides() {
     for assignments in [&[][..], &["time=5s"]] {
         let error = refused("- target: paxos\n", assignments);
         assert!(error.contains("a scenario must be a map, not a list"), "{error}");
@@ -176,9 +177,9 @@ fn a_list_is_no_scenario_whatever_is_set() {
 }
 
 #[test]
-fn every_bug_fits_the_targets_that_have_it_and_no_other() {
+fn bugs_are_accepted_only_by_their_targets() {
     for bug in duress_kv::bugs::Bug::ALL {
-        for target in plugs().targets {
+        for target in plugins().targets {
             let options = Options { target: Some(target.name().into()), ..Options::default() };
             assert_eq!(from_options(&options).unwrap().target.bug(), None, "never by default");
             let planted = Options { bug: Some(bug.name().into()), ..options };
@@ -201,9 +202,9 @@ fn every_bug_fits_the_targets_that_have_it_and_no_other() {
 }
 
 #[test]
-fn wrong_options_are_named() {
+fn errors_name_the_invalid_option() {
     let text = "target: paxos\nfaults:\n  - {at: 1s, lasts: 1s, crash: one}\n";
-    for (assignment, wanted) in [
+    for (assignment, expected) in [
         ("target.nodes=many", "--set target.nodes=many: target.nodes must be a whole number from 1 to 9, not `many`"),
         ("target.fallover=vote", "--set target.fallover=vote: unknown key `fallover` in target (paxos)"),
         ("taget.nodes=3", "--set taget.nodes=3: unknown key `taget` in the scenario; did you mean `target`?"),
@@ -213,7 +214,7 @@ fn wrong_options_are_named() {
         ("target.nodes=[3", "--set target.nodes=[3: this is not YAML"),
     ] {
         let found = refused(text, &[assignment]);
-        assert!(found.starts_with(wanted), "{found}");
+        assert!(found.starts_with(expected), "{found}");
     }
     let error = Override::set("nodes").unwrap_err().to_string();
     assert!(error.starts_with("--set nodes: this sets nothing; write --set key=value"), "{error}");
@@ -244,7 +245,8 @@ fn faults_can_be_written_in_many_ways() {
     assert_eq!(one("crash: n2"), Fault::crash(Selector::Names(vec!["n2".into()])));
     assert_eq!(one("pause: [c1, n5]"), Fault::pause(Selector::Names(vec!["c1".into(), "n5".into()])));
     assert_eq!(one("pause: holder"), Fault::pause(Selector::Holder));
-    let delay = LinkHarm::Delay { by: Duration::from_millis(5), jitter: Duration::ZERO, shape: Shape::Constant };
+    let delay =
+        LinkFault::Delay { by: Duration::from_millis(5), jitter: Duration::ZERO, shape: DelayDistribution::Constant };
     let slow = Fault::links(Grudge::SingleLink, delay);
     assert_eq!(one("delay: {grudge: single-link, by: 5ms}"), slow);
     one("partition: {grudge: halves, clients: split}");
@@ -266,17 +268,17 @@ fn faults_can_be_written_in_many_ways() {
 
 /// Every kind can be scripted and planned, survives a round trip and has its parameters parsed correctly.
 #[test]
-fn every_kind_of_fault_is_said_and_read() {
+fn every_fault_kind_round_trips() {
     for (kind, _) in Kind::ALL {
         let planned = format!("target: paxos\nfaults: {{kinds: [{kind}]}}\n");
         let planned = parse(&planned, "test.yaml", &[]).unwrap_or_else(|error| panic!("{error}"));
         round_trip(&planned);
         let Faults::Planned(plan) = &planned.faults else { panic!("{kind}: not planned") };
-        assert_eq!(plan.measures(*kind), kind.typical());
-        for effect in kind.typical() {
+        assert_eq!(plan.effects(*kind), kind.default_effects());
+        for effect in kind.default_effects() {
             let fault = match effect {
-                Effect::Links(harm) => Fault::links(Grudge::Halves, harm),
-                Effect::Hosts(harm) => Fault::Hosts { who: Selector::Names(vec!["n1".into()]), harm },
+                Effect::Links(action) => Fault::links(Grudge::Halves, action),
+                Effect::Hosts(action) => Fault::Hosts { selector: Selector::Names(vec!["n1".into()]), effect: action },
             };
             let text = serde_yaml::to_string(&duress_scenario::fault_to_yaml(&fault)).unwrap();
             assert_eq!(planned.fault(&text, "test").unwrap_or_else(|error| panic!("{error}")), fault, "{text}");
@@ -285,28 +287,31 @@ fn every_kind_of_fault_is_said_and_read() {
     let paxos = parse("target: paxos\n", "test.yaml", &[]).unwrap();
     let fault = |text: &str| paxos.fault(text, "test").unwrap_or_else(|error| panic!("{error}"));
     let n1 = || Selector::Names(vec!["n1".into()]);
-    let links = |harm| Fault::links(Grudge::Halves, harm);
-    let clock = |clocks, change| Fault::Hosts { who: n1(), harm: HostHarm::Clock { clocks, change } };
-    for (text, wanted) in [
-        ("loss: {grudge: halves, share: 0.5%}", links(LinkHarm::Loss(Share::ppm(5_000)))),
-        ("loss: {grudge: halves, share: 0.25}", links(LinkHarm::Loss(Share::percent(25)))),
-        ("bandwidth: {grudge: halves, rate: 64kbit}", links(LinkHarm::Bandwidth { rate: 64_000 })),
-        ("reset: halves", links(LinkHarm::Reset)),
-        ("memory: {who: n1, headroom: 8MB}", Fault::Hosts { who: n1(), harm: HostHarm::Memory { headroom: 8 << 20 } }),
+    let links = |action| Fault::links(Grudge::Halves, action);
+    let clock = |clocks, change| Fault::Hosts { selector: n1(), effect: HostFault::Clock { clocks, change } };
+    for (text, expected) in [
+        ("loss: {grudge: halves, share: 0.5%}", links(LinkFault::Loss(Share::ppm(5_000)))),
+        ("loss: {grudge: halves, share: 0.25}", links(LinkFault::Loss(Share::percent(25)))),
+        ("bandwidth: {grudge: halves, rate: 64kbit}", links(LinkFault::Bandwidth { rate: 64_000 })),
+        ("reset: halves", links(LinkFault::Reset)),
+        (
+            "memory: {who: n1, headroom: 8MB}",
+            Fault::Hosts { selector: n1(), effect: HostFault::Memory { headroom: 8 << 20 } },
+        ),
         (
             "power-loss: {who: n1, reorder: true, model: posix}",
             Fault::Hosts {
-                who: n1(),
-                harm: HostHarm::PowerLoss { torn: false, reorder: true, model: duress_fault::DiskModel::Posix },
+                selector: n1(),
+                effect: HostFault::PowerLoss { torn: false, reorder: true, model: duress_fault::DiskModel::Posix },
             },
         ),
-        ("power-loss: n1", Fault::Hosts { who: n1(), harm: HostHarm::power_loss(false) }),
+        ("power-loss: n1", Fault::Hosts { selector: n1(), effect: HostFault::power_loss(false) }),
         ("clock-jump: {who: n1, by: -500ms}", clock(Clocks::Wall, ClockChange::Jump(-500_000_000))),
         ("clock-rate: {who: n1, by: 2x, clocks: all}", clock(Clocks::All, ClockChange::Rate(1_000_000))),
         ("clock-rate: {who: n1, by: -200ppm}", clock(Clocks::Wall, ClockChange::Rate(-200))),
         ("clock-freeze: n1", clock(Clocks::Wall, ClockChange::Freeze)),
     ] {
-        assert_eq!(fault(text), wanted, "{text}");
+        assert_eq!(fault(text), expected, "{text}");
     }
     for (text, complaint) in [
         ("loss: {grudge: halves}", "doesn't say `share`"),
@@ -328,7 +333,7 @@ fn every_kind_of_fault_is_said_and_read() {
 }
 
 /// Parses scripted faults and checks their round trip.
-fn script(faults: &str) -> Vec<Timed> {
+fn script(faults: &str) -> Vec<TimedFault> {
     let text = format!("target: paxos\nworkload: lock\nfaults:\n{faults}\n");
     let scenario = parse(&text, "test.yaml", &[]).unwrap_or_else(|error| panic!("{error}"));
     round_trip(&scenario);
@@ -340,16 +345,16 @@ fn script(faults: &str) -> Vec<Timed> {
 
 /// Describes the start condition of each fault in a script.
 fn begins(faults: &str) -> Vec<String> {
-    let words = |timed: &Timed| match &timed.when {
+    let describe = |timed: &TimedFault| match &timed.when {
         None => format!("at {:?}", timed.at),
         Some(trigger) if timed.at.is_zero() => trigger.to_string(),
         Some(trigger) => format!("{trigger} + {:?}", timed.at),
     };
-    script(faults).iter().map(words).collect()
+    script(faults).iter().map(describe).collect()
 }
 
 #[test]
-fn faults_wait_for_what_nodes_become() {
+fn parses_role_triggers() {
     let becomes = |when: &str| begins(&format!("  - {{when: {when}, after: 300ms, lasts: 1s, crash: primary}}"));
     assert_eq!(becomes("{node: n2, becomes: primary}"), ["when n2 becomes primary + 300ms"]);
     assert_eq!(becomes("{node: n2, becomes: leader, nth: 2}"), ["when n2 becomes primary for the 2nd time + 300ms"]);
@@ -367,7 +372,7 @@ fn faults_wait_for_what_nodes_become() {
 }
 
 #[test]
-fn faults_wait_for_faults_wherever_they_stand() {
+fn triggers_may_reference_later_faults() {
     let found = begins(
         "  - {when: {ends: [cut, nap]}, after: 1s, lasts: 1s, crash: all}
   - {name: cut, at: 1s, lasts: 2s, partition: halves}
@@ -389,7 +394,7 @@ fn faults_wait_for_faults_wherever_they_stand() {
 }
 
 #[test]
-fn repeats_are_spelled_out() {
+fn expands_repeats() {
     assert_eq!(
         begins("  - {at: 1s, every: 5s, times: 4, lasts: 1s, crash: one}"),
         ["at 1s", "at 6s", "at 11s", "at 16s"]
@@ -457,7 +462,7 @@ fn plans_have_weights_and_may_overlap() {
 }
 
 #[test]
-fn what_a_target_promises_with_some_nodes_away() {
+fn targets_report_their_quorum() {
     let quorum = |target: &str| {
         let text = format!("target: {target}\n");
         parse(&text, "test.yaml", &[]).unwrap_or_else(|error| panic!("{error}")).target.quorum()
@@ -525,14 +530,14 @@ fn checkers_are_chosen_by_name() {
 fn a_group_of_nodes_can_be_named() {
     let read = |faults: &str| {
         let text = format!("target: {{kind: ring, nodes: 3, witnesses: 2}}\nworkload: lock\nfaults: [{faults}]\n");
-        Scenario::parse(&text, "test.yaml", &[], &all_plugs())
+        Scenario::parse(&text, "test.yaml", &[], &all_plugins())
     };
     let scenario = read("{at: 1s, lasts: 1s, crash: witnesses}").unwrap_or_else(|error| panic!("{error}"));
     assert_eq!(scenario.node_names(), ["n1", "n2", "n3", "w1", "w2"]);
-    assert_eq!(scenario.target.facts().asked(), 3);
+    assert_eq!(scenario.target.facts().serving_nodes(), 3);
     let Faults::Scripted(faults) = &scenario.faults else { panic!("not scripted") };
-    let Fault::Hosts { who, .. } = &faults[0].fault else { panic!("{faults:?}") };
-    assert_eq!(*who, Selector::Names(vec!["w1".into(), "w2".into()]));
+    let Fault::Hosts { selector: targets, .. } = &faults[0].fault else { panic!("{faults:?}") };
+    assert_eq!(*targets, Selector::Names(vec!["w1".into(), "w2".into()]));
     round_trip(&scenario);
     assert!(read("{at: 1s, lasts: 1s, partition: {links: [[n1, w2]]}}").is_ok());
     let error = read("{at: 1s, lasts: 1s, crash: w3}").unwrap_err().to_string();
@@ -540,7 +545,7 @@ fn a_group_of_nodes_can_be_named() {
 }
 
 #[test]
-fn on_the_hosts_own_network_clients_are_one_host() {
+fn host_network_defaults_to_one_client_host() {
     let read = |hosts: &str| parse(&format!("target: paxos\nhosts: {{{hosts}}}\n"), "test.yaml", &[]).unwrap();
     let scenario = read("ssh: [a, b, c], network: host");
     assert_eq!(scenario.client_names(), ["c1"]);
@@ -569,14 +574,14 @@ fn durations_may_have_parts() {
 }
 
 #[test]
-fn targets_shrink_with_what_depends_on_their_nodes() {
-    let of = |text: &str| parse(text, "test.yaml", &[]).unwrap_or_else(|error| panic!("{error}"));
-    let quorum = of("target: {kind: quorum, nodes: 5, read_quorum: 2, write_quorum: 2}\n");
+fn shrinking_nodes_lowers_dependent_options() {
+    let read = |text: &str| parse(text, "test.yaml", &[]).unwrap_or_else(|error| panic!("{error}"));
+    let quorum = read("target: {kind: quorum, nodes: 5, read_quorum: 2, write_quorum: 2}\n");
     let fewer = quorum.target.with_nodes(3).unwrap();
     assert_eq!((fewer.nodes(), fewer.options().integer("replicas")), (3, 3));
     assert!(quorum.target.with_nodes(1).is_none(), "two of one replica can't answer");
-    assert!(of("target: {kind: primary-backup, failover: vote}\n").target.with_nodes(2).is_none());
-    assert!(of("target: primary-backup\n").can_be_written());
+    assert!(read("target: {kind: primary-backup, failover: vote}\n").target.with_nodes(2).is_none());
+    assert!(read("target: primary-backup\n").can_be_written());
 }
 
 #[test]
@@ -600,7 +605,7 @@ fn survives(text: &str) {
 }
 
 #[test]
-fn megabytes_of_nesting_are_answered_soon() {
+fn rejects_huge_nested_input_quickly() {
     for unit in
         ["[", "{", "- ", "a: {", "? ", "[{", "- - ", "a:\n ", "'", "\"\\", "&a ", "!!x ", "*a ", "|\n", "#", ",", ": "]
     {
@@ -623,7 +628,7 @@ proptest! {
     #[test]
     fn rubbish_is_refused_without_a_panic(bytes in prop::collection::vec(any::<u8>(), 0..400)) {
         survives(&String::from_utf8_lossy(&bytes));
-        let _ = Scenario::parse_bytes(&bytes, "fuzz.yaml", &[], &plugs());
+        let _ = Scenario::parse_bytes(&bytes, "fuzz.yaml", &[], &plugins());
     }
 
     #[test]
@@ -651,7 +656,7 @@ proptest! {
     #[test]
     fn overrides_of_any_sort_are_survived(path in "[a-z.0-9_]{0,20}", value in "\\PC{0,20}") {
         if let Ok(one) = Override::set(&format!("{path}={value}"))
-            && let Err(error) = Scenario::from_overrides(&[one], &plugs())
+            && let Err(error) = Scenario::from_overrides(&[one], &plugins())
         {
             prop_assert!(!error.to_string().is_empty());
         }

@@ -3,45 +3,45 @@
 use std::time::Duration;
 
 use duress_core::history::{Host, Stage};
-use duress_fault::{ClockChange, Clocks, HostHarm};
+use duress_fault::{ClockChange, Clocks, HostFault};
 
-use super::Measured;
+use super::EvidenceMetrics;
 use crate::clock::Clock;
-use crate::state::Running;
+use crate::state::ActiveRun;
 
 /// The interval over which rates are measured, in nanoseconds.
 const SECOND: u64 = 1_000_000_000;
 
 /// One of a host's two clocks.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Hand {
+enum ClockKind {
     Wall,
     Monotonic,
 }
 
-impl Hand {
-    fn of(clocks: Clocks) -> &'static [Hand] {
+impl ClockKind {
+    fn selected_by(clocks: Clocks) -> &'static [ClockKind] {
         match clocks {
-            Clocks::Wall => &[Hand::Wall],
-            Clocks::Monotonic => &[Hand::Monotonic],
-            Clocks::All => &[Hand::Wall, Hand::Monotonic],
+            Clocks::Wall => &[ClockKind::Wall],
+            Clocks::Monotonic => &[ClockKind::Monotonic],
+            Clocks::All => &[ClockKind::Wall, ClockKind::Monotonic],
         }
     }
 
     fn name(self) -> &'static str {
         match self {
-            Hand::Wall => "wall",
-            Hand::Monotonic => "monotonic",
+            ClockKind::Wall => "wall",
+            ClockKind::Monotonic => "monotonic",
         }
     }
 
     fn ahead(self, clock: &Clock, now: u64) -> i64 {
         let ahead = clock.ahead(now);
-        if self == Hand::Wall { ahead.wall } else { ahead.monotonic }
+        if self == ClockKind::Wall { ahead.wall } else { ahead.monotonic }
     }
 }
 
-impl Running<'_> {
+impl ActiveRun<'_> {
     /// Injects or heals a clock fault and reschedules the host's timers.
     pub(super) fn skew(&mut self, host: usize, (clocks, change): (Clocks, ClockChange), heal: bool) {
         let now = self.s.now;
@@ -49,11 +49,11 @@ impl Running<'_> {
             false => self.clock_of(host).skew(clocks, change, now),
             true => self.clock_of(host).heal(clocks, change, now),
         }
-        self.waits_anew(host);
+        self.reschedule_host_timers(host);
     }
 
     pub(super) fn clock_of(&mut self, host: usize) -> &mut Clock {
-        match host.checked_sub(self.plan.course.nodes.len()) {
+        match host.checked_sub(self.plan.config.nodes.len()) {
             None => &mut self.s.nodes[host].clock,
             Some(client) => &mut self.s.hosts[client].clock,
         }
@@ -61,17 +61,17 @@ impl Running<'_> {
 
     /// A host's name and clocks.
     pub(super) fn host_and_clock(&self, host: usize) -> (&Host, &Clock) {
-        match host.checked_sub(self.plan.course.nodes.len()) {
-            None => (&self.plan.course.nodes[host], &self.s.nodes[host].clock),
-            Some(client) => (&self.plan.course.clients[client], &self.s.hosts[client].clock),
+        match host.checked_sub(self.plan.config.nodes.len()) {
+            None => (&self.plan.config.nodes[host], &self.s.nodes[host].clock),
+            Some(client) => (&self.plan.config.clients[client], &self.s.hosts[client].clock),
         }
     }
 
     /// Reschedules a host's timers after its clocks changed.
-    pub(super) fn waits_anew(&mut self, host: usize) {
-        match host.checked_sub(self.plan.course.nodes.len()) {
-            None => self.wait_anew(host as u16),
-            Some(client) => self.client_waits_anew(client),
+    pub(super) fn reschedule_host_timers(&mut self, host: usize) {
+        match host.checked_sub(self.plan.config.nodes.len()) {
+            None => self.reschedule_timers(host as u16),
+            Some(client) => self.reschedule_client_timeouts(client),
         }
     }
 
@@ -81,50 +81,54 @@ impl Running<'_> {
         clocks: Clocks,
         host: usize,
         stage: Stage,
-        figures: &mut Measured,
+        metrics: &mut EvidenceMetrics,
     ) -> (String, bool) {
         let now = self.s.now;
         let (name, clock) = self.host_and_clock(host);
-        let in_force = self.changes_of(name);
-        let (mut words, mut well) = (Vec::new(), true);
-        for hand in Hand::of(clocks) {
-            let on: Vec<ClockChange> =
-                in_force.iter().filter(|(clocks, _)| Hand::of(*clocks).contains(hand)).map(|(_, c)| *c).collect();
-            let ahead = hand.ahead(clock, now);
+        let active = self.changes_of(name);
+        let (mut descriptions, mut ok) = (Vec::new(), true);
+        for kind in ClockKind::selected_by(clocks) {
+            let changes: Vec<ClockChange> = active
+                .iter()
+                .filter(|(clocks, _)| ClockKind::selected_by(*clocks).contains(kind))
+                .map(|(_, c)| *c)
+                .collect();
+            let ahead = kind.ahead(clock, now);
             // A strobe cancels out over two flips.
-            let strobe = on.iter().rev().find_map(|change| match change {
+            let strobe = changes.iter().rev().find_map(|change| match change {
                 ClockChange::Strobe { by, every } => Some((*by, nanos(*every).max(1))),
                 _ => None,
             });
             let span = strobe.map_or(SECOND, |(_, every)| 2 * every);
-            let gained = hand.ahead(clock, now + span) - ahead;
+            let gained = kind.ahead(clock, now + span) - ahead;
             let ppm = gained as f64 / span as f64 * 1e6;
-            let frozen = on.contains(&ClockChange::Freeze);
+            let frozen = changes.contains(&ClockChange::Freeze);
             let rate = |change: &ClockChange| if let ClockChange::Rate(ppm) = change { f64::from(*ppm) } else { 0.0 };
-            let expected = if frozen { -1e6 } else { on.iter().map(rate).sum::<f64>().max(-1e6) };
+            let expected = if frozen { -1e6 } else { changes.iter().map(rate).sum::<f64>().max(-1e6) };
             // Drift accumulated under an already healed rate fault remains.
-            let as_claimed = match (&on[..], strobe) {
-                ([], _) => ppm.abs() <= 1.0 && (ahead == 0 || *hand == Hand::Monotonic && ahead > 0),
+            let as_expected = match (&changes[..], strobe) {
+                ([], _) => ppm.abs() <= 1.0 && (ahead == 0 || *kind == ClockKind::Monotonic && ahead > 0),
                 ([ClockChange::Jump(by)], _) if stage == Stage::Start => {
-                    ahead == *by || *hand == Hand::Monotonic && ahead > *by
+                    ahead == *by || *kind == ClockKind::Monotonic && ahead > *by
                 }
-                (_, Some((by, every))) => (hand.ahead(clock, now + every) - ahead).abs() >= by.abs() / 2,
+                (_, Some((by, every))) => (kind.ahead(clock, now + every) - ahead).abs() >= by.abs() / 2,
                 _ => (ppm - expected).abs() <= 50.0 || frozen && ppm < -400_000.0,
             };
-            well &= as_claimed;
+            ok &= as_expected;
             let milliseconds = ahead as f64 / 1e6;
-            words.push(format!("the {} clock of {name} is {milliseconds:.3} ms ahead, {ppm:+.1} ppm", hand.name()));
-            figures.insert(format!("{name}_{}_ahead_ms", hand.name()).into(), milliseconds);
-            figures.insert(format!("{name}_{}_ppm", hand.name()).into(), ppm);
+            descriptions
+                .push(format!("the {} clock of {name} is {milliseconds:.3} ms ahead, {ppm:+.1} ppm", kind.name()));
+            metrics.insert(format!("{name}_{}_ahead_ms", kind.name()).into(), milliseconds);
+            metrics.insert(format!("{name}_{}_ppm", kind.name()).into(), ppm);
         }
-        (words.join(", "), well)
+        (descriptions.join(", "), ok)
     }
 
     /// The active clock faults of a host.
     fn changes_of(&self, host: &Host) -> Vec<(Clocks, ClockChange)> {
-        self.harms_on(host)
-            .filter_map(|(_, harm)| match harm {
-                HostHarm::Clock { clocks, change } => Some((clocks, change)),
+        self.faults_on(host)
+            .filter_map(|(_, fault)| match fault {
+                HostFault::Clock { clocks, change } => Some((clocks, change)),
                 _ => None,
             })
             .collect()

@@ -1,29 +1,29 @@
 //! Counts which faults hit which roles in which cluster states.
 
-use duress_fault::{Effect, LinkHarm, Resolved};
+use duress_fault::{Effect, LinkFault, ResolvedFault};
 use duress_target_api::Role;
 
 use crate::host::role_name;
-use crate::state::Running;
+use crate::state::ActiveRun;
 
-impl Running<'_> {
+impl ActiveRun<'_> {
     /// Counts that a node replaces its log by a snapshot.
     pub(crate) fn cover_snapshot(&mut self, node: usize) {
         let roles = self.roles();
-        let when = self.situation(&roles);
-        let whom = roles[node].map_or("dead node", role_name);
-        self.s.coverage.count("snapshot", whom, when);
+        let context = self.situation(&roles);
+        let role = roles[node].map_or("dead node", role_name);
+        self.s.coverage.count("snapshot", role, context);
     }
 
     fn roles(&self) -> Vec<Option<Role>> {
-        (0..self.plan.course.nodes.len()).map(|node| self.status(node).map(|status| status.role)).collect()
+        (0..self.plan.config.nodes.len()).map(|node| self.status(node).map(|status| status.role)).collect()
     }
 
     /// Counts the roles that a fault hits, with the cluster's state.
-    pub(super) fn cover(&mut self, resolved: &Resolved) {
-        let nodes = self.plan.course.nodes.len();
+    pub(super) fn cover(&mut self, resolved: &ResolvedFault) {
+        let nodes = self.plan.config.nodes.len();
         let roles = self.roles();
-        let when = self.situation(&roles);
+        let context = self.situation(&roles);
         let role = |host: usize| match roles.get(host) {
             None => "client",
             Some(None) => "dead node",
@@ -32,7 +32,7 @@ impl Running<'_> {
         let links = self.links_of(resolved);
         if links.is_empty() {
             for host in self.victims(resolved) {
-                self.s.coverage.count(resolved.kind, role(host), when);
+                self.s.coverage.count(resolved.kind, role(host), context);
             }
             return;
         }
@@ -40,11 +40,11 @@ impl Running<'_> {
         for node in 0..nodes {
             let loses = |to: usize| links.iter().filter(|(a, b)| *b == node && *a < to).count();
             let hit = links.iter().any(|(from, to)| *from == node || *to == node);
-            let isolated = resolved.effect == Effect::Links(LinkHarm::Cut) && (nodes - loses(nodes)) * 2 <= nodes;
+            let isolated = resolved.effect == Effect::Links(LinkFault::Cut) && (nodes - loses(nodes)) * 2 <= nodes;
             if isolated {
-                self.s.coverage.count("isolated", role(node), when);
+                self.s.coverage.count("isolated", role(node), context);
             } else if hit {
-                self.s.coverage.count(resolved.kind, role(node), when);
+                self.s.coverage.count(resolved.kind, role(node), context);
             }
         }
     }

@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use duress_core::history::{Host, Stage};
-use duress_fault::{Checksum, LinkHarm, Resolved, Shape, Share};
-use duress_scheduler::{Found, InForce};
+use duress_fault::{Checksum, DelayDistribution, LinkFault, ResolvedFault, Share};
+use duress_scheduler::{ActiveFault, FaultFindings};
 use smol_str::SmolStr;
 
-use super::Measured;
-use crate::link_faults::Fate;
+use super::EvidenceMetrics;
+use crate::link_faults::PacketFate;
 use crate::plan::nanos;
-use crate::state::Running;
+use crate::state::ActiveRun;
 
 /// The minimum number of probe packets per fault, and their default size.
 const PROBES: u64 = 400;
@@ -20,78 +20,78 @@ const FIRST_PROBE: u64 = 1 << 62;
 
 /// Probe results summed over a fault's links.
 #[derive(Default)]
-struct Met {
+struct ProbeTotals {
     sent: u64,
     lost: u64,
     damaged: u64,
-    twice: u64,
+    duplicated: u64,
     reordered: u64,
     reset: u64,
     /// The minimum and maximum delay.
-    later: Option<(u64, u64)>,
+    delay_range: Option<(u64, u64)>,
     /// The number of links that dropped packets above the size limit and delivered the others.
     black_holes: u64,
 }
 
-impl Met {
-    fn one(&mut self, fate: Fate) {
+impl ProbeTotals {
+    fn record(&mut self, fate: PacketFate) {
         self.sent += 1;
         self.lost += u64::from(fate.lost);
         self.damaged += u64::from(fate.damaged);
-        self.twice += u64::from(fate.twice);
+        self.duplicated += u64::from(fate.duplicated);
         self.reordered += u64::from(fate.reordered);
         self.reset += u64::from(fate.reset);
-        let (least, most) = self.later.unwrap_or((fate.later, fate.later));
-        self.later = Some((least.min(fate.later), most.max(fate.later)));
+        let (min, max) = self.delay_range.unwrap_or((fate.extra_delay, fate.extra_delay));
+        self.delay_range = Some((min.min(fate.extra_delay), max.max(fate.extra_delay)));
     }
 }
 
-impl Running<'_> {
-    pub(super) fn links_of(&self, resolved: &Resolved) -> Vec<(usize, usize)> {
+impl ActiveRun<'_> {
+    pub(super) fn links_of(&self, resolved: &ResolvedFault) -> Vec<(usize, usize)> {
         let ends = |(from, to): &(Host, Host)| Some((self.host(from)?, self.host(to)?));
         resolved.links.iter().filter_map(ends).collect()
     }
 
     /// The number of packets that faults dropped or affected on these links.
-    pub(super) fn harmed_on(&self, links: &[(usize, usize)]) -> u64 {
+    pub(super) fn affected_packets(&self, links: &[(usize, usize)]) -> u64 {
         let on = |(from, to): &(usize, usize)| {
             let link = self.s.links.link(*from, *to);
-            self.s.links.dropped[link] + self.s.links.harms.harmed[link]
+            self.s.links.dropped[link] + self.s.links.faults.affected[link]
         };
         links.iter().map(on).sum()
     }
 
-    pub(super) fn harm_links(&mut self, resolved: &Resolved, harm: LinkHarm) {
+    pub(super) fn inject_link_fault(&mut self, resolved: &ResolvedFault, fault: LinkFault) {
         let now = self.s.now;
         for (from, to) in self.links_of(resolved) {
             let link = self.s.links.link(from, to);
-            match harm {
-                LinkHarm::Delay { by, jitter, shape } if shape == Shape::Constant || jitter.is_zero() => {
+            match fault {
+                LinkFault::Delay { by, jitter, shape } if shape == DelayDistribution::Constant || jitter.is_zero() => {
                     self.s.links.delay(link, nanos(by));
                 }
-                LinkHarm::Cut => self.s.links.cut(link),
-                _ => self.s.links.harms.add(link, harm, now),
+                LinkFault::Cut => self.s.links.cut(link),
+                _ => self.s.links.faults.add(link, fault, now),
             }
         }
     }
 
-    pub(super) fn mend_links(&mut self, resolved: &Resolved, harm: LinkHarm) {
+    pub(super) fn heal_link_fault(&mut self, resolved: &ResolvedFault, fault: LinkFault) {
         for (from, to) in self.links_of(resolved) {
             let link = self.s.links.link(from, to);
-            match harm {
-                LinkHarm::Delay { by, jitter, shape } if shape == Shape::Constant || jitter.is_zero() => {
+            match fault {
+                LinkFault::Delay { by, jitter, shape } if shape == DelayDistribution::Constant || jitter.is_zero() => {
                     self.s.links.undelay(link, nanos(by));
                 }
-                LinkHarm::Cut => self.s.links.mend(link),
-                _ => self.s.links.harms.remove(link, harm),
+                LinkFault::Cut => self.s.links.heal_cut(link),
+                _ => self.s.links.faults.remove(link, fault),
             }
         }
     }
 
     /// Lists a fault's links that are closed without an active cut, or open despite one.
-    pub(super) fn wrong_links(&self, resolved: &Resolved) -> Vec<String> {
+    pub(super) fn link_problems(&self, resolved: &ResolvedFault) -> Vec<String> {
         let is_wrong = |(from, to): &(usize, usize)| {
-            let flaps = self.s.links.harms.flaps(self.s.links.link(*from, *to));
+            let flaps = self.s.links.faults.flaps(self.s.links.link(*from, *to));
             !flaps && self.s.links.open(*from, *to) == self.cut_by_another(*from, *to)
         };
         let found = self.links_of(resolved).into_iter().filter(is_wrong);
@@ -99,90 +99,92 @@ impl Running<'_> {
     }
 
     /// Sends probes along each of the fault's links.
-    pub(super) fn measure_links(&mut self, one: &InForce, harm: LinkHarm, stage: Stage) -> Found {
-        let mut wrong = Vec::new();
+    pub(super) fn measure_links(&mut self, active: &ActiveFault, fault: LinkFault, stage: Stage) -> FaultFindings {
+        let mut problems = Vec::new();
         let (mut silent, mut arrived) = (0, 0);
-        let links = self.links_of(&one.resolved);
+        let links = self.links_of(&active.resolved);
         for (from, to) in &links {
-            let cut = self.cut_by_another(*from, *to) || (stage == Stage::Start && harm == LinkHarm::Cut);
+            let cut = self.cut_by_another(*from, *to) || (stage == Stage::Start && fault == LinkFault::Cut);
             let reached = self.s.links.passes(*from, *to);
             *(if reached { &mut arrived } else { &mut silent }) += 1;
             let link = self.s.links.link(*from, *to);
             let delayed = self.s.links.delay_of(link);
-            let flaps = self.s.links.harms.flaps(link);
+            let flaps = self.s.links.faults.flaps(link);
             if reached == cut && !flaps {
                 let claim = if reached { "carries frames though it is cut" } else { "is silent though it is open" };
-                wrong.push(format!("link {from} -> {to} {claim}"));
-            } else if let (LinkHarm::Delay { by, shape: Shape::Constant, .. }, Stage::Start) = (harm, stage)
+                problems.push(format!("link {from} -> {to} {claim}"));
+            } else if let (LinkFault::Delay { by, shape: DelayDistribution::Constant, .. }, Stage::Start) =
+                (fault, stage)
                 && delayed < nanos(by)
             {
-                wrong.push(format!("link {from} -> {to} is delayed by {:?} only", Duration::from_nanos(delayed)));
+                problems.push(format!("link {from} -> {to} is delayed by {:?} only", Duration::from_nanos(delayed)));
             }
         }
-        let harmed = self.harmed_on(&links) - self.s.harmed_before.get(&one.number).copied().unwrap_or_default();
-        let mut measured = Measured::new();
-        for (name, figure) in [
+        let affected =
+            self.affected_packets(&links) - self.s.affected_before.get(&active.number).copied().unwrap_or_default();
+        let mut metrics = EvidenceMetrics::new();
+        for (name, value) in [
             ("links", links.len() as u64),
             ("probes_arrived", arrived),
             ("probes_silent", silent),
-            (if harm == LinkHarm::Cut { "frames_dropped" } else { "frames_harmed" }, harmed),
+            (if fault == LinkFault::Cut { "frames_dropped" } else { "frames_harmed" }, affected),
         ] {
-            measured.insert(SmolStr::new_static(name), figure as f64);
+            metrics.insert(SmolStr::new_static(name), value as f64);
         }
         let mut seen = String::new();
         // Cuts and constant delays need no statistical probes, and neither do heals.
-        let by_probes = !matches!(harm, LinkHarm::Cut | LinkHarm::Delay { shape: Shape::Constant, .. });
+        let by_probes = !matches!(fault, LinkFault::Cut | LinkFault::Delay { shape: DelayDistribution::Constant, .. });
         if stage == Stage::Start && by_probes {
-            let met = self.probe_links(&links, harm);
-            let (good, words) = judge(harm, &met, links.len() as u64, silent > 0);
-            measured.insert(SmolStr::new_static("datagrams_sent"), met.sent as f64);
-            measured.insert(
+            let totals = self.probe_links(&links, fault);
+            let (good, description) = check_probes(fault, &totals, links.len() as u64, silent > 0);
+            metrics.insert(SmolStr::new_static("datagrams_sent"), totals.sent as f64);
+            metrics.insert(
                 SmolStr::new_static("datagrams_arrived"),
-                met.sent.saturating_sub(met.lost + met.damaged) as f64,
+                totals.sent.saturating_sub(totals.lost + totals.damaged) as f64,
             );
             if !good {
-                wrong.push(format!("{words}, which doesn't fit a {harm}"));
+                problems.push(format!("{description}, which doesn't fit a {fault}"));
             }
-            seen = format!(", {words}");
+            seen = format!(", {description}");
         }
-        let word = if harm == LinkHarm::Cut { "dropped" } else { "harmed" };
-        let what = match stage {
+        let verb = if fault == LinkFault::Cut { "dropped" } else { "harmed" };
+        let summary = match stage {
             Stage::Start => format!("probes: {silent} links silent, {arrived} open, all as claimed{seen}"),
-            Stage::End => format!("probes: the links carry frames again; {harmed} frames were {word}"),
+            Stage::End => format!("probes: the links carry frames again; {affected} frames were {verb}"),
         };
-        Found { wrong, seen: vec![what], figures: measured }
+        FaultFindings { problems, confirmed: vec![summary], metrics }
     }
 
     fn cut_by_another(&self, from: usize, to: usize) -> bool {
-        let cut = duress_fault::Effect::Links(LinkHarm::Cut);
-        let names = self.plan.course.nodes.iter().chain(&self.plan.course.clients);
+        let cut = duress_fault::Effect::Links(LinkFault::Cut);
+        let names = self.plan.config.nodes.iter().chain(&self.plan.config.clients);
         let [Some(from), Some(to)] = [from, to].map(|host| names.clone().nth(host).cloned()) else { return false };
         let link = (from, to);
-        let cuts = |other: &InForce| other.resolved.effect == cut && other.is_standing();
-        self.s.conductor.in_force().iter().any(|other| cuts(other) && other.resolved.links.contains(&link))
+        let cuts = |other: &ActiveFault| other.resolved.effect == cut && other.is_active();
+        self.s.scheduler.active_faults().iter().any(|other| cuts(other) && other.resolved.links.contains(&link))
     }
 
     /// Computes the fate of probe packets sent on these links now.
-    fn probe_links(&self, links: &[(usize, usize)], harm: LinkHarm) -> Met {
-        let mut met = Met::default();
-        let harms = &self.s.links.harms;
-        let count = match harm {
-            LinkHarm::Loss(share) | LinkHarm::Duplicate(share) => probes(share),
-            LinkHarm::Corrupt { share, .. } | LinkHarm::Reorder { share, .. } => probes(share),
+    fn probe_links(&self, links: &[(usize, usize)], fault: LinkFault) -> ProbeTotals {
+        let mut totals = ProbeTotals::default();
+        let faults = &self.s.links.faults;
+        let count = match fault {
+            LinkFault::Loss(share) | LinkFault::Duplicate(share) => probes(share),
+            LinkFault::Corrupt { share, .. } | LinkFault::Reorder { share, .. } => probes(share),
             _ => PROBES,
         };
         for (from, to) in links {
             let link = self.s.links.link(*from, *to);
             let key = self.s.links.key(link);
             let fate =
-                |number: u64, size: u32| harms.fate(self.s.seed, (link, key), FIRST_PROBE + number, size, self.s.now);
-            (0..count.div_ceil(links.len() as u64)).for_each(|number| met.one(fate(number, SIZE)));
-            if let LinkHarm::BlackHole { above } = harm {
+                |number: u64, size: u32| faults.fate(self.s.seed, (link, key), FIRST_PROBE + number, size, self.s.now);
+            (0..count.div_ceil(links.len() as u64)).for_each(|number| totals.record(fate(number, SIZE)));
+            if let LinkFault::BlackHole { above } = fault {
                 let shows = fate(PROBES, above.saturating_add(1)).lost && !fate(PROBES, above).lost;
-                met.black_holes += u64::from(shows);
+                totals.black_holes += u64::from(shows);
             }
         }
-        met
+        totals
     }
 }
 
@@ -192,38 +194,44 @@ fn probes(share: Share) -> u64 {
 }
 
 /// Returns whether the probe results match the fault, and a description.
-fn judge(harm: LinkHarm, met: &Met, links: u64, silent: bool) -> (bool, String) {
-    let sent = met.sent;
-    let share = |count: u64, share: Share, what: &str| {
-        let (all, p) = (sent as f64, share.of_one());
+fn check_probes(fault: LinkFault, totals: &ProbeTotals, links: u64, silent: bool) -> (bool, String) {
+    let sent = totals.sent;
+    let share = |count: u64, share: Share, summary: &str| {
+        let (all, p) = (sent as f64, share.fraction());
         let off = (count as f64 - all * p).abs();
         // Other faults on the same link may raise the count.
         let good = count > 0 && (off <= 5.0 * (all * p * (1.0 - p)).sqrt() + 3.0 || count as f64 > all * p);
-        (good, format!("{count} of {sent} datagrams {what}"))
+        (good, format!("{count} of {sent} datagrams {summary}"))
     };
-    match harm {
-        LinkHarm::Cut => (silent, "the links were cut".to_owned()),
-        LinkHarm::Loss(of) => share(met.lost, of, "were lost"),
-        LinkHarm::Corrupt { share: of, checksum: Checksum::Wrong } => share(met.lost, of, "didn't arrive whole"),
-        LinkHarm::Corrupt { share: of, checksum: Checksum::Right } => share(met.damaged, of, "arrived damaged"),
-        LinkHarm::Duplicate(of) => share(met.twice, of, "arrived twice"),
-        LinkHarm::Reorder { share: of, .. } => share(met.reordered, of, "were overtaken"),
-        LinkHarm::Delay { jitter, .. } => {
-            let (least, most) = met.later.unwrap_or_default();
-            let [least, most] = [least, most].map(Duration::from_nanos);
-            (jitter.is_zero() || most > least, format!("datagrams took {least:?} to {most:?} longer"))
+    match fault {
+        LinkFault::Cut => (silent, "the links were cut".to_owned()),
+        LinkFault::Loss(expected) => share(totals.lost, expected, "were lost"),
+        LinkFault::Corrupt { share: expected, checksum: Checksum::Wrong } => {
+            share(totals.lost, expected, "didn't arrive whole")
         }
-        LinkHarm::Bandwidth { .. } => {
-            let (least, _) = met.later.unwrap_or_default();
-            let words = format!("datagrams of {SIZE} bytes took at least {:?} longer", Duration::from_nanos(least));
-            (least > 0 || met.lost == sent, words)
+        LinkFault::Corrupt { share: expected, checksum: Checksum::Right } => {
+            share(totals.damaged, expected, "arrived damaged")
         }
-        LinkHarm::BlackHole { .. } => {
-            let words =
-                format!("on {} of {links} links small datagrams arrived and large ones didn't", met.black_holes);
-            (met.black_holes > 0, words)
+        LinkFault::Duplicate(expected) => share(totals.duplicated, expected, "arrived twice"),
+        LinkFault::Reorder { share: expected, .. } => share(totals.reordered, expected, "were overtaken"),
+        LinkFault::Delay { jitter, .. } => {
+            let (min, max) = totals.delay_range.unwrap_or_default();
+            let [min, max] = [min, max].map(Duration::from_nanos);
+            (jitter.is_zero() || max > min, format!("datagrams took {min:?} to {max:?} longer"))
         }
-        LinkHarm::Reset => (met.reset == sent, format!("{} of {sent} segments were answered by resets", met.reset)),
-        LinkHarm::Flap { .. } => (silent, "the links were cut at first".to_owned()),
+        LinkFault::Bandwidth { .. } => {
+            let (min, _) = totals.delay_range.unwrap_or_default();
+            let description = format!("datagrams of {SIZE} bytes took at least {:?} longer", Duration::from_nanos(min));
+            (min > 0 || totals.lost == sent, description)
+        }
+        LinkFault::BlackHole { .. } => {
+            let description =
+                format!("on {} of {links} links small datagrams arrived and large ones didn't", totals.black_holes);
+            (totals.black_holes > 0, description)
+        }
+        LinkFault::Reset => {
+            (totals.reset == sent, format!("{} of {sent} segments were answered by resets", totals.reset))
+        }
+        LinkFault::Flap { .. } => (silent, "the links were cut at first".to_owned()),
     }
 }

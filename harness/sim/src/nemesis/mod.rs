@@ -12,110 +12,113 @@ mod processes;
 use std::collections::BTreeMap;
 
 use duress_core::history::{EventKind, FaultEvent, Host, Stage};
-use duress_fault::{Effect, Resolved};
-use duress_scheduler::{Found, InForce, NodeSight, Order, Sight};
+use duress_fault::{Effect, ResolvedFault};
+use duress_scheduler::{ActiveFault, ClusterSnapshot, FaultCommand, FaultFindings, NodeSnapshot};
 use smol_str::SmolStr;
 
 use crate::event::Event;
-use crate::state::Running;
+use crate::state::ActiveRun;
 
-pub(crate) type Measured = BTreeMap<SmolStr, f64>;
+pub(crate) type EvidenceMetrics = BTreeMap<SmolStr, f64>;
 
-impl Running<'_> {
+impl ActiveRun<'_> {
     /// A host's number: the nodes first, then the client hosts.
     pub(crate) fn host(&self, name: &Host) -> Option<usize> {
-        let names = self.plan.course.nodes.iter().chain(&self.plan.course.clients);
+        let names = self.plan.config.nodes.iter().chain(&self.plan.config.clients);
         names.into_iter().position(|host| host == name)
     }
 
     /// The current state of the cluster, for the fault scheduler.
-    fn sight(&self) -> Sight {
+    fn cluster_view(&self) -> ClusterSnapshot {
         let leads = |status: duress_target_api::Status| status.role.leads().then_some(status.term);
-        let nodes = self.s.nodes.iter().map(|node| NodeSight { runs: node.up(), leads: node.report.and_then(leads) });
-        Sight { nodes: nodes.collect(), holder: self.holder() }
+        let nodes =
+            self.s.nodes.iter().map(|node| NodeSnapshot { is_up: node.up(), leader_term: node.report.and_then(leads) });
+        ClusterSnapshot { nodes: nodes.collect(), holder: self.holder() }
     }
 
     /// Executes the fault scheduler's commands in order, each with its follow-up commands.
-    pub(crate) fn follow(&mut self, orders: Vec<Order>) {
-        for order in orders {
-            self.obey(order);
+    pub(crate) fn execute_commands(&mut self, commands: Vec<FaultCommand>) {
+        for command in commands {
+            self.execute_command(command);
         }
     }
 
-    fn obey(&mut self, order: Order) {
+    fn execute_command(&mut self, command: FaultCommand) {
         let now = self.s.now;
-        let orders = match order {
-            Order::Wait { at, wake } => return self.at(at, Event::Conduct(wake)),
-            Order::Fault(event) => return self.fault_event(event),
-            Order::Evidence(evidence) => return self.record(EventKind::Evidence(evidence)),
-            Order::GaveUp { kind } => return self.s.coverage.count(kind, "nobody", "not injected"),
-            Order::Start { node } => return self.start_node(node as u16),
-            Order::Strike { number, node } => return self.ends_life(number, node as u16),
-            Order::Look { number } => self.s.conductor.choose(number, &self.sight(), now),
-            Order::Apply { number, resolved } => {
+        let commands = match command {
+            FaultCommand::Wait { at, timer: wake } => return self.at(at, Event::SchedulerTimer(wake)),
+            FaultCommand::Fault(event) => return self.fault_event(event),
+            FaultCommand::Evidence(evidence) => return self.record(EventKind::Evidence(evidence)),
+            FaultCommand::Abandoned { kind } => return self.s.coverage.count(kind, "nobody", "not injected"),
+            FaultCommand::Start { node } => return self.start_node(node as u16),
+            FaultCommand::Repeat { number, node } => return self.crash_and_restart(number, node as u16),
+            FaultCommand::Observe { number } => self.s.scheduler.choose(number, &self.cluster_view(), now),
+            FaultCommand::Inject { number, resolved } => {
                 let before = self.apply(number, &resolved);
-                self.s.conductor.applied(number, before, now)
+                self.s.scheduler.applied(number, before, now)
             }
-            Order::Measure { number, stage } => {
-                let Some(one) = self.s.conductor.fault(number).cloned() else { return };
-                let found = self.measure(&one, stage);
-                self.s.conductor.measured(number, stage, found, now)
+            FaultCommand::Measure { number, stage } => {
+                let Some(active) = self.s.scheduler.fault(number).cloned() else { return };
+                let findings = self.measure(&active, stage);
+                self.s.scheduler.measured(number, stage, findings, now)
             }
-            Order::Undo { number } => {
+            FaultCommand::Heal { number } => {
                 let awaiting = self.undo(number);
-                self.s.conductor.undone(number, awaiting, now)
+                self.s.scheduler.healed(number, awaiting, now)
             }
         };
-        self.follow(orders);
+        self.execute_commands(commands);
         self.check_healed();
     }
 
     /// Injects a fault. Returns the problems that existed beforehand.
-    fn apply(&mut self, number: u64, resolved: &Resolved) -> Vec<String> {
+    fn apply(&mut self, number: u64, resolved: &ResolvedFault) -> Vec<String> {
         self.cover(resolved);
-        let harmed_before = self.harmed_on(&self.links_of(resolved));
-        self.s.harmed_before.insert(number, harmed_before);
+        let affected_before = self.affected_packets(&self.links_of(resolved));
+        self.s.affected_before.insert(number, affected_before);
         let before = self.measure_before(resolved);
         match resolved.effect {
-            Effect::Links(harm) => self.harm_links(resolved, harm),
-            Effect::Hosts(harm) => {
+            Effect::Links(fault) => self.inject_link_fault(resolved, fault),
+            Effect::Hosts(fault) => {
                 for host in self.victims(resolved) {
-                    self.strike(number, host, harm);
+                    self.inject_host_fault(number, host, fault);
                 }
             }
         }
         before
     }
 
-    fn victims(&self, resolved: &Resolved) -> Vec<usize> {
+    fn victims(&self, resolved: &ResolvedFault) -> Vec<usize> {
         resolved.hosts.iter().filter_map(|host| self.host(host)).collect()
     }
 
     /// Heals a fault. Returns the nodes that start as a result.
     fn undo(&mut self, number: u64) -> Vec<usize> {
-        let Some(resolved) = self.s.conductor.fault(number).map(|one| one.resolved.clone()) else { return Vec::new() };
+        let Some(resolved) = self.s.scheduler.fault(number).map(|active| active.resolved.clone()) else {
+            return Vec::new();
+        };
         match resolved.effect {
-            Effect::Links(harm) => {
-                self.mend_links(&resolved, harm);
+            Effect::Links(fault) => {
+                self.heal_link_fault(&resolved, fault);
                 Vec::new()
             }
-            Effect::Hosts(harm) => {
+            Effect::Hosts(fault) => {
                 let mut victims = self.victims(&resolved);
-                victims.retain(|host| self.relieve(number, *host, harm));
+                victims.retain(|host| self.heal_host_fault(number, *host, fault));
                 victims
             }
         }
     }
 
     /// Notifies the heals that wait for a node that it has started or will not start.
-    pub(crate) fn node_is_back(&mut self, node: u16, well: bool) {
-        let place = usize::from(node);
-        if well && self.s.nodes[place].up() {
-            let orders = self.s.conductor.runs(place, Ok(()));
-            self.follow(orders);
+    pub(crate) fn node_settled(&mut self, node: u16, healthy: bool) {
+        let index = usize::from(node);
+        if healthy && self.s.nodes[index].up() {
+            let commands = self.s.scheduler.restarted(index, Ok(()));
+            self.execute_commands(commands);
         }
-        let orders = self.s.conductor.settled(place);
-        self.follow(orders);
+        let commands = self.s.scheduler.settled(index);
+        self.execute_commands(commands);
         self.check_drained();
     }
 
@@ -126,31 +129,31 @@ impl Running<'_> {
     }
 
     /// Lists the problems that exist before a fault is injected.
-    fn measure_before(&self, resolved: &Resolved) -> Vec<String> {
-        let mut wrong = self.wrong_links(resolved);
+    fn measure_before(&self, resolved: &ResolvedFault) -> Vec<String> {
+        let mut problems = self.link_problems(resolved);
         if resolved.links.is_empty() {
-            for node in self.victims(resolved).into_iter().filter(|host| *host < self.plan.course.nodes.len()) {
+            for node in self.victims(resolved).into_iter().filter(|host| *host < self.plan.config.nodes.len()) {
                 let state = &self.s.nodes[node];
                 // A node that another fault keeps down is not a problem.
                 if !state.up() && state.crashed_by == 0 && !state.starting && !state.halted {
-                    wrong.push(format!("the process of {} is gone", self.plan.course.nodes[node]));
+                    problems.push(format!("the process of {} is gone", self.plan.config.nodes[node]));
                 }
             }
         }
-        wrong
+        problems
     }
 
     /// Verifies one stage of a fault.
-    fn measure(&mut self, one: &InForce, stage: Stage) -> Found {
-        let harm = match one.resolved.effect {
-            Effect::Links(harm) => return self.measure_links(one, harm, stage),
-            Effect::Hosts(harm) => harm,
+    fn measure(&mut self, active: &ActiveFault, stage: Stage) -> FaultFindings {
+        let fault = match active.resolved.effect {
+            Effect::Links(fault) => return self.measure_links(active, fault, stage),
+            Effect::Hosts(fault) => fault,
         };
-        let mut found = Found::default();
-        for host in self.victims(&one.resolved) {
-            let claim = self.measure_host(one, harm, host, stage, &mut found.figures);
-            found.claim(claim);
+        let mut findings = FaultFindings::default();
+        for host in self.victims(&active.resolved) {
+            let claim = self.measure_host(active, fault, host, stage, &mut findings.metrics);
+            findings.record(claim);
         }
-        found
+        findings
     }
 }

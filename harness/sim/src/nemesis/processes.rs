@@ -4,47 +4,47 @@
 use std::time::Duration;
 
 use duress_core::history::Stage;
-use duress_fault::{Effect, HostHarm, SLICE, tampered};
-use duress_scheduler::InForce;
+use duress_fault::{Effect, HostFault, SLICE, tampered};
+use duress_scheduler::ActiveFault;
 use duress_target_api::{NodeId, Tamper};
 use smol_str::format_smolstr;
 
-use super::Measured;
+use super::EvidenceMetrics;
 use crate::event::Event;
 use crate::host::role_name;
 use crate::node::Death;
 use crate::plan::nanos;
-use crate::state::Running;
+use crate::state::ActiveRun;
 
 /// The length of a CPU time slice.
 const SLICE_NANOS: u64 = SLICE.as_nanos() as u64;
 
-impl Running<'_> {
+impl ActiveRun<'_> {
     /// Injects a fault on a node, if it is of a kind that this module handles.
-    pub(super) fn strike_process(&mut self, fault: u64, node: u16, harm: HostHarm) {
-        let wants = &mut self.s.nodes[usize::from(node)].wants;
-        match harm {
-            HostHarm::CrashLoop { .. } => {
-                if wants.loops.is_empty() {
-                    wants.looped = 0;
+    pub(super) fn inject_process_fault(&mut self, fault: u64, node: u16, effect: HostFault) {
+        let faults = &mut self.s.nodes[usize::from(node)].process_faults;
+        match effect {
+            HostFault::CrashLoop { .. } => {
+                if faults.crash_loops.is_empty() {
+                    faults.crash_loop_kills = 0;
                 }
-                wants.loops.push(fault);
-                self.ends_life(fault, node);
+                faults.crash_loops.push(fault);
+                self.crash_and_restart(fault, node);
             }
-            HostHarm::Memory { .. } => {
-                wants.starving.push(fault);
+            HostFault::Memory { .. } => {
+                faults.memory_faults.push(fault);
                 // The node hits the limit at a random time, or never.
-                let dies = self.plan.course.seed.derive("nemesis").decide(&[fault, u64::from(node), 0]);
+                let dies = self.plan.config.seed.derive("nemesis").decide(&[fault, u64::from(node), 0]);
                 if dies.chance(0.75) {
-                    let lasts = self.plan.course.schedule.iter().find(|timed| timed.number == fault);
-                    let lasts = nanos(lasts.map_or(Duration::ZERO, |timed| timed.lasts));
-                    let when = self.plan.course.seed.derive("nemesis").decide(&[fault, u64::from(node), 1]);
-                    self.after(when.below(lasts.max(1)), Event::Again { fault, host: node });
+                    let duration = self.plan.config.schedule.iter().find(|timed| timed.number == fault);
+                    let duration = nanos(duration.map_or(Duration::ZERO, |timed| timed.lasts));
+                    let when = self.plan.config.seed.derive("nemesis").decide(&[fault, u64::from(node), 1]);
+                    self.after(when.below(duration.max(1)), Event::FaultTick { fault, host: node });
                 }
             }
-            HostHarm::Descriptors { spare } => wants.spare.push((fault, spare)),
-            HostHarm::Lie(_) | HostHarm::Stall(_) => {
-                wants.tampered.push(harm);
+            HostFault::Descriptors { spare } => faults.spare.push((fault, spare)),
+            HostFault::Lie(_) | HostFault::Stall(_) => {
+                faults.tampered.push(effect);
                 self.tamper(node);
             }
             _ => {}
@@ -52,15 +52,15 @@ impl Running<'_> {
     }
 
     /// Heals a fault on a node.
-    pub(super) fn relieve_process(&mut self, fault: u64, node: u16, harm: HostHarm) {
-        let wants = &mut self.s.nodes[usize::from(node)].wants;
-        match harm {
-            HostHarm::CrashLoop { .. } => wants.loops.retain(|other| *other != fault),
-            HostHarm::Memory { .. } => wants.starving.retain(|other| *other != fault),
-            HostHarm::Descriptors { .. } => wants.spare.retain(|(other, _)| *other != fault),
-            HostHarm::Lie(_) | HostHarm::Stall(_) => {
-                if let Some(at) = wants.tampered.iter().position(|other| *other == harm) {
-                    wants.tampered.swap_remove(at);
+    pub(super) fn heal_process_fault(&mut self, fault: u64, node: u16, effect: HostFault) {
+        let faults = &mut self.s.nodes[usize::from(node)].process_faults;
+        match effect {
+            HostFault::CrashLoop { .. } => faults.crash_loops.retain(|other| *other != fault),
+            HostFault::Memory { .. } => faults.memory_faults.retain(|other| *other != fault),
+            HostFault::Descriptors { .. } => faults.spare.retain(|(other, _)| *other != fault),
+            HostFault::Lie(_) | HostFault::Stall(_) => {
+                if let Some(at) = faults.tampered.iter().position(|other| *other == effect) {
+                    faults.tampered.swap_remove(at);
                 }
                 self.tamper(node);
             }
@@ -70,41 +70,41 @@ impl Running<'_> {
 
     /// Applies the active message faults to a node's machine.
     fn tamper(&mut self, node: u16) {
-        let (lies, stalls) = tampered(&self.s.nodes[usize::from(node)].wants.tampered);
-        let seed = self.plan.course.seed.derive(&self.plan.course.nodes[usize::from(node)]);
-        self.fleet.tamper(NodeId(node), Tamper { lies: lies.parts(), stalls }, seed);
+        let (lies, stalls) = tampered(&self.s.nodes[usize::from(node)].process_faults.tampered);
+        let seed = self.plan.config.seed.derive(&self.plan.config.nodes[usize::from(node)]);
+        self.machines.tamper(NodeId(node), Tamper { lies: lies.parts(), stalls }, seed);
     }
 
     /// A client host's turn on the processor begins or ends.
     fn slow_client(&mut self, fault: u64, client: usize) {
-        let host = (self.plan.course.nodes.len() + client) as u16;
+        let host = (self.plan.config.nodes.len() + client) as u16;
         let state = &mut self.s.hosts[client];
         let awake = SLICE_NANOS / 1_000_000 * u64::from(state.share().parts());
         if state.stopped || awake == SLICE_NANOS {
             if state.paused_by == 0 {
                 self.resume_client(client);
             }
-            self.after(awake, Event::Again { fault, host });
+            self.after(awake, Event::FaultTick { fault, host });
         } else {
             self.stop_client(client);
-            self.after(SLICE_NANOS - awake, Event::Again { fault, host });
+            self.after(SLICE_NANOS - awake, Event::FaultTick { fault, host });
         }
     }
 
     /// Lets a fault act on a host again, if it is still active.
-    pub(crate) fn strikes_again(&mut self, fault: u64, host: u16) {
-        let in_force = self.s.conductor.fault(fault).filter(|one| one.is_standing());
-        let Some(Effect::Hosts(harm)) = in_force.map(|one| one.resolved.effect) else { return };
-        match harm {
-            HostHarm::Memory { .. } => self.starves(host),
-            HostHarm::Slow(_) => {
-                let Some(client) = usize::from(host).checked_sub(self.plan.course.nodes.len()) else { return };
-                let name = &self.plan.course.clients[client];
+    pub(crate) fn on_fault_tick(&mut self, fault: u64, host: u16) {
+        let current = self.s.scheduler.fault(fault).filter(|active| active.is_active());
+        let Some(Effect::Hosts(effect)) = current.map(|active| active.resolved.effect) else { return };
+        match effect {
+            HostFault::Memory { .. } => self.kill_out_of_memory(host),
+            HostFault::Slow(_) => {
+                let Some(client) = usize::from(host).checked_sub(self.plan.config.nodes.len()) else { return };
+                let name = &self.plan.config.clients[client];
                 // If throttles overlap, the first one drives the time slices.
-                let first = self.harms_on(name).find(|(_, harm)| matches!(harm, HostHarm::Slow(_)));
+                let first = self.faults_on(name).find(|(_, effect)| matches!(effect, HostFault::Slow(_)));
                 match first.is_some_and(|(number, _)| number == fault) {
                     true => self.slow_client(fault, client),
-                    false => self.after(SLICE_NANOS, Event::Again { fault, host }),
+                    false => self.after(SLICE_NANOS, Event::FaultTick { fault, host }),
                 }
             }
             _ => {}
@@ -112,23 +112,23 @@ impl Running<'_> {
     }
 
     /// Kills and restarts a node in a crash loop.
-    pub(super) fn ends_life(&mut self, fault: u64, node: u16) {
+    pub(super) fn crash_and_restart(&mut self, fault: u64, node: u16) {
         let state = &mut self.s.nodes[usize::from(node)];
         if state.up() || state.starting {
-            state.wants.looped += 1;
+            state.process_faults.crash_loop_kills += 1;
             self.kill(node, Death::Killed);
         }
         if self.s.nodes[usize::from(node)].crashed_by == 0 {
             self.start_node(node);
         }
         // Release the heals that were waiting for the previous start.
-        self.node_is_back(node, true);
-        let orders = self.s.conductor.struck(fault, node.into(), self.s.now);
-        self.follow(orders);
+        self.node_settled(node, true);
+        let commands = self.s.scheduler.repeated(fault, node.into(), self.s.now);
+        self.execute_commands(commands);
     }
 
     /// Kills a node that has exceeded its memory limit.
-    fn starves(&mut self, node: u16) {
+    fn kill_out_of_memory(&mut self, node: u16) {
         let state = &self.s.nodes[usize::from(node)];
         if !state.up() || state.stopped {
             return;
@@ -138,54 +138,54 @@ impl Running<'_> {
         self.kill(node, Death::Killed);
         let state = &mut self.s.nodes[usize::from(node)];
         state.halted = true;
-        state.wants.starved += 1;
-        self.node_is_back(node, true);
+        state.process_faults.oom_deaths += 1;
+        self.node_settled(node, true);
     }
 
     /// Verifies a fault of this module. Returns `None` if only the process state can be checked.
-    pub(super) fn measure_wants(
+    pub(super) fn measure_process_fault(
         &self,
-        one: &InForce,
-        harm: HostHarm,
+        active: &ActiveFault,
+        effect: HostFault,
         host: usize,
         stage: Stage,
-        figures: &mut Measured,
+        metrics: &mut EvidenceMetrics,
     ) -> Option<(String, bool)> {
-        let Some(node) = self.s.nodes.get(host) else { return self.measure_slow_client(harm, host, stage) };
-        let (name, wants) = (&self.plan.course.nodes[host], &node.wants);
-        Some(match (harm, stage) {
-            (HostHarm::CrashLoop { .. }, Stage::Start) => {
-                (format!("{name} was killed {} times so far", wants.looped), wants.looped >= 1)
+        let Some(node) = self.s.nodes.get(host) else { return self.measure_slow_client(effect, host, stage) };
+        let (name, faults) = (&self.plan.config.nodes[host], &node.process_faults);
+        Some(match (effect, stage) {
+            (HostFault::CrashLoop { .. }, Stage::Start) => {
+                (format!("{name} was killed {} times so far", faults.crash_loop_kills), faults.crash_loop_kills >= 1)
             }
-            (HostHarm::CrashLoop { .. }, Stage::End) => {
-                figures.insert(format_smolstr!("lives_{name}"), wants.looped as f64);
+            (HostFault::CrashLoop { .. }, Stage::End) => {
+                metrics.insert(format_smolstr!("lives_{name}"), faults.crash_loop_kills as f64);
                 let back = node.up() || node.starting || node.crashed_by > 0 || self.is_shut_off(host);
-                (format!("{name} was killed {} times", wants.looped), back && wants.looped >= 2)
+                (format!("{name} was killed {} times", faults.crash_loop_kills), back && faults.crash_loop_kills >= 2)
             }
-            (HostHarm::Memory { headroom }, Stage::Start) => {
+            (HostFault::Memory { headroom }, Stage::Start) => {
                 let claim = format!("{name} may use {headroom} bytes of memory more");
-                (claim, wants.starving.contains(&one.number))
+                (claim, faults.memory_faults.contains(&active.number))
             }
-            (HostHarm::Memory { .. }, Stage::End) => {
-                figures.insert(format_smolstr!("deaths_{name}"), wants.starved as f64);
+            (HostFault::Memory { .. }, Stage::End) => {
+                metrics.insert(format_smolstr!("deaths_{name}"), faults.oom_deaths as f64);
                 return None;
             }
-            (HostHarm::Descriptors { .. }, Stage::Start) => {
-                let least = wants.spare.iter().map(|(_, spare)| *spare).min();
-                let words = least.map_or("any number of".into(), |least| least.to_string());
-                (format!("{name} can make {words} new connections"), least.is_some())
+            (HostFault::Descriptors { .. }, Stage::Start) => {
+                let min = faults.spare.iter().map(|(_, spare)| *spare).min();
+                let text = min.map_or("any number of".into(), |min| min.to_string());
+                (format!("{name} can make {text} new connections"), min.is_some())
             }
-            (HostHarm::Lie(_) | HostHarm::Stall(_), Stage::Start) => {
-                (format!("{name} has its messages harmed"), wants.tampered.contains(&harm))
+            (HostFault::Lie(_) | HostFault::Stall(_), Stage::Start) => {
+                (format!("{name} has its messages harmed"), faults.tampered.contains(&effect))
             }
-            (HostHarm::Lie(_) | HostHarm::Stall(_), Stage::End) => {
-                let (forged, stalled) = self.fleet.tampered(NodeId(host as u16));
-                let (figure, count, words) = match harm {
-                    HostHarm::Lie(_) => ("forged", forged, "were forged"),
+            (HostFault::Lie(_) | HostFault::Stall(_), Stage::End) => {
+                let (forged, stalled) = self.machines.tampered(NodeId(host as u16));
+                let (metric, count, text) = match effect {
+                    HostFault::Lie(_) => ("forged", forged, "were forged"),
                     _ => ("stalled", stalled, "had to wait"),
                 };
-                figures.insert(format_smolstr!("{figure}_{name}"), count as f64);
-                (format!("{count} messages of {name} {words}"), true)
+                metrics.insert(format_smolstr!("{metric}_{name}"), count as f64);
+                (format!("{count} messages of {name} {text}"), true)
             }
             _ => return None,
         })
@@ -193,14 +193,14 @@ impl Running<'_> {
 
     /// Whether a node was fenced or exited by itself.
     pub(super) fn is_shut_off(&self, node: usize) -> bool {
-        self.s.conductor.down_by(node).is_some()
+        self.s.scheduler.outage(node).is_some()
     }
 
-    fn measure_slow_client(&self, harm: HostHarm, host: usize, stage: Stage) -> Option<(String, bool)> {
-        let HostHarm::Slow(share) = harm else { return None };
-        let client = host - self.plan.course.nodes.len();
-        let gets = self.s.hosts[client].share();
-        let claim = format!("{} runs for {gets} of the time", self.plan.course.clients[client]);
-        Some((claim, stage == Stage::End || gets <= share))
+    fn measure_slow_client(&self, effect: HostFault, host: usize, stage: Stage) -> Option<(String, bool)> {
+        let HostFault::Slow(share) = effect else { return None };
+        let client = host - self.plan.config.nodes.len();
+        let actual = self.s.hosts[client].share();
+        let claim = format!("{} runs for {actual} of the time", self.plan.config.clients[client]);
+        Some((claim, stage == Stage::End || actual <= share))
     }
 }

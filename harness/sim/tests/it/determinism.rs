@@ -14,7 +14,7 @@ const OTHER_PROCESS: &str = "DURESS_SIM_HASHES";
 
 fn plan(seed: u64) -> SimPlan {
     let mut plan = SimPlan::new(3 + (seed % 3) as usize, 3, Duration::from_millis(1200), Seed(seed));
-    plan.course.schedule = all_faults(&plan, true);
+    plan.config.schedule = all_faults(&plan, true);
     plan.disk.crash = Crash::Either;
     if seed.is_multiple_of(2) {
         plan.network.transport = Transport::Datagram;
@@ -26,12 +26,12 @@ fn plan(seed: u64) -> SimPlan {
 
 /// The trace hash and history hash of each seed, all from one reused simulator.
 fn hashes(seeds: impl Iterator<Item = u64>) -> Vec<(u64, u64)> {
-    let mut world = paxos_world();
+    let mut cluster = paxos_cluster();
     seeds
         .map(|seed| {
             let plan = plan(seed);
-            let config = paxos_config(seed, plan.course.nodes.len() as u16);
-            let run = world.run(&plan, &config, &mut *registers(&plan, 60));
+            let config = paxos_config(seed, plan.config.nodes.len() as u16);
+            let run = cluster.run(&plan, &config, &mut *registers(&plan, 60));
             let mut history = Vec::new();
             for event in &run.events {
                 duress_core::history::jsonl::write(event, &mut history).expect("writing to a Vec can't fail");
@@ -71,36 +71,36 @@ fn other_processes_and_threads_see_the_same() {
         .env(OTHER_PROCESS, "1")
         .output()
         .expect("the test can run itself");
-    let said = String::from_utf8_lossy(&output.stdout);
-    assert!(output.status.success(), "{said}");
-    assert!(said.contains(&text), "another process saw something else: {said}");
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    assert!(output.status.success(), "{stdout}");
+    assert!(stdout.contains(&text), "another process saw something else: {stdout}");
 }
 
 #[test]
 fn watching_changes_nothing() {
     let plan = plan(1);
-    let config = paxos_config(1, plan.course.nodes.len() as u16);
-    let mut world = paxos_world();
-    let unwatched = world.run(&plan, &config, &mut *registers(&plan, 60));
+    let config = paxos_config(1, plan.config.nodes.len() as u16);
+    let mut cluster = paxos_cluster();
+    let unwatched = cluster.run(&plan, &config, &mut *registers(&plan, 60));
     let mut seen = 0;
-    let mut watch = |_: duress_core::history::Time, _: duress_sim::Happening<'_>| seen += 1;
-    let watched = world.run_watched(&plan, &config, &mut *registers(&plan, 60), &mut watch);
+    let mut watch = |_: duress_core::history::Time, _: duress_sim::SimEvent<'_>| seen += 1;
+    let watched = cluster.run_watched(&plan, &config, &mut *registers(&plan, 60), &mut watch);
     assert_eq!(unwatched.trace_hash, watched.trace_hash);
     assert_eq!(unwatched.events, watched.events);
     assert!(seen > 100, "{seen} events");
 }
 
 #[test]
-fn a_fault_that_is_left_out_leaves_the_time_before_it_alone() {
+fn removing_a_fault_preserves_earlier_events() {
     let mut with = plan(4);
-    with.course.schedule.sort_by_key(|timed| timed.at);
-    let last = with.course.schedule.pop().expect("there are faults");
+    with.config.schedule.sort_by_key(|timed| timed.at);
+    let last = with.config.schedule.pop().expect("there are faults");
     let without = with.clone();
-    with.course.schedule.push(last.clone());
-    let config = paxos_config(4, with.course.nodes.len() as u16);
-    let mut world = paxos_world();
-    let full = world.run(&with, &config, &mut *registers(&with, 60));
-    let reduced = world.run(&without, &config, &mut *registers(&without, 60));
+    with.config.schedule.push(last.clone());
+    let config = paxos_config(4, with.config.nodes.len() as u16);
+    let mut cluster = paxos_cluster();
+    let full = cluster.run(&with, &config, &mut *registers(&with, 60));
+    let reduced = cluster.run(&without, &config, &mut *registers(&without, 60));
     let main = full.events.iter().find(|event| {
         matches!(event.kind, duress_core::history::EventKind::Phase { phase: duress_core::history::Phase::Main })
     });
@@ -112,13 +112,13 @@ fn a_fault_that_is_left_out_leaves_the_time_before_it_alone() {
 }
 
 #[test]
-fn what_nobody_needs_any_more_is_not_kept() {
+fn messages_do_not_leak() {
     let mut plan = plan(2);
-    plan.course.time = Duration::from_secs(30);
-    plan.course.schedule = all_faults(&plan, true);
-    let config = paxos_config(2, plan.course.nodes.len() as u16);
-    let mut world = paxos_world();
-    let run = world.run(&plan, &config, &mut *registers(&plan, 3000));
-    let left = world.fleet.as_ref().expect("there was a run").under_way();
+    plan.config.time = Duration::from_secs(30);
+    plan.config.schedule = all_faults(&plan, true);
+    let config = paxos_config(2, plan.config.nodes.len() as u16);
+    let mut cluster = paxos_cluster();
+    let run = cluster.run(&plan, &config, &mut *registers(&plan, 3000));
+    let left = cluster.machines.as_ref().expect("there was a run").in_flight();
     assert!(run.stats.messages > 10_000 && left < 100, "{left} are left of {} messages", run.stats.messages);
 }

@@ -5,19 +5,19 @@ use std::time::Duration;
 use crate::support::*;
 use duress_checker_api::{Results, Verdict};
 use duress_core::seed::Seed;
-use duress_fault::{Fault, Grudge, HostHarm, Selector};
+use duress_fault::{Fault, Grudge, HostFault, Selector};
 use duress_kv::primary_backup::{self, Failover};
 use duress_kv::{paxos, quorum};
-use duress_sim::{Crash, Network, SimPlan, SimRun, Timed, Transport};
+use duress_sim::{Crash, Network, SimPlan, SimRun, TimedFault, Transport};
 use duress_standard_workloads::{lock, set};
-use duress_workload_api::Chosen;
+use duress_workload_api::ConfiguredWorkload;
 
 fn plan(seed: u64, nodes: usize, seconds: u64) -> SimPlan {
     SimPlan::new(nodes, 5, Duration::from_secs(seconds), Seed(seed))
 }
 
 /// A network that loses, duplicates and reorders messages.
-fn rough() -> Network {
+fn lossy_network() -> Network {
     let spike = Duration::from_millis(80);
     let mut network = Network { transport: Transport::Datagram, loss: 0.02, duplicate: 0.05, ..Network::default() };
     network.reorder = 0.05;
@@ -57,49 +57,49 @@ fn must_break(seeds: u64, checker: &str, mut run: impl FnMut(u64) -> (SimRun, Re
 }
 
 fn run_registers<M: Bundled>(
-    world: &mut Cluster<M>,
+    cluster: &mut Cluster<M>,
     plan: &SimPlan,
     config: &M::Config,
     leads: bool,
 ) -> (SimRun, Results) {
-    let run = world.run(plan, config, &mut *registers(plan, 150));
-    let results = judge(&run, &register_options(), leads);
+    let run = cluster.run(plan, config, &mut *registers(plan, 150));
+    let results = check_run(&run, &register_options(), leads);
     (run, results)
 }
 
 #[test]
-fn paxos_stands_every_fault() {
-    let mut world = paxos_world();
+fn paxos_tolerates_every_fault() {
+    let mut cluster = paxos_cluster();
     must_hold(150, |seed| {
         let mut plan = plan(seed, 5, 3);
-        plan.course.schedule = all_faults(&plan, true);
+        plan.config.schedule = all_faults(&plan, true);
         plan.disk.crash = Crash::Either;
         if seed % 2 == 1 {
-            plan.network = rough();
+            plan.network = lossy_network();
         }
-        run_registers(&mut world, &plan, &paxos_config(seed, 5), true)
+        run_registers(&mut cluster, &plan, &paxos_config(seed, 5), true)
     });
 }
 
 #[test]
-fn paxos_reads_by_lease_stand_every_fault_but_drift() {
-    let mut world = paxos_world();
+fn paxos_lease_reads_tolerate_every_fault_but_drift() {
+    let mut cluster = paxos_cluster();
     must_hold(60, |seed| {
         let mut plan = plan(seed, 3, 3);
-        plan.course.schedule = all_faults(&plan, true);
+        plan.config.schedule = all_faults(&plan, true);
         let config = paxos::Config { reads: paxos::Reads::Lease, ..paxos_config(seed, 3) };
-        run_registers(&mut world, &plan, &config, true)
+        run_registers(&mut cluster, &plan, &config, true)
     });
 }
 
 #[test]
 fn paxos_reads_from_any_node_are_stale() {
-    let mut world = Cluster::<paxos::Paxos>::new(Kv { sticky: false, ..Kv::logged() });
+    let mut cluster = Cluster::<paxos::Paxos>::new(Kv { sticky: false, ..Kv::logged() });
     must_break(50, "linearizable", |seed| {
         let mut plan = plan(seed, 3, 3);
-        plan.course.schedule = common_faults(&plan, Duration::from_millis(600), true);
+        plan.config.schedule = common_faults(&plan, Duration::from_millis(600), true);
         let config = paxos::Config { reads: paxos::Reads::Local, ..paxos_config(seed, 3) };
-        run_registers(&mut world, &plan, &config, true)
+        run_registers(&mut cluster, &plan, &config, true)
     });
 }
 
@@ -109,104 +109,104 @@ fn quorum_config(seed: u64, read: u16, write: u16) -> quorum::Config {
 
 #[test]
 fn quorums_that_overlap_hold_and_others_are_stale() {
-    let mut world = quorum_world();
+    let mut cluster = quorum_cluster();
     must_hold(100, |seed| {
         let mut plan = plan(seed, 3, 3);
-        plan.course.schedule = all_faults(&plan, false);
-        run_registers(&mut world, &plan, &quorum_config(seed, 2, 2), false)
+        plan.config.schedule = all_faults(&plan, false);
+        run_registers(&mut cluster, &plan, &quorum_config(seed, 2, 2), false)
     });
     must_break(20, "linearizable", |seed| {
         let mut plan = plan(seed, 3, 3);
-        plan.course.schedule = common_faults(&plan, Duration::from_millis(600), false);
-        run_registers(&mut world, &plan, &quorum_config(seed, 1, 1), false)
+        plan.config.schedule = common_faults(&plan, Duration::from_millis(600), false);
+        run_registers(&mut cluster, &plan, &quorum_config(seed, 1, 1), false)
     });
 }
 
 /// Air traffic control: the link between the two nodes and one client's link to the primary fail,
 /// the others stay.
 fn air_traffic_control(seed: u64, failover: Failover, nodes: usize) -> (SimRun, Results) {
-    let mut world = primary_backup_world();
+    let mut cluster = primary_backup_cluster();
     let mut plan = plan(seed, nodes, 5);
-    let cut = |a: usize, b: &str| (plan.course.nodes[a].clone(), b.into());
+    let cut = |a: usize, b: &str| (plan.config.nodes[a].clone(), b.into());
     let mut links: Vec<_> = vec![cut(0, "n2"), cut(0, "c1")];
     if nodes > 2 && seed.is_multiple_of(2) {
         links.push(cut(0, "n3"));
     }
     let fault = Fault::from(Grudge::Links { links, one_way: false });
     let (at, lasts) = (Duration::from_secs(1), Duration::from_secs(3));
-    plan.course.schedule = vec![Timed::new(1, at, lasts, fault)];
+    plan.config.schedule = vec![TimedFault::new(1, at, lasts, fault)];
     let seed = Seed(seed).derive("target");
     let config = primary_backup::Config { failover, ..primary_backup::Config::new(nodes as u16, seed) };
-    run_registers(&mut world, &plan, &config, true)
+    run_registers(&mut cluster, &plan, &config, true)
 }
 
 #[test]
-fn a_backup_that_promotes_itself_splits_the_brain() {
+fn self_promotion_causes_split_brain() {
     must_break(5, "split-brain", |seed| air_traffic_control(seed, Failover::Timeout, 2));
 }
 
 #[test]
-fn fencing_and_voting_keep_the_brain_whole() {
+fn fencing_and_voting_prevent_split_brain() {
     must_hold(100, |seed| air_traffic_control(seed, Failover::Fenced, 2));
     must_hold(100, |seed| air_traffic_control(seed, Failover::Vote, 3));
 }
 
 #[test]
-fn votes_and_fences_stand_every_fault() {
-    let mut world = primary_backup_world();
+fn voting_and_fencing_tolerate_every_fault() {
+    let mut cluster = primary_backup_cluster();
     for (failover, nodes) in [(Failover::Vote, 3), (Failover::Fenced, 2)] {
         must_hold(60, |seed| {
             let mut plan = plan(seed, nodes, 3);
-            plan.course.schedule = all_faults(&plan, true);
+            plan.config.schedule = all_faults(&plan, true);
             let target = Seed(seed).derive("target");
             let config = primary_backup::Config { failover, ..primary_backup::Config::new(nodes as u16, target) };
-            run_registers(&mut world, &plan, &config, true)
+            run_registers(&mut cluster, &plan, &config, true)
         });
     }
 }
 
 #[test]
-fn what_was_acknowledged_survives_a_power_loss_of_all_nodes() {
-    let mut world = paxos_world();
-    let options = Chosen::new(&set::Plug, &[("rate", 200.0.into())]);
+fn acknowledged_writes_survive_total_power_loss() {
+    let mut cluster = paxos_cluster();
+    let options = ConfiguredWorkload::new(&set::SetWorkload, &[("rate", 200.0.into())]);
     must_hold(60, |seed| {
         let mut plan = plan(seed, 3, 3);
         let power = |number: u64, at: u64| {
-            Timed::new(
+            TimedFault::new(
                 number,
                 Duration::from_millis(at),
                 Duration::from_millis(100),
-                Fault::Hosts { who: Selector::All, harm: HostHarm::power_loss(true) },
+                Fault::Hosts { selector: Selector::All, effect: HostFault::power_loss(true) },
             )
         };
-        plan.course.schedule = vec![power(1, 700), power(2, 1900)];
-        let run = world.run(&plan, &paxos_config(seed, 3), &mut *workload(&plan, &options));
-        let results = judge(&run, &options, true);
+        plan.config.schedule = vec![power(1, 700), power(2, 1900)];
+        let run = cluster.run(&plan, &paxos_config(seed, 3), &mut *workload(&plan, &options));
+        let results = check_run(&run, &options, true);
         (run, results)
     });
 }
 
 #[test]
-fn a_power_loss_tears_records_and_a_start_finds_out() {
-    let mut world = paxos_world();
+fn restart_detects_torn_records() {
+    let mut cluster = paxos_cluster();
     let mut found = std::collections::BTreeMap::new();
     for seed in 0..60 {
         let mut plan = plan(seed, 3, 2);
         plan.disk.sync.high = Duration::from_millis(20);
-        plan.course.schedule = (0..6)
+        plan.config.schedule = (0..6)
             .map(|n| {
-                Timed::new(
+                TimedFault::new(
                     n,
                     Duration::from_millis(300 * n + 100),
                     Duration::from_millis(50),
-                    Fault::Hosts { who: Selector::One, harm: HostHarm::power_loss(true) },
+                    Fault::Hosts { selector: Selector::One, effect: HostFault::power_loss(true) },
                 )
             })
             .collect();
-        let run = world.run(&plan, &paxos_config(seed, 3), &mut *registers(&plan, 400));
+        let run = cluster.run(&plan, &paxos_config(seed, 3), &mut *registers(&plan, 400));
         for (situation, count) in run.coverage.counts() {
-            if situation.what == "restart" {
-                *found.entry(situation.when).or_insert(0) += count;
+            if situation.event == "restart" {
+                *found.entry(situation.context).or_insert(0) += count;
             }
         }
     }
@@ -218,15 +218,15 @@ fn a_power_loss_tears_records_and_a_start_finds_out() {
 
 /// Pauses a lock holder in its critical section until its lease has expired.
 fn paused_holder(seed: u64, fencing: bool) -> (SimRun, Results) {
-    let mut world = quorum_world();
+    let mut cluster = quorum_cluster();
     let mut plan = plan(seed, 3, 8);
-    plan.course.fencing = fencing;
-    plan.course.schedule =
-        vec![Timed::new(1, Duration::from_secs(2), Duration::from_secs(3), Fault::pause(Selector::Holder))];
+    plan.config.fencing = fencing;
+    plan.config.schedule =
+        vec![TimedFault::new(1, Duration::from_secs(2), Duration::from_secs(3), Fault::pause(Selector::Holder))];
     let work = Duration::from_millis(200);
-    let options = Chosen::new(&lock::Plug, &[("fencing", fencing.into()), ("work", work.into())]);
-    let run = world.run(&plan, &quorum_config(seed, 2, 2), &mut *workload(&plan, &options));
-    let results = judge(&run, &options, false);
+    let options = ConfiguredWorkload::new(&lock::LockWorkload, &[("fencing", fencing.into()), ("work", work.into())]);
+    let run = cluster.run(&plan, &quorum_config(seed, 2, 2), &mut *workload(&plan, &options));
+    let results = check_run(&run, &options, false);
     (run, results)
 }
 

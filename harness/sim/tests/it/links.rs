@@ -6,80 +6,81 @@ use crate::support::*;
 use duress_checker_api::Verdict;
 use duress_core::history::{EventKind, Outcome};
 use duress_core::seed::Seed;
-use duress_fault::{Checksum, Fault, Grudge, LinkHarm, Shape, Share, Sides};
-use duress_sim::{SimPlan, SimRun, Timed, Transport};
+use duress_fault::{Checksum, DelayDistribution, Fault, Grudge, LinkFault, Share, Sides};
+use duress_sim::{SimPlan, SimRun, TimedFault, Transport};
 
 const MILLIS: fn(u64) -> Duration = Duration::from_millis;
 
-fn all_harms() -> Vec<LinkHarm> {
+fn all_link_faults() -> Vec<LinkFault> {
     let share = Share::percent(10);
     vec![
-        LinkHarm::Cut,
-        LinkHarm::Loss(share),
-        LinkHarm::Duplicate(share),
-        LinkHarm::Corrupt { share, checksum: Checksum::Wrong },
-        LinkHarm::Corrupt { share, checksum: Checksum::Right },
-        LinkHarm::Reorder { share, by: MILLIS(20) },
-        LinkHarm::Delay { by: MILLIS(30), jitter: MILLIS(10), shape: Shape::Uniform },
-        LinkHarm::Delay { by: MILLIS(30), jitter: MILLIS(10), shape: Shape::Normal },
-        LinkHarm::Delay { by: MILLIS(30), jitter: MILLIS(10), shape: Shape::Pareto },
-        LinkHarm::Bandwidth { rate: 200_000 },
-        LinkHarm::BlackHole { above: 120 },
-        LinkHarm::Reset,
-        LinkHarm::Flap { every: MILLIS(150) },
+        LinkFault::Cut,
+        LinkFault::Loss(share),
+        LinkFault::Duplicate(share),
+        LinkFault::Corrupt { share, checksum: Checksum::Wrong },
+        LinkFault::Corrupt { share, checksum: Checksum::Right },
+        LinkFault::Reorder { share, by: MILLIS(20) },
+        LinkFault::Delay { by: MILLIS(30), jitter: MILLIS(10), shape: DelayDistribution::Uniform },
+        LinkFault::Delay { by: MILLIS(30), jitter: MILLIS(10), shape: DelayDistribution::Normal },
+        LinkFault::Delay { by: MILLIS(30), jitter: MILLIS(10), shape: DelayDistribution::Pareto },
+        LinkFault::Bandwidth { rate: 200_000 },
+        LinkFault::BlackHole { above: 120 },
+        LinkFault::Reset,
+        LinkFault::Flap { every: MILLIS(150) },
     ]
 }
 
-fn harm(grudge: Grudge, harm: LinkHarm) -> Fault {
-    Fault::Links { grudge, clients: Sides::Split, harm }
+fn link_fault(grudge: Grudge, link_fault: LinkFault) -> Fault {
+    Fault::Links { grudge, clients: Sides::Split, effect: link_fault }
 }
 
 fn plan(seed: u64, transport: Transport, faults: Vec<Fault>) -> SimPlan {
     let mut plan = SimPlan::new(3, 3, Duration::from_secs(4), Seed(seed));
     plan.network.transport = transport;
-    let timed = |(number, fault)| Timed::new(number, MILLIS(1000), MILLIS(1500), fault);
-    plan.course.schedule = (1..).zip(faults).map(timed).collect();
+    let timed = |(number, fault)| TimedFault::new(number, MILLIS(1000), MILLIS(1500), fault);
+    plan.config.schedule = (1..).zip(faults).map(timed).collect();
     plan
 }
 
 fn paxos_run(plan: &SimPlan) -> SimRun {
-    paxos_world().run(
+    paxos_cluster().run(
         plan,
-        &paxos_config(plan.course.seed.0, plan.course.nodes.len() as u16),
+        &paxos_config(plan.config.seed.0, plan.config.nodes.len() as u16),
         &mut *registers(plan, 150),
     )
 }
 
 /// Asserts that the run is valid and every injection and heal was verified.
-fn is_valid(run: &SimRun, what: &str) {
-    let results = judge(run, &register_options(), true);
-    assert_eq!(results.verdict, Verdict::Valid, "{what}: {results:?}");
+fn assert_valid(run: &SimRun, context: &str) {
+    let results = check_run(run, &register_options(), true);
+    assert_eq!(results.verdict, Verdict::Valid, "{context}: {results:?}");
     for event in &run.events {
         if let EventKind::Evidence(evidence) = &event.kind {
-            assert!(evidence.proven, "{what}: {}", evidence.what);
+            assert!(evidence.proven, "{context}: {}", evidence.what);
         }
     }
 }
 
 #[test]
-fn every_harm_is_proven_and_breaks_no_promise() {
+fn every_link_fault_is_verified_and_tolerated() {
     for transport in [Transport::Stream, Transport::Datagram] {
-        for of in all_harms() {
+        for effect in all_link_faults() {
             for seed in 0..4 {
-                let run = paxos_run(&plan(seed, transport, vec![harm(Grudge::Halves, of)]));
-                is_valid(&run, &format!("{of}, {transport:?}, seed {seed}"));
+                let run = paxos_run(&plan(seed, transport, vec![link_fault(Grudge::Halves, effect)]));
+                assert_valid(&run, &format!("{effect}, {transport:?}, seed {seed}"));
             }
         }
     }
 }
 
 #[test]
-fn all_harms_together_break_no_promise_and_replay() {
+fn combined_link_faults_are_tolerated_and_replay() {
     for seed in 0..6 {
-        let faults = all_harms().into_iter().filter(|of| !matches!(of, LinkHarm::Cut | LinkHarm::Reset));
-        let plan = plan(seed, Transport::Stream, faults.map(|of| harm(Grudge::Halves, of)).collect());
+        let faults =
+            all_link_faults().into_iter().filter(|effect| !matches!(effect, LinkFault::Cut | LinkFault::Reset));
+        let plan = plan(seed, Transport::Stream, faults.map(|effect| link_fault(Grudge::Halves, effect)).collect());
         let run = paxos_run(&plan);
-        is_valid(&run, &format!("seed {seed}"));
+        assert_valid(&run, &format!("seed {seed}"));
         assert_eq!(run.trace_hash, paxos_run(&plan).trace_hash, "seed {seed}");
     }
 }
@@ -101,21 +102,23 @@ fn served(run: &SimRun) -> usize {
 
 /// A severe fault of each kind on the primary's links reduces throughput.
 #[test]
-fn harms_have_effects() {
-    let whole: usize = (0..5).map(|seed| served(&paxos_run(&plan(seed, Transport::Stream, Vec::new())))).sum();
-    for of in [
-        LinkHarm::Loss(Share::percent(60)),
-        LinkHarm::Corrupt { share: Share::percent(60), checksum: Checksum::Wrong },
-        LinkHarm::Corrupt { share: Share::percent(60), checksum: Checksum::Right },
-        LinkHarm::BlackHole { above: 20 },
-        LinkHarm::Reset,
-        LinkHarm::Bandwidth { rate: 1000 },
-        LinkHarm::Delay { by: MILLIS(400), jitter: MILLIS(100), shape: Shape::Uniform },
-        LinkHarm::Flap { every: MILLIS(400) },
+fn link_faults_reduce_throughput() {
+    let baseline: usize = (0..5).map(|seed| served(&paxos_run(&plan(seed, Transport::Stream, Vec::new())))).sum();
+    for effect in [
+        LinkFault::Loss(Share::percent(60)),
+        LinkFault::Corrupt { share: Share::percent(60), checksum: Checksum::Wrong },
+        LinkFault::Corrupt { share: Share::percent(60), checksum: Checksum::Right },
+        LinkFault::BlackHole { above: 20 },
+        LinkFault::Reset,
+        LinkFault::Bandwidth { rate: 1000 },
+        LinkFault::Delay { by: MILLIS(400), jitter: MILLIS(100), shape: DelayDistribution::Uniform },
+        LinkFault::Flap { every: MILLIS(400) },
     ] {
         let served: usize = (0..5)
-            .map(|seed| served(&paxos_run(&plan(seed, Transport::Stream, vec![harm(Grudge::PrimaryAlone, of)]))))
+            .map(|seed| {
+                served(&paxos_run(&plan(seed, Transport::Stream, vec![link_fault(Grudge::PrimaryAlone, effect)])))
+            })
             .sum();
-        assert!(served < whole * 9 / 10, "{of}: {served} operations, and {whole} without");
+        assert!(served < baseline * 9 / 10, "{effect}: {served} operations, and {baseline} without");
     }
 }

@@ -10,9 +10,9 @@ use duress_core::history::jsonl;
 use duress_core::seed::Seed;
 use duress_kv::primary_backup::{self, Failover};
 use duress_kv::quorum;
-use duress_sim::{Ended, SimPlan, SimRun};
+use duress_sim::{SimOutcome, SimPlan, SimRun};
 use duress_standard_workloads::{lock, set};
-use duress_workload_api::Chosen;
+use duress_workload_api::ConfiguredWorkload;
 
 const SEEDS: u64 = 10;
 
@@ -21,17 +21,17 @@ type Case = (&'static str, fn(&mut SimPlan), u64);
 
 const CASES: &[Case] = &[
     ("default", |_| {}, 0xb202ab90c9a4ea18),
-    ("quorum first", |plan| plan.course.heal_first = Some(2), 0x3c1d780d711dc11b),
-    ("minority first", |plan| plan.course.heal_first = Some(1), 0x201a3adae8890663),
-    ("recovery timeout", |plan| plan.course.recovery = Duration::from_millis(30), 0x04a3254548e59744),
-    ("operation limit", |plan| plan.course.max_operations = 20, 0xb8a02967e0ccf900),
-    ("minimum time", |plan| plan.course.min_time = plan.course.time, 0xa665e575ab50e9fb),
-    ("no slots", |plan| plan.course.concurrency = 0, 0x30ef919ab2152edb),
-    ("one serving node", |plan| (plan.course.asked, plan.course.heal_first) = (1, Some(2)), 0x2cbe1ce6367e7bfe),
+    ("quorum first", |plan| plan.config.heal_first = Some(2), 0x3c1d780d711dc11b),
+    ("minority first", |plan| plan.config.heal_first = Some(1), 0x201a3adae8890663),
+    ("recovery timeout", |plan| plan.config.recovery = Duration::from_millis(30), 0x04a3254548e59744),
+    ("operation limit", |plan| plan.config.max_operations = 20, 0xb8a02967e0ccf900),
+    ("minimum time", |plan| plan.config.min_time = plan.config.time, 0xa665e575ab50e9fb),
+    ("no slots", |plan| plan.config.concurrency = 0, 0x30ef919ab2152edb),
+    ("one serving node", |plan| (plan.config.serving_nodes, plan.config.heal_first) = (1, Some(2)), 0x2cbe1ce6367e7bfe),
     ("slow start", |plan| plan.startup.high = Duration::from_secs(30), 0x94903bc8b45ed79f),
     (
         "packet loss",
-        |plan| (plan.network.loss, plan.course.recovery) = (0.2, Duration::from_secs(2)),
+        |plan| (plan.network.loss, plan.config.recovery) = (0.2, Duration::from_secs(2)),
         0x3802f5353eb01ffc,
     ),
 ];
@@ -39,25 +39,25 @@ const CASES: &[Case] = &[
 /// Runs three targets, each with a different workload.
 fn simulate(seed: u64, change: fn(&mut SimPlan)) -> [SimRun; 3] {
     let mut plan = SimPlan::new(3, 4, Duration::from_secs(2), Seed(seed));
-    plan.course.schedule = all_faults(&plan, true);
+    plan.config.schedule = all_faults(&plan, true);
     let mut registers = registers(&plan, 60);
-    let mut sets = workload(&plan, &Chosen::new(&set::Plug, &[("rate", 50.0.into())]));
-    let mut locks = workload(&plan, &Chosen::new(&lock::Plug, &[]));
+    let mut sets = workload(&plan, &ConfiguredWorkload::new(&set::SetWorkload, &[("rate", 50.0.into())]));
+    let mut locks = workload(&plan, &ConfiguredWorkload::new(&lock::LockWorkload, &[]));
     change(&mut plan);
     let fenced = primary_backup::Config { failover: Failover::Fenced, ..primary_backup::Config::new(3, Seed(seed)) };
     [
-        paxos_world().run(&plan, &paxos_config(seed, 3), &mut *sets),
-        primary_backup_world().run(&plan, &fenced, &mut *registers),
-        quorum_world().run(&plan, &quorum::Config::new(3, 2, 2, Seed(seed)), &mut *locks),
+        paxos_cluster().run(&plan, &paxos_config(seed, 3), &mut *sets),
+        primary_backup_cluster().run(&plan, &fenced, &mut *registers),
+        quorum_cluster().run(&plan, &quorum::Config::new(3, 2, 2, Seed(seed)), &mut *locks),
     ]
 }
 
 /// Folds a run's trace hash, event count, ending and history into `hash`.
 fn fingerprint(hash: Seed, run: SimRun) -> Seed {
     let ending = match &run.ended {
-        Ended::Complete { recovery, converged } => format!("complete {recovery:?} {converged}"),
-        Ended::Unavailable { away, stuck } => format!("unavailable {away:?} {stuck:?}"),
-        Ended::NeverServed => "never served".to_owned(),
+        SimOutcome::Complete { recovery, converged } => format!("complete {recovery:?} {converged}"),
+        SimOutcome::Unavailable { away, stuck } => format!("unavailable {away:?} {stuck:?}"),
+        SimOutcome::NeverServed => "never served".to_owned(),
         other => panic!("the run was cut short: {other:?}"),
     };
     let mut text = format!("{} {} {ending}\n", run.trace_hash, run.stats.events).into_bytes();

@@ -7,9 +7,9 @@ use crate::support::*;
 use duress_checker_api::Verdict;
 use duress_core::history::{EventKind, Evidence, Outcome, Stage};
 use duress_core::seed::Seed;
-use duress_fault::{Fault, Grudge, HostHarm, LinkHarm, Selector, Share, Sides};
+use duress_fault::{Fault, Grudge, HostFault, LinkFault, Selector, Share, Sides};
 use duress_kv::paxos;
-use duress_sim::{SimPlan, SimRun, Timed};
+use duress_sim::{SimPlan, SimRun, TimedFault};
 
 const MS: Duration = Duration::from_millis(1);
 
@@ -17,28 +17,29 @@ fn n1() -> Selector {
     Selector::Names(vec!["n1".into()])
 }
 
-fn on(who: Selector, harm: HostHarm, at: Duration, lasts: Duration) -> Timed {
-    Timed::new(1, at, lasts, Fault::Hosts { who, harm })
+fn on(selector: Selector, effect: HostFault, at: Duration, lasts: Duration) -> TimedFault {
+    TimedFault::new(1, at, lasts, Fault::Hosts { selector, effect })
 }
 
 /// A run of three Paxos nodes for two seconds under these faults, which must be valid.
-fn run(seed: u64, schedule: Vec<Timed>) -> SimRun {
+fn run(seed: u64, schedule: Vec<TimedFault>) -> SimRun {
     run_for(seed, Duration::from_secs(2), schedule)
 }
 
-fn run_for(seed: u64, time: Duration, schedule: Vec<Timed>) -> SimRun {
+fn run_for(seed: u64, time: Duration, schedule: Vec<TimedFault>) -> SimRun {
     let mut plan = SimPlan::new(3, 5, time, Seed(seed));
-    plan.course.schedule = schedule;
+    plan.config.schedule = schedule;
     let config = paxos::Config::new(3, Seed(seed));
-    let run = paxos_world().run(&plan, &config, &mut *registers(&plan, 1500));
-    let results = judge(&run, &register_options(), true);
+    let run = paxos_cluster().run(&plan, &config, &mut *registers(&plan, 1500));
+    let results = check_run(&run, &register_options(), true);
     assert!(complete(&run) && results.verdict == Verdict::Valid, "{}", explain(seed, &run, &results));
     run
 }
 
 fn evidence(run: &SimRun, fault: u64, stage: Stage) -> &Evidence {
-    let of = |kind: &'_ EventKind| matches!(kind, EventKind::Evidence(one) if one.fault == fault && one.stage == stage);
-    let found = run.events.iter().map(|event| &event.kind).find(|kind| of(kind));
+    let is_match =
+        |kind: &'_ EventKind| matches!(kind, EventKind::Evidence(one) if one.fault == fault && one.stage == stage);
+    let found = run.events.iter().map(|event| &event.kind).find(|kind| is_match(kind));
     match found {
         Some(EventKind::Evidence(evidence)) => evidence,
         _ => panic!("no evidence for the {stage:?} of fault {fault}"),
@@ -53,10 +54,10 @@ fn succeeded(run: &SimRun, from: Duration, to: Duration) -> usize {
 }
 
 #[test]
-fn a_crash_loop_ends_many_lives_and_the_cluster_stands_it() {
+fn cluster_tolerates_crash_loop() {
     for seed in 0..10 {
-        let harm = HostHarm::CrashLoop { every: 20 * MS };
-        let run = run(seed, vec![on(n1(), harm, 500 * MS, 400 * MS)]);
+        let effect = HostFault::CrashLoop { every: 20 * MS };
+        let run = run(seed, vec![on(n1(), effect, 500 * MS, 400 * MS)]);
         // One kill at the start and one every 20 ms, including during startup.
         assert_eq!(evidence(&run, 1, Stage::End).measured["lives_n1"], 20.0);
     }
@@ -64,20 +65,20 @@ fn a_crash_loop_ends_many_lives_and_the_cluster_stands_it() {
 
 #[test]
 fn a_crash_in_a_crash_loop_keeps_the_node_down() {
-    let harm = HostHarm::CrashLoop { every: 10 * MS };
-    let kill = Fault::Hosts { who: n1(), harm: HostHarm::Kill };
-    let kill = Timed::new(2, 600 * MS, 200 * MS, kill);
-    let run = run(1, vec![on(n1(), harm, 500 * MS, 400 * MS), kill]);
-    let lives = evidence(&run, 1, Stage::End).measured["lives_n1"];
-    assert!((15.0..=25.0).contains(&lives), "half of the time it was down: {lives}");
+    let effect = HostFault::CrashLoop { every: 10 * MS };
+    let kill = Fault::Hosts { selector: n1(), effect: HostFault::Kill };
+    let kill = TimedFault::new(2, 600 * MS, 200 * MS, kill);
+    let run = run(1, vec![on(n1(), effect, 500 * MS, 400 * MS), kill]);
+    let kills = evidence(&run, 1, Stage::End).measured["lives_n1"];
+    assert!((15.0..=25.0).contains(&kills), "half of the time it was down: {kills}");
 }
 
 #[test]
-fn want_of_memory_kills_some_and_spares_some() {
+fn memory_limit_kills_in_some_runs() {
     let mut deaths = [0; 2];
     for seed in 0..40 {
-        let harm = HostHarm::Memory { headroom: 1 << 20 };
-        let run = run(seed, vec![on(Selector::Primary, harm, 500 * MS, 400 * MS)]);
+        let effect = HostFault::Memory { headroom: 1 << 20 };
+        let run = run(seed, vec![on(Selector::Primary, effect, 500 * MS, 400 * MS)]);
         let end = evidence(&run, 1, Stage::End);
         let died: f64 = end.measured.values().sum();
         deaths[died as usize] += 1;
@@ -87,17 +88,17 @@ fn want_of_memory_kills_some_and_spares_some() {
 }
 
 #[test]
-fn without_descriptors_connections_go_on_and_none_is_made() {
+fn descriptor_limit_blocks_only_new_connections() {
     let (from, to) = (500 * MS, 3000 * MS);
-    let none = on(Selector::All, HostHarm::Descriptors { spare: 0 }, from, to - from);
+    let none = on(Selector::All, HostFault::Descriptors { spare: 0 }, from, to - from);
     let run = |schedule| run_for(3, Duration::from_secs(4), schedule);
     let alone = run(vec![none.clone()]);
     assert!(succeeded(&alone, from, to) > 100, "existing connections keep working");
     // The nodes' connections are broken by a partition, and can't be made again after it.
     let links = (1..=3).flat_map(|a| (1..=3).map(move |b| (format!("n{a}").into(), format!("n{b}").into())));
     let grudge = Grudge::Links { links: links.filter(|(a, b)| a != b).collect(), one_way: false };
-    let cut = Fault::Links { grudge, clients: Sides::Stay, harm: LinkHarm::Cut };
-    let cut = Timed::new(2, from, 1500 * MS, cut);
+    let cut = Fault::Links { grudge, clients: Sides::Stay, effect: LinkFault::Cut };
+    let cut = TimedFault::new(2, from, 1500 * MS, cut);
     let both = run(vec![none, cut.clone()]);
     let healed = from + cut.lasts + 200 * MS;
     assert_eq!(succeeded(&both, healed, to), 0, "no node can reconnect");
@@ -110,18 +111,18 @@ fn slow_hosts_do_less() {
     let (from, to) = (500 * MS, 1500 * MS);
     let free = run(5, Vec::new());
     let clients = Selector::Names((1..=5).map(|client| format!("c{client}").into()).collect());
-    for who in [Selector::All, clients] {
-        let slow = run(5, vec![on(who.clone(), HostHarm::Slow(Share::percent(10)), from, to - from)]);
+    for selector in [Selector::All, clients] {
+        let slow = run(5, vec![on(selector.clone(), HostFault::Slow(Share::percent(10)), from, to - from)]);
         let (less, more) = (succeeded(&slow, from, to), succeeded(&free, from, to));
-        assert!(less * 2 < more && less > 0, "{who:?}: {less} instead of {more}");
+        assert!(less * 2 < more && less > 0, "{selector:?}: {less} instead of {more}");
         assert!(evidence(&slow, 1, Stage::Start).what.contains("10%"));
     }
 }
 
 #[test]
-fn a_suspension_is_proven_by_clocks_that_stand_until_the_last_one_is_over() {
-    let inner = Timed { number: 2, ..on(n1(), HostHarm::Suspend, 600 * MS, 100 * MS) };
-    let run = run(1, vec![on(n1(), HostHarm::Suspend, 500 * MS, 400 * MS), inner]);
+fn clocks_stay_suspended_until_last_suspension_ends() {
+    let inner = TimedFault { number: 2, ..on(n1(), HostFault::Suspend, 600 * MS, 100 * MS) };
+    let run = run(1, vec![on(n1(), HostFault::Suspend, 500 * MS, 400 * MS), inner]);
     for fault in [1, 2] {
         assert!([Stage::Start, Stage::End].into_iter().all(|stage| evidence(&run, fault, stage).proven), "{fault}");
     }

@@ -7,10 +7,10 @@ use crate::support::*;
 use duress_checker_api::Verdict;
 use duress_core::history::{Event, EventKind, Phase, Stage};
 use duress_core::seed::Seed;
-use duress_fault::{Fault, Grudge, Part, Selector, Trigger, Turn};
+use duress_fault::{Fault, FaultTransition, Grudge, Selector, Trigger, TriggerRole};
 use duress_kv::primary_backup::{self, Failover, Replication};
 use duress_kv::{bugs::Bug, paxos};
-use duress_sim::{Ended, SimPlan, SimRun, Timed};
+use duress_sim::{SimOutcome, SimPlan, SimRun, TimedFault};
 
 const fn ms(milliseconds: u64) -> Duration {
     Duration::from_millis(milliseconds)
@@ -20,14 +20,14 @@ fn plan(seed: u64, nodes: usize) -> SimPlan {
     SimPlan::new(nodes, 3, Duration::from_secs(5), Seed(seed))
 }
 
-fn timed(number: u64, at: u64, lasts: u64, fault: Fault, when: Option<Trigger>) -> Timed {
-    Timed { when, ..Timed::new(number, ms(at), ms(lasts), fault) }
+fn timed(number: u64, at: u64, lasts: u64, fault: Fault, when: Option<Trigger>) -> TimedFault {
+    TimedFault { when, ..TimedFault::new(number, ms(at), ms(lasts), fault) }
 }
 
 fn paxos_run(plan: &SimPlan) -> SimRun {
-    paxos_world().run(
+    paxos_cluster().run(
         plan,
-        &paxos_config(plan.course.seed.0, plan.course.nodes.len() as u16),
+        &paxos_config(plan.config.seed.0, plan.config.nodes.len() as u16),
         &mut *registers(plan, 150),
     )
 }
@@ -43,23 +43,23 @@ fn main_began(run: &SimRun) -> usize {
     run.events.iter().position(begins).expect("the main phase begins")
 }
 
-fn becomes(part: Part, nth: u32) -> Option<Trigger> {
-    Some(Trigger::Becomes { node: None, part, nth })
+fn becomes(role: TriggerRole, nth: u32) -> Option<Trigger> {
+    Some(Trigger::Becomes { node: None, role, nth })
 }
 
 #[test]
-fn a_fault_comes_exactly_when_its_trigger_says() {
+fn triggered_fault_starts_on_time() {
     for seed in 0..20 {
         let mut plan = plan(seed, 3);
-        plan.course.schedule = vec![
+        plan.config.schedule = vec![
             timed(1, 1000, 1000, Fault::crash(Selector::Primary), None),
-            timed(2, 30, 500, Grudge::PrimaryAlone.into(), becomes(Part::Primary, 1)),
+            timed(2, 30, 500, Grudge::PrimaryAlone.into(), becomes(TriggerRole::Primary, 1)),
             timed(
                 3,
                 0,
                 300,
                 Fault::pause(Selector::One),
-                Some(Trigger::Faults { numbers: [2].into(), turn: Turn::Ends }),
+                Some(Trigger::Faults { numbers: [2].into(), transition: FaultTransition::Ends }),
             ),
         ];
         let run = paxos_run(&plan);
@@ -79,7 +79,7 @@ fn a_fault_comes_exactly_when_its_trigger_says() {
 #[test]
 fn operations_are_counted_from_the_beginning_of_the_main_phase() {
     let mut plan = plan(3, 3);
-    plan.course.schedule = vec![timed(1, 0, 300, Fault::crash(Selector::One), Some(Trigger::Operations(40)))];
+    plan.config.schedule = vec![timed(1, 0, 300, Fault::crash(Selector::One), Some(Trigger::Operations(40)))];
     let run = paxos_run(&plan);
     let start = time_of(&run, 1, Stage::Start).expect("it is injected");
     let ended = |event: &&Event| matches!(event.kind, EventKind::Complete(_)) && event.time.0 <= start;
@@ -87,36 +87,36 @@ fn operations_are_counted_from_the_beginning_of_the_main_phase() {
 }
 
 #[test]
-fn a_trigger_that_never_fires_leaves_its_fault_unproven() {
+fn unfired_trigger_leaves_fault_unverified() {
     let mut plan = plan(1, 3);
-    plan.course.schedule = vec![
+    plan.config.schedule = vec![
         timed(1, 1000, 500, Fault::pause(Selector::One), None),
-        timed(2, 0, 500, Fault::crash(Selector::One), becomes(Part::Down, 1)),
+        timed(2, 0, 500, Fault::crash(Selector::One), becomes(TriggerRole::Down, 1)),
         timed(
             3,
             4900,
             500,
             Fault::crash(Selector::One),
-            Some(Trigger::Faults { numbers: [1].into(), turn: Turn::Starts }),
+            Some(Trigger::Faults { numbers: [1].into(), transition: FaultTransition::Starts }),
         ),
     ];
     let run = paxos_run(&plan);
-    let mut against = Vec::new();
+    let mut unverified = Vec::new();
     for event in &run.events {
         if let EventKind::Evidence(evidence) = &event.kind
             && !evidence.proven
         {
-            against.push((evidence.fault, evidence.what.as_str()));
+            unverified.push((evidence.fault, evidence.what.as_str()));
         }
     }
     assert_eq!(
-        against,
+        unverified,
         [
             (2, "crash: not injected: it waited in vain for its trigger (when any node becomes down)"),
             (3, "crash: not injected: the main phase was over before its time came"),
         ]
     );
-    let results = judge(&run, &register_options(), true);
+    let results = check_run(&run, &register_options(), true);
     let report = results.reports.iter().find(|report| report.checker == "faults-proven").expect("it is checked");
     assert_eq!(report.verdict, Verdict::Unknown);
     assert!(report.summary.contains("waited in vain"), "{}", report.summary);
@@ -125,13 +125,13 @@ fn a_trigger_that_never_fires_leaves_its_fault_unproven() {
 #[test]
 fn a_fault_that_the_run_never_reaches_makes_it_unknown() {
     let mut plan = plan(1, 3);
-    plan.course.max_operations = 20;
-    plan.course.schedule = vec![timed(1, 0, 1, Fault::pause(Selector::One), None)];
+    plan.config.max_operations = 20;
+    plan.config.schedule = vec![timed(1, 0, 1, Fault::pause(Selector::One), None)];
     let without = paxos_run(&plan);
-    plan.course.schedule.push(timed(2, 4000, 500, Fault::crash(Selector::One), None));
+    plan.config.schedule.push(timed(2, 4000, 500, Fault::crash(Selector::One), None));
     let run = paxos_run(&plan);
     assert_eq!(run.trace_hash, without.trace_hash);
-    let results = judge(&run, &register_options(), true);
+    let results = check_run(&run, &register_options(), true);
     let report = results.reports.iter().find(|report| report.checker == "faults-proven").expect("it is checked");
     assert_eq!(report.verdict, Verdict::Unknown);
     assert_eq!(report.coverage()[0].to_string(), "1 of 2 faults injected");
@@ -140,13 +140,13 @@ fn a_fault_that_the_run_never_reaches_makes_it_unknown() {
 #[test]
 fn leaving_out_a_triggered_fault_leaves_the_others_alone() {
     let mut plan = plan(8, 5);
-    plan.course.schedule = vec![
+    plan.config.schedule = vec![
         timed(1, 1000, 800, Fault::crash(Selector::Primary), None),
         timed(2, 4000, 500, Grudge::Halves.into(), None),
-        timed(3, 3800, 100, Fault::pause(Selector::One), becomes(Part::Down, 1)),
+        timed(3, 3800, 100, Fault::pause(Selector::One), becomes(TriggerRole::Down, 1)),
     ];
     let with = paxos_run(&plan);
-    plan.course.schedule.pop();
+    plan.config.schedule.pop();
     let without = paxos_run(&plan);
     let until = |run: &SimRun| {
         let early = run.events.iter().take_while(|event| event.time.0 < 4_000_000_000);
@@ -168,14 +168,14 @@ fn held_back(run: &SimRun, nodes: usize) -> (String, usize) {
 }
 
 #[test]
-fn a_quorum_serves_alone_and_then_everybody() {
+fn quorum_serves_before_the_rest_is_healed() {
     let mut kinds = BTreeSet::new();
     for seed in 0..40 {
         let mut plan = plan(seed, 5);
-        plan.course.heal_first = Some(3);
-        plan.course.schedule = all_faults(&plan, true);
+        plan.config.heal_first = Some(3);
+        plan.config.schedule = all_faults(&plan, true);
         let run = paxos_run(&plan);
-        let results = judge(&run, &register_options(), true);
+        let results = check_run(&run, &register_options(), true);
         assert!(complete(&run), "{}", explain(seed, &run, &results));
         assert_ne!(results.verdict, Verdict::Invalid, "{}", explain(seed, &run, &results));
         let (kind, away) = held_back(&run, 5);
@@ -189,19 +189,19 @@ fn a_quorum_serves_alone_and_then_everybody() {
 fn a_vote_serves_with_two_of_three_and_a_fixed_primary_does_not() {
     let run = |seed: u64, failover: Failover| {
         let mut plan = plan(seed, 3);
-        plan.course.heal_first = Some(2);
-        plan.course.recovery = Duration::from_secs(8);
-        plan.course.schedule = common_faults(&plan, ms(700), true);
+        plan.config.heal_first = Some(2);
+        plan.config.recovery = Duration::from_secs(8);
+        plan.config.schedule = common_faults(&plan, ms(700), true);
         let config =
-            primary_backup::Config { failover, ..primary_backup::Config::new(3, plan.course.seed.derive("target")) };
-        primary_backup_world().run(&plan, &config, &mut *registers(&plan, 100))
+            primary_backup::Config { failover, ..primary_backup::Config::new(3, plan.config.seed.derive("target")) };
+        primary_backup_cluster().run(&plan, &config, &mut *registers(&plan, 100))
     };
     let mut stuck = 0;
     for seed in 0..20 {
         let voted = run(seed, Failover::Vote);
-        assert!(matches!(voted.ended, Ended::Complete { .. }), "seed {seed}: {:?}", voted.ended);
+        assert!(matches!(voted.ended, SimOutcome::Complete { .. }), "seed {seed}: {:?}", voted.ended);
         let fixed = run(seed, Failover::None);
-        if let Ended::Unavailable { away, stuck: nodes } = &fixed.ended {
+        if let SimOutcome::Unavailable { away, stuck: nodes } = &fixed.ended {
             assert_eq!(away.as_slice(), ["n1"], "only the primary is missed");
             assert!(!nodes.is_empty());
             stuck += 1;
@@ -215,17 +215,17 @@ fn duelling_proposers_are_unavailable() {
     let mut unavailable = 0;
     for seed in 0..30 {
         let mut plan = plan(seed, 5);
-        plan.course.heal_first = Some(3);
-        plan.course.recovery = Duration::from_secs(10);
-        plan.course.schedule = vec![timed(1, 1000, 1000, Fault::crash(Selector::All), None)];
+        plan.config.heal_first = Some(3);
+        plan.config.recovery = Duration::from_secs(10);
+        plan.config.schedule = vec![timed(1, 1000, 1000, Fault::crash(Selector::All), None)];
         let config = paxos::Config { bug: Some(Bug::DuellingProposers), ..paxos_config(seed, 5) };
-        let run = paxos_world().run(&plan, &config, &mut *registers(&plan, 100));
+        let run = paxos_cluster().run(&plan, &config, &mut *registers(&plan, 100));
         match &run.ended {
-            Ended::Unavailable { stuck, .. } => {
+            SimOutcome::Unavailable { stuck, .. } => {
                 assert!(stuck.iter().all(|(_, why)| !why.is_empty()));
                 unavailable += 1;
             }
-            Ended::NeverServed => unavailable += 1,
+            SimOutcome::NeverServed => unavailable += 1,
             _ => {}
         }
     }
@@ -234,18 +234,18 @@ fn duelling_proposers_are_unavailable() {
 
 /// `examples/takeover-cut.yaml`: a primary that is cut off just after it took over.
 #[test]
-fn a_takeover_that_is_cut_off_loses_only_what_was_not_replicated() {
+fn isolating_new_primary_loses_only_unreplicated_writes() {
     let run = |seed: u64, replication: Replication| {
         let mut plan = SimPlan::new(3, 2, Duration::from_secs(9), Seed(seed));
-        plan.course.concurrency = 8;
-        plan.course.schedule = vec![
+        plan.config.concurrency = 8;
+        plan.config.schedule = vec![
             timed(1, 2000, 1500, Fault::crash(Selector::Primary), None),
-            timed(2, 200, 2000, Grudge::PrimaryAlone.into(), becomes(Part::Primary, 1)),
+            timed(2, 200, 2000, Grudge::PrimaryAlone.into(), becomes(TriggerRole::Primary, 1)),
         ];
-        let target = plan.course.seed.derive("target");
+        let target = plan.config.seed.derive("target");
         let config = primary_backup::Config { replication, ..primary_backup::Config::new(3, target) };
-        let run = primary_backup_world().run(&plan, &config, &mut *registers(&plan, 3600));
-        let results = judge(&run, &register_options(), true);
+        let run = primary_backup_cluster().run(&plan, &config, &mut *registers(&plan, 3600));
+        let results = check_run(&run, &register_options(), true);
         (explain(seed, &run, &results), results.verdict)
     };
     let mut lost = 0;

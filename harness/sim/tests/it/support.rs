@@ -12,14 +12,15 @@ use duress_checker_api::{Results, Run, Settings, Verdict, check_all};
 use duress_core::history::{Function, Op, Outcome, Process, Value};
 use duress_core::seed::Seed;
 use duress_fault::{
-    ClockChange, Clocks, DiskHarm, Effect, Fault, Grudge, HostHarm, Kind, LinkHarm, Plan, Selector, Shape, Share, Sides,
+    ClockChange, Clocks, DelayDistribution, DiskFault, Effect, Fault, Grudge, HostFault, Kind, LinkFault, Plan,
+    Selector, Share, Sides,
 };
 use duress_kv::{api, paxos, primary_backup, quorum};
-use duress_sim::{Done, Ended, Service, SimPlan, SimRun, Timed, Typed, Watch, World};
+use duress_sim::{Done, Service, SimObserver, SimOutcome, SimPlan, SimRun, Simulator, TimedFault, TypedNodes};
 use duress_standard_workloads::register;
 use duress_target_api::Machine;
-use duress_target_api::client::{self, Policy};
-use duress_workload_api::{Chosen, Generator, Size};
+use duress_target_api::client::{self, RetryPolicy};
+use duress_workload_api::{ConfiguredWorkload, Generator, WorkloadSize};
 use smol_str::{SmolStr, ToSmolStr, format_smolstr};
 
 const SET: &str = "set/";
@@ -31,7 +32,7 @@ impl<M: Machine<Request = api::Request, Response = api::Response> + Clone> Bundl
 /// The bundled service's clients.
 #[derive(Clone, Debug)]
 pub struct Kv {
-    pub policy: Policy,
+    pub policy: RetryPolicy,
     pub sticky: bool,
     pub has_log: bool,
 }
@@ -46,8 +47,8 @@ impl Kv {
     }
 }
 
-fn policy(exactly_once: bool) -> Policy {
-    Policy {
+fn policy(exactly_once: bool) -> RetryPolicy {
+    RetryPolicy {
         timeout: Duration::from_secs(2),
         attempt_timeout: Duration::from_millis(if exactly_once { 500 } else { 1500 }),
         max_attempts: 100,
@@ -87,7 +88,7 @@ fn result(reply: &api::Reply, op: &Op) -> Value {
 }
 
 /// Converts a history operation to a service operation.
-fn asked(op: &Op) -> api::Op {
+fn service_op(op: &Op) -> api::Op {
     let number = |name| op.value.get(name).and_then(Value::as_u64).unwrap();
     let lease = || Duration::from_millis(number("lease-ms"));
     let Some(key) = op.key_text().cloned() else {
@@ -110,7 +111,7 @@ fn asked(op: &Op) -> api::Op {
 
 impl<M: Bundled> Service<M> for Kv {
     fn request(&self, process: Process, sequence: u64, op: &Op) -> Option<api::Request> {
-        let op = asked(op);
+        let op = service_op(op);
         Some(api::Request { client: api::ClientId(process.0), sequence, op })
     }
 
@@ -129,7 +130,7 @@ impl<M: Bundled> Service<M> for Kv {
         Done { outcome, result, error, node, term: answer.map(|answer| answer.term) }
     }
 
-    fn policy(&self) -> Policy {
+    fn policy(&self) -> RetryPolicy {
         self.policy
     }
 
@@ -144,81 +145,82 @@ impl<M: Bundled> Service<M> for Kv {
 
 /// A register workload with about `ops` operations over the plan's time.
 pub fn registers(plan: &SimPlan, ops: u64) -> Box<dyn Generator> {
-    let rate = ops as f64 / plan.course.time.as_secs_f64();
+    let rate = ops as f64 / plan.config.time.as_secs_f64();
     let options = [("keys", 2.into()), ("ops_per_key", 60.into()), ("rate", rate.into())];
-    workload(plan, &Chosen::new(&register::Plug, &options))
+    workload(plan, &ConfiguredWorkload::new(&register::RegisterWorkload, &options))
 }
 
-pub fn workload(plan: &SimPlan, chosen: &Chosen) -> Box<dyn Generator> {
+pub fn workload(plan: &SimPlan, chosen: &ConfiguredWorkload) -> Box<dyn Generator> {
     chosen.generator(
-        &Size { nodes: plan.course.nodes.len(), concurrency: plan.course.concurrency, time: plan.course.time },
-        plan.course.seed,
+        &WorkloadSize { nodes: plan.config.nodes.len(), concurrency: plan.config.concurrency, time: plan.config.time },
+        plan.config.seed,
     )
 }
 
 /// Runs the workload's checkers and the standard ones.
-pub fn judge(run: &SimRun, chosen: &Chosen, leads: bool) -> Results {
-    let checkers = duress_catalog::of_a_run(chosen.judges(), leads, 1);
+pub fn check_run(run: &SimRun, chosen: &ConfiguredWorkload, leads: bool) -> Results {
+    let checkers = duress_catalog::for_run(chosen.checkers(), leads, 1);
     let run = Run::new(&run.events, false).expect("a simulated history is well formed");
     check_all(&run, &checkers, &Settings::default())
 }
 
-pub fn register_options() -> Chosen {
-    Chosen::new(&register::Plug, &[])
+pub fn register_options() -> ConfiguredWorkload {
+    ConfiguredWorkload::new(&register::RegisterWorkload, &[])
 }
 
 /// Faults of the common kinds, drawn from the seed for the plan's time.
-pub fn common_faults(plan: &SimPlan, every: Duration, leads: bool) -> Vec<Timed> {
-    let delay = LinkHarm::Delay { by: Duration::from_millis(100), jitter: Duration::ZERO, shape: Shape::Constant };
+pub fn common_faults(plan: &SimPlan, every: Duration, leads: bool) -> Vec<TimedFault> {
+    let delay =
+        LinkFault::Delay { by: Duration::from_millis(100), jitter: Duration::ZERO, shape: DelayDistribution::Constant };
     let drawn = Plan {
         kinds: vec![Kind::Partition, Kind::Crash, Kind::Pause, Kind::Delay],
         interval: every,
         duration: every / 2,
-        measures: [(Kind::Delay, vec![Effect::Links(delay)])].into(),
-        clients: if plan.course.seed.decide(&[77]).chance(0.5) { Sides::Split } else { Sides::Stay },
+        effects: [(Kind::Delay, vec![Effect::Links(delay)])].into(),
+        clients: if plan.config.seed.decide(&[77]).chance(0.5) { Sides::Split } else { Sides::Stay },
         grudges: Grudge::ALL.iter().map(|(grudge, _)| grudge.clone()).collect(),
         ..Plan::default()
     }
-    .fit(plan.course.nodes.len(), leads);
-    let drawn = drawn.schedule(plan.course.seed.derive("schedule"), plan.course.time);
+    .fit(plan.config.nodes.len(), leads);
+    let drawn = drawn.schedule(plan.config.seed.derive("schedule"), plan.config.time);
     drawn.faults().to_vec()
 }
 
 /// Every kind of fault, several at a time.
-pub fn all_faults(plan: &SimPlan, leads: bool) -> Vec<Timed> {
+pub fn all_faults(plan: &SimPlan, leads: bool) -> Vec<TimedFault> {
     let mut faults = common_faults(plan, Duration::from_millis(600), leads);
-    let seed = plan.course.seed.derive("more faults");
-    let total = plan.course.time.saturating_sub(Duration::from_millis(100));
+    let seed = plan.config.seed.derive("more faults");
+    let total = plan.config.time.saturating_sub(Duration::from_millis(100));
     for number in 0..6 {
-        let decide = |what: u64| seed.decide(&[number, what]);
-        let who = match decide(0).below(3) {
+        let decide = |topic: u64| seed.decide(&[number, topic]);
+        let selector = match decide(0).below(3) {
             2 => Selector::All,
             // Two nodes have no minority.
-            1 if plan.course.nodes.len() > 2 => Selector::Minority,
+            1 if plan.config.nodes.len() > 2 => Selector::Minority,
             _ => Selector::One,
         };
         let by = decide(1).between(Duration::from_millis(1), Duration::from_millis(40));
         let fault = match decide(2).below(9) {
-            0 => Fault::Hosts { who, harm: HostHarm::power_loss(true) },
-            1 => Fault::Hosts { who, harm: HostHarm::Disk(DiskHarm::Slow(by)) },
-            2 => Fault::Hosts { who, harm: HostHarm::Disk(DiskHarm::Full) },
+            0 => Fault::Hosts { selector, effect: HostFault::power_loss(true) },
+            1 => Fault::Hosts { selector, effect: HostFault::Disk(DiskFault::Slow(by)) },
+            2 => Fault::Hosts { selector, effect: HostFault::Disk(DiskFault::Full) },
             3 => {
                 let by = (by * 100).as_nanos() as i64;
                 let change = ClockChange::Jump(if decide(3).chance(0.5) { -by } else { by });
-                Fault::Hosts { who, harm: HostHarm::Clock { clocks: Clocks::Wall, change } }
+                Fault::Hosts { selector, effect: HostFault::Clock { clocks: Clocks::Wall, change } }
             }
             4 => {
                 let change = ClockChange::Rate(decide(4).below(8000) as i32 - 4000);
-                Fault::Hosts { who, harm: HostHarm::Clock { clocks: Clocks::All, change } }
+                Fault::Hosts { selector, effect: HostFault::Clock { clocks: Clocks::All, change } }
             }
-            5 => Fault::Hosts { who, harm: HostHarm::CrashLoop { every: by } },
-            6 => Fault::Hosts { who, harm: HostHarm::Memory { headroom: 1 << 20 } },
-            7 => Fault::Hosts { who, harm: HostHarm::Descriptors { spare: decide(4).below(3) as u32 } },
-            _ => Fault::Hosts { who, harm: HostHarm::Slow(Share::percent(5 + decide(4).below(50) as u32)) },
+            5 => Fault::Hosts { selector, effect: HostFault::CrashLoop { every: by } },
+            6 => Fault::Hosts { selector, effect: HostFault::Memory { headroom: 1 << 20 } },
+            7 => Fault::Hosts { selector, effect: HostFault::Descriptors { spare: decide(4).below(3) as u32 } },
+            _ => Fault::Hosts { selector, effect: HostFault::Slow(Share::percent(5 + decide(4).below(50) as u32)) },
         };
         let at = decide(5).between(Duration::ZERO, total);
         let lasts = decide(6).between(Duration::from_millis(10), Duration::from_millis(500));
-        faults.push(Timed::new(1000 + number, at, lasts, fault));
+        faults.push(TimedFault::new(1000 + number, at, lasts, fault));
     }
     faults
 }
@@ -235,30 +237,34 @@ pub fn explain(seed: u64, run: &SimRun, results: &Results) -> String {
 }
 
 pub fn complete(run: &SimRun) -> bool {
-    matches!(run.ended, Ended::Complete { converged: true, .. })
+    matches!(run.ended, SimOutcome::Complete { converged: true, .. })
 }
 
 /// A simulator with the service's machines.
 pub struct Cluster<M: Bundled> {
-    pub world: World,
+    pub simulator: Simulator,
     pub service: Kv,
-    pub fleet: Option<Typed<M, Kv>>,
+    pub machines: Option<TypedNodes<M, Kv>>,
 }
 
 impl<M: Bundled> Cluster<M> {
     pub fn new(service: Kv) -> Cluster<M> {
-        Cluster { world: World::new(), service, fleet: None }
+        Cluster { simulator: Simulator::new(), service, machines: None }
     }
 
     /// Reconfigures the machines, reusing their allocations.
-    fn configured<'a>(fleet: &'a mut Option<Typed<M, Kv>>, config: &M::Config, service: &Kv) -> &'a mut Typed<M, Kv> {
-        let fleet = fleet.get_or_insert_with(|| Typed::new(config.clone(), service.clone()));
-        fleet.configure(config.clone(), service.clone());
-        fleet
+    fn configured<'a>(
+        machines: &'a mut Option<TypedNodes<M, Kv>>,
+        config: &M::Config,
+        service: &Kv,
+    ) -> &'a mut TypedNodes<M, Kv> {
+        let machines = machines.get_or_insert_with(|| TypedNodes::new(config.clone(), service.clone()));
+        machines.configure(config.clone(), service.clone());
+        machines
     }
 
     pub fn run(&mut self, plan: &SimPlan, config: &M::Config, generator: &mut dyn Generator) -> SimRun {
-        self.world.run(Self::configured(&mut self.fleet, config, &self.service), plan, generator)
+        self.simulator.run(Self::configured(&mut self.machines, config, &self.service), plan, generator)
     }
 
     pub fn run_watched(
@@ -266,25 +272,25 @@ impl<M: Bundled> Cluster<M> {
         plan: &SimPlan,
         config: &M::Config,
         generator: &mut dyn Generator,
-        watch: &mut dyn Watch,
+        watch: &mut dyn SimObserver,
     ) -> SimRun {
-        self.world.run_watched(Self::configured(&mut self.fleet, config, &self.service), plan, generator, watch)
+        self.simulator.run_watched(Self::configured(&mut self.machines, config, &self.service), plan, generator, watch)
     }
 
     pub fn recycle(&mut self, run: SimRun) {
-        self.world.recycle(run);
+        self.simulator.recycle(run);
     }
 }
 
-pub fn paxos_world() -> Cluster<paxos::Paxos> {
+pub fn paxos_cluster() -> Cluster<paxos::Paxos> {
     Cluster::new(Kv::logged())
 }
 
-pub fn primary_backup_world() -> Cluster<primary_backup::PrimaryBackup> {
+pub fn primary_backup_cluster() -> Cluster<primary_backup::PrimaryBackup> {
     Cluster::new(Kv::logged())
 }
 
-pub fn quorum_world() -> Cluster<quorum::Quorum> {
+pub fn quorum_cluster() -> Cluster<quorum::Quorum> {
     Cluster::new(Kv::quorum())
 }
 

@@ -24,7 +24,7 @@ pub(super) enum TimerId {
 
 /// The layout in which a call returns the time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Format {
+pub(super) enum TimeFormat {
     Timespec,
     Timeval,
     /// The return value, and a `time_t` unless the pointer is null.
@@ -33,7 +33,7 @@ pub(super) enum Format {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Call {
+pub(super) enum ClockSyscall {
     /// Blocks until the `timespec` that argument number `arg` points to.
     Wait {
         clock: Clock,
@@ -52,15 +52,15 @@ pub(super) enum Call {
     DeleteTimer(TimerId),
     Read {
         clock: Clock,
-        format: Format,
+        format: TimeFormat,
         address: u64,
     },
 }
 
 /// Returns `None` for other calls and for clocks that are never skewed.
-pub(super) fn decode(number: i64, args: [u64; 6]) -> Option<Call> {
+pub(super) fn decode(number: i64, args: [u64; 6]) -> Option<ClockSyscall> {
     let int = |index: usize| args[index] as i32;
-    let wait = |clock: Clock, arg: usize| (args[arg] != 0).then_some(Call::Wait { clock, arg });
+    let wait = |clock: Clock, arg: usize| (args[arg] != 0).then_some(ClockSyscall::Wait { clock, arg });
     let absolute = int(1) & libc::TIMER_ABSTIME != 0;
     match number {
         libc::SYS_futex if ABSOLUTE_FUTEX_OPS.contains(&(int(1) & FUTEX_OP_MASK)) => {
@@ -71,18 +71,20 @@ pub(super) fn decode(number: i64, args: [u64; 6]) -> Option<Call> {
         SYS_FUTEX_WAIT => wait(clock_of(int(5))?, 4),
         libc::SYS_clock_nanosleep if absolute => wait(clock_of(int(0))?, 2),
         libc::SYS_mq_timedsend | libc::SYS_mq_timedreceive => wait(Clock::Realtime, 4),
-        libc::SYS_timerfd_settime => Some(Call::SetTimer { timer: TimerId::Fd(int(0)), absolute }),
-        libc::SYS_timer_settime => Some(Call::SetTimer { timer: TimerId::Posix(int(0)), absolute }),
-        libc::SYS_timer_create => Some(Call::CreateTimer { clock: clock_of(int(0))?, id_address: args[2] }),
-        libc::SYS_timer_delete => Some(Call::DeleteTimer(TimerId::Posix(int(0)))),
+        libc::SYS_timerfd_settime => Some(ClockSyscall::SetTimer { timer: TimerId::Fd(int(0)), absolute }),
+        libc::SYS_timer_settime => Some(ClockSyscall::SetTimer { timer: TimerId::Posix(int(0)), absolute }),
+        libc::SYS_timer_create => Some(ClockSyscall::CreateTimer { clock: clock_of(int(0))?, id_address: args[2] }),
+        libc::SYS_timer_delete => Some(ClockSyscall::DeleteTimer(TimerId::Posix(int(0)))),
         libc::SYS_clock_gettime => {
-            Some(Call::Read { clock: clock_of(int(0))?, format: Format::Timespec, address: args[1] })
+            Some(ClockSyscall::Read { clock: clock_of(int(0))?, format: TimeFormat::Timespec, address: args[1] })
         }
         libc::SYS_gettimeofday if args[0] != 0 => {
-            Some(Call::Read { clock: Clock::Realtime, format: Format::Timeval, address: args[0] })
+            Some(ClockSyscall::Read { clock: Clock::Realtime, format: TimeFormat::Timeval, address: args[0] })
         }
         #[cfg(target_arch = "x86_64")]
-        libc::SYS_time => Some(Call::Read { clock: Clock::Realtime, format: Format::Seconds, address: args[0] }),
+        libc::SYS_time => {
+            Some(ClockSyscall::Read { clock: Clock::Realtime, format: TimeFormat::Seconds, address: args[0] })
+        }
         _ => None,
     }
 }

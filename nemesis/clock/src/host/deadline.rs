@@ -6,7 +6,7 @@
 //! one second could block a thread for the size of its jump, long after the fault's stated end.
 
 use crate::Clock;
-use crate::data::{ONE, Setting};
+use crate::data::{ClockSetting, ONE};
 
 const SECOND: i64 = 1_000_000_000;
 /// A true time that never comes.
@@ -22,8 +22,8 @@ pub(super) fn timespec(nanos: i64) -> [i64; 2] {
 }
 
 /// How far a clock is ahead of the true time, at the peak of its strobe. Zero if it is behind.
-pub(super) fn lead(setting: &Setting, now: i64) -> i64 {
-    let strobe = if setting.active && setting.period > 0 { setting.other.max(0) } else { 0 };
+pub(super) fn lead(setting: &ClockSetting, now: i64) -> i64 {
+    let strobe = if setting.active && setting.period > 0 { setting.strobe_offset.max(0) } else { 0 };
     setting.steady(now).saturating_sub(now).saturating_add(strobe).max(0)
 }
 
@@ -49,7 +49,13 @@ pub(super) struct Deadline {
 
 impl Deadline {
     /// `missed` is a step that the thread can't know about, because it has not read the clock since.
-    pub(super) fn new(clock: Clock, requested: i64, setting: &Setting, now: i64, missed: Option<StepBack>) -> Deadline {
+    pub(super) fn new(
+        clock: Clock,
+        requested: i64,
+        setting: &ClockSetting,
+        now: i64,
+        missed: Option<StepBack>,
+    ) -> Deadline {
         let mut deadline = Deadline { clock, requested, effective: requested, lead: lead(setting, now) };
         // Another thread may have computed it after the step. Then it is closer to the new time.
         if let Some(step) = missed.filter(|step| requested.saturating_sub(now) > step.from.midpoint(step.to)) {
@@ -69,8 +75,8 @@ impl Deadline {
 
     /// The true time at which the deadline expires under `setting`: in the past if it has expired, or
     /// [`NEVER`]. Never zero, which would disarm a timer.
-    pub(super) fn expiry(&self, setting: &Setting, now: i64) -> i64 {
-        let reading = setting.tell(now);
+    pub(super) fn expiry(&self, setting: &ClockSetting, now: i64) -> i64 {
+        let reading = setting.skewed_time(now);
         if !setting.active || reading >= self.effective {
             return self.effective.saturating_sub(reading - now).max(1);
         }
@@ -78,13 +84,13 @@ impl Deadline {
         if setting.period == 0 {
             return low;
         }
-        let high = reaches(setting, self.effective.saturating_sub(setting.other)).max(now);
+        let high = reaches(setting, self.effective.saturating_sub(setting.strobe_offset)).max(now);
         next_in_phase(setting, low, 0).min(next_in_phase(setting, high, 1))
     }
 }
 
 /// The first true time at which the clock, without its strobe, shows at least `target`.
-fn reaches(setting: &Setting, target: i64) -> i64 {
+fn reaches(setting: &ClockSetting, target: i64) -> i64 {
     let (distance, speed) = (i128::from(target) - i128::from(setting.value), i128::from(ONE + setting.rate));
     if distance <= 0 {
         return setting.base;
@@ -97,7 +103,7 @@ fn reaches(setting: &Setting, target: i64) -> i64 {
 }
 
 /// The first time from `time` on that lies in an even (0) or odd (1) period of the strobe.
-fn next_in_phase(setting: &Setting, time: i64, parity: i64) -> i64 {
+fn next_in_phase(setting: &ClockSetting, time: i64, parity: i64) -> i64 {
     let elapsed = time.saturating_sub(setting.base);
     match elapsed / setting.period % 2 == parity {
         true => time,
@@ -114,11 +120,11 @@ mod tests {
     const NOW: i64 = 1_000_000 * SECOND;
     const HOUR: i64 = 3_600 * SECOND;
 
-    fn ahead(by: i64) -> Setting {
-        Setting { base: NOW, value: NOW + by, active: true, ..Setting::default() }
+    fn ahead(by: i64) -> ClockSetting {
+        ClockSetting { base: NOW, value: NOW + by, active: true, ..ClockSetting::default() }
     }
 
-    fn wall(requested: i64, setting: &Setting, missed: Option<StepBack>) -> Deadline {
+    fn wall(requested: i64, setting: &ClockSetting, missed: Option<StepBack>) -> Deadline {
         Deadline::new(Clock::Realtime, requested, setting, NOW, missed)
     }
 
@@ -132,17 +138,17 @@ mod tests {
             elapsed in 0_i64..100,
             distance in 1_i64..300,
         ) {
-            let setting = Setting { rate, period, other, ..ahead(offset) };
+            let setting = ClockSetting { rate, period, strobe_offset: other, ..ahead(offset) };
             let now = NOW + elapsed;
-            let requested = setting.tell(now) + distance;
-            let expected = (now..now + 5_000).find(|time| setting.tell(*time) >= requested).unwrap_or(NEVER);
+            let requested = setting.skewed_time(now) + distance;
+            let expected = (now..now + 5_000).find(|time| setting.skewed_time(*time) >= requested).unwrap_or(NEVER);
             prop_assert_eq!(wall(requested, &setting, None).expiry(&setting, now), expected);
         }
     }
 
     #[test]
     fn a_heal_moves_only_deadlines_that_were_computed_ahead() {
-        let (healed, heal) = (Setting::default(), StepBack { from: HOUR, to: 0 });
+        let (healed, heal) = (ClockSetting::default(), StepBack { from: HOUR, to: 0 });
         let (mut during, mut before) =
             (wall(NOW + HOUR + SECOND, &ahead(HOUR), None), wall(NOW + 2 * HOUR, &healed, None));
         during.follow(heal);
@@ -157,7 +163,7 @@ mod tests {
 
     #[test]
     fn a_deadline_from_another_thread_is_not_moved_long_after_the_heal() {
-        let (healed, heal, later) = (Setting::default(), StepBack { from: 10 * SECOND, to: 0 }, NOW + HOUR);
+        let (healed, heal, later) = (ClockSetting::default(), StepBack { from: 10 * SECOND, to: 0 }, NOW + HOUR);
         let deadline = Deadline::new(Clock::Realtime, later + SECOND, &healed, later, Some(heal));
         assert_eq!(deadline.expiry(&healed, later), later + SECOND);
     }

@@ -7,7 +7,7 @@ use nix::errno::Errno;
 
 use super::ptrace;
 use super::segment::Segment;
-use crate::patch::Place;
+use crate::patch::VdsoLayout;
 use crate::{ClockError, stub};
 
 /// How many addresses are tried for the segment.
@@ -25,12 +25,12 @@ pub(super) struct Install {
 
 impl Install {
     pub(super) fn plan(pid: i32) -> Result<Install, ClockError> {
-        let place = find(pid)?;
-        let candidates: Vec<u64> = place.gaps(Segment::length()).into_iter().take(MAX_ATTEMPTS).rev().collect();
+        let layout = find(pid)?;
+        let candidates: Vec<u64> = layout.gaps(Segment::length()).into_iter().take(MAX_ATTEMPTS).rev().collect();
         if candidates.is_empty() {
             return Err(ClockError::Vdso { pid, reason: "there is no free memory near it".into() });
         }
-        Ok(Install { entries: place.entries, candidates })
+        Ok(Install { entries: layout.entries, candidates })
     }
 
     /// The arguments of the next `shmat` to inject.
@@ -63,11 +63,11 @@ impl Install {
 
 /// Whether a process's clock functions lead to the stub; `None` if its memory can't be read because it is exiting.
 pub(super) fn is_patched(pid: i32) -> Option<bool> {
-    find(pid).ok().map(|place| place.replaced)
+    find(pid).ok().map(|layout| layout.replaced)
 }
 
-fn find(pid: i32) -> Result<Place, ClockError> {
-    Place::find(pid, |address, length| {
+fn find(pid: i32) -> Result<VdsoLayout, ClockError> {
+    VdsoLayout::find(pid, |address, length| {
         let mut bytes = vec![0; length];
         ptrace::read(pid, address, &mut bytes).map_err(|e| ClockError::kernel("read the memory", pid, e))?;
         Ok(bytes)

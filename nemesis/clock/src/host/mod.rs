@@ -33,7 +33,7 @@ use nix::sys::signal::{SigSet, Signal};
 
 use self::protocol::{Channel, Reply, Request};
 pub use self::supervisor::supervise;
-use crate::{Change, Clock, ClockError, State, Watch, patch, watch};
+use crate::{Change, Clock, ClockError, ClockSamples, ClockState, patch, watch};
 
 /// How long verification waits for processes that are in the middle of an `exec`.
 const VERIFY_TIMEOUT: Duration = Duration::from_secs(5);
@@ -115,7 +115,7 @@ impl HostClock {
     ///
     /// # Errors
     /// If the process has exited or does not use this clock, or the supervisor is gone.
-    pub fn read(&self, pid: i32) -> Result<State, ClockError> {
+    pub fn read(&self, pid: i32) -> Result<ClockState, ClockError> {
         match self.call(&Request::Read(pid))? {
             Reply::State(state) => Ok(state),
             _ => Err(ClockError::Gone(pid)),
@@ -126,8 +126,13 @@ impl HostClock {
     ///
     /// # Errors
     /// As `read`.
-    pub fn watch(&self, pid: i32, within: Duration, enough: impl Fn(&Watch) -> bool) -> Result<Watch, ClockError> {
-        watch::sample(|| self.read(pid), within, enough)
+    pub fn watch(
+        &self,
+        pid: i32,
+        timeout: Duration,
+        is_done: impl Fn(&ClockSamples) -> bool,
+    ) -> Result<ClockSamples, ClockError> {
+        watch::sample(|| self.read(pid), timeout, is_done)
     }
 
     /// Checks in the memory of every process that its clock functions lead to this clock, and returns the

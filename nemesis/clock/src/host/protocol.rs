@@ -9,7 +9,7 @@ use nix::sys::socket::{AddressFamily, SockFlag, SockType, socketpair};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::{Change, Clock, State};
+use crate::{Change, Clock, ClockState};
 
 const MAX_PACKET: usize = 16 * 1024;
 const REPLY_TIMEOUT: Duration = Duration::from_secs(30);
@@ -32,7 +32,7 @@ pub(super) enum Request {
 pub(super) enum Reply {
     Yes,
     No,
-    State(State),
+    State(ClockState),
     Verified { processes: usize, unpatched: Vec<i32> },
     Error(String),
 }

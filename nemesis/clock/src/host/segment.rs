@@ -7,14 +7,14 @@ use std::sync::atomic::{AtomicU64, Ordering, fence};
 
 use nix::errno::Errno;
 
-use crate::data::{self, Page, Setting};
-use crate::{Clock, State, patch, stub};
+use crate::data::{self, ClockSetting, DataPage};
+use crate::{Clock, ClockState, patch, stub};
 
 pub(super) struct Segment {
     id: i32,
     /// The data page, in this process.
     words: &'static [AtomicU64],
-    settings: [Setting; 3],
+    settings: [ClockSetting; 3],
 }
 
 impl Segment {
@@ -44,10 +44,10 @@ impl Segment {
         let words = unsafe {
             let code = base.add(Segment::code_offset() as usize);
             code.copy_from_nonoverlapping(stub::code().as_ptr(), stub::code().len());
-            std::slice::from_raw_parts(code.add(stub::PAGE as usize).cast::<AtomicU64>(), Page::LENGTH / 8)
+            std::slice::from_raw_parts(code.add(stub::PAGE as usize).cast::<AtomicU64>(), DataPage::LENGTH / 8)
         };
         let segment = Segment { id, words, settings: Default::default() };
-        segment.store(0, Page::new(&[]).bytes());
+        segment.store(0, DataPage::new(&[]).bytes());
         Ok(segment)
     }
 
@@ -55,16 +55,16 @@ impl Segment {
         self.id
     }
 
-    pub(super) fn setting(&self, clock: Clock) -> Setting {
+    pub(super) fn setting(&self, clock: Clock) -> ClockSetting {
         self.settings[clock as usize]
     }
 
     /// Replaces the settings. `change` gets the old ones and the true time of each clock. Readers wait
     /// meanwhile: one that applied the old rate to a later time could see a monotonic clock go back.
-    pub(super) fn update(&mut self, change: impl FnOnce(&mut [Setting; 3], [i64; 3])) {
+    pub(super) fn update(&mut self, change: impl FnOnce(&mut [ClockSetting; 3], [i64; 3])) {
         // A process may have overwritten the page.
-        let page = self.page().unwrap_or_else(|| Page::new(&[]));
-        let current = &self.words[Page::CURRENT / 8];
+        let page = self.page().unwrap_or_else(|| DataPage::new(&[]));
+        let current = &self.words[DataPage::CURRENT / 8];
         current.store(0, Ordering::SeqCst);
         fence(Ordering::SeqCst);
         change(&mut self.settings, Clock::ALL.map(data::now));
@@ -75,16 +75,16 @@ impl Segment {
 
     /// Counts a read that did not go through the stub.
     pub(super) fn count_read(&self, clock: Clock) {
-        self.words[Page::READS / 8 + clock as usize].fetch_add(1, Ordering::Relaxed);
+        self.words[DataPage::READS / 8 + clock as usize].fetch_add(1, Ordering::Relaxed);
     }
 
     /// The clocks as the processes find them in their memory.
-    pub(super) fn state(&self) -> State {
+    pub(super) fn state(&self) -> ClockState {
         patch::state(true, self.page().as_ref())
     }
 
-    fn page(&self) -> Option<Page> {
-        Page::from_bytes(self.words.iter().flat_map(|word| word.load(Ordering::Relaxed).to_le_bytes()).collect())
+    fn page(&self) -> Option<DataPage> {
+        DataPage::from_bytes(self.words.iter().flat_map(|word| word.load(Ordering::Relaxed).to_le_bytes()).collect())
     }
 
     fn store(&self, offset: usize, bytes: &[u8]) {

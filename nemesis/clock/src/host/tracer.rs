@@ -13,7 +13,7 @@ use super::registers::{self, Registers};
 use super::segment::Segment;
 use super::timers::{Timers, field};
 use super::translate::{self, Translator};
-use crate::{Change, Clock, ClockError, State, patch};
+use crate::{Change, Clock, ClockError, ClockState, patch};
 
 /// The maximum number of unpatched processes that one verification reports.
 const MAX_REPORTED: usize = 256;
@@ -79,7 +79,7 @@ impl Tracer {
             }
             for (clock, change) in changes {
                 let index = *clock as usize;
-                settings[index] = patch::changed(settings[index], *clock, *change, now[index]);
+                settings[index] = patch::apply_change(settings[index], *clock, *change, now[index]);
             }
             let [from, to] = [before[wall], settings[wall]].map(|setting| lead(&setting, now[wall]));
             step = (from > to).then_some(StepBack { from, to });
@@ -100,7 +100,7 @@ impl Tracer {
         self.untraced.clone().filter(|_| !restart).map_or(Ok(()), Err)
     }
 
-    pub(super) fn state(&self, pid: i32) -> Option<State> {
+    pub(super) fn state(&self, pid: i32) -> Option<ClockState> {
         self.processes.contains_key(&pid).then(|| self.segment.state())
     }
 
@@ -111,7 +111,7 @@ impl Tracer {
         for (pid, process) in &self.processes {
             match &process.program {
                 // A process that was killed during its `exec` has no memory left.
-                Program::Unreachable(_) if !crate::maps::of(*pid).is_ok_and(|maps| !maps.is_empty()) => {}
+                Program::Unreachable(_) if !crate::maps::read(*pid).is_ok_and(|maps| !maps.is_empty()) => {}
                 Program::Unreachable(reason) => return Err(reason.clone()),
                 Program::Launcher | Program::Installing(_) => {}
                 Program::Patched => match install::is_patched(*pid) {

@@ -3,7 +3,7 @@
 //! The program's own `timespec` is never changed, because it may be shared or used again. The call
 //! gets a translated copy below the thread's stack pointer, and its argument is restored on exit.
 
-use super::calls::{self, Call, Format, TimerId};
+use super::calls::{self, ClockSyscall, TimeFormat, TimerId};
 use super::deadline::{Deadline, StepBack, nanos, timespec};
 use super::ptrace::{self, Syscall};
 use super::registers::{self, RESTART, RESTART_WITH_SAVED_DEADLINE, Registers};
@@ -33,7 +33,7 @@ enum Pending {
     },
     Read {
         clock: Clock,
-        format: Format,
+        format: TimeFormat,
         address: u64,
     },
 }
@@ -65,7 +65,7 @@ impl Translator {
     /// Notes the entry to any system call, including those of the stub.
     pub(super) fn observe(&mut self, call: &Syscall) {
         let is_read =
-            matches!(calls::decode(call.number(), call.args), Some(Call::Read { clock: Clock::Realtime, .. }));
+            matches!(calls::decode(call.number(), call.args), Some(ClockSyscall::Read { clock: Clock::Realtime, .. }));
         self.missed = self.missed.map(|(step, calls)| (step, calls + 1));
         self.missed.take_if(|(_, calls)| is_read || *calls > MAX_CHECKED_CALLS);
     }
@@ -74,7 +74,7 @@ impl Translator {
     pub(super) fn enter(&mut self, thread: i32, segment: &Segment, timers: &mut Timers) -> nix::Result<()> {
         let call = ptrace::syscall(thread)?;
         match calls::decode(call.number(), call.args) {
-            Some(Call::Wait { clock, arg }) => {
+            Some(ClockSyscall::Wait { clock, arg }) => {
                 let Some(requested) = nanos(ptrace::read_words(thread, call.args[arg])?) else { return Ok(()) };
                 let fresh = self.new_deadline(clock, requested, segment);
                 let same = |last: &Deadline| (last.clock, last.requested) == (clock, requested);
@@ -87,7 +87,7 @@ impl Translator {
                 }
                 self.pending = Some(Pending::Wait { restore, is_sleep: call.number() == libc::SYS_clock_nanosleep });
             }
-            Some(Call::SetTimer { timer: id, absolute }) => {
+            Some(ClockSyscall::SetTimer { timer: id, absolute }) => {
                 timers.disarm(id);
                 let [interval @ .., seconds, nanoseconds] = ptrace::read_words::<4>(thread, call.args[2])?;
                 let requested = nanos([seconds, nanoseconds]).filter(|requested| absolute && *requested != 0);
@@ -102,11 +102,11 @@ impl Translator {
                     self.pending = Some(Pending::SetTimer { original: call.args[2] });
                 }
             }
-            Some(Call::CreateTimer { clock, id_address }) => {
+            Some(ClockSyscall::CreateTimer { clock, id_address }) => {
                 self.pending = Some(Pending::CreateTimer { clock, id_address });
             }
-            Some(Call::DeleteTimer(id)) => timers.delete(id),
-            Some(Call::Read { clock, format, address }) => {
+            Some(ClockSyscall::DeleteTimer(id)) => timers.delete(id),
+            Some(ClockSyscall::Read { clock, format, address }) => {
                 segment.count_read(clock);
                 self.pending = segment.setting(clock).active.then_some(Pending::Read { clock, format, address });
             }
@@ -143,7 +143,7 @@ impl Translator {
                 Ok(())
             }
             Some(Pending::Read { clock, format, address }) if result >= 0 => {
-                return_time(thread, format, address, segment.setting(clock).tell(data::now(clock)))
+                return_time(thread, format, address, segment.setting(clock).skewed_time(data::now(clock)))
             }
             _ => Ok(()),
         }
@@ -180,13 +180,13 @@ fn copy_to_stack(thread: i32, call: &Syscall, words: &[i64]) -> nix::Result<u64>
 }
 
 /// Overwrites the true time that a call has returned.
-fn return_time(thread: i32, format: Format, address: u64, time: i64) -> nix::Result<()> {
+fn return_time(thread: i32, format: TimeFormat, address: u64, time: i64) -> nix::Result<()> {
     let [seconds, nanos] = timespec(time);
     match format {
-        Format::Timespec => ptrace::write_words(thread, address, [seconds, nanos]),
-        Format::Timeval => ptrace::write_words(thread, address, [seconds, nanos / 1_000]),
+        TimeFormat::Timespec => ptrace::write_words(thread, address, [seconds, nanos]),
+        TimeFormat::Timeval => ptrace::write_words(thread, address, [seconds, nanos / 1_000]),
         #[cfg(target_arch = "x86_64")]
-        Format::Seconds => {
+        TimeFormat::Seconds => {
             registers::edit(thread, |registers| registers.set_result(seconds))?;
             if address == 0 { Ok(()) } else { ptrace::write_words(thread, address, [seconds]) }
         }

@@ -248,7 +248,7 @@ fn direct_system_calls_are_skewed_and_counted() {
     let (mut host, _folder) = Host::waits();
     host.skew(&[Clock::Realtime], Change::Jump(-HOUR));
     host.assert_ahead("", SECOND, 4, -HOUR);
-    assert!(host.clock.read(host.pid()).expect("it runs").of(Clock::Realtime).reads >= 2);
+    assert!(host.clock.read(host.pid()).expect("it runs").reading(Clock::Realtime).reads >= 2);
     host.skew(&[Clock::Realtime], Change::Reset);
     host.assert_ahead("", SECOND, 4, 0);
 }

@@ -9,7 +9,7 @@ use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 use std::thread;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use duress_clock::{Change, Clock, ClockError, family, read, skew, watch};
+use duress_clock::{Change, Clock, ClockError, process_tree, read, skew, watch};
 
 const MS: i64 = 1_000_000;
 const SECOND: i64 = 1_000 * MS;
@@ -28,7 +28,7 @@ impl Program {
         let stdout = BufReader::new(child.stdout.take().expect("stdout"));
         let mut program = Program { child, stdin, stdout };
         // Wait until the program has started; interpreters are slow.
-        program.ask();
+        program.query();
         program
     }
 
@@ -36,7 +36,7 @@ impl Program {
         self.child.id() as i32
     }
 
-    fn ask(&mut self) -> (i64, i64) {
+    fn query(&mut self) -> (i64, i64) {
         writeln!(self.stdin).expect("the program reads");
         let mut line = String::new();
         self.stdout.read_line(&mut line).expect("the program answers");
@@ -46,11 +46,11 @@ impl Program {
 
     /// The program's wall-clock reading and the corresponding true time.
     fn wall(&mut self) -> (i64, i64) {
-        nearest(|| self.ask().0)
+        best_sample(|| self.query().0)
     }
 
     fn monotonic(&mut self) -> (i64, i64) {
-        nearest(|| self.ask().1)
+        best_sample(|| self.query().1)
     }
 }
 
@@ -66,22 +66,25 @@ fn true_now() -> i64 {
 }
 
 /// A clock reading and the corresponding true time, from the fastest of 30 round trips.
-fn nearest(mut ask: impl FnMut() -> i64) -> (i64, i64) {
+fn best_sample(mut query: impl FnMut() -> i64) -> (i64, i64) {
     let one = |_| {
         let before = true_now();
-        let told = ask();
+        let reading = query();
         let after = true_now();
-        (after - before, told, before + (after - before) / 2)
+        (after - before, reading, before + (after - before) / 2)
     };
     let best = (0..30).map(one).min_by_key(|(took, ..)| *took).expect("some");
     (best.1, best.2)
 }
 
 /// Checks jump, drift, freeze and heal on a wall clock whose granularity is `resolution` ns.
-fn sees_everything(name: &str, pid: i32, resolution: i64, mut wall: impl FnMut() -> (i64, i64)) {
-    let ahead = |(told, at): (i64, i64)| told - at;
-    let close = |what: &str, is: i64, should: i64| {
-        assert!((is - should).abs() < 20 * MS + resolution, "{name}, {what}: {is} ns ahead and not {should}");
+fn check_all_changes(name: &str, pid: i32, resolution: i64, mut wall: impl FnMut() -> (i64, i64)) {
+    let ahead = |(reading, at): (i64, i64)| reading - at;
+    let close = |phase: &str, actual: i64, expected: i64| {
+        assert!(
+            (actual - expected).abs() < 20 * MS + resolution,
+            "{name}, {phase}: {actual} ns ahead and not {expected}"
+        );
     };
     close("before", ahead(wall()), 0);
     let hour = 3_600 * SECOND;
@@ -91,10 +94,10 @@ fn sees_everything(name: &str, pid: i32, resolution: i64, mut wall: impl FnMut()
     close("a jump back", ahead(wall()), -hour);
 
     skew(pid, &[(Clock::Realtime, Change::Rate(50_000.0))]).expect("drift");
-    let (told, at) = wall();
+    let (reading, at) = wall();
     thread::sleep(Duration::from_secs(2));
-    let (told_later, at_later) = wall();
-    let ppm = ((told_later - told) as f64 / (at_later - at) as f64 - 1.0) * 1e6;
+    let (reading_later, at_later) = wall();
+    let ppm = ((reading_later - reading) as f64 / (at_later - at) as f64 - 1.0) * 1e6;
     let tolerance = 50.0 + 2.0 * resolution as f64 / 2e9 * 1e6 + 50.0;
     assert!((ppm - 50_000.0).abs() < tolerance, "{name}: drifts by {ppm} ppm");
 
@@ -104,13 +107,13 @@ fn sees_everything(name: &str, pid: i32, resolution: i64, mut wall: impl FnMut()
     assert_eq!(wall().0, frozen, "{name}: a frozen clock runs");
 
     let state = read(pid).expect("its state");
-    assert!(state.replaced && state.of(Clock::Realtime).reads > 0, "{name}: {state:?}");
+    assert!(state.replaced && state.reading(Clock::Realtime).reads > 0, "{name}: {state:?}");
     let healed = skew(pid, &[(Clock::Realtime, Change::Reset)]).expect("reset");
     assert!(!healed.replaced, "{name}: {healed:?}");
     close("after the heal", ahead(wall()), 0);
-    let reads = read(pid).expect("its state").of(Clock::Realtime).reads;
+    let reads = read(pid).expect("its state").reading(Clock::Realtime).reads;
     wall();
-    assert_eq!(read(pid).expect("its state").of(Clock::Realtime).reads, reads, "{name}: still replaced");
+    assert_eq!(read(pid).expect("its state").reading(Clock::Realtime).reads, reads, "{name}: still replaced");
 }
 
 fn source(name: &str) -> PathBuf {
@@ -129,14 +132,14 @@ fn compiled(folder: &Path, flags: &[&str]) -> PathBuf {
 fn a_static_c_program() {
     let folder = tempfile::tempdir().expect("a folder");
     let mut program = Program::start(&mut Command::new(compiled(folder.path(), &["-static"])));
-    sees_everything("static C", program.pid(), 1, || program.wall());
+    check_all_changes("static C", program.pid(), 1, || program.wall());
 }
 
 #[test]
 fn a_dynamic_c_program() {
     let folder = tempfile::tempdir().expect("a folder");
     let mut program = Program::start(&mut Command::new(compiled(folder.path(), &[])));
-    sees_everything("dynamic C", program.pid(), 1, || program.wall());
+    check_all_changes("dynamic C", program.pid(), 1, || program.wall());
 }
 
 #[duress_testkit::requires("python3")]
@@ -144,8 +147,8 @@ fn a_dynamic_c_program() {
 fn python() {
     let mut program = Program::start(Command::new("python3").arg(source("clock.py")));
     // The interpreter may be the child of a launcher.
-    let pid = *family(program.pid()).last().expect("itself");
-    sees_everything("python3", pid, 1, || program.wall());
+    let pid = *process_tree(program.pid()).last().expect("itself");
+    check_all_changes("python3", pid, 1, || program.wall());
     let mut command = Command::new("python3");
     command.arg(source("clock.py"));
     host::timed_waits_work(command);
@@ -155,7 +158,7 @@ fn python() {
 #[test]
 fn perl() {
     let mut program = Program::start(Command::new("perl").arg(source("clock.pl")));
-    sees_everything("perl", program.pid(), 1_000, || program.wall());
+    check_all_changes("perl", program.pid(), 1_000, || program.wall());
 }
 
 #[duress_testkit::requires("java", "javac")]
@@ -166,7 +169,7 @@ fn java() {
     assert!(status.expect("javac").success());
     let mut command = Command::new("java");
     let mut program = Program::start(command.args(["-Xint", "-cp"]).arg(folder.path()).arg("Clock"));
-    sees_everything("java", program.pid(), 1_000, || program.wall());
+    check_all_changes("java", program.pid(), 1_000, || program.wall());
     host::timed_waits_work(command);
 }
 
@@ -180,7 +183,7 @@ fn go() {
     build.env("GOCACHE", folder.path().join("cache")).env("GOFLAGS", "-mod=mod").env("GO111MODULE", "off");
     assert!(build.status().expect("go").success());
     let mut program = Program::start(&mut Command::new(&out));
-    sees_everything("go", program.pid(), 1, || program.wall());
+    check_all_changes("go", program.pid(), 1, || program.wall());
     host::timed_waits_work(Command::new(&out));
 }
 
@@ -200,7 +203,7 @@ fn redis() {
     let pid = child.id() as i32;
     // TIME answers "*2\r\n$10\r\nseconds\r\n$n\r\nmicroseconds\r\n".
     let wall = || {
-        nearest(|| {
+        best_sample(|| {
             stream.write_all(b"TIME\r\n").expect("redis reads");
             let mut text = String::new();
             while text.matches("\r\n").count() < 5 {
@@ -213,7 +216,7 @@ fn redis() {
             number(2) * SECOND + number(4) * 1_000
         })
     };
-    sees_everything("redis-server", pid, 1_000, wall);
+    check_all_changes("redis-server", pid, 1_000, wall);
     child.kill().expect("redis-server ends");
     child.wait().expect("redis-server ended");
 }
@@ -225,8 +228,8 @@ fn a_monotonic_clock_never_runs_backwards() {
     let mut program = Program::start(Command::new(compiled(folder.path(), &[])).arg("2"));
     let pid = program.pid();
     let mono = |change| skew(pid, &[(Clock::Monotonic, change)]);
-    let (told, at) = program.monotonic();
-    let before = told - at;
+    let (reading, at) = program.monotonic();
+    let before = reading - at;
     mono(Change::Rate(1e6)).expect("twice as fast");
     thread::sleep(Duration::from_millis(500));
     mono(Change::Rate(-500_000.0)).expect("half as fast");
@@ -236,16 +239,16 @@ fn a_monotonic_clock_never_runs_backwards() {
     let strobe = Change::Strobe { by: SECOND, every: Duration::from_millis(1) };
     assert!(matches!(mono(strobe), Err(ClockError::Backwards(..))));
     let healed = mono(Change::Reset).expect("reset");
-    let kept = healed.of(Clock::Monotonic);
+    let kept = healed.reading(Clock::Monotonic);
     assert!(kept.skewed && kept.rate_ppm == 0.0, "the clock must keep its offset: {kept:?}");
-    let (told, at) = program.monotonic();
-    let ahead = told - at - before;
+    let (reading, at) = program.monotonic();
+    let ahead = reading - at - before;
     assert!((ahead - kept.ahead_ns).abs() < 20 * MS, "{ahead} and not {kept:?}");
     // About 500 ms - 50 ms + 1 s; sleeps may take longer on a busy machine.
     assert!((1_200 * MS..10_000 * MS).contains(&ahead), "{ahead}");
     // The wall clock is unaffected.
-    let (told, at) = program.wall();
-    assert!((told - at).abs() < 20 * MS);
+    let (reading, at) = program.wall();
+    assert!((reading - at).abs() < 20 * MS);
 }
 
 #[test]
@@ -256,7 +259,7 @@ fn a_strobe_flips() {
     skew(program.pid(), &[(Clock::Realtime, strobe)]).expect("strobe");
     let (mut near, mut far) = (0, 0);
     for _ in 0..200 {
-        let ahead = program.ask().0 - true_now();
+        let ahead = program.query().0 - true_now();
         if ahead > -5 * SECOND {
             near += 1
         } else {
@@ -277,8 +280,8 @@ fn patching_never_crashes_a_busy_process() {
         skew(pid, &[(Clock::Realtime, Change::Jump(SECOND))]).unwrap_or_else(|e| panic!("cycle {cycle}: {e}"));
         skew(pid, &[(Clock::Realtime, Change::Reset)]).unwrap_or_else(|e| panic!("cycle {cycle}: {e}"));
     }
-    let (told, at) = program.wall();
-    assert!((told - at).abs() < 50 * MS, "{}", told - at);
+    let (reading, at) = program.wall();
+    assert!((reading - at).abs() < 50 * MS, "{}", reading - at);
     assert!(program.child.try_wait().expect("its state").is_none(), "it is gone");
 }
 
@@ -302,12 +305,12 @@ fn a_stopped_process_stays_stopped() {
     skew(program.pid(), &[(Clock::Realtime, Change::Jump(-SECOND))]).expect("jump");
     assert!(stopped(), "{}", state());
     nix::sys::signal::kill(pid, nix::sys::signal::Signal::SIGCONT).expect("go on");
-    let (told, at) = program.wall();
-    assert!((told - at + SECOND).abs() < 20 * MS);
+    let (reading, at) = program.wall();
+    assert!((reading - at + SECOND).abs() < 20 * MS);
 }
 
 #[test]
-fn what_can_t_be_done_is_said() {
+fn rejects_invalid_requests() {
     assert!(matches!(skew(i32::MAX, &[(Clock::Realtime, Change::Freeze)]), Err(ClockError::Gone(_))));
     let wild = Change::Rate(f64::NAN);
     assert!(matches!(skew(1, &[(Clock::Realtime, wild)]), Err(ClockError::Range(_))));
@@ -322,9 +325,9 @@ fn a_child_by_fork_inherits_and_a_program_it_executes_does_not() {
                   if pid==0:\n  os.write(w,str(time.time_ns()).encode()); os._exit(0)\n \
                   os.waitpid(pid,0); print(os.read(r,99).decode(), 0, flush=True)\n";
     let mut program = Program::start(Command::new("python3").args(["-c", script]));
-    let pid = *family(program.pid()).last().expect("itself");
+    let pid = *process_tree(program.pid()).last().expect("itself");
     skew(pid, &[(Clock::Realtime, Change::Jump(77 * SECOND))]).expect("jump");
-    let ahead = program.ask().0 - true_now();
+    let ahead = program.query().0 - true_now();
     assert!((ahead - 77 * SECOND).abs() < SECOND, "{ahead}");
 }
 
@@ -337,7 +340,7 @@ fn a_watch_sees_reads_rates_and_flips() {
     let strobe = Change::Strobe { by: SECOND, every: Duration::from_millis(5) };
     skew(pid, &[(Clock::Realtime, strobe), (Clock::Monotonic, Change::Rate(500.0))]).expect("skewed");
     let seen = watch(pid, long, |seen| {
-        seen.range(Clock::Realtime) == (0, SECOND) && seen.took(Clock::Monotonic) > SECOND / 50
+        seen.range(Clock::Realtime) == (0, SECOND) && seen.elapsed(Clock::Monotonic) > SECOND / 50
     });
     let seen = seen.expect("watched");
     assert_eq!(seen.range(Clock::Realtime), (0, SECOND));
@@ -345,24 +348,24 @@ fn a_watch_sees_reads_rates_and_flips() {
     assert!((seen.ppm(Clock::Monotonic) - 500.0).abs() < 1.0, "{}", seen.ppm(Clock::Monotonic));
     assert_eq!(seen.ppm(Clock::Boottime), 0.0);
     // The program's own readings show the same 500 ppm.
-    let (told, at) = program.monotonic();
+    let (reading, at) = program.monotonic();
     thread::sleep(Duration::from_millis(500));
     let (later, at_later) = program.monotonic();
-    let ppm = ((later - told) as f64 / (at_later - at) as f64 - 1.0) * 1e6;
+    let ppm = ((later - reading) as f64 / (at_later - at) as f64 - 1.0) * 1e6;
     assert!((ppm - 500.0).abs() < 400.0, "{ppm}");
 }
 
 /// A program that bypasses the vDSO is detectable: it reports the time, but no read is counted.
 #[test]
-fn a_program_that_bypasses_the_vdso_is_found_out() {
+fn detects_a_program_that_bypasses_the_vdso() {
     let folder = tempfile::tempdir().expect("a folder");
     let mut program = Program::start(Command::new(compiled(folder.path(), &[])).arg("raw"));
     skew(program.pid(), &[(Clock::Realtime, Change::Jump(3_600 * SECOND))]).expect("jump");
-    let (told, at) = program.wall();
-    assert!((told - at).abs() < 20 * MS, "direct system calls must return the true time: {}", told - at);
+    let (reading, at) = program.wall();
+    assert!((reading - at).abs() < 20 * MS, "direct system calls must return the true time: {}", reading - at);
     let seen = watch(program.pid(), Duration::from_millis(20), |_| false).expect("watched");
     assert_eq!(seen.reads(Clock::Realtime), 0);
-    assert_eq!(seen.last.of(Clock::Realtime).reads, 0);
+    assert_eq!(seen.last.reading(Clock::Realtime).reads, 0);
     assert_eq!(seen.range(Clock::Realtime), (3_600 * SECOND, 3_600 * SECOND), "the offset must still be configured");
 }
 
@@ -374,7 +377,7 @@ fn a_process_with_threads_is_killed_while_it_is_skewed() {
     let path = compiled(folder.path(), &[]);
     for round in 0..60 {
         let mut program = Program::start(Command::new(&path).arg("1"));
-        let (pid, (tell, ended)) = (program.pid(), std::sync::mpsc::channel());
+        let (pid, (sender, ended)) = (program.pid(), std::sync::mpsc::channel());
         let skewer = thread::spawn(move || {
             let changes = [Change::Rate(500.0), Change::Reset].into_iter().cycle().take(1_000_000);
             let error = changes.map(|change| skew(pid, &[(Clock::Realtime, change)])).find_map(Result::err);
@@ -383,7 +386,7 @@ fn a_process_with_threads_is_killed_while_it_is_skewed() {
             let status = |thread: std::fs::DirEntry| std::fs::read_to_string(thread.path().join("status")).ok();
             let others = threads.filter(|thread| thread.file_name() != pid.to_string().as_str());
             let held = others.filter_map(status).filter(|status| !status.contains("TracerPid:\t0\n")).count();
-            tell.send((error, held))
+            sender.send((error, held))
         });
         thread::sleep(Duration::from_micros(500 + 97 * round));
         program.child.kill().expect("it is killed");

@@ -8,9 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
 
-use super::{Directory, Inode, Kind, Names, ROOT, Tree, is_own};
+use super::{DirEntries, Directory, Inode, InodeKind, InodeTree, ROOT, is_probe_name};
 
-impl Tree {
+impl InodeTree {
     /// Makes all names durable.
     pub(crate) fn sync_changed_directories(&mut self) -> nix::Result<()> {
         self.sync_directories(self.changed.clone())
@@ -32,63 +32,64 @@ impl Tree {
         self.moves.retain(|(a, _)| !together.contains(a));
         self.changed.retain(|inode| !together.contains(inode));
         // Add new names first, so that a moved file always has a name.
-        let mut gone = Vec::new();
+        let mut removed = Vec::new();
         for inode in together {
             // Syncing its parent may have released it.
             if self.inodes.contains_key(&inode) {
-                gone.push((inode, self.show_new(inode)?));
+                removed.push((inode, self.persist_new_names(inode)?));
             }
         }
-        for (inode, names) in gone {
-            self.hide_gone(inode, names)?;
+        for (inode, names) in removed {
+            self.persist_removals(inode, names)?;
         }
         Ok(())
     }
 
     /// Makes a directory's new names durable. Returns the durable names that have been removed.
-    fn show_new(&mut self, inode: u64) -> nix::Result<Names> {
+    fn persist_new_names(&mut self, inode: u64) -> nix::Result<DirEntries> {
         let Directory { entries, durable, .. } = self.directory(inode)?;
-        let differs = |other: &Names, (name, inode): &(&OsString, &u64)| other.get(*name) != Some(*inode);
+        let differs = |other: &DirEntries, (name, inode): &(&OsString, &u64)| other.get(*name) != Some(*inode);
         let owned = |(name, inode): (&OsString, &u64)| (name.clone(), *inode);
-        let new: Names = entries.iter().filter(|entry| differs(durable, entry)).map(owned).collect();
-        let mut gone: Names = durable.iter().filter(|entry| differs(entries, entry)).map(owned).collect();
-        let place = self.durable_path(inode);
+        let new: DirEntries = entries.iter().filter(|entry| differs(durable, entry)).map(owned).collect();
+        let mut removed: DirEntries = durable.iter().filter(|entry| differs(entries, entry)).map(owned).collect();
+        let parent_path = self.durable_path(inode);
         for (name, child) in new {
-            let path = place.as_ref().map(|place| place.join(&name));
-            if let Some(old) = gone.remove(&name) {
+            let path = parent_path.as_ref().map(|parent_path| parent_path.join(&name));
+            if let Some(old) = removed.remove(&name) {
                 // Only a file can atomically replace another file.
-                let is_file = |inode| self.inodes.get(inode).is_some_and(|inode| matches!(inode.kind, Kind::File(_)));
+                let is_file =
+                    |inode| self.inodes.get(inode).is_some_and(|inode| matches!(inode.kind, InodeKind::File(_)));
                 let files = [old, child].iter().all(is_file);
                 if let Some(path) = &path
                     && !files
                 {
-                    self.backing.hide(path)?;
+                    self.backing.remove_path(path)?;
                 }
                 self.directory_mut(inode)?.durable.remove(&name);
                 self.release(old, inode, &name)?;
             }
             if let Some(path) = &path {
-                self.show(path, child)?;
+                self.materialize(path, child)?;
             }
             self.directory_mut(inode)?.durable.insert(name.clone(), child);
-            let shown = self.inode_mut(child)?;
-            shown.durable_names += 1;
-            if let Kind::Directory(directory) = &mut shown.kind {
-                directory.home = Some((inode, name));
+            let linked = self.inode_mut(child)?;
+            linked.durable_names += 1;
+            if let InodeKind::Directory(directory) = &mut linked.kind {
+                directory.durable_entry = Some((inode, name));
             }
         }
-        Ok(gone)
+        Ok(removed)
     }
 
     /// Makes the removal of these names durable.
-    fn hide_gone(&mut self, inode: u64, gone: Names) -> nix::Result<()> {
+    fn persist_removals(&mut self, inode: u64, removed: DirEntries) -> nix::Result<()> {
         if !self.inodes.contains_key(&inode) {
             return Ok(());
         }
-        let place = self.durable_path(inode);
-        for (name, child) in gone {
-            if let Some(place) = &place {
-                self.backing.hide(&place.join(&name))?;
+        let parent_path = self.durable_path(inode);
+        for (name, child) in removed {
+            if let Some(parent_path) = &parent_path {
+                self.backing.remove_path(&parent_path.join(&name))?;
             }
             self.directory_mut(inode)?.durable.remove(&name);
             self.release(child, inode, &name)?;
@@ -100,26 +101,26 @@ impl Tree {
     fn release(&mut self, inode: u64, parent: u64, name: &OsStr) -> nix::Result<()> {
         let released = self.inode_mut(inode)?;
         released.durable_names -= 1;
-        if let Kind::Directory(directory) = &mut released.kind
-            && directory.home.as_ref().is_some_and(|home| home.0 == parent && home.1 == name)
+        if let InodeKind::Directory(directory) = &mut released.kind
+            && directory.durable_entry.as_ref().is_some_and(|home| home.0 == parent && home.1 == name)
         {
-            directory.home = None;
+            directory.durable_entry = None;
         }
         self.collect(inode)
     }
 
     /// Writes an inode's durable state to the backing directory, recursively.
-    fn show(&self, path: &Path, inode: u64) -> nix::Result<()> {
-        let mut waiting = vec![(path.to_path_buf(), inode)];
-        while let Some((path, inode)) = waiting.pop() {
+    fn materialize(&self, path: &Path, inode: u64) -> nix::Result<()> {
+        let mut stack = vec![(path.to_path_buf(), inode)];
+        while let Some((path, inode)) = stack.pop() {
             let Inode { kind, owner, .. } = self.inode(inode)?;
             match kind {
-                Kind::File(_) => self.backing.show(inode, &path)?,
-                Kind::Link(target) => self.backing.make_link(target, &path)?,
-                Kind::Special(file_type) => self.backing.make_special(&path, *file_type, owner.mode)?,
-                Kind::Directory(directory) => {
+                InodeKind::File(_) => self.backing.link(inode, &path)?,
+                InodeKind::Link(target) => self.backing.make_link(target, &path)?,
+                InodeKind::Special(file_type) => self.backing.make_special(&path, *file_type, owner.mode)?,
+                InodeKind::Directory(directory) => {
                     self.backing.make_directory(&path, owner.mode)?;
-                    waiting.extend(directory.durable.iter().map(|(name, child)| (path.join(name), *child)));
+                    stack.extend(directory.durable.iter().map(|(name, child)| (path.join(name), *child)));
                 }
             }
         }
@@ -131,7 +132,7 @@ impl Tree {
         let mut names = Vec::new();
         let mut at = inode;
         while at != ROOT {
-            let (parent, name) = self.directory(at).ok()?.home.as_ref()?;
+            let (parent, name) = self.directory(at).ok()?.durable_entry.as_ref()?;
             names.push(name);
             at = *parent;
         }
@@ -139,7 +140,7 @@ impl Tree {
     }
 
     /// Reverts to the durable state and closes all files. Returns the number of names that vanished or reappeared.
-    pub(crate) fn forget(&mut self) -> nix::Result<u64> {
+    pub(crate) fn revert_to_durable(&mut self) -> nix::Result<u64> {
         let mut lost = 0;
         self.moves.clear();
         self.changed.clear();
@@ -147,25 +148,25 @@ impl Tree {
             (inode.names, inode.durable_names, inode.opens) = (0, 0, 0);
             inode.object = None;
             match &mut inode.kind {
-                Kind::File(content) => drop(content.forget()),
-                Kind::Directory(directory) => {
+                InodeKind::File(content) => drop(content.discard_unsynced()),
+                InodeKind::Directory(directory) => {
                     let differs = |name: &&OsString| directory.entries.get(*name) != directory.durable.get(*name);
                     let all: BTreeSet<&OsString> = directory.entries.keys().chain(directory.durable.keys()).collect();
-                    lost += all.iter().filter(|name| differs(name) && !is_own(name)).count() as u64;
+                    lost += all.iter().filter(|name| differs(name) && !is_probe_name(name)).count() as u64;
                     directory.entries = directory.durable.clone();
                 }
-                Kind::Link(_) | Kind::Special(_) => {}
+                InodeKind::Link(_) | InodeKind::Special(_) => {}
             }
         }
-        let mut waiting = vec![ROOT];
-        while let Some(at) = waiting.pop() {
+        let mut stack = vec![ROOT];
+        while let Some(at) = stack.pop() {
             let children: Vec<u64> = self.directory(at)?.durable.values().copied().collect();
             for child in children {
                 let inode = self.inode_mut(child)?;
                 (inode.names, inode.durable_names) = (inode.names + 1, inode.durable_names + 1);
-                if let Kind::Directory(directory) = &mut inode.kind {
+                if let InodeKind::Directory(directory) = &mut inode.kind {
                     directory.parent = at;
-                    waiting.push(child);
+                    stack.push(child);
                 }
             }
         }
@@ -174,7 +175,7 @@ impl Tree {
         let unreachable: Vec<u64> =
             self.inodes.iter().filter(|(_, inode)| inode.names == 0).map(|(number, _)| *number).collect();
         for inode in unreachable {
-            if let Some(Inode { kind: Kind::File(_), .. }) = self.inodes.remove(&inode) {
+            if let Some(Inode { kind: InodeKind::File(_), .. }) = self.inodes.remove(&inode) {
                 self.backing.remove(inode)?;
             }
         }
@@ -184,12 +185,12 @@ impl Tree {
     /// The inodes of all durably named files, by path.
     pub(crate) fn durable_files(&self) -> BTreeMap<PathBuf, u64> {
         let mut files = BTreeMap::new();
-        let mut waiting = vec![(PathBuf::new(), ROOT)];
-        while let Some((path, inode)) = waiting.pop() {
+        let mut stack = vec![(PathBuf::new(), ROOT)];
+        while let Some((path, inode)) = stack.pop() {
             match self.inodes.get(&inode).map(|inode| &inode.kind) {
-                Some(Kind::File(_)) => drop(files.insert(path, inode)),
-                Some(Kind::Directory(directory)) => {
-                    waiting.extend(directory.durable.iter().map(|(name, child)| (path.join(name), *child)));
+                Some(InodeKind::File(_)) => drop(files.insert(path, inode)),
+                Some(InodeKind::Directory(directory)) => {
+                    stack.extend(directory.durable.iter().map(|(name, child)| (path.join(name), *child)));
                 }
                 _ => {}
             }

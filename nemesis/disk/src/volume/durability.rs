@@ -14,9 +14,9 @@ use std::time::{Duration, Instant};
 
 use nix::errno::Errno;
 
-use super::{Model, Syncs, Volume};
-use crate::content::Content;
-use crate::tree::{Kind, ROOT};
+use super::{Model, SyncBehavior, Volume};
+use crate::content::FileContent;
+use crate::tree::{InodeKind, ROOT};
 
 /// The default of ext4's mount option `commit`.
 const COMMIT_INTERVAL: Duration = Duration::from_secs(5);
@@ -80,18 +80,18 @@ impl Pending {
 impl Volume {
     /// `fsync` of an open file.
     pub(crate) fn sync_file(&mut self, inode: u64, handle: u64) -> nix::Result<()> {
-        self.check(handle)?;
+        self.check_handle(handle)?;
         if self.conditions.read_only && self.tree.content(inode)?.0.is_dirty() {
             self.count(inode, |counters| &mut counters.syncs);
-            return self.change(inode);
+            return self.check_writable(inode);
         }
-        if self.conditions.syncs == Syncs::Fail {
+        if self.conditions.syncs == SyncBehavior::Fail {
             self.fail_sync(inode)?;
         }
         self.sync(inode, |volume| {
             volume.flush(inode)?;
             // A probe must not make the target's changes durable.
-            if volume.model == Model::Ext4 && !volume.is_own(inode) { volume.commit() } else { Ok(()) }
+            if volume.model == Model::Ext4 && !volume.is_probe(inode) { volume.commit() } else { Ok(()) }
         })
     }
 
@@ -106,7 +106,7 @@ impl Volume {
     /// `syncfs` or `sync`. Only `syncfs` can report an error. `sync` therefore works even while syncs fail:
     /// otherwise the program would be blamed for a loss that it had no way to notice.
     pub(crate) fn sync_all(&mut self, can_fail: bool) -> nix::Result<()> {
-        if self.conditions.syncs == Syncs::Fail {
+        if self.conditions.syncs == SyncBehavior::Fail {
             if !can_fail {
                 return self.checkpoint();
             }
@@ -119,12 +119,12 @@ impl Volume {
     fn sync(&mut self, inode: u64, work: impl FnOnce(&mut Volume) -> nix::Result<()>) -> nix::Result<()> {
         self.count(inode, |counters| &mut counters.syncs);
         match self.conditions.syncs {
-            Syncs::Work => work(self),
-            Syncs::Lie => {
+            SyncBehavior::Work => work(self),
+            SyncBehavior::Lie => {
                 self.count(inode, |counters| &mut counters.syncs_lied);
                 Ok(())
             }
-            Syncs::Fail => {
+            SyncBehavior::Fail => {
                 self.count(inode, |counters| &mut counters.syncs_failed);
                 Err(Errno::EIO)
             }
@@ -142,7 +142,7 @@ impl Volume {
         self.pending.uncommitted_since = None;
         take(&mut self.pending.ordered).into_iter().try_for_each(|inode| self.flush(inode))?;
         for inode in take(&mut self.pending.resized) {
-            self.if_file(inode, Content::commit_length)?;
+            self.if_file(inode, FileContent::commit_length)?;
         }
         self.tree.sync_changed_directories()
     }
@@ -150,7 +150,7 @@ impl Volume {
     /// Does the background work that ext4 would have done by `now`. Called before every request and power loss,
     /// which is equivalent to a timer because nothing changes in between.
     pub(crate) fn tick(&mut self, now: Instant) -> nix::Result<()> {
-        if self.model != Model::Ext4 || self.conditions.syncs != Syncs::Work {
+        if self.model != Model::Ext4 || self.conditions.syncs != SyncBehavior::Work {
             return Ok(());
         }
         if self.pending.next_scan.is_none_or(|scan| scan <= now) {
@@ -170,12 +170,12 @@ impl Volume {
 
     /// Makes the content of a file durable.
     fn flush(&mut self, inode: u64) -> nix::Result<()> {
-        if let Ok(Kind::File(content)) = self.tree.inode(inode).map(|inode| &inode.kind) {
+        if let Ok(InodeKind::File(content)) = self.tree.inode(inode).map(|inode| &inode.kind) {
             self.flips.retain(|flip| flip.inode != inode || !content.replaces(flip.offset));
         }
         self.pending.forget(inode);
         self.recent.retain(|write| write.inode != inode);
-        self.if_file(inode, Content::sync)
+        self.if_file(inode, FileContent::sync)
     }
 
     fn fail_sync(&mut self, inode: u64) -> nix::Result<()> {
@@ -189,11 +189,11 @@ impl Volume {
     fn if_file(
         &mut self,
         inode: u64,
-        work: impl FnOnce(&mut Content, &std::fs::File) -> std::io::Result<()>,
+        work: impl FnOnce(&mut FileContent, &std::fs::File) -> std::io::Result<()>,
     ) -> nix::Result<()> {
-        if self.tree.inode(inode).is_ok_and(|inode| matches!(inode.kind, Kind::File(_))) {
-            self.tracked(inode, work)?;
-            self.tree.rest(inode);
+        if self.tree.inode(inode).is_ok_and(|inode| matches!(inode.kind, InodeKind::File(_))) {
+            self.modify_content(inode, work)?;
+            self.tree.release_object(inode);
         }
         Ok(())
     }

@@ -6,9 +6,9 @@ use std::time::Instant;
 
 use duress_core::seed::Seed;
 
-use super::{LossReport, LostChange, LostPath, Model, Pending, PowerCut, Syncs, Volume, Write};
+use super::{LossReport, LostChange, LostPath, Model, Pending, PowerCut, SyncBehavior, Volume, Write};
 use crate::content::PAGE;
-use crate::tree::{Kind, ROOT, errno, is_own};
+use crate::tree::{InodeKind, ROOT, errno, is_probe_name};
 
 /// A report lists at most this many paths.
 const MAX_PATHS: usize = 10;
@@ -41,15 +41,15 @@ impl Volume {
             report.loss.torn = kept;
             lost.insert(inode, bytes);
         }
-        for (number, inode) in self.tree.inodes.iter().filter(|(_, inode)| inode.names > 0 && !inode.own) {
-            if let Kind::File(content) = &inode.kind {
+        for (number, inode) in self.tree.inodes.iter().filter(|(_, inode)| inode.names > 0 && !inode.is_probe) {
+            if let InodeKind::File(content) = &inode.kind {
                 let bytes = if named.contains(number) { content.unsynced() } else { content.size() };
                 *lost.entry(*number).or_default() += bytes;
             }
         }
         report.loss.bytes = lost.values().sum();
         self.list_lost_paths(&lost, &mut report)?;
-        report.loss.names = self.tree.forget()?;
+        report.loss.names = self.tree.revert_to_durable()?;
         self.flips.retain(|flip| self.tree.inodes.contains_key(&flip.inode));
         self.recent.clear();
         self.pending = Pending::default();
@@ -67,10 +67,10 @@ impl Volume {
         let may_survive =
             |inode: u64| cut.reorder || (cut.torn && self.recent.back().is_some_and(|w| w.inode == inode));
         self.model == Model::Ext4
-            && self.conditions.syncs == Syncs::Work
+            && self.conditions.syncs == SyncBehavior::Work
             && self.tree.inodes.iter().any(|(number, inode)| match &inode.kind {
-                Kind::File(content) => {
-                    inode.durable_names > 0 && !inode.own && may_survive(*number) && content.is_resized()
+                InodeKind::File(content) => {
+                    inode.durable_names > 0 && !inode.is_probe && may_survive(*number) && content.is_resized()
                 }
                 _ => false,
             })
@@ -86,7 +86,7 @@ impl Volume {
         let seed = Seed(cut.seed).derive("reorder");
         let mut kept = 0;
         for inode in files.iter().copied() {
-            if self.is_own(inode) {
+            if self.is_probe(inode) {
                 continue;
             }
             let survives = |page: u64| match is_latest(inode, page) {
@@ -96,7 +96,7 @@ impl Volume {
             };
             let (content, object) = self.tree.content(inode)?;
             kept += content.keep_pages(object, survives).map_err(|error| errno(&error))?;
-            self.tree.rest(inode);
+            self.tree.release_object(inode);
         }
         Ok(kept)
     }
@@ -107,19 +107,19 @@ impl Volume {
         while let Some((prefix, inode)) = waiting.pop() {
             let directory = self.tree.directory(inode)?;
             let names: BTreeSet<&OsString> = directory.entries.keys().chain(directory.durable.keys()).collect();
-            for name in names.into_iter().filter(|name| !is_own(name)) {
+            for name in names.into_iter().filter(|name| !is_probe_name(name)) {
                 let (seen, durable) = (directory.entries.get(name), directory.durable.get(name));
                 let Some(&child) = seen.or(durable) else { continue };
                 let kind = &self.tree.inode(child)?.kind;
-                let slash = if matches!(kind, Kind::Directory(_)) { "/" } else { "" };
+                let slash = if matches!(kind, InodeKind::Directory(_)) { "/" } else { "" };
                 let path = format!("{prefix}{}{slash}", name.display());
                 let change = match (kind, lost.get(&child)) {
                     _ if durable.is_none() => LostChange::Creation,
                     _ if seen.is_none() => LostChange::Removal,
                     _ if seen != durable => LostChange::Replacement,
-                    (Kind::File(_), Some(&bytes @ 1..)) => LostChange::Data(bytes),
-                    (Kind::File(content), _) if content.is_dirty() => LostChange::Resize,
-                    (Kind::Directory(_), _) => {
+                    (InodeKind::File(_), Some(&bytes @ 1..)) => LostChange::Data(bytes),
+                    (InodeKind::File(content), _) if content.is_dirty() => LostChange::Resize,
+                    (InodeKind::Directory(_), _) => {
                         waiting.push((path, child));
                         continue;
                     }

@@ -35,7 +35,8 @@ fn volume(model: Model) -> (tempfile::TempDir, Volume) {
 
 fn open(volume: &mut Volume, name: &str) -> u64 {
     let found = volume.tree.lookup(ROOT, name.as_ref());
-    let inode = found.or_else(|_| volume.make(ROOT, name.as_ref(), Kind::File(Content::default()), OWNER)).unwrap();
+    let inode =
+        found.or_else(|_| volume.make(ROOT, name.as_ref(), InodeKind::File(FileContent::default()), OWNER)).unwrap();
     volume.open_file(inode, true).unwrap();
     inode
 }
@@ -99,7 +100,7 @@ fn each_model_keeps_what_it_guarantees() {
 #[test]
 fn a_power_loss_names_the_lost_paths() {
     let (_temporary, mut volume) = volume(Model::Posix);
-    volume.make(ROOT, "member".as_ref(), Kind::Directory(Directory::default()), OWNER).unwrap();
+    volume.make(ROOT, "member".as_ref(), InodeKind::Directory(Directory::default()), OWNER).unwrap();
     for step in [Put("log", "abc"), Remove("old"), Put("a\u{1b}", ""), Put(".duress-probe", "x")] {
         apply(&mut volume, step).unwrap();
     }
@@ -130,7 +131,7 @@ fn a_failed_syncfs_is_reported_and_sync_cannot_fail() {
     for (can_fail, result, left) in [(true, Err(Errno::EIO), "OLD"), (false, Ok(()), "aLD")] {
         let (_temporary, mut volume) = volume(Model::Ext4);
         apply(&mut volume, Put("old", "a")).unwrap();
-        volume.conditions.syncs = Syncs::Fail;
+        volume.conditions.syncs = SyncBehavior::Fail;
         assert_eq!(volume.sync_all(can_fail), result);
         assert_eq!(volume.durable("old".as_ref()).unwrap().unwrap(), left.as_bytes());
     }

@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
 use duress_core::seed::Seed;
-use duress_disk::{Disk, Model};
+use duress_disk::{FuseDisk, Model};
 use nix::errno::Errno;
 use nix::fcntl::{AT_FDCWD, AtFlags, FallocateFlags, fallocate};
 use nix::sys::mman::{MapFlags, MsFlags, ProtFlags, mmap, msync, munmap};
@@ -80,10 +80,9 @@ struct Step {
 
 impl Step {
     fn draw(seed: Seed, number: u64) -> Step {
-        let below = |what: u64, bound: u64| seed.decide(&[number, what]).below(bound);
+        let below = |key: u64, bound: u64| seed.decide(&[number, key]).below(bound);
         // Few names, so that operations collide.
-        let path =
-            |what| ["a", "b", "c", "d", "e", "a/a", "a/b", "b/a", "b/b", "a/a/a"][below(what, 10) as usize].into();
+        let path = |key| ["a", "b", "c", "d", "e", "a/a", "a/b", "b/a", "b/b", "a/a/a"][below(key, 10) as usize].into();
         Step {
             operation: OPERATIONS[below(0, OPERATIONS.len() as u64) as usize],
             paths: [path(1), path(2)],
@@ -224,7 +223,8 @@ pub(crate) fn file_operations_match_a_plain_file_system() {
         let temporary = tempfile::tempdir_in("/dev/shm").unwrap();
         let [mut plain, mut faulty] = ["plain", "faulty"].map(|name| Side::new(temporary.path().join(name)));
         [&plain, &faulty].iter().for_each(|side| fs::create_dir(&side.root).unwrap());
-        let disk = if seed % 2 == 0 { Disk::mount(&faulty.root) } else { Disk::mount_cached(&faulty.root) }.unwrap();
+        let disk =
+            if seed % 2 == 0 { FuseDisk::mount(&faulty.root) } else { FuseDisk::mount_cached(&faulty.root) }.unwrap();
         disk.set_model(if seed % 4 < 2 { Model::Ext4 } else { Model::Posix });
         for number in 0..STEPS {
             let step = Step::draw(Seed(seed), number);
@@ -235,7 +235,7 @@ pub(crate) fn file_operations_match_a_plain_file_system() {
         // Once synced, all of it survives a power loss.
         (faulty.files, faulty.listeners) = Default::default();
         disk.sync_all(true).unwrap();
-        assert_eq!(disk.power_loss(None).unwrap(), duress_disk::Loss::default(), "seed {seed}");
+        assert_eq!(disk.power_loss(None).unwrap(), duress_disk::LossTotals::default(), "seed {seed}");
         plain.files.clear();
         assert_eq!(image(&faulty.root).unwrap(), image(&plain.root).unwrap(), "seed {seed}");
     }

@@ -8,7 +8,7 @@ use std::process::{Command, ExitCode, Stdio};
 use std::time::{Duration, Instant};
 
 use duress_core::seed::Seed;
-use duress_disk::{Conditions, Counters, Disk, Loss, Syncs};
+use duress_disk::{DiskConditions, DiskCounters, FuseDisk, LossTotals, SyncBehavior};
 use nix::sched::{CloneFlags, unshare};
 use nix::sys::mman::{MapFlags, ProtFlags, mmap, munmap};
 
@@ -17,7 +17,7 @@ use crate::{Mounted, sync};
 /// The flag that makes this program mount a disk over a directory and wait.
 pub(crate) const SERVE: &str = "--serve";
 
-fn failed<T: std::fmt::Debug>(result: io::Result<T>, wanted: i32) {
+fn assert_errno<T: std::fmt::Debug>(result: io::Result<T>, wanted: i32) {
     assert_eq!(result.expect_err("the disk is broken").raw_os_error(), Some(wanted));
 }
 
@@ -55,18 +55,18 @@ pub(crate) fn a_torn_write_survives_in_whole_sectors() {
     assert_eq!(seen, [true; 2]);
 }
 
-pub(crate) fn power_losses_say_what_they_took() {
+pub(crate) fn power_losses_report_their_totals() {
     let mounted = Mounted::new();
     let path = mounted.durable("kept", &[1; 10]);
     writable(&path).write_all_at(&[2; 7], 5).unwrap();
     fs::write(mounted.path("unnamed"), [3; 100]).unwrap();
     sync(&mounted.path("unnamed"));
     let loss = mounted.disk.power_loss(None).unwrap();
-    assert_eq!(loss, Loss { bytes: 107, names: 1, torn: 0 });
+    assert_eq!(loss, LossTotals { bytes: 107, names: 1, torn: 0 });
     assert_eq!(fs::read(&path).unwrap(), [1; 10]);
     assert!(!mounted.path("unnamed").exists());
-    assert_eq!(mounted.disk.power_loss(None).unwrap(), Loss::default());
-    let Counters { power_losses: 2, bytes_lost: 107, names_lost: 1, .. } = mounted.disk.counters() else {
+    assert_eq!(mounted.disk.power_loss(None).unwrap(), LossTotals::default());
+    let DiskCounters { power_losses: 2, bytes_lost: 107, names_lost: 1, .. } = mounted.disk.counters() else {
         panic!("{:?}", mounted.disk.counters());
     };
 }
@@ -75,11 +75,11 @@ pub(crate) fn syncs_fail_and_are_not_tried_again() {
     let mounted = Mounted::new();
     let path = mounted.durable("file", b"before");
     let file = writable(&path);
-    mounted.disk.set(|conditions| conditions.syncs = Syncs::Fail);
+    mounted.disk.set(|conditions| conditions.syncs = SyncBehavior::Fail);
     file.write_all_at(b"after!", 0).unwrap();
-    failed(file.sync_data(), libc::EIO);
-    failed(File::open(&mounted.root).unwrap().sync_all(), libc::EIO);
-    mounted.disk.set(|conditions| *conditions = Conditions::default());
+    assert_errno(file.sync_data(), libc::EIO);
+    assert_errno(File::open(&mounted.root).unwrap().sync_all(), libc::EIO);
+    mounted.disk.set(|conditions| *conditions = DiskConditions::default());
     // As on Linux, the next sync succeeds without making the data durable.
     file.sync_data().unwrap();
     assert_eq!(fs::read(&path).unwrap(), b"after!");
@@ -95,8 +95,8 @@ pub(crate) fn syncs_fail_and_are_not_tried_again() {
     // A clean unmount writes back even data whose sync failed.
     let file = writable(&path);
     file.write_all_at(b"at end", 0).unwrap();
-    mounted.disk.set(|conditions| conditions.syncs = Syncs::Fail);
-    failed(file.sync_data(), libc::EIO);
+    mounted.disk.set(|conditions| conditions.syncs = SyncBehavior::Fail);
+    assert_errno(file.sync_data(), libc::EIO);
     drop(file);
     mounted.disk.unmount().unwrap();
     assert_eq!(fs::read(&path).unwrap(), b"at end");
@@ -128,7 +128,7 @@ pub(crate) fn the_harness_s_own_files_leave_no_trace() {
 pub(crate) fn syncs_lie() {
     let mounted = Mounted::new();
     let path = mounted.durable("file", b"before");
-    mounted.disk.set(|conditions| conditions.syncs = Syncs::Lie);
+    mounted.disk.set(|conditions| conditions.syncs = SyncBehavior::Lie);
     let new = mounted.durable("new", b"never");
     writable(&path).write_all_at(b"after!", 0).unwrap();
     sync(&path);
@@ -138,15 +138,15 @@ pub(crate) fn syncs_lie() {
     assert!(!new.exists());
 }
 
-pub(crate) fn a_full_disk_takes_no_more() {
+pub(crate) fn a_full_disk_rejects_growth() {
     let mounted = Mounted::new();
     let path = mounted.durable("file", b"before");
     let file = writable(&path);
     mounted.disk.set(|conditions| conditions.full = true);
-    failed(file.write_all_at(b"longer", 1), libc::ENOSPC);
-    failed(file.set_len(7), libc::ENOSPC);
-    failed(fs::write(mounted.path("new"), ""), libc::ENOSPC);
-    failed(fs::create_dir(mounted.path("new")), libc::ENOSPC);
+    assert_errno(file.write_all_at(b"longer", 1), libc::ENOSPC);
+    assert_errno(file.set_len(7), libc::ENOSPC);
+    assert_errno(fs::write(mounted.path("new"), ""), libc::ENOSPC);
+    assert_errno(fs::create_dir(mounted.path("new")), libc::ENOSPC);
     file.write_all_at(b"after!", 0).unwrap();
     file.sync_all().unwrap();
     fs::rename(&path, mounted.path("renamed")).unwrap();
@@ -164,13 +164,13 @@ pub(crate) fn a_read_only_disk_changes_nothing() {
     let file = writable(&path);
     file.write_all_at(b"unsync", 0).unwrap();
     mounted.disk.set(|conditions| conditions.read_only = true);
-    failed(file.write_all_at(b"x", 0), libc::EROFS);
-    failed(file.sync_all(), libc::EROFS);
-    failed(OpenOptions::new().write(true).open(&path), libc::EROFS);
-    failed(fs::write(mounted.path("new"), ""), libc::EROFS);
-    failed(fs::remove_file(&path), libc::EROFS);
-    failed(File::open(&path).unwrap().set_modified(std::time::SystemTime::UNIX_EPOCH), libc::EROFS);
-    failed(fs::rename(&path, mounted.path("new")), libc::EROFS);
+    assert_errno(file.write_all_at(b"x", 0), libc::EROFS);
+    assert_errno(file.sync_all(), libc::EROFS);
+    assert_errno(OpenOptions::new().write(true).open(&path), libc::EROFS);
+    assert_errno(fs::write(mounted.path("new"), ""), libc::EROFS);
+    assert_errno(fs::remove_file(&path), libc::EROFS);
+    assert_errno(File::open(&path).unwrap().set_modified(std::time::SystemTime::UNIX_EPOCH), libc::EROFS);
+    assert_errno(fs::rename(&path, mounted.path("new")), libc::EROFS);
     assert_eq!(fs::read(&path).unwrap(), b"unsync");
     assert_eq!(mounted.disk.counters().read_only, 7);
     mounted.disk.set(|conditions| conditions.read_only = false);
@@ -219,10 +219,10 @@ pub(crate) fn reads_fail_and_nothing_hides_it() {
     let file = writable(&path);
     assert_eq!(fs::read(&path).unwrap(), b"before");
     mounted.disk.set(|conditions| conditions.read_error = true);
-    failed(file.read_at(&mut [0; 6], 0), libc::EIO);
-    failed(fs::read(&path), libc::EIO);
+    assert_errno(file.read_at(&mut [0; 6], 0), libc::EIO);
+    assert_errno(fs::read(&path), libc::EIO);
     file.write_all_at(b"after!", 0).unwrap();
-    failed(file.read_at(&mut [0; 6], 0), libc::EIO);
+    assert_errno(file.read_at(&mut [0; 6], 0), libc::EIO);
     assert!(mounted.disk.counters().reads_failed >= 3);
     mounted.disk.set(|conditions| conditions.read_error = false);
     assert_eq!(fs::read(&path).unwrap(), b"after!");
@@ -272,7 +272,7 @@ pub(crate) fn one_bit_of_real_data_flips_even_under_a_mapping() {
         } else {
             data[flip.offset as usize] = flip.before;
         }
-        assert_eq!(mounted.disk.mend(&flip).unwrap(), !overwritten);
+        assert_eq!(mounted.disk.restore_bit(&flip).unwrap(), !overwritten);
         assert_eq!(fs::read(&path).unwrap(), data);
         assert!(!mounted.disk.is_damaged());
     }
@@ -298,7 +298,7 @@ pub(crate) fn a_killed_server_leaves_only_what_is_durable() {
     assert_eq!(error.kind(), ErrorKind::NotConnected, "{error}");
     drop(open);
     // The next mount starts from the durable state, and removes the killed server's object store.
-    let disk = Disk::mount(&root).unwrap();
+    let disk = FuseDisk::mount(&root).unwrap();
     assert_eq!(fs::read(root.join("synced")).unwrap(), b"synced");
     disk.unmount().unwrap();
     assert_eq!(fs::read_dir(temporary.path()).unwrap().count(), 1);
@@ -308,7 +308,7 @@ pub(crate) fn a_killed_server_leaves_only_what_is_durable() {
 pub(crate) fn serve(root: &Path) -> ExitCode {
     // Stay in the test's user namespace, or the test could not access this mount.
     unshare(CloneFlags::CLONE_NEWNS).unwrap();
-    let disk = Disk::mount(root).unwrap();
+    let disk = FuseDisk::mount(root).unwrap();
     fs::write(root.join("synced"), "synced").unwrap();
     sync(&root.join("synced"));
     sync(root);

@@ -14,13 +14,13 @@ use std::os::fd::AsRawFd;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use duress_disk::Disk;
+use duress_disk::FuseDisk;
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
 
 const TESTS: &[(&str, fn())] = &[
-    ("calls_and_power_losses_match_the_model", posix::calls_and_power_losses_do_as_the_naive_model),
-    ("mounting_and_unmounting_preserve_files", posix::what_was_there_is_durable_and_what_is_left_is_plain),
+    ("calls_and_power_losses_match_the_model", posix::calls_and_power_losses_match_the_model),
+    ("mounting_and_unmounting_preserve_files", posix::mounting_and_unmounting_preserve_files),
     (
         "files_are_locked_mapped_and_used_after_their_removal",
         posix::files_are_locked_mapped_and_used_after_their_removal,
@@ -35,11 +35,11 @@ const TESTS: &[(&str, fn())] = &[
     ("the_page_cache_hides_no_fault", syncs::the_page_cache_hides_no_fault),
     ("many_unsynced_bytes_are_written_back", posix::many_unsynced_bytes_are_written_back),
     ("a_torn_write_survives_in_whole_sectors", faults::a_torn_write_survives_in_whole_sectors),
-    ("power_losses_report_their_totals", faults::power_losses_say_what_they_took),
+    ("power_losses_report_their_totals", faults::power_losses_report_their_totals),
     ("syncs_fail_and_are_not_tried_again", faults::syncs_fail_and_are_not_tried_again),
     ("syncs_lie", faults::syncs_lie),
     ("the_harness_s_own_files_leave_no_trace", faults::the_harness_s_own_files_leave_no_trace),
-    ("a_full_disk_rejects_growth", faults::a_full_disk_takes_no_more),
+    ("a_full_disk_rejects_growth", faults::a_full_disk_rejects_growth),
     ("a_read_only_disk_changes_nothing", faults::a_read_only_disk_changes_nothing),
     ("a_slow_disk_delays_each_call_and_not_the_others", faults::a_slow_disk_delays_each_call_and_not_the_others),
     ("reads_fail_and_nothing_hides_it", faults::reads_fail_and_nothing_hides_it),
@@ -55,7 +55,7 @@ fn main() -> ExitCode {
         return faults::serve(Path::new(directory));
     }
     duress_testkit::run(TESTS, || {
-        duress_disk::device().map_err(|error| error.to_string())?;
+        duress_disk::open_device().map_err(|error| error.to_string())?;
         enter_namespaces()
     })
 }
@@ -76,10 +76,10 @@ fn enter_namespaces() -> Result<(), String> {
 
 /// An empty disk with the POSIX model, and direct access to its backing directory.
 struct Mounted {
-    disk: Disk,
+    disk: FuseDisk,
     root: PathBuf,
     /// The directory under the mount.
-    under: PathBuf,
+    backing: PathBuf,
     _handle: fs::File,
     _temporary: tempfile::TempDir,
 }
@@ -90,10 +90,10 @@ impl Mounted {
         let root = temporary.path().join("data");
         fs::create_dir(&root).unwrap();
         let handle = fs::File::open(&root).unwrap();
-        let under = PathBuf::from(format!("/proc/self/fd/{}", handle.as_raw_fd()));
-        let disk = Disk::mount(&root).unwrap();
+        let backing = PathBuf::from(format!("/proc/self/fd/{}", handle.as_raw_fd()));
+        let disk = FuseDisk::mount(&root).unwrap();
         disk.set_model(duress_disk::Model::Posix);
-        Mounted { disk, root, under, _handle: handle, _temporary: temporary }
+        Mounted { disk, root, backing, _handle: handle, _temporary: temporary }
     }
 
     fn path(&self, name: &str) -> PathBuf {

@@ -12,11 +12,11 @@ pub(crate) enum Node {
 #[derive(Clone, Debug, Default)]
 struct File {
     /// The content that programs see.
-    seen: Vec<u8>,
+    visible: Vec<u8>,
     /// The content that a sync would make durable.
     next: Vec<u8>,
     /// The content without the writes since the last sync.
-    under: Vec<u8>,
+    base: Vec<u8>,
     durable: Vec<u8>,
 }
 
@@ -51,7 +51,7 @@ impl Model {
     }
 
     /// The parent directory and final component of a path.
-    fn place<'a>(&self, path: &'a str) -> Option<(usize, &'a str)> {
+    fn split<'a>(&self, path: &'a str) -> Option<(usize, &'a str)> {
         let (parent, name) = path.rsplit_once('/').unwrap_or(("", path));
         match self.node(parent)? {
             Node::Directory(directory) => Some((directory, name)),
@@ -67,7 +67,7 @@ impl Model {
     }
 
     fn put_new(&mut self, path: &str, node: Node) -> Option<()> {
-        let (directory, name) = self.place(path)?;
+        let (directory, name) = self.split(path)?;
         if self.directories[directory].0.contains_key(name) {
             return None;
         }
@@ -95,7 +95,7 @@ impl Model {
     }
 
     pub(crate) fn remove(&mut self, path: &str) -> Option<()> {
-        let (directory, name) = self.place(path)?;
+        let (directory, name) = self.split(path)?;
         if let Node::Directory(gone) = self.node(path)?
             && (gone == 0 || !self.directories[gone].0.is_empty())
         {
@@ -107,15 +107,15 @@ impl Model {
 
     pub(crate) fn rename(&mut self, from: &str, to: &str) -> Option<()> {
         let node = self.node(from)?;
-        let (source, old) = self.place(from)?;
-        let (target, new) = self.place(to)?;
+        let (source, old) = self.split(from)?;
+        let (target, new) = self.split(to)?;
         if from.starts_with(&format!("{to}/")) || to.starts_with(&format!("{from}/")) {
             return None;
         }
         match (node, self.node(to)) {
-            (same, Some(there)) if same == there => return Some(()),
+            (same, Some(existing)) if same == existing => return Some(()),
             (Node::Directory(_), Some(Node::File(_))) | (Node::File(_), Some(Node::Directory(_))) => return None,
-            (_, Some(Node::Directory(there))) if !self.directories[there].0.is_empty() => return None,
+            (_, Some(Node::Directory(existing))) if !self.directories[existing].0.is_empty() => return None,
             _ => {}
         }
         self.directories[source].0.remove(old);
@@ -123,7 +123,7 @@ impl Model {
         if source != target {
             self.moves.push((source, target));
             if matches!(node, Node::Directory(_)) {
-                self.settle(target);
+                self.sync_directory(target);
             }
         }
         Some(())
@@ -131,18 +131,18 @@ impl Model {
 
     pub(crate) fn write(&mut self, path: &str, offset: usize, data: &[u8]) -> Option<()> {
         let file = self.file(path)?;
-        let end = file.seen.len().max(offset + data.len());
-        for image in [&mut file.seen, &mut file.next, &mut file.under] {
+        let end = file.visible.len().max(offset + data.len());
+        for image in [&mut file.visible, &mut file.next, &mut file.base] {
             image.resize(end, 0);
         }
-        file.seen[offset..offset + data.len()].copy_from_slice(data);
+        file.visible[offset..offset + data.len()].copy_from_slice(data);
         file.next[offset..offset + data.len()].copy_from_slice(data);
         Some(())
     }
 
     pub(crate) fn truncate(&mut self, path: &str, size: usize) -> Option<()> {
         let file = self.file(path)?;
-        for image in [&mut file.seen, &mut file.next, &mut file.under] {
+        for image in [&mut file.visible, &mut file.next, &mut file.base] {
             image.resize(size, 0);
         }
         Some(())
@@ -153,9 +153,9 @@ impl Model {
             Node::File(file) => {
                 let file = &mut self.files[file];
                 file.durable = file.next.clone();
-                file.under = file.next.clone();
+                file.base = file.next.clone();
             }
-            Node::Directory(directory) => self.settle(directory),
+            Node::Directory(directory) => self.sync_directory(directory),
         }
         Some(())
     }
@@ -167,12 +167,12 @@ impl Model {
     /// A sync that fails.
     pub(crate) fn fail_sync(&mut self, path: &str) {
         if let Some(file) = self.file(path) {
-            file.next = file.under.clone();
+            file.next = file.base.clone();
         }
     }
 
     /// The names in a directory become durable, and those in directories that it shares a move with.
-    fn settle(&mut self, directory: usize) {
+    fn sync_directory(&mut self, directory: usize) {
         let mut together = if self.journaled { (0..self.directories.len()).collect() } else { vec![directory] };
         let mut at = 0;
         while at < together.len() {
@@ -194,7 +194,7 @@ impl Model {
     pub(crate) fn power_loss(&mut self) {
         for file in &mut self.files {
             let durable = file.durable.clone();
-            *file = File { seen: durable.clone(), next: durable.clone(), under: durable.clone(), durable };
+            *file = File { visible: durable.clone(), next: durable.clone(), base: durable.clone(), durable };
         }
         for (names, durable) in &mut self.directories {
             *names = durable.clone();
@@ -205,19 +205,19 @@ impl Model {
     /// The visible or the durable state.
     pub(crate) fn image(&self, durable: bool) -> Image {
         let mut image = Image::new();
-        let mut waiting = vec![(String::new(), 0)];
-        while let Some((path, directory)) = waiting.pop() {
-            let (seen, kept) = &self.directories[directory];
-            for (name, node) in if durable { kept } else { seen } {
+        let mut stack = vec![(String::new(), 0)];
+        while let Some((path, directory)) = stack.pop() {
+            let (visible, kept) = &self.directories[directory];
+            for (name, node) in if durable { kept } else { visible } {
                 let path = format!("{path}/{name}");
                 match node {
                     Node::File(file) => {
-                        let File { seen, durable: kept, .. } = &self.files[*file];
-                        image.insert(path, Some(if durable { kept } else { seen }.clone()));
+                        let File { visible, durable: kept, .. } = &self.files[*file];
+                        image.insert(path, Some(if durable { kept } else { visible }.clone()));
                     }
                     Node::Directory(inside) => {
                         image.insert(path.clone(), None);
-                        waiting.push((path, *inside));
+                        stack.push((path, *inside));
                     }
                 }
             }

@@ -6,7 +6,7 @@ use std::os::fd::AsRawFd;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-use duress_disk::{Disk, Syncs};
+use duress_disk::{FuseDisk, SyncBehavior};
 use nix::sys::mman::{MapFlags, ProtFlags, mmap, munmap};
 use proptest::prelude::*;
 use proptest::test_runner::{Config, TestCaseError, TestRunner};
@@ -24,7 +24,7 @@ enum Step {
     Write(String, u16, Vec<u8>),
     Truncate(String, u16),
     Sync(String),
-    Syncs(Syncs),
+    Syncs(SyncBehavior),
     PowerLoss,
 }
 
@@ -32,16 +32,17 @@ fn step() -> impl Strategy<Value = Step> {
     // Use few paths, so that steps collide.
     let path =
         || prop::collection::vec(prop::sample::select(vec!["a", "b", "c"]), 1..4).prop_map(|names| names.join("/"));
-    let syncs = prop::sample::select(vec![Syncs::Work, Syncs::Work, Syncs::Fail, Syncs::Lie]);
-    let place = || prop_oneof![0..40_u16, 4000..4200_u16];
+    let syncs =
+        prop::sample::select(vec![SyncBehavior::Work, SyncBehavior::Work, SyncBehavior::Fail, SyncBehavior::Lie]);
+    let offset = || prop_oneof![0..40_u16, 4000..4200_u16];
     prop_oneof![
         3 => path().prop_map(Step::Create),
         3 => path().prop_map(Step::Mkdir),
         1 => (path(), path()).prop_map(|(a, b)| Step::Link(a, b)),
         2 => path().prop_map(Step::Remove),
         4 => (path(), path()).prop_map(|(a, b)| Step::Rename(a, b)),
-        6 => (path(), place(), prop::collection::vec(any::<u8>(), 0..30)).prop_map(|(a, at, data)| Step::Write(a, at, data)),
-        2 => (path(), place()).prop_map(|(a, size)| Step::Truncate(a, size)),
+        6 => (path(), offset(), prop::collection::vec(any::<u8>(), 0..30)).prop_map(|(a, at, data)| Step::Write(a, at, data)),
+        2 => (path(), offset()).prop_map(|(a, size)| Step::Truncate(a, size)),
         6 => prop_oneof![3 => path(), 1 => Just(String::new())].prop_map(Step::Sync),
         1 => syncs.prop_map(Step::Syncs),
         1 => Just(Step::PowerLoss),
@@ -49,7 +50,7 @@ fn step() -> impl Strategy<Value = Step> {
 }
 
 /// Applies a step with system calls. Returns whether it succeeded.
-fn by_calls(root: &Path, disk: &Disk, step: &Step) -> bool {
+fn apply_to_disk(root: &Path, disk: &FuseDisk, step: &Step) -> bool {
     let open = |path: &str| OpenOptions::new().write(true).open(root.join(path));
     match step {
         Step::Create(path) => OpenOptions::new().write(true).create_new(true).open(root.join(path)).is_ok(),
@@ -75,7 +76,7 @@ fn by_calls(root: &Path, disk: &Disk, step: &Step) -> bool {
 }
 
 /// Applies a step to the model. Returns whether it succeeded.
-fn by_model(model: &mut Model, syncs: &mut Syncs, step: &Step) -> bool {
+fn apply_to_model(model: &mut Model, syncs: &mut SyncBehavior, step: &Step) -> bool {
     let done = match step {
         Step::Create(path) => model.create(path),
         Step::Mkdir(path) => model.mkdir(path),
@@ -86,9 +87,9 @@ fn by_model(model: &mut Model, syncs: &mut Syncs, step: &Step) -> bool {
         Step::Write(path, at, data) => model.write(path, usize::from(*at), data),
         Step::Truncate(path, size) => model.truncate(path, usize::from(*size)),
         Step::Sync(path) => match *syncs {
-            Syncs::Work => model.sync(path),
-            Syncs::Lie => model.exists(path).then_some(()),
-            Syncs::Fail => {
+            SyncBehavior::Work => model.sync(path),
+            SyncBehavior::Lie => model.exists(path).then_some(()),
+            SyncBehavior::Fail => {
                 model.fail_sync(path);
                 None
             }
@@ -108,14 +109,14 @@ fn by_model(model: &mut Model, syncs: &mut Syncs, step: &Step) -> bool {
 /// The recursive contents of a directory.
 fn image(root: &Path) -> Image {
     let mut image = Image::new();
-    let mut waiting = vec![(String::new(), root.join("."))];
-    while let Some((name, path)) = waiting.pop() {
+    let mut stack = vec![(String::new(), root.join("."))];
+    while let Some((name, path)) = stack.pop() {
         for entry in fs::read_dir(&path).unwrap() {
             let entry = entry.unwrap();
             let name = format!("{name}/{}", entry.file_name().to_str().unwrap());
             if entry.file_type().unwrap().is_dir() {
                 image.insert(name.clone(), None);
-                waiting.push((name, entry.path()));
+                stack.push((name, entry.path()));
             } else {
                 image.insert(name, Some(fs::read(entry.path()).unwrap()));
             }
@@ -126,7 +127,8 @@ fn image(root: &Path) -> Image {
 
 /// Steps on the content of one file, whose name is durable.
 fn content_step() -> impl Strategy<Value = Step> {
-    let syncs = prop::sample::select(vec![Syncs::Work, Syncs::Work, Syncs::Fail, Syncs::Lie]);
+    let syncs =
+        prop::sample::select(vec![SyncBehavior::Work, SyncBehavior::Work, SyncBehavior::Fail, SyncBehavior::Lie]);
     let data = || prop::collection::vec(1..=255_u8, 1..12);
     prop_oneof![
         8 => (0..40_u16, data()).prop_map(|(at, data)| Step::Write("a".into(), at, data)),
@@ -152,41 +154,41 @@ fn name_step() -> impl Strategy<Value = Step> {
     ]
 }
 
-pub(crate) fn calls_and_power_losses_do_as_the_naive_model() {
-    as_the_model(100, false, &prop::collection::vec(step(), 0..60));
+pub(crate) fn calls_and_power_losses_match_the_model() {
+    check_against_model(100, false, &prop::collection::vec(step(), 0..60));
     let named = prop::collection::vec(content_step(), 0..40).prop_map(|steps| {
         let first = [Step::Create("a".into()), Step::Sync(String::new())];
         first.into_iter().chain(steps).collect()
     });
-    as_the_model(100, false, &named);
+    check_against_model(100, false, &named);
     let inside = prop::collection::vec(name_step(), 0..40).prop_map(|steps| {
         let first = [Step::Mkdir("a".into()), Step::Mkdir("b".into()), Step::Sync(String::new())];
         first.into_iter().chain(steps).collect()
     });
-    as_the_model(100, false, &inside);
-    as_the_model(40, true, &inside);
+    check_against_model(100, false, &inside);
+    check_against_model(40, true, &inside);
 }
 
 /// With `journaled`, the disk has the ext4 model, and the steps must only change names.
-fn as_the_model(cases: u32, journaled: bool, steps: &impl Strategy<Value = Vec<Step>>) {
+fn check_against_model(cases: u32, journaled: bool, steps: &impl Strategy<Value = Vec<Step>>) {
     let config = Config { cases, failure_persistence: None, ..Config::default() };
-    let same = |what: &str, found: Image, wanted: Image| {
+    let same = |context: &str, found: Image, wanted: Image| {
         if found == wanted {
             Ok(())
         } else {
-            Err(TestCaseError::fail(format!("{what}: {found:?} instead of {wanted:?}")))
+            Err(TestCaseError::fail(format!("{context}: {found:?} instead of {wanted:?}")))
         }
     };
     let result = TestRunner::new(config).run(steps, |steps| {
-        let Mounted { disk, root, under, _handle, _temporary } = Mounted::new();
-        let (mut model, mut syncs) = (Model::new(journaled), Syncs::Work);
+        let Mounted { disk, root, backing: under, _handle, _temporary } = Mounted::new();
+        let (mut model, mut syncs) = (Model::new(journaled), SyncBehavior::Work);
         if journaled {
             disk.set_model(duress_disk::Model::Ext4);
         }
         let started = std::time::Instant::now();
         for (number, step) in steps.iter().enumerate() {
-            let wanted = by_model(&mut model, &mut syncs, step);
-            let found = by_calls(&root, &disk, step);
+            let wanted = apply_to_model(&mut model, &mut syncs, step);
+            let found = apply_to_disk(&root, &disk, step);
             if found != wanted {
                 return Err(TestCaseError::fail(format!("step {number}, {step:?}: worked: {found}, wanted {wanted}")));
             }
@@ -205,13 +207,13 @@ fn as_the_model(cases: u32, journaled: bool, steps: &impl Strategy<Value = Vec<S
     result.unwrap_or_else(|error| panic!("{error}"));
 }
 
-pub(crate) fn what_was_there_is_durable_and_what_is_left_is_plain() {
+pub(crate) fn mounting_and_unmounting_preserve_files() {
     let temporary = tempfile::tempdir().unwrap();
     let root = temporary.path().join("data");
     fs::create_dir_all(root.join("deep/er")).unwrap();
     fs::write(root.join("deep/er/old"), "old").unwrap();
     std::os::unix::fs::symlink("deep/er", root.join("link")).unwrap();
-    let disk = Disk::mount(&root).unwrap();
+    let disk = FuseDisk::mount(&root).unwrap();
     assert_eq!(fs::read_to_string(root.join("link/old")).unwrap(), "old");
     fs::write(root.join("deep/new"), "new").unwrap();
     fs::write(root.join("link/old"), "older").unwrap();

@@ -5,7 +5,7 @@ use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use duress_disk::{Syncs, intercept_syncs};
+use duress_disk::{SyncBehavior, intercept_syncs};
 
 use crate::Mounted;
 
@@ -14,12 +14,12 @@ pub(crate) fn sync_and_syncfs_make_everything_durable() {
     let disk = Arc::new(disk);
     // The command, the state of the disk, whether the command succeeds, and whether the file survives.
     for (sync, syncs, succeeds, survives) in [
-        ("true", Syncs::Work, true, false),
-        ("sync -f /proc", Syncs::Work, true, false),
-        ("sync -f .", Syncs::Lie, true, false),
-        ("sync -f .", Syncs::Fail, false, false),
-        ("sync -f .", Syncs::Work, true, true),
-        ("sync", Syncs::Work, true, true),
+        ("true", SyncBehavior::Work, true, false),
+        ("sync -f /proc", SyncBehavior::Work, true, false),
+        ("sync -f .", SyncBehavior::Lie, true, false),
+        ("sync -f .", SyncBehavior::Fail, false, false),
+        ("sync -f .", SyncBehavior::Work, true, true),
+        ("sync", SyncBehavior::Work, true, true),
     ] {
         disk.set(|conditions| conditions.syncs = syncs);
         let mut command = Command::new("sh");
@@ -58,7 +58,7 @@ pub(crate) fn the_page_cache_hides_no_fault() {
     let root = temporary.path().join("data");
     fs::create_dir(&root).unwrap();
     fs::write(root.join("file"), "old").unwrap();
-    let disk = duress_disk::Disk::mount_cached(&root).unwrap();
+    let disk = duress_disk::FuseDisk::mount_cached(&root).unwrap();
     let file = fs::File::open(root.join("file")).unwrap();
     let read = || std::os::unix::fs::FileExt::read_at(&file, &mut [0; 3], 0).map_err(|error| error.raw_os_error());
     assert_eq!(read(), Ok(3));

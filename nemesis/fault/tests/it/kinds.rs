@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 use duress_fault::Kind;
 
 #[test]
-fn every_kind_has_a_name_of_its_own_and_typical_measures_of_its_kind() {
+fn kinds_have_unique_names_and_matching_defaults() {
     let names: BTreeSet<&str> = Kind::ALL.iter().map(|(kind, _)| kind.name()).collect();
     assert_eq!(names.len(), Kind::ALL.len());
     for (kind, _) in Kind::ALL {
         assert_eq!(Kind::named(kind.name()), Some(*kind));
-        assert!(!kind.typical().is_empty(), "{kind}");
-        assert!(kind.typical().iter().all(|effect| effect.kind() == *kind), "{kind}");
+        assert!(!kind.default_effects().is_empty(), "{kind}");
+        assert!(kind.default_effects().iter().all(|effect| effect.kind() == *kind), "{kind}");
     }
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use duress_core::seed::Seed;
-use duress_fault::{Grudge, Kind, Plan, Schedule, Selector, View};
+use duress_fault::{ClusterView, Grudge, Kind, Plan, Schedule, Selector};
 use proptest::prelude::*;
 
 proptest! {
@@ -33,13 +33,13 @@ proptest! {
     #[test]
     fn removing_one_fault_leaves_the_others_alone(seed in any::<u64>(), removed in 0usize..6) {
         let nodes: Vec<_> = (1..=5).map(|i| format!("n{i}").into()).collect();
-        let view = View { primaries: vec!["n2".into()], nodes, clients: vec!["c1".into()], ..View::default() };
+        let view = ClusterView { primaries: vec!["n2".into()], nodes, clients: vec!["c1".into()], ..ClusterView::default() };
         let schedule = Plan::default().schedule(Seed(seed), Duration::from_secs(30));
         let mut fewer = schedule.faults().to_vec();
         fewer.remove(removed);
         for timed in Schedule::new(fewer).faults() {
             let before = schedule.faults().iter().find(|other| other.number == timed.number).unwrap();
-            let resolve = |timed: &duress_fault::Timed| timed.fault.resolve(&view, Seed(seed), timed.number);
+            let resolve = |timed: &duress_fault::TimedFault| timed.fault.resolve(&view, Seed(seed), timed.number);
             prop_assert_eq!(resolve(timed), resolve(before));
         }
     }
@@ -98,15 +98,15 @@ proptest! {
 fn faults_of_a_plan_can_overlap() {
     let plan = Plan { duration: Duration::from_secs(12), overlap: 3, ..Plan::default() };
     let schedule = plan.schedule(Seed(1), Duration::from_secs(120));
-    let most = schedule
+    let concurrent = schedule
         .faults()
         .iter()
         .map(|timed| schedule.faults().iter().filter(|other| other.at <= timed.at && timed.at < other.end()).count());
-    assert_eq!(most.max(), Some(3));
+    assert_eq!(concurrent.max(), Some(3));
 }
 
 #[test]
-fn a_plan_that_keeps_a_majority_leaves_out_what_would_not() {
+fn keep_majority_removes_unsafe_choices() {
     let plan = Plan { keep_majority: true, ..Plan::default() };
     let five = plan.clone().fit(5, true);
     assert!(five.grudges.contains(&Grudge::Halves) && five.grudges.contains(&Grudge::PrimaryAlone));
@@ -126,7 +126,7 @@ fn a_plan_is_fitted_to_its_cluster() {
 }
 
 #[test]
-fn nothing_asked_is_nothing_drawn() {
+fn degenerate_plans_give_empty_or_bounded_schedules() {
     let none = Plan { kinds: vec![], ..Plan::default() };
     assert!(none.schedule(Seed(1), Duration::from_secs(30)).faults().is_empty());
     assert!(Plan::default().schedule(Seed(1), Duration::ZERO).faults().is_empty());

@@ -5,32 +5,33 @@ use std::time::Duration;
 
 use duress_core::seed::Seed;
 use duress_fault::{
-    Effect, Fault, Grudge, Host, HostHarm, LinkHarm, Resolved, Selector, Shape, Sides, Unresolvable, View,
+    ClusterView, DelayDistribution, Effect, Fault, Grudge, Host, HostFault, LinkFault, ResolvedFault, Selector, Sides,
+    Unresolvable,
 };
 use proptest::prelude::*;
 
-fn view(nodes: usize, clients: usize) -> View {
+fn view(nodes: usize, clients: usize) -> ClusterView {
     let named = |prefix: &str, n: usize| (1..=n).map(|i| Host::from(format!("{prefix}{i}"))).collect::<Vec<_>>();
     let nodes = named("n", nodes);
-    View {
+    ClusterView {
         primaries: nodes.first().cloned().into_iter().collect(),
         nodes,
         clients: named("c", clients),
-        ..View::default()
+        ..ClusterView::default()
     }
 }
 
-fn cut(grudge: Grudge, view: &View, seed: u64, key: u64) -> Resolved {
+fn cut(grudge: Grudge, view: &ClusterView, seed: u64, key: u64) -> ResolvedFault {
     Fault::from(grudge).resolve(view, Seed(seed), key).expect("resolvable")
 }
 
 /// The nodes that `node` can reach in both directions.
-fn sees(view: &View, resolved: &Resolved, who: &Host) -> BTreeSet<Host> {
+fn sees(view: &ClusterView, resolved: &ResolvedFault, node: &Host) -> BTreeSet<Host> {
     let open = |a: &Host, b: &Host| !resolved.links.contains(&(a.clone(), b.clone()));
-    view.nodes.iter().filter(|other| *other == who || (open(who, other) && open(other, who))).cloned().collect()
+    view.nodes.iter().filter(|other| *other == node || (open(node, other) && open(other, node))).cloned().collect()
 }
 
-fn symmetric(resolved: &Resolved) -> bool {
+fn symmetric(resolved: &ResolvedFault) -> bool {
     resolved.links.iter().all(|(a, b)| resolved.links.contains(&(b.clone(), a.clone())))
 }
 
@@ -45,10 +46,10 @@ proptest! {
     ) {
         let view = view(nodes, 3);
         let clients = if split { Sides::Split } else { Sides::Stay };
-        let fault = Fault::Links { grudge: grudge.clone(), clients, harm: LinkHarm::Cut };
+        let fault = Fault::Links { grudge: grudge.clone(), clients, effect: LinkFault::Cut };
         let resolved = fault.resolve(&view, Seed(seed), key).unwrap();
         prop_assert!(!resolved.links.is_empty());
-        prop_assert_eq!(symmetric(&resolved), !matches!(grudge, Grudge::RandomAsymmetric | Grudge::HalfOpen), "{}", resolved.what);
+        prop_assert_eq!(symmetric(&resolved), !matches!(grudge, Grudge::RandomAsymmetric | Grudge::HalfOpen), "{}", resolved.description);
         prop_assert_eq!(&fault.resolve(&view, Seed(seed), key).unwrap(), &resolved);
         prop_assert!(resolved.links.iter().all(|(a, b)| a != b));
         let touches_clients = resolved.hosts.iter().any(|host| host.starts_with('c'));
@@ -68,16 +69,16 @@ proptest! {
         ] {
             let resolved = cut(grudge, &view, seed, 1);
             let widest = view.nodes.iter().map(|node| sees(&view, &resolved, node).len()).max().unwrap();
-            prop_assert!(widest > nodes / 2, "{}", resolved.what);
+            prop_assert!(widest > nodes / 2, "{}", resolved.description);
         }
     }
 
     #[test]
-    fn what_is_said_to_leave_a_majority_does(
+    fn leaves_majority_matches_brute_force(
         grudge in any_grudge(), nodes in 1usize..=8, seed in any::<u64>(), key in any::<u64>(),
     ) {
         let view = view(nodes, 2);
-        prop_assume!(nodes >= grudge.least_nodes());
+        prop_assume!(nodes >= grudge.min_nodes());
         let resolved = cut(grudge.clone(), &view, seed, key);
         let seen: Vec<BTreeSet<Host>> = view.nodes.iter().map(|node| sees(&view, &resolved, node)).collect();
         // Find the largest fully connected set by brute force.
@@ -89,24 +90,24 @@ proptest! {
         let widest = (0u32..1 << nodes).filter(|set| connected(*set)).map(u32::count_ones).max().unwrap_or(0);
         let left = widest as usize > nodes / 2;
         if grudge.leaves_majority(nodes) {
-            prop_assert!(left, "{}", resolved.what);
+            prop_assert!(left, "{}", resolved.description);
         } else if grudge != Grudge::RandomAsymmetric {
-            prop_assert!(!left, "{}", resolved.what);
+            prop_assert!(!left, "{}", resolved.description);
         }
     }
 
     #[test]
-    fn selectors_leave_a_majority_as_they_say(which in 0..Selector::ALL.len(), nodes in 1usize..=9, seed in any::<u64>()) {
+    fn leaves_majority_matches_resolved_selectors(which in 0..Selector::ALL.len(), nodes in 1usize..=9, seed in any::<u64>()) {
         let selector = Selector::ALL[which].0.clone();
-        prop_assume!(nodes >= selector.least_nodes() && selector != Selector::Holder);
+        prop_assume!(nodes >= selector.min_nodes() && selector != Selector::Holder);
         let view = view(nodes, 2);
         let resolved = Fault::pause(selector.clone()).resolve(&view, Seed(seed), 1).unwrap();
         let hit = resolved.hosts.iter().filter(|host| host.starts_with('n')).count();
-        prop_assert_eq!(selector.leaves_majority(nodes), nodes - hit > nodes / 2, "{}", resolved.what);
+        prop_assert_eq!(selector.leaves_majority(nodes), nodes - hit > nodes / 2, "{}", resolved.description);
     }
 
     #[test]
-    fn a_primary_in_a_minority_has_as_much_company_as_can_be(nodes in 3usize..=9, seed in any::<u64>()) {
+    fn primary_minority_is_maximal(nodes in 3usize..=9, seed in any::<u64>()) {
         let view = view(nodes, 0);
         let resolved = cut(Grudge::PrimaryMinority, &view, seed, 1);
         prop_assert_eq!(sees(&view, &resolved, &view.primaries[0]).len(), (nodes - 1) / 2);
@@ -120,20 +121,20 @@ proptest! {
         let view = view(nodes, 0);
         let resolved = cut(Grudge::MajoritiesRing, &view, seed, 1);
         let seen: BTreeSet<_> = view.nodes.iter().map(|node| sees(&view, &resolved, node)).collect();
-        prop_assert!(seen.iter().all(|hosts| hosts.len() > nodes / 2), "{}", resolved.what);
-        prop_assert_eq!(seen.len(), nodes, "no two the same: {}", resolved.what);
+        prop_assert!(seen.iter().all(|hosts| hosts.len() > nodes / 2), "{}", resolved.description);
+        prop_assert_eq!(seen.len(), nodes, "no two the same: {}", resolved.description);
     }
 
     #[test]
-    fn a_bridge_sees_everybody_and_the_halves_see_only_it(nodes in 3usize..=9, seed in any::<u64>()) {
+    fn only_the_bridge_reaches_all_nodes(nodes in 3usize..=9, seed in any::<u64>()) {
         let view = view(nodes, 0);
         let resolved = cut(Grudge::Bridge, &view, seed, 1);
         let bridges: Vec<_> = view.nodes.iter().filter(|node| sees(&view, &resolved, node).len() == nodes).collect();
-        prop_assert_eq!(bridges.len(), 1, "{}", resolved.what);
+        prop_assert_eq!(bridges.len(), 1, "{}", resolved.description);
     }
 
     #[test]
-    fn counts_are_what_they_say(nodes in 1usize..=9, seed in any::<u64>(), key in any::<u64>()) {
+    fn selectors_choose_expected_counts(nodes in 1usize..=9, seed in any::<u64>(), key in any::<u64>()) {
         let view = view(nodes, 2);
         for (selector, count) in [
             (Selector::One, 1),
@@ -145,7 +146,7 @@ proptest! {
             (Selector::PrimaryAndBackup, 2),
             (Selector::Client, 1),
         ] {
-            if nodes < selector.least_nodes() {
+            if nodes < selector.min_nodes() {
                 continue;
             }
             let resolved = Fault::crash(selector.clone()).resolve(&view, Seed(seed), key).unwrap();
@@ -158,14 +159,14 @@ proptest! {
 #[test]
 fn seeds_and_numbers_make_different_choices() {
     let view = view(5, 2);
-    let all: BTreeSet<String> = (0..50).map(|key| cut(Grudge::Halves, &view, 7, key).what).collect();
+    let all: BTreeSet<String> = (0..50).map(|key| cut(Grudge::Halves, &view, 7, key).description).collect();
     assert!(all.len() > 5, "{all:?}");
-    let all: BTreeSet<String> = (0..50).map(|seed| cut(Grudge::Halves, &view, seed, 1).what).collect();
+    let all: BTreeSet<String> = (0..50).map(|seed| cut(Grudge::Halves, &view, seed, 1).description).collect();
     assert!(all.len() > 5, "{all:?}");
 }
 
 #[test]
-fn hosts_that_are_down_are_passed_over() {
+fn skips_hosts_that_are_down() {
     let mut view = view(3, 1);
     view.down = [Host::from("n1"), Host::from("n2")].into();
     for key in 0..20 {
@@ -174,13 +175,13 @@ fn hosts_that_are_down_are_passed_over() {
     }
     assert_eq!(Fault::crash(Selector::Primary).resolve(&view, Seed(1), 1), Err(Unresolvable::NoPrimary));
     view.down.insert("n3".into());
-    assert_eq!(Fault::crash(Selector::One).resolve(&view, Seed(1), 1), Err(Unresolvable::NobodyLeft));
+    assert_eq!(Fault::crash(Selector::One).resolve(&view, Seed(1), 1), Err(Unresolvable::AllDown));
 }
 
 #[test]
-fn what_cannot_be_is_refused() {
+fn rejects_unresolvable_faults() {
     let mut small = view(2, 0);
-    let refused = |fault: Fault, view: &View| fault.resolve(view, Seed(1), 1).unwrap_err();
+    let refused = |fault: Fault, view: &ClusterView| fault.resolve(view, Seed(1), 1).unwrap_err();
     assert_eq!(refused(Grudge::Bridge.into(), &small), Unresolvable::TooFewNodes { needed: 3, found: 2 });
     assert_eq!(refused(Grudge::ClientFromNode.into(), &small), Unresolvable::NoClients);
     assert_eq!(refused(Fault::pause(Selector::Holder), &small), Unresolvable::NoHolder);
@@ -190,52 +191,51 @@ fn what_cannot_be_is_refused() {
     small.primaries.clear();
     let waits = refused(Grudge::PrimaryAlone.into(), &small);
     assert_eq!(waits, Unresolvable::NoPrimary);
-    assert!(waits.may_pass());
+    assert!(waits.is_transient());
     assert_eq!(refused(Fault::pause(Selector::Backup), &small), Unresolvable::NoPrimary);
 }
 
 #[test]
-fn at_every_size_each_does_what_it_says_or_is_refused() {
+fn resolves_or_rejects_at_every_cluster_size() {
     for nodes in 1..=9 {
-        let view = View { holder: Some("c1".into()), ..view(nodes, 2) };
-        let refused =
-            |least: usize| (nodes < least).then_some(Unresolvable::TooFewNodes { needed: least, found: nodes });
-        for (selector, about) in Selector::ALL {
+        let view = ClusterView { holder: Some("c1".into()), ..view(nodes, 2) };
+        let refused = |min: usize| (nodes < min).then_some(Unresolvable::TooFewNodes { needed: min, found: nodes });
+        for (selector, description) in Selector::ALL {
             let found = Fault::pause(selector.clone()).resolve(&view, Seed(3), 1);
-            assert_eq!(found.as_ref().err(), refused(selector.least_nodes()).as_ref(), "{about}, {nodes} nodes");
+            assert_eq!(found.as_ref().err(), refused(selector.min_nodes()).as_ref(), "{description}, {nodes} nodes");
             let Ok(found) = found else { continue };
             let hit = found.hosts.iter().filter(|host| host.starts_with('n')).count();
             match selector {
-                Selector::Minority => assert!(hit > 0 && 2 * hit < nodes, "{}", found.what),
-                Selector::Majority => assert!(2 * hit > nodes && 2 * (hit - 1) <= nodes, "{}", found.what),
+                Selector::Minority => assert!(hit > 0 && 2 * hit < nodes, "{}", found.description),
+                Selector::Majority => assert!(2 * hit > nodes && 2 * (hit - 1) <= nodes, "{}", found.description),
                 _ => {}
             }
         }
-        for (grudge, about) in Grudge::ALL {
+        for (grudge, description) in Grudge::ALL {
             let found = Fault::from(grudge.clone()).resolve(&view, Seed(3), 1);
-            assert_eq!(found.as_ref().err(), refused(grudge.least_nodes()).as_ref(), "{about}, {nodes} nodes");
+            assert_eq!(found.as_ref().err(), refused(grudge.min_nodes()).as_ref(), "{description}, {nodes} nodes");
             let Ok(found) = found else { continue };
-            assert!(!found.links.is_empty(), "{}", found.what);
+            assert!(!found.links.is_empty(), "{}", found.description);
             if grudge.has_sides() && grudge.name().contains("minority") {
                 let seen = view.nodes.iter().map(|node| sees(&view, &found, node).len());
-                assert!(seen.min().is_some_and(|fewest| 2 * fewest < nodes), "{}", found.what);
+                assert!(seen.min().is_some_and(|fewest| 2 * fewest < nodes), "{}", found.description);
             }
         }
     }
 }
 
 #[test]
-fn one_way_the_first_side_is_not_heard_and_still_hears() {
+fn one_way_cuts_only_outgoing_links() {
     let view = view(3, 2);
     let alone = cut(Grudge::OneWay(Grudge::PrimaryAlone.into()), &view, 1, 1);
-    assert_eq!(alone.what, "partition: n1 -> n2 n3 (primary-alone, one way)");
+    assert_eq!(alone.description, "partition: n1 -> n2 n3 (primary-alone, one way)");
     assert_eq!(alone.links, [("n1".into(), "n2".into()), ("n1".into(), "n3".into())].into());
     for (grudge, _) in Grudge::ALL.iter().filter(|(grudge, _)| grudge.has_directions()) {
         for clients in [Sides::Stay, Sides::Split] {
-            let both = Fault::Links { grudge: grudge.clone(), clients, harm: LinkHarm::Cut };
-            let one = Fault::Links { grudge: Grudge::OneWay(grudge.clone().into()), clients, harm: LinkHarm::Cut };
+            let both = Fault::Links { grudge: grudge.clone(), clients, effect: LinkFault::Cut };
+            let one = Fault::Links { grudge: Grudge::OneWay(grudge.clone().into()), clients, effect: LinkFault::Cut };
             let (both, one) = (both.resolve(&view, Seed(2), 1).unwrap(), one.resolve(&view, Seed(2), 1).unwrap());
-            assert_eq!(one.links.len() * 2, both.links.len(), "{}", one.what);
+            assert_eq!(one.links.len() * 2, both.links.len(), "{}", one.description);
             assert!(
                 one.links.is_subset(&both.links)
                     && one.links.iter().all(|(a, b)| !one.links.contains(&(b.clone(), a.clone())))
@@ -245,16 +245,16 @@ fn one_way_the_first_side_is_not_heard_and_still_hears() {
 }
 
 #[test]
-fn links_between_roles_are_those_of_the_moment() {
+fn role_links_use_current_roles() {
     let mut view = view(5, 2);
     let between = |from, to, one_way| Grudge::Between { groups: vec![(from, to)], one_way };
     view.primaries = vec!["n4".into()];
     let deaf = cut(between(Selector::All, Selector::Primary, true), &view, 1, 1);
-    assert_eq!(deaf.what, "partition: n1 -> n4, n2 -> n4, n3 -> n4, n5 -> n4 (links)");
+    assert_eq!(deaf.description, "partition: n1 -> n4, n2 -> n4, n3 -> n4, n5 -> n4 (links)");
     let both = cut(between(Selector::Primary, Selector::Backups, false), &view, 1, 1);
     assert_eq!(both.links.len(), 8);
     let client = cut(between(Selector::Names(vec!["c1".into()]), Selector::Primary, true), &view, 1, 1);
-    assert_eq!(client.what, "partition: c1 -> n4 (links)");
+    assert_eq!(client.description, "partition: c1 -> n4 (links)");
     // Random picks avoid the other group.
     for key in 0..50 {
         for (from, to, links) in [
@@ -264,43 +264,45 @@ fn links_between_roles_are_those_of_the_moment() {
             (Selector::One, Selector::All, 4),
         ] {
             let found = cut(between(from, to, true), &view, 1, key);
-            assert_eq!(found.links.len(), links, "{}", found.what);
+            assert_eq!(found.links.len(), links, "{}", found.description);
         }
     }
-    let nobody = View { primaries: vec![], ..view };
-    let waits = Fault::from(between(Selector::Primary, Selector::All, true)).resolve(&nobody, Seed(1), 1).unwrap_err();
-    assert!(waits.may_pass());
+    let leaderless = ClusterView { primaries: vec![], ..view };
+    let waits =
+        Fault::from(between(Selector::Primary, Selector::All, true)).resolve(&leaderless, Seed(1), 1).unwrap_err();
+    assert!(waits.is_transient());
 }
 
 #[test]
-fn explicit_links_are_taken_literally_and_said_in_words() {
+fn resolves_and_describes_explicit_links() {
     let view = view(3, 3);
     let links = vec![("n1".into(), "n2".into()), ("c1".into(), "n1".into())];
     let both = cut(Grudge::Links { links: links.clone(), one_way: false }, &view, 1, 1);
-    assert_eq!(both.what, "partition: c1 <-> n1, n1 <-> n2 (links)");
+    assert_eq!(both.description, "partition: c1 <-> n1, n1 <-> n2 (links)");
     assert_eq!(both.links.len(), 4);
     assert_eq!(both.hosts, ["c1", "n1", "n2"]);
-    let delay = LinkHarm::Delay { by: Duration::from_millis(250), jitter: Duration::ZERO, shape: Shape::Constant };
+    let delay =
+        LinkFault::Delay { by: Duration::from_millis(250), jitter: Duration::ZERO, shape: DelayDistribution::Constant };
     let slow = Fault::links(Grudge::Links { links, one_way: true }, delay);
     let slow = slow.resolve(&view, Seed(1), 1).unwrap();
-    assert_eq!(slow.what, "delay of 250ms: c1 -> n1, n1 -> n2 (links)");
+    assert_eq!(slow.description, "delay of 250ms: c1 -> n1, n1 -> n2 (links)");
     assert_eq!(slow.effect, Effect::Links(delay));
     assert_eq!(slow.links.len(), 2);
 }
 
 #[test]
-fn words_name_everybody() {
+fn descriptions_name_all_hosts() {
     let view = view(3, 2);
-    assert_eq!(cut(Grudge::PrimaryAlone, &view, 1, 1).what, "partition: n1 | n2 n3 (primary-alone)");
-    let split = Fault::Links { grudge: Grudge::PrimaryAlone, clients: Sides::Split, harm: LinkHarm::Cut };
+    assert_eq!(cut(Grudge::PrimaryAlone, &view, 1, 1).description, "partition: n1 | n2 n3 (primary-alone)");
+    let split = Fault::Links { grudge: Grudge::PrimaryAlone, clients: Sides::Split, effect: LinkFault::Cut };
     let split = split.resolve(&view, Seed(1), 1).unwrap();
-    assert!(split.what.contains('c') && split.links.len() == 4 + 2 * 2 + 2, "{}", split.what);
+    assert!(split.description.contains('c') && split.links.len() == 4 + 2 * 2 + 2, "{}", split.description);
     let crash = Fault::crash(Selector::Primary).resolve(&view, Seed(1), 1).unwrap();
-    assert_eq!((crash.what.as_str(), crash.effect), ("crash: n1 (primary)", Effect::Hosts(HostHarm::Kill)));
+    assert_eq!((crash.description.as_str(), crash.effect), ("crash: n1 (primary)", Effect::Hosts(HostFault::Kill)));
 }
 
 #[test]
-fn names_lead_back_to_what_they_name() {
+fn names_round_trip() {
     for (grudge, _) in Grudge::ALL {
         assert_eq!(Grudge::named(grudge.name()).as_ref(), Some(grudge));
     }

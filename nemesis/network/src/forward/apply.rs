@@ -6,77 +6,77 @@ use std::fmt::Write as _;
 use super::Forwarder;
 use crate::capture::Direction;
 use crate::counter::add;
-use crate::delay::Held;
+use crate::delay::DelayedFrame;
 use crate::links::monotonic;
-use crate::packet::{can_be_reset, damaged, on_wire, resets};
+use crate::packet::{can_be_reset, damaged, resets, wire_size};
 use crate::port::PortId;
-use crate::rule::{Cause, Delivery, Link, Seen, Verdict, decide};
-use crate::socket::Batch;
+use crate::rule::{Delivery, DropCause, FrameAction, FrameInfo, Link, decide};
+use crate::socket::ReceiveBatch;
 
 impl Forwarder {
     /// Applies the link's rule to frame `i` of the batch.
-    pub(super) fn pass(&mut self, from: usize, to: usize, i: usize, batch: &Batch) {
-        let place = from * self.sockets.len() + to;
+    pub(super) fn apply_rule(&mut self, from: usize, to: usize, i: usize, batch: &ReceiveBatch) {
+        let link_index = from * self.sockets.len() + to;
         if batch.is_truncated(i) {
-            return add(&self.shared.counters(place).failed, 1);
+            return add(&self.shared.counters(link_index).failed, 1);
         }
-        let number = self.frame_numbers[place];
-        self.frame_numbers[place] += 1;
+        let number = self.frame_numbers[link_index];
+        self.frame_numbers[link_index] += 1;
         let frame = batch.frame(i);
-        let in_force = self.rules[place];
-        if !in_force.harms {
+        let active = self.rules[link_index];
+        if !active.is_faulty {
             self.ports[to].outbox.push(i);
             return self.record(from, Direction::Sent, frame, || Cow::Borrowed(""));
         }
         // The number of ports was checked to fit in a u16 at startup.
         let link = Link { from: PortId::new(from as u16), to: PortId::new(to as u16) };
         let now = monotonic();
-        let seen = Seen {
+        let info = FrameInfo {
             number,
-            packet: on_wire(frame).packet,
-            is_tcp: in_force.rule.reset && can_be_reset(frame),
-            age: in_force.age(now),
+            packet: wire_size(frame).packet,
+            is_tcp: active.rule.reset && can_be_reset(frame),
+            age: active.age(now),
         };
-        match decide(&in_force.rule, self.seed, link, &seen) {
-            Verdict::Drop(cause) => {
-                add(self.counter(place, cause), 1);
+        match decide(&active.rule, self.seed, link, &info) {
+            FrameAction::Drop(cause) => {
+                add(self.counter(link_index, cause), 1);
                 self.record(from, Direction::Sent, frame, || cause.comment().into());
             }
-            Verdict::Reset => self.reset(from, to, now, frame),
-            Verdict::Deliver(_) if !in_force.holds => {
+            FrameAction::Reset => self.reset(from, to, now, frame),
+            FrameAction::Deliver(_) if !active.needs_queue => {
                 self.ports[to].outbox.push(i);
                 self.record(from, Direction::Sent, frame, || Cow::Borrowed(""));
             }
-            Verdict::Deliver(delivery) => self.deliver(from, to, now, frame, delivery),
+            FrameAction::Deliver(delivery) => self.deliver(from, to, now, frame, delivery),
         }
     }
 
-    fn counter(&self, place: usize, cause: Cause) -> &std::sync::atomic::AtomicU64 {
-        let counters = self.shared.counters(place);
+    fn counter(&self, link_index: usize, cause: DropCause) -> &std::sync::atomic::AtomicU64 {
+        let counters = self.shared.counters(link_index);
         match cause {
-            Cause::Cut => &counters.dropped,
-            Cause::Flap => &counters.flapped,
-            Cause::Loss => &counters.lost,
-            Cause::BlackHole => &counters.black_holed,
+            DropCause::Cut => &counters.dropped,
+            DropCause::Flap => &counters.flapped,
+            DropCause::Loss => &counters.lost,
+            DropCause::BlackHole => &counters.black_holed,
         }
     }
 
     /// Queues a frame for delivery, often with no delay. On a link that may delay frames, all frames take this path so
     /// that they stay in order.
     fn deliver(&mut self, from: usize, to: usize, now: u64, frame: &[u8], delivery: Delivery) {
-        let place = from * self.sockets.len() + to;
+        let link_index = from * self.sockets.len() + to;
         let shared = self.shared.clone();
-        let counters = shared.counters(place);
+        let counters = shared.counters(link_index);
         let damaged = delivery.flip.and_then(|flip| damaged(frame, flip));
         let is_damaged = damaged.is_some();
         let mut frames = damaged.unwrap_or_else(|| vec![frame.into()]);
         let after = u64::try_from(delivery.after.as_nanos()).unwrap_or(u64::MAX);
-        let (mut waited, mut kept) = (0, 0);
+        let (mut waited, mut queued) = (0, 0);
         let mut full = None;
-        for twin in 0..=u8::from(delivery.twice) {
-            let leaves = match self.rules[place].rule.rate {
+        for copy in 0..=u8::from(delivery.twice) {
+            let leaves = match self.rules[link_index].rule.rate {
                 None => now,
-                Some(rate) => match self.shapers[place].admit(now, on_wire(frame).bytes, rate) {
+                Some(rate) => match self.shapers[link_index].admit(now, wire_size(frame).bytes, rate) {
                     Some(leaves) => {
                         add(&counters.shaped, 1);
                         leaves
@@ -89,45 +89,45 @@ impl Forwarder {
                 },
             };
             waited = leaves - now;
-            let last = twin == u8::from(delivery.twice);
+            let last = copy == u8::from(delivery.twice);
             let frames = if last { std::mem::take(&mut frames) } else { frames.clone() };
             let due = leaves.saturating_add(after);
             if frames.into_iter().all(|frame| self.queue.push(due, from, to, frame)) {
-                kept += 1;
+                queued += 1;
             } else {
                 add(&counters.overflowed, 1);
                 full = Some("too much is held back");
             }
         }
-        add(&counters.corrupted, u64::from(is_damaged && kept > 0));
-        add(&counters.reordered, u64::from(delivery.reordered && kept > 0));
-        add(&counters.delayed, u64::from(after > 0 && kept > 0));
-        add(&counters.duplicated, u64::from(kept > 1));
+        add(&counters.corrupted, u64::from(is_damaged && queued > 0));
+        add(&counters.reordered, u64::from(delivery.reordered && queued > 0));
+        add(&counters.delayed, u64::from(after > 0 && queued > 0));
+        add(&counters.duplicated, u64::from(queued > 1));
         self.record(from, Direction::Sent, frame, || {
-            let mut words = String::new();
-            let mut say = |what: std::fmt::Arguments<'_>| {
-                let _ = write!(words, "{}{what}", if words.is_empty() { "" } else { ", " });
+            let mut comment = String::new();
+            let mut append = |part: std::fmt::Arguments<'_>| {
+                let _ = write!(comment, "{}{part}", if comment.is_empty() { "" } else { ", " });
             };
-            if let Some(why) = full {
-                say(format_args!("dropped: {why}"));
+            if let Some(reason) = full {
+                append(format_args!("dropped: {reason}"));
             }
             if after > 0 {
-                let why = if delivery.reordered { " to be overtaken" } else { "" };
-                say(format_args!("delayed by {:?}{why}", delivery.after));
+                let reason = if delivery.reordered { " to be overtaken" } else { "" };
+                append(format_args!("delayed by {:?}{reason}", delivery.after));
             }
             if waited > 0 {
-                say(format_args!("waits its turn for {:?}", std::time::Duration::from_nanos(waited)));
+                append(format_args!("waits its turn for {:?}", std::time::Duration::from_nanos(waited)));
             }
             if delivery.twice {
-                say(format_args!("duplicated"));
+                append(format_args!("duplicated"));
             }
             if let Some(flip) = delivery.flip
                 && is_damaged
             {
                 let noticed = if flip.unnoticed { "made right" } else { "left wrong" };
-                say(format_args!("corrupted, checksum {noticed}"));
+                append(format_args!("corrupted, checksum {noticed}"));
             }
-            words.into()
+            comment.into()
         });
     }
 
@@ -148,13 +148,13 @@ impl Forwarder {
 
     /// Whether a delayed frame must be dropped because its link has since been cut. A partition also affects frames in
     /// flight.
-    pub(super) fn is_stopped(&self, place: usize, now: u64, held: &Held) -> bool {
-        let in_force = &self.rules[place];
-        if !in_force.harms || !in_force.rule.is_cut_at(in_force.age(now)) {
+    pub(super) fn drop_if_cut(&self, link_index: usize, now: u64, held: &DelayedFrame) -> bool {
+        let active = &self.rules[link_index];
+        if !active.is_faulty || !active.rule.is_cut_at(active.age(now)) {
             return false;
         }
-        let cause = if in_force.rule.drop { Cause::Cut } else { Cause::Flap };
-        add(self.counter(place, cause), 1);
+        let cause = if active.rule.drop { DropCause::Cut } else { DropCause::Flap };
+        add(self.counter(link_index, cause), 1);
         self.record(held.from, Direction::Sent, &held.frame, || {
             Cow::Borrowed("dropped: the link was cut while this was held back")
         });
@@ -169,13 +169,13 @@ impl Forwarder {
     }
 }
 
-impl Cause {
+impl DropCause {
     fn comment(self) -> &'static str {
         match self {
-            Cause::Cut => "dropped: the link is cut",
-            Cause::Flap => "dropped: the link flaps and is cut",
-            Cause::Loss => "dropped: loss",
-            Cause::BlackHole => "dropped: black hole",
+            DropCause::Cut => "dropped: the link is cut",
+            DropCause::Flap => "dropped: the link flaps and is cut",
+            DropCause::Loss => "dropped: loss",
+            DropCause::BlackHole => "dropped: black hole",
         }
     }
 }

@@ -31,7 +31,7 @@ fn packet(protocol: u8, flags: u8, payload: &[u8]) -> Vec<u8> {
 }
 
 /// Leaves the checksum to be completed by the receiving end, as an offloading sender does.
-fn unfinished(mut frame: Vec<u8>) -> Vec<u8> {
+fn with_offloaded_checksum(mut frame: Vec<u8>) -> Vec<u8> {
     let found = layout(&frame).unwrap();
     let length = (found.end - found.transport) as u64;
     let pseudo = fold(u64::from(sum(&frame[IP + 12..IP + 20])) + u64::from(found.protocol) + length);
@@ -42,7 +42,7 @@ fn unfinished(mut frame: Vec<u8>) -> Vec<u8> {
 }
 
 /// Whether the checksum is valid: all words and the pseudo header sum to 0xffff.
-fn is_sound(frame: &[u8]) -> bool {
+fn has_valid_checksum(frame: &[u8]) -> bool {
     let end = IP + usize::from(u16::from_be_bytes([frame[IP + 2], frame[IP + 3]]));
     let mut words: Vec<u32> = Vec::new();
     let mut bytes = frame[IP + 12..IP + 20].to_vec();
@@ -61,8 +61,8 @@ fn is_sound(frame: &[u8]) -> bool {
     total == 0xffff
 }
 
-fn flip(seed: u64, unnoticed: bool) -> Flip {
-    Flip { place: Seed(seed).decide(&[]), unnoticed }
+fn flip(seed: u64, unnoticed: bool) -> PayloadFlip {
+    PayloadFlip { position: Seed(seed).decide(&[]), unnoticed }
 }
 
 fn different_bits(a: &[u8], b: &[u8]) -> u32 {
@@ -70,35 +70,35 @@ fn different_bits(a: &[u8], b: &[u8]) -> u32 {
 }
 
 /// Corrupts a frame that needs no segmentation.
-fn damage(frame: &[u8], flip: Flip) -> Vec<u8> {
+fn damage(frame: &[u8], flip: PayloadFlip) -> Vec<u8> {
     let [one] = &damaged(frame, flip).expect("there is payload")[..] else { panic!("it is one frame") };
     one.to_vec()
 }
 
 #[test]
-fn damage_is_noticed_or_not_as_asked() {
+fn corruption_invalidates_or_preserves_the_checksum() {
     for protocol in [TCP, UDP] {
         for length in [1, 2, 3, 50, 999] {
             for seed in 0..40 {
                 let payload: Vec<u8> = (0..length).map(|i| (i * 7 + seed) as u8).collect();
                 let whole = packet(protocol, ACK, &payload);
-                assert!(is_sound(&whole));
+                assert!(has_valid_checksum(&whole));
                 let start = whole.len() - payload.len();
 
-                for before in [whole.clone(), unfinished(whole.clone())] {
+                for before in [whole.clone(), with_offloaded_checksum(whole.clone())] {
                     let wrong = damage(&before, flip(seed, false));
                     assert_eq!(different_bits(&wrong[start..], &payload), 1);
-                    assert!(!is_sound(&wrong) && wrong[0] == 0, "checksum offload must be cleared");
+                    assert!(!has_valid_checksum(&wrong) && wrong[0] == 0, "checksum offload must be cleared");
                 }
 
                 let right = damage(&whole, flip(seed, true));
                 assert_eq!(different_bits(&right[start..], &payload), 1);
-                assert!(is_sound(&right));
-                let mut later = damage(&unfinished(whole), flip(seed, true));
+                assert!(has_valid_checksum(&right));
+                let mut later = damage(&with_offloaded_checksum(whole), flip(seed, true));
                 assert_eq!((later[0], different_bits(&later[start..], &payload)), (NEEDS_CHECKSUM, 1));
                 let found = layout(&later).unwrap();
                 complete_checksum(&mut later, &found);
-                assert!(is_sound(&later));
+                assert!(has_valid_checksum(&later));
             }
         }
     }
@@ -110,14 +110,14 @@ fn datagrams_without_checksum_get_one_if_damage_is_to_be_noticed() {
     frame[IP + 26..IP + 28].fill(0);
     assert_eq!(damage(&frame, flip(1, true))[IP + 26..IP + 28], [0, 0]);
     let noticed = damage(&frame, flip(1, false));
-    assert!(noticed[IP + 26..IP + 28] != [0, 0] && !is_sound(&noticed));
+    assert!(noticed[IP + 26..IP + 28] != [0, 0] && !has_valid_checksum(&noticed));
 }
 
 #[test]
-fn what_is_not_understood_is_left_alone() {
-    let sound = packet(TCP, ACK, b"payload");
+fn unsupported_packets_are_not_modified() {
+    let valid = packet(TCP, ACK, b"payload");
     let with = |at: usize, byte: u8| {
-        let mut frame = sound.clone();
+        let mut frame = valid.clone();
         frame[at] = byte;
         frame
     };
@@ -132,19 +132,19 @@ fn what_is_not_understood_is_left_alone() {
         ("a header beyond its end", with(IP + 32, 0xf0)),
         ("a TCP header that is too short", with(IP + 32, 0x40)),
         ("an IP header that is too short", with(IP, 0x41)),
-        ("a truncated frame", sound[..IP + 25].to_vec()),
-        ("a shorter truncated frame", sound[..IP + 5].to_vec()),
+        ("a truncated frame", valid[..IP + 25].to_vec()),
+        ("a shorter truncated frame", valid[..IP + 5].to_vec()),
         ("nothing at all", Vec::new()),
     ];
-    for (what, frame) in cases {
-        assert_eq!((damaged(&frame, flip(3, true)), damaged(&frame, flip(3, false))), (None, None), "{what}");
-        let _ = (on_wire(&frame), resets(&frame), can_be_reset(&frame));
+    for (name, frame) in cases {
+        assert_eq!((damaged(&frame, flip(3, true)), damaged(&frame, flip(3, false))), (None, None), "{name}");
+        let _ = (wire_size(&frame), resets(&frame), can_be_reset(&frame));
     }
 }
 
 /// No frame content may cause a panic.
 #[test]
-fn rubbish_is_harmless() {
+fn random_frames_never_panic() {
     for seed in 0..20_000 {
         let length = Seed(seed).decide(&[0]).below(120) as usize;
         let mut frame: Vec<u8> = (0..length as u64).map(|i| Seed(seed).decide(&[1, i]).bits() as u8).collect();
@@ -154,7 +154,7 @@ fn rubbish_is_harmless() {
         if length > IP + 9 {
             frame[IP + 9] = if seed % 2 == 0 { TCP } else { UDP };
         }
-        let _ = (on_wire(&frame), resets(&frame), can_be_reset(&frame));
+        let _ = (wire_size(&frame), resets(&frame), can_be_reset(&frame));
         let _ = damaged(&frame, flip(seed, seed % 3 == 0));
     }
 }
@@ -163,23 +163,23 @@ fn rubbish_is_harmless() {
 fn a_large_frame_is_many_packets_on_a_wire() {
     let mut frame = packet(TCP, ACK, &[0; 10 * SEGMENT + 1]);
     let whole = frame.len() - OFFLOAD_HEADER;
-    assert_eq!(on_wire(&frame), OnWire { packet: whole as u32 - 14, bytes: whole });
+    assert_eq!(wire_size(&frame), WireSize { packet: whole as u32 - 14, bytes: whole });
     frame[1] = 1;
     frame[4..6].copy_from_slice(&(SEGMENT as u16).to_ne_bytes());
-    assert_eq!(on_wire(&frame), OnWire { packet: 40 + 1448, bytes: 10 * SEGMENT + 1 + 11 * 54 });
+    assert_eq!(wire_size(&frame), WireSize { packet: 40 + 1448, bytes: 10 * SEGMENT + 1 + 11 * 54 });
 }
 
 /// The reassembled segments differ from the original frame by exactly one bit.
 #[test]
 fn a_large_frame_is_damaged_in_segments() {
     let payload: Vec<u8> = (0..5 * SEGMENT + 3).map(|i| (i % 251) as u8).collect();
-    let mut frame = unfinished(packet(TCP, ACK | FIN | PSH | CWR, &payload));
+    let mut frame = with_offloaded_checksum(packet(TCP, ACK | FIN | PSH | CWR, &payload));
     frame[1] = 1;
     frame[4..6].copy_from_slice(&(SEGMENT as u16).to_ne_bytes());
     for seed in 0..50 {
         let segments = damaged(&frame, flip(seed, false)).expect("there is payload");
         assert_eq!(segments.len(), 6);
-        assert_eq!(segments.iter().filter(|segment| !is_sound(segment)).count(), 1);
+        assert_eq!(segments.iter().filter(|segment| !has_valid_checksum(segment)).count(), 1);
         let mut together = Vec::new();
         for (number, segment) in segments.iter().enumerate() {
             assert_eq!(fold(u64::from(sum(&segment[IP..IP + 20]))), 0xffff, "the IP header is valid");
@@ -196,10 +196,10 @@ fn a_large_frame_is_damaged_in_segments() {
 }
 
 #[test]
-fn resets_say_what_both_ends_expect() {
+fn resets_have_the_expected_sequence_numbers() {
     let found = resets(&packet(TCP, ACK, b"four")).expect("a segment");
     let read = |frame: &ResetFrame| {
-        assert!(is_sound(frame) && fold(u64::from(sum(&frame[IP..IP + 20]))) == 0xffff);
+        assert!(has_valid_checksum(frame) && fold(u64::from(sum(&frame[IP..IP + 20]))) == 0xffff);
         assert_eq!(frame[IP + 33], RST | ACK);
         (
             frame[OFFLOAD_HEADER + 5],

@@ -9,13 +9,13 @@ use std::net::{Ipv4Addr, TcpStream, UdpSocket};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use duress_network::{Counters, Link, Links, Options, PROBE_WAIT, PortId, Rule};
+use duress_network::{FabricLinks, FabricOptions, Link, LinkCounters, PROBE_WAIT, PortId, Rule};
 use duress_testkit::Case;
 
 mod faults;
 mod network;
 
-use network::{Host, PATIENCE, fabric, hosts, prober};
+use network::{Host, TIMEOUT, fabric, hosts, prober};
 
 const TESTS: &[(&str, fn())] = &[
     ("datagrams_pass_and_are_counted", datagrams_pass_and_are_counted),
@@ -49,19 +49,19 @@ fn main() -> ExitCode {
     duress_testkit::run_cases(cases)
 }
 
-fn ports(links: &Links) -> Vec<PortId> {
+fn ports(links: &FabricLinks) -> Vec<PortId> {
     links.ports().iter().map(|name| links.port(name).expect("a port has its own name")).collect()
 }
 
 /// Polls a link's counters until they satisfy `wanted`.
-fn wait_for(links: &Links, from: PortId, to: PortId, wanted: impl Fn(Counters) -> bool) -> Counters {
-    let until = Instant::now() + PATIENCE;
+fn wait_for(links: &FabricLinks, from: PortId, to: PortId, wanted: impl Fn(LinkCounters) -> bool) -> LinkCounters {
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         let counters = links.counters(from, to);
         if wanted(counters) {
             return counters;
         }
-        assert!(Instant::now() < until, "waited for other counters, last saw {counters:?}");
+        assert!(Instant::now() < deadline, "waited for other counters, last saw {counters:?}");
         std::thread::yield_now();
     }
 }
@@ -78,7 +78,7 @@ fn echoes(from: &UdpSocket, to: &UdpSocket, address: Ipv4Addr) -> bool {
 
 fn datagrams_pass_and_are_counted() {
     let hosts = hosts("pass", 2);
-    let fabric = fabric(&hosts, &Options::default());
+    let fabric = fabric(&hosts, &FabricOptions::default());
     let links = fabric.links();
     let port = ports(&links);
     let (a, b) = (hosts[0].udp(5000), hosts[1].udp(5000));
@@ -87,17 +87,17 @@ fn datagrams_pass_and_are_counted() {
     }
     // The last answer has been received, but is perhaps not counted yet.
     let back = wait_for(&links, port[1], port[0], |counters| counters.frames >= 20);
-    let there = links.counters(port[0], port[1]);
+    let forward = links.counters(port[0], port[1]);
     // Ethernet, IPv4 and UDP headers, and five bytes.
-    let expected = Counters { frames: 20, bytes: 20 * (14 + 20 + 8 + 5), ..Counters::default() };
-    assert_eq!(there, expected);
+    let expected = LinkCounters { frames: 20, bytes: 20 * (14 + 20 + 8 + 5), ..LinkCounters::default() };
+    assert_eq!(forward, expected);
     assert_eq!(back, expected);
     assert_eq!((links.missed(port[0]), links.missed(port[1])), (0, 0));
 }
 
 fn a_cut_is_one_way() {
     let hosts = hosts("oneway", 3);
-    let fabric = fabric(&hosts, &Options::default());
+    let fabric = fabric(&hosts, &FabricOptions::default());
     let links = fabric.links();
     let port = ports(&links);
     let prober = prober(&hosts);
@@ -111,39 +111,42 @@ fn a_cut_is_one_way() {
         counters.dropped == 0 && counters.failed == 0
     }));
     links.heal_all();
-    assert_eq!(prober.probe(&[(0, 1)], PATIENCE).compare(&|_, _| false), []);
+    assert_eq!(prober.probe(&[(0, 1)], TIMEOUT).compare(&|_, _| false), []);
 }
 
 fn eight_hosts_are_halved_and_healed() {
     let hosts = hosts("eight", 8);
-    let fabric = fabric(&hosts, &Options::default());
+    let fabric = fabric(&hosts, &FabricOptions::default());
     let links = fabric.links();
     let prober = prober(&hosts);
-    assert_eq!(prober.matrix(PATIENCE).compare(&|_, _| false), []);
+    assert_eq!(prober.matrix(TIMEOUT).compare(&|_, _| false), []);
 
-    let apart = |from: usize, to: usize| (from < 4) != (to < 4);
-    let cuts: Vec<_> =
-        links.all().filter(|link| apart(link.from.index(), link.to.index())).map(|link| (link, Rule::CUT)).collect();
+    let is_partitioned = |from: usize, to: usize| (from < 4) != (to < 4);
+    let cuts: Vec<_> = links
+        .all()
+        .filter(|link| is_partitioned(link.from.index(), link.to.index()))
+        .map(|link| (link, Rule::CUT))
+        .collect();
     assert_eq!(cuts.len(), 32);
     links.set_many(&cuts);
-    assert_eq!(prober.matrix(PROBE_WAIT).compare(&apart), []);
+    assert_eq!(prober.matrix(PROBE_WAIT).compare(&is_partitioned), []);
 
     links.heal_all();
-    assert_eq!(prober.matrix(PATIENCE).compare(&|_, _| false), []);
+    assert_eq!(prober.matrix(TIMEOUT).compare(&|_, _| false), []);
 }
 
 fn a_delay_holds_frames_back_one_way() {
     const DELAY: Duration = Duration::from_millis(5);
     const PROBES: usize = 100;
     let hosts = hosts("delay", 2);
-    let fabric = fabric(&hosts, &Options::default());
+    let fabric = fabric(&hosts, &FabricOptions::default());
     let links = fabric.links();
     let port = ports(&links);
     let prober = prober(&hosts);
     links.set(port[0], port[1], Rule::delayed(DELAY));
     let mut late: Vec<Duration> = (0..PROBES)
         .map(|_| {
-            let latency = prober.probe(&[(0, 1)], PATIENCE).latency(0, 1).expect("a delay loses nothing");
+            let latency = prober.probe(&[(0, 1)], TIMEOUT).latency(0, 1).expect("a delay loses nothing");
             latency.checked_sub(DELAY).unwrap_or_else(|| panic!("{latency:?} is less than the delay"))
         })
         .collect();
@@ -155,7 +158,7 @@ fn a_delay_holds_frames_back_one_way() {
     );
     // The bound is loose because the machine may be busy. The benchmark measures this precisely.
     assert!(late[PROBES / 2] < DELAY, "the median is late by {:?}", late[PROBES / 2]);
-    assert!(prober.probe(&[(1, 0)], PATIENCE).reached(1, 0));
+    assert!(prober.probe(&[(1, 0)], TIMEOUT).reached(1, 0));
     assert!(links.counters(port[0], port[1]).delayed >= PROBES as u64);
     assert_eq!(links.counters(port[1], port[0]).delayed, 0);
 }
@@ -164,7 +167,7 @@ fn a_constant_delay_keeps_the_order() {
     // As many as surely fit in the receiver's buffer.
     const COUNT: u32 = 200;
     let hosts = hosts("order", 2);
-    let fabric = fabric(&hosts, &Options::default());
+    let fabric = fabric(&hosts, &FabricOptions::default());
     let links = fabric.links();
     let port = ports(&links);
     links.set(port[0], port[1], Rule::delayed(Duration::from_millis(3)));
@@ -181,7 +184,7 @@ fn a_constant_delay_keeps_the_order() {
 
 fn a_cut_stops_frames_already_held() {
     let hosts = hosts("held", 2);
-    let fabric = fabric(&hosts, &Options::default());
+    let fabric = fabric(&hosts, &FabricOptions::default());
     let links = fabric.links();
     let port = ports(&links);
     let (a, b) = (hosts[0].udp(5000), hosts[1].udp(5000));
@@ -204,7 +207,7 @@ fn held_frames_are_bounded() {
     const COUNT: u64 = 200;
     let hosts = hosts("bound", 2);
     // Room for some of the frames, of 1042 bytes each, headers and bookkeeping aside.
-    let fabric = fabric(&hosts, &Options { held_limit: 100 * 1042, ..Options::default() });
+    let fabric = fabric(&hosts, &FabricOptions { max_delayed_bytes: 100 * 1042, ..FabricOptions::default() });
     let links = fabric.links();
     let port = ports(&links);
     links.set(port[0], port[1], Rule::delayed(Duration::from_secs(3600)));
@@ -223,7 +226,7 @@ fn held_frames_are_bounded() {
 
 fn broadcasts_reach_all_but_cut_links() {
     let hosts = hosts("flood", 4);
-    let fabric = fabric(&hosts, &Options::default());
+    let fabric = fabric(&hosts, &FabricOptions::default());
     let links = fabric.links();
     let port = ports(&links);
     links.set(port[0], port[2], Rule::CUT);
@@ -250,7 +253,7 @@ fn transfer(from: &Host, to: &Host, port: u16, total: usize) -> usize {
     std::thread::scope(|scope| {
         let receiver = scope.spawn(|| {
             let (mut stream, _) = listener.accept().expect("the client connects");
-            stream.set_read_timeout(Some(PATIENCE)).expect("a timeout above zero is fine");
+            stream.set_read_timeout(Some(TIMEOUT)).expect("a timeout above zero is fine");
             let mut buffer = vec![0; 1 << 18];
             let mut received = 0;
             loop {
@@ -279,7 +282,7 @@ fn transfer(from: &Host, to: &Host, port: u16, total: usize) -> usize {
 fn bulk_tcp_arrives_whole_in_large_frames() {
     const TOTAL: usize = 48 << 20;
     let hosts = hosts("bulk", 3);
-    let fabric = fabric(&hosts, &Options::default());
+    let fabric = fabric(&hosts, &FabricOptions::default());
     let links = fabric.links();
     let port = ports(&links);
     std::thread::scope(|scope| {
@@ -293,7 +296,7 @@ fn bulk_tcp_arrives_whole_in_large_frames() {
     println!("    {} frames of {mean} bytes in the mean, acknowledgements among them", counters.frames);
     // Frames of one segment each would be of at most 1514 bytes.
     assert!(mean > 1514, "large frames don't pass whole: {counters:?}");
-    assert_eq!(links.counters(port[0], port[2]), Counters::default(), "the third host must see no traffic");
+    assert_eq!(links.counters(port[0], port[2]), LinkCounters::default(), "the third host must see no traffic");
 
     // Delayed frames also keep their offload header.
     links.set(port[0], port[2], Rule::delayed(Duration::from_millis(1)));
@@ -302,15 +305,15 @@ fn bulk_tcp_arrives_whole_in_large_frames() {
 
 fn a_vanished_host_leaves_the_others_alone() {
     let mut hosts = hosts("vanish", 3);
-    let fabric = fabric(&hosts, &Options::default());
+    let fabric = fabric(&hosts, &FabricOptions::default());
     let prober = prober(&hosts[..2]);
     let gone = hosts.pop().expect("there are three");
     let (name, address) = (gone.interface.clone(), gone.address);
     drop(gone);
     // The kernel tears namespaces down asynchronously.
-    let until = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     while nix::net::if_::if_nametoindex(name.as_str()).is_ok() {
-        assert!(Instant::now() < until, "the interface of a host that is gone is still there");
+        assert!(Instant::now() < deadline, "the interface of a host that is gone is still there");
         std::thread::yield_now();
     }
     let links = fabric.links();
@@ -318,7 +321,7 @@ fn a_vanished_host_leaves_the_others_alone() {
     hosts[0].udp(5000).send_to(b"anyone", (address, 5000)).expect("the route is there");
     let counters = wait_for(&links, port[0], port[2], |counters| counters.failed == 1);
     assert_eq!(counters.frames, 0);
-    assert_eq!(prober.matrix(PATIENCE).compare(&|_, _| false), []);
+    assert_eq!(prober.matrix(TIMEOUT).compare(&|_, _| false), []);
     assert!(fabric.is_running());
 }
 
@@ -337,7 +340,7 @@ fn forwarding_threads() -> Vec<std::path::PathBuf> {
 
 fn an_idle_fabric_sleeps() {
     let hosts = hosts("idle", 2);
-    let fabric = fabric(&hosts, &Options::default());
+    let fabric = fabric(&hosts, &FabricOptions::default());
     let links = fabric.links();
     let port = ports(&links);
     let prober = prober(&hosts);
@@ -354,7 +357,7 @@ fn an_idle_fabric_sleeps() {
         (line.to_owned(), on_cpu.split(' ').next().map(str::to_owned))
     };
     // The thread must eventually stay asleep for a whole 50 ms.
-    let until = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     let mut before = switches();
     loop {
         let (sender, mut buffer) = (hosts[0].udp(5001), [0; 1]);
@@ -364,25 +367,25 @@ fn an_idle_fabric_sleeps() {
         if after == before {
             break;
         }
-        assert!(Instant::now() < until, "the idle thread keeps running: {before:?}, then {after:?}");
+        assert!(Instant::now() < deadline, "the idle thread keeps running: {before:?}, then {after:?}");
         before = after;
     }
 }
 
 fn stopping_ends_the_thread() {
     let hosts = hosts("stop", 2);
-    let running = fabric(&hosts, &Options::default());
+    let running = fabric(&hosts, &FabricOptions::default());
     let links = running.links();
     let prober = prober(&hosts);
-    assert_eq!(prober.matrix(PATIENCE).compare(&|_, _| false), []);
+    assert_eq!(prober.matrix(TIMEOUT).compare(&|_, _| false), []);
     assert_eq!(forwarding_threads().len(), 1);
     running.stop();
     assert_eq!(forwarding_threads(), Vec::<std::path::PathBuf>::new());
     assert_eq!(prober.matrix(PROBE_WAIT).compare(&|_, _| true), []);
     // The handle outlives the fabric, and the ports can be reused.
     links.heal_all();
-    let again = fabric(&hosts, &Options::default());
-    assert_eq!(prober.matrix(PATIENCE).compare(&|_, _| false), []);
+    let again = fabric(&hosts, &FabricOptions::default());
+    assert_eq!(prober.matrix(TIMEOUT).compare(&|_, _| false), []);
     drop(again);
     assert_eq!(forwarding_threads(), Vec::<std::path::PathBuf>::new());
 }

@@ -8,11 +8,11 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use duress_core::seed::Seed;
-use duress_network::{Fabric, Options, PROBE_PORT, PortSpec, Prober};
+use duress_network::{Fabric, FabricOptions, PROBE_PORT, PortSpec, Prober};
 use nix::sched::{CloneFlags, setns, unshare};
 
 /// A timeout that is generous even on a busy machine.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(10);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Moves the process, which must be single-threaded, into new user and network namespaces.
 pub(crate) fn enter_namespaces() -> Result<(), String> {
@@ -62,10 +62,10 @@ impl Host {
         })
     }
 
-    /// A UDP socket of this host that gives up reading after [`PATIENCE`].
+    /// A UDP socket of this host that gives up reading after [`TIMEOUT`].
     pub(crate) fn udp(&self, port: u16) -> UdpSocket {
         let socket = self.on(|| UdpSocket::bind((Ipv4Addr::UNSPECIFIED, port))).expect("the port is free");
-        socket.set_read_timeout(Some(PATIENCE)).expect("a timeout above zero is fine");
+        socket.set_read_timeout(Some(TIMEOUT)).expect("a timeout above zero is fine");
         socket
     }
 
@@ -78,7 +78,7 @@ impl Host {
 /// Hosts `<prefix>0`, `<prefix>1`, … at 10.77.0.1, …, that know each other's Ethernet addresses.
 /// `prefix` also names the switch's ends in the calling thread's namespace.
 pub(crate) fn hosts(prefix: &str, count: u8) -> Vec<Host> {
-    silence_ipv6();
+    disable_ipv6();
     let hosts: Vec<Host> = (0..count)
         .map(|i| Host {
             name: format!("{prefix}{i}"),
@@ -95,7 +95,7 @@ pub(crate) fn hosts(prefix: &str, count: u8) -> Vec<Host> {
         lines.push(format!(
             "link add {} type veth peer name eth0 address {} netns {namespace}",
             host.interface,
-            written(host.mac)
+            format_mac(host.mac)
         ));
         lines.push(format!("link set {} up", host.interface));
     }
@@ -107,21 +107,25 @@ pub(crate) fn hosts(prefix: &str, count: u8) -> Vec<Host> {
             format!("addr add {}/24 brd + dev eth0", host.address),
         ];
         for other in hosts.iter().filter(|other| other.name != host.name) {
-            lines.push(format!("neigh replace {} lladdr {} nud permanent dev eth0", other.address, written(other.mac)));
+            lines.push(format!(
+                "neigh replace {} lladdr {} nud permanent dev eth0",
+                other.address,
+                format_mac(other.mac)
+            ));
         }
         host.on(|| run_ip(&lines)).expect("an interface can be set up in our own namespace");
     }
     hosts
 }
 
-fn written(mac: [u8; 6]) -> String {
+fn format_mac(mac: [u8; 6]) -> String {
     mac.map(|byte| format!("{byte:02x}")).join(":")
 }
 
 fn new_namespace() -> File {
     let make = || {
         unshare(CloneFlags::CLONE_NEWNET).expect("we may make network namespaces in our user namespace");
-        silence_ipv6();
+        disable_ipv6();
         File::open("/proc/thread-self/ns/net").expect("a thread can open its own namespace")
     };
     std::thread::spawn(make).join().expect("the thread has not panicked")
@@ -129,12 +133,12 @@ fn new_namespace() -> File {
 
 /// Disables IPv6 for new interfaces in the calling thread's namespace, so that they send nothing themselves. A failure
 /// means that there is no IPv6 anyway.
-fn silence_ipv6() {
+fn disable_ipv6() {
     let _ = fs::write("/proc/sys/net/ipv6/conf/default/disable_ipv6", "1");
 }
 
 /// A fabric that joins these hosts.
-pub(crate) fn fabric(hosts: &[Host], options: &Options) -> Fabric {
+pub(crate) fn fabric(hosts: &[Host], options: &FabricOptions) -> Fabric {
     let port = |host: &Host| PortSpec { name: host.name.clone(), interface: host.interface.clone(), mac: host.mac };
     Fabric::start_with(hosts.iter().map(port).collect(), Seed(1), options).expect("the interfaces are there")
 }

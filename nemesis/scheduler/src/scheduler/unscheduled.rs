@@ -3,11 +3,11 @@
 use duress_core::history::{Evidence, FaultEvent, Stage};
 use smol_str::SmolStr;
 
-use crate::{Conductor, OPERATOR, Order, UNSCHEDULED, Wake};
+use crate::{FaultCommand, FaultScheduler, FaultTimer, REPAIR_DELAY, UNSCHEDULED};
 
 /// The cause of an unscheduled outage of a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Departure {
+pub enum OutageCause {
     /// Another node fenced it.
     Fenced {
         /// The requesting node.
@@ -21,13 +21,13 @@ pub enum Departure {
     Halt(String),
 }
 
-impl Departure {
+impl OutageCause {
     /// The fault kind under which the outage is recorded.
     pub fn kind(&self) -> &'static str {
         match self {
-            Departure::Fenced { .. } => FENCE,
-            Departure::Exit(_) => "exit",
-            Departure::Halt(_) => HALT,
+            OutageCause::Fenced { .. } => FENCE,
+            OutageCause::Exit(_) => "exit",
+            OutageCause::Halt(_) => HALT,
         }
     }
 }
@@ -37,29 +37,35 @@ const HALT: &str = "halt";
 
 /// The decision on a fencing request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fencing {
+pub enum FenceDecision {
     /// Ignore the request: the requesting incarnation has ended, perhaps by being fenced itself.
-    Void,
+    Stale,
     /// The victim does not exist or is the requester.
-    Nonsense,
+    Invalid,
     /// The victim is already down; notify the requester.
-    Told,
+    AlreadyDown,
     /// Kill the victim, then notify the requester.
-    ShutOff,
+    Kill,
 }
 
-impl Fencing {
+impl FenceDecision {
     /// Decides a request to fence `victim`. No node may be fenced or started until the decision has been executed: if
     /// two nodes fence each other, one must win, and the winner must be notified before the loser restarts.
-    pub fn of(nodes: usize, asker: usize, lives: bool, victim: usize, runs: bool) -> Fencing {
-        if !lives {
-            Fencing::Void
-        } else if victim >= nodes || victim == asker {
-            Fencing::Nonsense
-        } else if runs {
-            Fencing::ShutOff
+    pub fn decide(
+        nodes: usize,
+        requester: usize,
+        requester_alive: bool,
+        victim: usize,
+        victim_running: bool,
+    ) -> FenceDecision {
+        if !requester_alive {
+            FenceDecision::Stale
+        } else if victim >= nodes || victim == requester {
+            FenceDecision::Invalid
+        } else if victim_running {
+            FenceDecision::Kill
         } else {
-            Fencing::Told
+            FenceDecision::AlreadyDown
         }
     }
 }
@@ -69,12 +75,12 @@ impl Fencing {
 pub(super) struct Unscheduled {
     count: u64,
     /// For each node, the number and kind of the fault that keeps it down.
-    down_by: Vec<Option<(u64, &'static str)>>,
+    outage: Vec<Option<(u64, &'static str)>>,
 }
 
 impl Unscheduled {
     pub(super) fn new(nodes: usize) -> Unscheduled {
-        Unscheduled { count: 0, down_by: vec![None; nodes] }
+        Unscheduled { count: 0, outage: vec![None; nodes] }
     }
 
     /// Allocates a fault number.
@@ -84,90 +90,111 @@ impl Unscheduled {
     }
 
     pub(super) fn is_down(&self, node: usize) -> bool {
-        self.down_by[node].is_some()
+        self.outage[node].is_some()
     }
 }
 
-impl Conductor {
+impl FaultScheduler {
     /// Reports an unscheduled outage. The node stays down until it is repaired.
-    pub fn left(&mut self, node: usize, how: Departure, now: u64) -> Vec<Order> {
+    pub fn outage_started(&mut self, node: usize, cause: OutageCause, now: u64) -> Vec<FaultCommand> {
         // A heal restarted the node on a disk that is still broken, so the same outage continues.
-        if matches!(how, Departure::Halt(_)) && self.is_halted(node) && !self.in_force.is_empty() {
+        if matches!(cause, OutageCause::Halt(_)) && self.is_halted(node) && !self.active_faults.is_empty() {
             return Vec::new();
         }
         // The node had a process again, which ends its previous outage. That repair counts as failed unless fencing or
         // an active fault explains the new outage.
-        let excused = match how {
-            Departure::Fenced { .. } => true,
-            Departure::Halt(_) => !self.in_force.is_empty(),
-            Departure::Exit(_) => false,
+        let excused = match cause {
+            OutageCause::Fenced { .. } => true,
+            OutageCause::Halt(_) => !self.active_faults.is_empty(),
+            OutageCause::Exit(_) => false,
         };
-        let mut orders = self.absence_ends(node, excused, "it ended again".into());
-        let (fault, kind) = (self.unscheduled.next(), how.kind());
-        self.unscheduled.down_by[node] = Some((fault, kind));
+        let mut commands = self.end_outage(node, excused, "it ended again".into());
+        let (fault, kind) = (self.unscheduled.next(), cause.kind());
+        self.unscheduled.outage[node] = Some((fault, kind));
         let name = &self.nodes[node];
-        let (what, (seen, proven)) = match how {
-            Departure::Fenced { by, gone } => {
+        let (description, (observation, verified)) = match cause {
+            OutageCause::Fenced { by, gone } => {
                 let state = if gone { "gone" } else { "still there" };
-                let what = format!("{} had {name} shut off", self.nodes[by]);
-                (what, (format!("the process of {name} is {state}"), gone))
+                let description = format!("{} had {name} shut off", self.nodes[by]);
+                (description, (format!("the process of {name} is {state}"), gone))
             }
-            Departure::Exit(what) => (what.clone(), (what, false)),
-            Departure::Halt(what) => (what.clone(), (what, true)),
+            OutageCause::Exit(description) => (description.clone(), (description, false)),
+            OutageCause::Halt(description) => (description.clone(), (description, true)),
         };
-        orders.push(self.said(node, (fault, kind), Stage::Start, what));
+        commands.push(self.fault_event(node, (fault, kind), Stage::Start, description));
         let measured = Default::default();
-        orders.push(Order::Evidence(Evidence { fault, stage: Stage::Start, proven, what: seen, measured }));
-        if self.in_force.is_empty() {
-            let at = now.saturating_add(u64::try_from(OPERATOR.as_nanos()).unwrap_or(u64::MAX));
-            orders.push(Order::Wait { at, wake: Wake::Operator });
+        commands.push(FaultCommand::Evidence(Evidence {
+            fault,
+            stage: Stage::Start,
+            proven: verified,
+            what: observation,
+            measured,
+        }));
+        if self.active_faults.is_empty() {
+            let at = now.saturating_add(u64::try_from(REPAIR_DELAY.as_nanos()).unwrap_or(u64::MAX));
+            commands.push(FaultCommand::Wait { at, timer: FaultTimer::Repair });
         }
-        orders
+        commands
     }
 
     /// Reports whether a fenced or exited node became ready after its restart.
-    pub fn runs(&mut self, node: usize, serves: Result<(), String>) -> Vec<Order> {
-        match serves {
-            Ok(()) => self.absence_ends(node, true, format!("{} answers", self.nodes[node])),
-            Err(why) => self.absence_ends(node, false, why),
+    pub fn restarted(&mut self, node: usize, readiness: Result<(), String>) -> Vec<FaultCommand> {
+        match readiness {
+            Ok(()) => self.end_outage(node, true, format!("{} answers", self.nodes[node])),
+            Err(why) => self.end_outage(node, false, why),
         }
     }
 
-    fn absence_ends(&mut self, node: usize, proven: bool, what: String) -> Vec<Order> {
-        let Some((fault, kind)) = self.unscheduled.down_by[node].take() else { return Vec::new() };
+    fn end_outage(&mut self, node: usize, verified: bool, description: String) -> Vec<FaultCommand> {
+        let Some((fault, kind)) = self.unscheduled.outage[node].take() else { return Vec::new() };
         let name = &self.nodes[node];
-        let again = self.said(node, (fault, kind), Stage::End, format!("{name} is started again"));
+        let again = self.fault_event(node, (fault, kind), Stage::End, format!("{name} is started again"));
         let measured = Default::default();
-        vec![again, Order::Evidence(Evidence { fault, stage: Stage::End, proven, what, measured })]
+        vec![
+            again,
+            FaultCommand::Evidence(Evidence {
+                fault,
+                stage: Stage::End,
+                proven: verified,
+                what: description,
+                measured,
+            }),
+        ]
     }
 
-    fn said(&self, node: usize, (fault, kind): (u64, &'static str), stage: Stage, what: String) -> Order {
+    fn fault_event(
+        &self,
+        node: usize,
+        (fault, kind): (u64, &'static str),
+        stage: Stage,
+        description: String,
+    ) -> FaultCommand {
         let (kind, hosts) = (SmolStr::new_static(kind), vec![self.nodes[node].clone()]);
-        Order::Fault(FaultEvent { fault, stage, kind, what, hosts, links: Vec::new() })
+        FaultCommand::Fault(FaultEvent { fault, stage, kind, what: description, hosts, links: Vec::new() })
     }
 
     /// Restarts the fenced and exited nodes. Does nothing while faults are active, because their heal triggers the
     /// repair.
-    pub fn operator(&self) -> Vec<Order> {
-        if !self.in_force.is_empty() {
+    pub fn repair(&self) -> Vec<FaultCommand> {
+        if !self.active_faults.is_empty() {
             return Vec::new();
         }
         let nodes = (0..self.nodes.len()).filter(|node| self.unscheduled.is_down(*node));
-        nodes.map(|node| Order::Start { node }).collect()
+        nodes.map(|node| FaultCommand::Start { node }).collect()
     }
 
     /// The fault number of a node's current unscheduled outage, if any.
-    pub fn down_by(&self, node: usize) -> Option<u64> {
-        self.unscheduled.down_by[node].map(|(fault, _)| fault)
+    pub fn outage(&self, node: usize) -> Option<u64> {
+        self.unscheduled.outage[node].map(|(fault, _)| fault)
     }
 
     /// Whether a node is down because it was fenced.
     pub fn is_fenced(&self, node: usize) -> bool {
-        self.unscheduled.down_by[node].is_some_and(|(_, kind)| kind == FENCE)
+        self.unscheduled.outage[node].is_some_and(|(_, kind)| kind == FENCE)
     }
 
     /// Whether a node is down because it halted, for example on a broken disk.
     pub fn is_halted(&self, node: usize) -> bool {
-        self.unscheduled.down_by[node].is_some_and(|(_, kind)| kind == HALT)
+        self.unscheduled.outage[node].is_some_and(|(_, kind)| kind == HALT)
     }
 }

@@ -29,7 +29,7 @@ use crate::template::{render, render_words, verbatim};
 pub(crate) struct Amqp {
     channel: Channel,
     /// The server's responses to published messages.
-    confirmed: mpsc::UnboundedReceiver<Confirmed>,
+    confirmed: mpsc::UnboundedReceiver<PublishResponse>,
     /// The queues already declared on this connection.
     declared: BTreeSet<String>,
     connection: Connection,
@@ -43,10 +43,10 @@ impl std::fmt::Debug for Amqp {
 
 /// The server's response to a published message.
 #[derive(Debug)]
-enum Confirmed {
-    Yes,
+enum PublishResponse {
+    Acked,
     /// A negative acknowledgement. Some replicas may still have the message.
-    No,
+    Nacked,
     /// The message was unroutable.
     Returned,
     /// The server closed the channel, with this code and text.
@@ -54,12 +54,12 @@ enum Confirmed {
 }
 
 /// Forwards channel callbacks to the session.
-struct Listener(mpsc::UnboundedSender<Confirmed>);
+struct ConfirmListener(mpsc::UnboundedSender<PublishResponse>);
 
 #[async_trait]
-impl ChannelCallback for Listener {
+impl ChannelCallback for ConfirmListener {
     async fn close(&mut self, _: &Channel, close: CloseChannel) -> Result<(), amqprs::error::Error> {
-        let _ = self.0.send(Confirmed::Closed(format!("{}: {}", close.reply_code(), close.reply_text())));
+        let _ = self.0.send(PublishResponse::Closed(format!("{}: {}", close.reply_code(), close.reply_text())));
         Ok(())
     }
 
@@ -72,20 +72,20 @@ impl ChannelCallback for Listener {
     }
 
     async fn publish_ack(&mut self, _: &Channel, _: Ack) {
-        let _ = self.0.send(Confirmed::Yes);
+        let _ = self.0.send(PublishResponse::Acked);
     }
 
     async fn publish_nack(&mut self, _: &Channel, _: Nack) {
-        let _ = self.0.send(Confirmed::No);
+        let _ = self.0.send(PublishResponse::Nacked);
     }
 
     async fn publish_return(&mut self, _: &Channel, _: Return, _: BasicProperties, _: Vec<u8>) {
-        let _ = self.0.send(Confirmed::Returned);
+        let _ = self.0.send(PublishResponse::Returned);
     }
 }
 
 /// Parses the user and password in `login`. Both default to `guest`.
-pub(crate) fn account(login: &str) -> Result<(&str, &str), String> {
+pub(crate) fn parse_login(login: &str) -> Result<(&str, &str), String> {
     match login.split_whitespace().collect::<Vec<_>>()[..] {
         [] => Ok(("guest", "guest")),
         [user, password] => Ok((user, password)),
@@ -97,14 +97,14 @@ impl Session for Amqp {
     type Template = String;
 
     async fn open(endpoint: &Endpoint<'_>) -> io::Result<Amqp> {
-        let (user, password) = account(endpoint.login).map_err(io::Error::other)?;
+        let (user, password) = parse_login(endpoint.login).map_err(io::Error::other)?;
         let server = endpoint.address;
-        let wanted = OpenConnectionArguments::new(&server.ip().to_string(), server.port(), user, password);
-        let connection = Connection::open(&wanted).await.map_err(io::Error::other)?;
+        let arguments = OpenConnectionArguments::new(&server.ip().to_string(), server.port(), user, password);
+        let connection = Connection::open(&arguments).await.map_err(io::Error::other)?;
         connection.register_callback(DefaultConnectionCallback).await.map_err(io::Error::other)?;
         let channel = connection.open_channel(None).await.map_err(io::Error::other)?;
-        let (tell, confirmed) = mpsc::unbounded_channel();
-        channel.register_callback(Listener(tell)).await.map_err(io::Error::other)?;
+        let (sender, confirmed) = mpsc::unbounded_channel();
+        channel.register_callback(ConfirmListener(sender)).await.map_err(io::Error::other)?;
         channel.confirm_select(ConfirmSelectArguments::new(false)).await.map_err(io::Error::other)?;
         Ok(Amqp { channel, confirmed, declared: BTreeSet::new(), connection })
     }
@@ -114,11 +114,11 @@ impl Session for Amqp {
             // A probe must not depend on a queue, which may have been lost.
             return self.channel.flow(true).await.map(|_| Value::Nil).map_err(|e| self.lost(e));
         }
-        let words = command(call.template(call.op)?, call.op).map_err(Failure::unsendable)?;
+        let args = command(call.template(call.op)?, call.op).map_err(Failure::unsendable)?;
         let body = render("{value}", call.op, &verbatim).map_err(Failure::unsendable)?;
-        let (verb, queue) = (words[0].as_str(), words[1].as_str());
-        call.log_request(words.join(" "));
-        self.declare(queue, words.get(2)).await?;
+        let (verb, queue) = (args[0].as_str(), args[1].as_str());
+        call.log_request(args.join(" "));
+        self.declare(queue, args.get(2)).await?;
         call.may_take_effect = true;
         let reply =
             if verb == "publish" { self.publish(queue, body).await } else { self.get(queue, verb == "get").await };
@@ -135,7 +135,7 @@ impl Amqp {
     /// The failure for an error of the library, with the server's reason if it closed the channel.
     fn lost(&mut self, error: amqprs::error::Error) -> Failure {
         match self.confirmed.try_recv() {
-            Ok(Confirmed::Closed(reason)) => Failure::indeterminate(reason).closing(),
+            Ok(PublishResponse::Closed(reason)) => Failure::indeterminate(reason).closing(),
             _ => Failure::connection(error),
         }
     }
@@ -163,11 +163,11 @@ impl Amqp {
         loop {
             match self.confirmed.recv().await {
                 // The server confirms a message after it has returned it.
-                Some(Confirmed::Returned) => returned = true,
-                Some(Confirmed::Yes) if returned => return Err(Failure::definite("no-queue")),
-                Some(Confirmed::Yes) => return Ok(Value::Nil),
-                Some(Confirmed::No) => return Err(Failure::indeterminate("refused")),
-                Some(Confirmed::Closed(reason)) => return Err(Failure::indeterminate(reason).closing()),
+                Some(PublishResponse::Returned) => returned = true,
+                Some(PublishResponse::Acked) if returned => return Err(Failure::definite("no-queue")),
+                Some(PublishResponse::Acked) => return Ok(Value::Nil),
+                Some(PublishResponse::Nacked) => return Err(Failure::indeterminate("refused")),
+                Some(PublishResponse::Closed(reason)) => return Err(Failure::indeterminate(reason).closing()),
                 None => return Err(Failure::connection("closed")),
             }
         }
@@ -188,12 +188,12 @@ impl Amqp {
 
 /// Renders and validates the command for `op`.
 pub(crate) fn command(template: &str, op: &Op) -> Result<Vec<String>, String> {
-    let words = render_words(template, op, &verbatim)?;
-    if !(2..=3).contains(&words.len()) || !["publish", "get", "take"].contains(&words[0].as_str()) {
+    let args = render_words(template, op, &verbatim)?;
+    if !(2..=3).contains(&args.len()) || !["publish", "get", "take"].contains(&args[0].as_str()) {
         return Err("it is none of `publish {key}`, `get {key}` and `take {key}`".into());
     }
     // For an empty name, the server would generate one.
-    if (1..=255).contains(&words[1].len()) { Ok(words) } else { Err("a queue's name has 1 to 255 bytes".into()) }
+    if (1..=255).contains(&args[1].len()) { Ok(args) } else { Err("a queue's name has 1 to 255 bytes".into()) }
 }
 
 #[cfg(test)]
@@ -210,7 +210,7 @@ mod tests {
 
     /// Starts RabbitMQ and its own `epmd`. Otherwise RabbitMQ would start an `epmd` that outlives the test.
     fn server(folder: &Path) -> (Server, Server) {
-        let names = Server::start(|port| {
+        let epmd = Server::start(|port| {
             let mut command = Command::new("epmd");
             command.args(["-port", &port.to_string()]);
             command
@@ -222,7 +222,7 @@ mod tests {
             command.env("RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS", "-setcookie me").env("RABBITMQ_LOGS", "-");
             // Erlang's schedulers spin while they wait, which takes minutes on a loaded machine.
             command.env("ERL_FLAGS", "+S 1:1 +SDcpu 1:1 +SDio 1 +sbwt none +sbwtdcpu none +sbwtdio none");
-            command.env("ERL_EPMD_PORT", names.address.port().to_string());
+            command.env("ERL_EPMD_PORT", epmd.address.port().to_string());
             // The default port, 25672, would conflict with other instances on this host.
             command.env("RABBITMQ_DIST_PORT", free_address().port().to_string());
             command.env("RABBITMQ_NODENAME", format!("test{port}@localhost")).env("RABBITMQ_CONFIG_FILE", &config);
@@ -232,14 +232,14 @@ mod tests {
             command.env("RABBITMQ_ENABLED_PLUGINS_FILE", folder.join("none"));
             command
         });
-        (server, names)
+        (server, epmd)
     }
 
     #[duress_testkit::requires("/usr/lib/rabbitmq/bin/rabbitmq-server")]
     #[test]
-    fn a_real_server_answers() {
+    fn works_against_real_rabbitmq() {
         let folder = tempfile::tempdir().unwrap();
-        let (server, _names) = server(folder.path());
+        let (server, _epmd) = server(folder.path());
         let statements = [("enqueue", "publish {key}"), ("dequeue", "get {key}"), ("poll", "take {key}")];
         block_on(async {
             let client = Client::<Amqp>::new(&server, "", "queue", &statements);
@@ -260,8 +260,8 @@ mod tests {
             let other = server.open::<Amqp>("").await.unwrap();
             other.channel.queue_delete(QueueDeleteArguments::new("q")).await.unwrap();
             client.check("enqueue q 7", "fail no-queue").await;
-            let stranger = Client::<Amqp>::new(&server, "nobody nothing", "queue", &statements);
-            stranger.check("enqueue q 7", "fail unreachable").await;
+            let unauthorized = Client::<Amqp>::new(&server, "nobody nothing", "queue", &statements);
+            unauthorized.check("enqueue q 7", "fail unreachable").await;
         });
     }
 }

@@ -6,7 +6,7 @@ use duress_core::history::{Function, Op, Value};
 use serde::{Deserialize, Serialize};
 
 use crate::failure::{Failure, Redirect, one_line};
-use crate::values::Shape;
+use crate::values::ResultShape;
 
 /// The request templates of a scenario, by the name of their operation.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -53,8 +53,8 @@ impl<'a, T> Call<'a, T> {
         self.op.is_probe() && self.templates.get(self.op.name()).is_none()
     }
 
-    pub(crate) fn shape(&self, op: &Op) -> Shape {
-        Shape::of(op, self.workload)
+    pub(crate) fn shape(&self, op: &Op) -> ResultShape {
+        ResultShape::for_op(op, self.workload)
     }
 
     /// Decodes the reply to the call's operation.
@@ -101,7 +101,7 @@ pub(crate) fn committed(transaction: &Op, steps: &[Op], results: Vec<Value>) -> 
     let invoked = transaction.value.as_sequence().unwrap_or_default();
     let completed =
         invoked.iter().zip(steps).zip(results).map(|((invoked, step), result)| match invoked.as_sequence() {
-            Some([name, key, _]) if step.f.reads() => Value::Vector(vec![name.clone(), key.clone(), result]),
+            Some([name, key, _]) if step.f.is_read() => Value::Vector(vec![name.clone(), key.clone(), result]),
             _ => invoked.clone(),
         });
     Value::Vector(completed.collect())

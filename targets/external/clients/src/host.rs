@@ -5,115 +5,119 @@ use std::os::unix::net::UnixStream;
 use std::time::Duration;
 
 use duress_core::history::{Host, Op};
-use duress_runtime::client_host::{Asks, ClientHostError, run_client_host_of};
+use duress_runtime::client_host::{ClientHostError, TargetClient, run_client_host_with};
 use duress_target_api::client::Outcome;
-use duress_target_api::{Asker, NodeId, Reply};
+use duress_target_api::{NodeId, Reply, RequestOrigin};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use crate::answer::{Answer, unhurried};
+use crate::answer::{ClientReply, with_backoff};
 use crate::endpoint::Nodes;
 use crate::json_lines;
-use crate::plan::{Asking, Clients};
-use crate::sessions::Sessions;
+use crate::plan::{ClientPlan, ClientProtocol};
+use crate::sessions::SessionPool;
 
 /// Runs the clients of a client host until the control channel ends.
-pub fn run(clients: Clients, control: UnixStream) -> Result<(), ClientHostError> {
-    run_client_host_of(move || Askers::new(clients), control)
+pub fn run(clients: ClientPlan, control: UnixStream) -> Result<(), ClientHostError> {
+    run_client_host_with(move || ClientDispatcher::new(clients), control)
 }
 
 /// Dispatches operations to the configured client.
 #[derive(Debug)]
-struct Askers {
+struct ClientDispatcher {
     nodes: Vec<(Host, Ipv4Addr)>,
-    how: How,
+    client: ProtocolClient,
     timeout: Duration,
-    connect: Option<Vec<u16>>,
+    probe_ports: Option<Vec<u16>>,
 }
 
 #[derive(Debug)]
-enum How {
-    Programs(json_lines::Programs),
+enum ProtocolClient {
+    Programs(json_lines::ClientPrograms),
     #[cfg(feature = "http")]
-    Http(Sessions<crate::http::Http>),
+    Http(SessionPool<crate::http::Http>),
     #[cfg(feature = "redis")]
-    Redis(Sessions<crate::redis::Redis>),
+    Redis(SessionPool<crate::redis::Redis>),
     #[cfg(feature = "postgres")]
-    Postgres(Sessions<crate::postgres::Postgres>),
+    Postgres(SessionPool<crate::postgres::Postgres>),
     #[cfg(feature = "mysql")]
-    Mysql(Sessions<crate::mysql::Mysql>),
+    Mysql(SessionPool<crate::mysql::Mysql>),
     #[cfg(feature = "zookeeper")]
-    Zookeeper(Sessions<crate::zookeeper::Zookeeper>),
+    Zookeeper(SessionPool<crate::zookeeper::Zookeeper>),
     #[cfg(feature = "amqp")]
-    Amqp(Sessions<crate::amqp::Amqp>),
+    Amqp(SessionPool<crate::amqp::Amqp>),
     #[cfg(feature = "nats")]
-    Nats(Sessions<crate::nats::Nats>),
+    Nats(SessionPool<crate::nats::Nats>),
 }
 
-impl Askers {
-    fn new(clients: Clients) -> Askers {
-        let Clients { nodes, protocol, timeout, connect, workload } = clients;
+impl ClientDispatcher {
+    fn new(clients: ClientPlan) -> ClientDispatcher {
+        let ClientPlan { nodes, protocol, timeout, probe_ports, workload } = clients;
         let all = Nodes(nodes.clone());
-        let how = match protocol {
-            Asking::Programs(commands) => {
+        let client = match protocol {
+            ClientProtocol::Programs(commands) => {
                 let names = nodes.iter().map(|(name, _)| name.clone()).collect();
-                How::Programs(json_lines::Programs::new(commands, names, timeout))
+                ProtocolClient::Programs(json_lines::ClientPrograms::new(commands, names, timeout))
             }
             #[cfg(feature = "http")]
-            Asking::Http(config) => How::Http(Sessions::new(config, all, &workload, timeout)),
+            ClientProtocol::Http(config) => ProtocolClient::Http(SessionPool::new(config, all, &workload, timeout)),
             #[cfg(feature = "redis")]
-            Asking::Redis(config) => How::Redis(Sessions::new(config, all, &workload, timeout)),
+            ClientProtocol::Redis(config) => ProtocolClient::Redis(SessionPool::new(config, all, &workload, timeout)),
             #[cfg(feature = "postgres")]
-            Asking::Postgres(config) => How::Postgres(Sessions::new(config, all, &workload, timeout)),
+            ClientProtocol::Postgres(config) => {
+                ProtocolClient::Postgres(SessionPool::new(config, all, &workload, timeout))
+            }
             #[cfg(feature = "mysql")]
-            Asking::Mysql(config) => How::Mysql(Sessions::new(config, all, &workload, timeout)),
+            ClientProtocol::Mysql(config) => ProtocolClient::Mysql(SessionPool::new(config, all, &workload, timeout)),
             #[cfg(feature = "zookeeper")]
-            Asking::Zookeeper(config) => How::Zookeeper(Sessions::new(config, all, &workload, timeout)),
+            ClientProtocol::Zookeeper(config) => {
+                ProtocolClient::Zookeeper(SessionPool::new(config, all, &workload, timeout))
+            }
             #[cfg(feature = "amqp")]
-            Asking::Amqp(config) => How::Amqp(Sessions::new(config, all, &workload, timeout)),
+            ClientProtocol::Amqp(config) => ProtocolClient::Amqp(SessionPool::new(config, all, &workload, timeout)),
             #[cfg(feature = "nats")]
-            Asking::Nats(config) => How::Nats(Sessions::new(config, all, &workload, timeout)),
+            ClientProtocol::Nats(config) => ProtocolClient::Nats(SessionPool::new(config, all, &workload, timeout)),
         };
-        Askers { nodes, how, timeout, connect }
+        ClientDispatcher { nodes, client, timeout, probe_ports }
     }
 
-    async fn connects(&self, node: usize, ports: &[u16]) -> Answer {
+    async fn probe_tcp(&self, node: usize, ports: &[u16]) -> ClientReply {
         let Some(((_, address), port)) = self.nodes.get(node).zip(ports.get(node)) else {
-            return Answer::failed("no-such-node");
+            return ClientReply::failed("no-such-node");
         };
         match timeout(self.timeout, TcpStream::connect((*address, *port))).await {
-            Ok(Ok(_)) => Answer::ok(duress_core::history::Value::Nil),
-            _ => Answer::failed("unreachable"),
+            Ok(Ok(_)) => ClientReply::ok(duress_core::history::Value::Nil),
+            _ => ClientReply::failed("unreachable"),
         }
     }
 }
 
-impl Asks for Askers {
-    async fn ask(&self, who: Asker, op: &Op, first: NodeId) -> Outcome<Reply> {
+impl TargetClient for ClientDispatcher {
+    async fn invoke(&self, origin: RequestOrigin, op: &Op, first: NodeId) -> Outcome<Reply> {
         let node = usize::from(first.0);
         let answer = async {
-            match (&self.connect, &self.how) {
-                (Some(ports), _) if op.is_probe() => self.connects(node, ports).await,
-                (_, How::Programs(programs)) => programs.ask(who, op, node).await,
+            match (&self.probe_ports, &self.client) {
+                (Some(ports), _) if op.is_probe() => self.probe_tcp(node, ports).await,
+                (_, ProtocolClient::Programs(programs)) => programs.invoke(origin, op, node).await,
                 #[cfg(feature = "http")]
-                (_, How::Http(http)) => http.ask(op, node).await,
+                (_, ProtocolClient::Http(http)) => http.invoke(op, node).await,
                 #[cfg(feature = "redis")]
-                (_, How::Redis(redis)) => redis.ask(op, node).await,
+                (_, ProtocolClient::Redis(redis)) => redis.invoke(op, node).await,
                 #[cfg(feature = "postgres")]
-                (_, How::Postgres(postgres)) => postgres.ask(op, node).await,
+                (_, ProtocolClient::Postgres(postgres)) => postgres.invoke(op, node).await,
                 #[cfg(feature = "mysql")]
-                (_, How::Mysql(mysql)) => mysql.ask(op, node).await,
+                (_, ProtocolClient::Mysql(mysql)) => mysql.invoke(op, node).await,
                 #[cfg(feature = "zookeeper")]
-                (_, How::Zookeeper(zookeeper)) => zookeeper.ask(op, node).await,
+                (_, ProtocolClient::Zookeeper(zookeeper)) => zookeeper.invoke(op, node).await,
                 #[cfg(feature = "amqp")]
-                (_, How::Amqp(amqp)) => amqp.ask(op, node).await,
+                (_, ProtocolClient::Amqp(amqp)) => amqp.invoke(op, node).await,
                 #[cfg(feature = "nats")]
-                (_, How::Nats(nats)) => nats.ask(op, node).await,
+                (_, ProtocolClient::Nats(nats)) => nats.invoke(op, node).await,
             }
         };
-        unhurried(answer, first).await
+        with_backoff(answer, first).await
     }
 
     /// External programs receive their addresses at startup, so their nodes never move.
-    fn moved(&self, _node: NodeId, _address: SocketAddr) {}
+    fn set_address(&self, _node: NodeId, _address: SocketAddr) {}
 }

@@ -9,28 +9,28 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use duress_core::history::{Function, Host, Op, Outcome, Value};
-use duress_target_api::{Asker, NodeId};
+use duress_target_api::{NodeId, RequestOrigin};
 use serde::{Deserialize, Deserializer, Serialize};
 use smol_str::{SmolStr, format_smolstr};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::answer::Answer;
+use crate::answer::ClientReply;
 use crate::plan;
 use crate::values::boolean;
 
 /// Extra time for a new process's first reply.
-const START: Duration = Duration::from_secs(3);
+const STARTUP_GRACE: Duration = Duration::from_secs(3);
 /// The extended startup allowance while the process has not read its first request. Killing it would not help, because
 /// a replacement would start no faster.
-const SLOW_START: Duration = Duration::from_secs(30);
+const MAX_STARTUP_GRACE: Duration = Duration::from_secs(30);
 /// Maximum reply size, in bytes.
-const LONGEST: u64 = 16 << 20;
+const MAX_REPLY_BYTES: u64 = 16 << 20;
 
 /// A request line.
 #[derive(Serialize)]
-struct Question<'a> {
+struct RequestLine<'a> {
     #[serde(flatten)]
     op: &'a Op,
     process: u64,
@@ -38,7 +38,7 @@ struct Question<'a> {
 
 /// A reply line.
 #[derive(Deserialize)]
-struct Line {
+struct ReplyLine {
     #[serde(rename = "type")]
     outcome: Outcome,
     #[serde(default, deserialize_with = "given")]
@@ -58,107 +58,108 @@ fn given<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Value>, D:
 
 /// The programs of one client host.
 #[derive(Debug)]
-pub(crate) struct Programs {
-    nodes: Vec<Node>,
+pub(crate) struct ClientPrograms {
+    nodes: Vec<ProcessPool>,
     names: Vec<Host>,
     timeout: Duration,
 }
 
 /// The client processes for one node.
 #[derive(Debug)]
-struct Node {
+struct ProcessPool {
     command: Vec<String>,
     environment: Vec<(String, String)>,
-    idle: Mutex<Vec<Talk>>,
+    idle: Mutex<Vec<ClientProgram>>,
 }
 
 #[derive(Debug)]
-struct Talk {
+struct ClientProgram {
     child: Child,
-    asks: ChildStdin,
-    answers: BufReader<ChildStdout>,
+    stdin: ChildStdin,
+    stdout: BufReader<ChildStdout>,
 }
 
-impl Programs {
+impl ClientPrograms {
     /// Takes a command and extra environment variables for each node. Processes start on demand.
-    pub(crate) fn new(programs: Vec<plan::Command>, names: Vec<Host>, timeout: Duration) -> Programs {
-        let node = |(command, environment)| Node { command, environment, idle: Mutex::default() };
-        Programs { nodes: programs.into_iter().map(node).collect(), names, timeout }
+    pub(crate) fn new(programs: Vec<plan::Command>, names: Vec<Host>, timeout: Duration) -> ClientPrograms {
+        let node = |(command, environment)| ProcessPool { command, environment, idle: Mutex::default() };
+        ClientPrograms { nodes: programs.into_iter().map(node).collect(), names, timeout }
     }
 
-    pub(crate) async fn ask(&self, who: Asker, op: &Op, node: usize) -> Answer {
-        let Some(node) = self.nodes.get(node) else { return Answer::failed("no-such-node") };
+    pub(crate) async fn invoke(&self, origin: RequestOrigin, op: &Op, node: usize) -> ClientReply {
+        let Some(node) = self.nodes.get(node) else { return ClientReply::failed("no-such-node") };
         let idle = node.idle().pop();
         let (new, began) = (idle.is_none(), Instant::now());
-        let mut talk = match idle.map_or_else(|| node.start(), Ok) {
-            Ok(talk) => talk,
+        let mut program = match idle.map_or_else(|| node.start(), Ok) {
+            Ok(program) => program,
             Err(e) => {
                 eprintln!("can't start the client {:?}: {e}", node.command);
-                return Answer::failed(format_smolstr!("client-not-started: {e}"));
+                return ClientReply::failed(format_smolstr!("client-not-started: {e}"));
             }
         };
         // Operations contain only numbers, strings and lists, so this should not fail.
-        let Ok(mut line) = serde_json::to_vec(&Question { op, process: who.client }) else {
-            return Answer::failed("not-json");
+        let Ok(mut line) = serde_json::to_vec(&RequestLine { op, process: origin.client }) else {
+            return ClientReply::failed("not-json");
         };
         line.push(b'\n');
-        let input = new.then(|| talk.asks.as_fd().try_clone_to_owned().ok());
+        let input = new.then(|| program.stdin.as_fd().try_clone_to_owned().ok());
         let overdue = async {
             if let Some(input) = input {
-                started(input, START, SLOW_START).await;
+                wait_for_startup(input, STARTUP_GRACE, MAX_STARTUP_GRACE).await;
             }
             sleep(self.timeout).await;
         };
         let exchanged = tokio::select! {
             biased;
-            exchanged = talk.exchange(&line) => exchanged,
+            exchanged = program.exchange(&line) => exchanged,
             () = overdue => {
                 eprintln!("no answer to {op} within {} ms; the client is killed", began.elapsed().as_millis());
-                return Answer::unknown("client-silent");
+                return ClientReply::unknown("client-silent");
             }
         };
         let answer = match exchanged {
             Err(e) => {
-                let status = timeout(Duration::from_millis(200), talk.child.wait()).await;
-                let how =
+                let status = timeout(Duration::from_millis(200), program.child.wait()).await;
+                let cause =
                     status.map_or(e.to_string(), |status| status.map_or_else(|e| e.to_string(), |s| s.to_string()));
-                eprintln!("the client ended ({how}) instead of answering {op}");
-                return Answer::unknown("client-died");
+                eprintln!("the client ended ({cause}) instead of answering {op}");
+                return ClientReply::unknown("client-died");
             }
             Ok(answer) => answer,
         };
-        match self.read(op, &answer) {
+        match self.parse_reply(op, &answer) {
             Ok(answer) => {
-                node.idle().push(talk);
+                node.idle().push(program);
                 answer
             }
-            Err(why) => {
+            Err(reason) => {
                 let shown: String = String::from_utf8_lossy(&answer).trim_end().chars().take(200).collect();
-                eprintln!("not understood: {why}: {shown:?}; the client is killed");
-                Answer::unknown("client-nonsense")
+                eprintln!("not understood: {reason}: {shown:?}; the client is killed");
+                ClientReply::unknown("client-nonsense")
             }
         }
     }
 
-    fn read(&self, op: &Op, line: &[u8]) -> Result<Answer, String> {
-        let Line { outcome, value, error, node, term } = serde_json::from_slice(line).map_err(|e| e.to_string())?;
+    fn parse_reply(&self, op: &Op, line: &[u8]) -> Result<ClientReply, String> {
+        let ReplyLine { outcome, value, error, node, term } =
+            serde_json::from_slice(line).map_err(|e| e.to_string())?;
         let by = match node {
             Some(name) => {
-                let place = self.names.iter().position(|known| *known == name);
-                Some(NodeId(place.ok_or_else(|| format!("there is no node {name:?}"))? as u16))
+                let index = self.names.iter().position(|known| *known == name);
+                Some(NodeId(index.ok_or_else(|| format!("there is no node {name:?}"))? as u16))
             }
             None => None,
         };
         let answer = match (outcome, value) {
             // An omitted value must not be mistaken for nil.
-            (Outcome::Ok, None) if !op.only_changes() && op.name() != "remove" => {
+            (Outcome::Ok, None) if !op.is_write_only() && op.name() != "remove" => {
                 return Err(format!("`value` is missing: what did {op} return?"));
             }
-            (Outcome::Ok, value) => Answer::ok(result(op, value.unwrap_or_default())),
-            (Outcome::Fail, _) => Answer::failed(error.unwrap_or("refused".into())),
-            (Outcome::Info, _) => Answer::unknown(error.unwrap_or("unknown".into())),
+            (Outcome::Ok, value) => ClientReply::ok(result(op, value.unwrap_or_default())),
+            (Outcome::Fail, _) => ClientReply::failed(error.unwrap_or("refused".into())),
+            (Outcome::Info, _) => ClientReply::unknown(error.unwrap_or("unknown".into())),
         };
-        Ok(answer.by(by, term))
+        Ok(answer.with_origin(by, term))
     }
 }
 
@@ -172,45 +173,45 @@ fn result(op: &Op, value: Value) -> Value {
         (Function::Txn, steps @ Value::Vector(_)) => steps,
         // A boolean reports whether a set operation or a conditional update changed anything.
         (_, changed @ Value::Bool(_)) if op.f != Function::Txn => changed,
-        _ if op.only_changes() || op.name() == "remove" => Value::Nil,
+        _ if op.is_write_only() || op.name() == "remove" => Value::Nil,
         (_, value) if op.name() == "contains" => boolean(&value).map_or(value, Value::Bool),
         (_, value) => value,
     }
 }
 
 /// Waits for a new process to start: at least `min_wait`, and up to `max_wait` while its stdin has unread data.
-async fn started(input: Option<OwnedFd>, least: Duration, most: Duration) {
-    let deadline = Instant::now() + most;
-    sleep(least).await;
+async fn wait_for_startup(input: Option<OwnedFd>, min_wait: Duration, max_wait: Duration) {
+    let deadline = Instant::now() + max_wait;
+    sleep(min_wait).await;
     let Some(input) = input else { return };
     while Instant::now() < deadline && rustix::io::ioctl_fionread(&input).is_ok_and(|unread| unread > 0) {
         sleep(Duration::from_millis(50)).await;
     }
 }
 
-impl Node {
-    fn idle(&self) -> MutexGuard<'_, Vec<Talk>> {
+impl ProcessPool {
+    fn idle(&self) -> MutexGuard<'_, Vec<ClientProgram>> {
         self.idle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn start(&self) -> std::io::Result<Talk> {
+    fn start(&self) -> std::io::Result<ClientProgram> {
         let [program, args @ ..] = &self.command[..] else { return Err(std::io::ErrorKind::InvalidInput.into()) };
         let mut command = Command::new(program);
         // Python buffers output to a pipe by default.
         command.args(args).env("PYTHONUNBUFFERED", "1").envs(self.environment.iter().map(|(name, text)| (name, text)));
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true).spawn()?;
         match (child.stdin.take(), child.stdout.take()) {
-            (Some(asks), Some(answers)) => Ok(Talk { child, asks, answers: BufReader::new(answers) }),
+            (Some(stdin), Some(stdout)) => Ok(ClientProgram { child, stdin, stdout: BufReader::new(stdout) }),
             _ => Err(std::io::ErrorKind::BrokenPipe.into()),
         }
     }
 }
 
-impl Talk {
+impl ClientProgram {
     async fn exchange(&mut self, line: &[u8]) -> std::io::Result<Vec<u8>> {
-        self.asks.write_all(line).await?;
+        self.stdin.write_all(line).await?;
         let mut answer = Vec::new();
-        (&mut self.answers).take(LONGEST).read_until(b'\n', &mut answer).await?;
+        (&mut self.stdout).take(MAX_REPLY_BYTES).read_until(b'\n', &mut answer).await?;
         if answer.is_empty() { Err(std::io::ErrorKind::UnexpectedEof.into()) } else { Ok(answer) }
     }
 }
@@ -222,15 +223,16 @@ mod tests {
     use super::*;
 
     /// Runs a shell script as the client and sends it `times` reads.
-    fn asked(script: &str, times: usize) -> Vec<(Disposition, Option<SmolStr>, Value)> {
+    fn run_reads(script: &str, times: usize) -> Vec<(Disposition, Option<SmolStr>, Value)> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         runtime.block_on(async {
             let command = vec!["sh".into(), "-c".into(), script.into()];
-            let programs = Programs::new(vec![(command, Vec::new())], vec!["n1".into()], Duration::from_millis(2_000));
+            let programs =
+                ClientPrograms::new(vec![(command, Vec::new())], vec!["n1".into()], Duration::from_millis(2_000));
             let mut answers = Vec::new();
             for _ in 0..times {
                 let op = Op::on(Function::Read, "x", Value::Nil);
-                let Answer { reply, .. } = programs.ask(Asker { client: 7, sequence: 1 }, &op, 0).await;
+                let ClientReply { reply, .. } = programs.invoke(RequestOrigin { client: 7, sequence: 1 }, &op, 0).await;
                 answers.push((reply.disposition, reply.error, reply.result));
             }
             answers
@@ -238,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn answers_mean_what_they_say_and_everything_else_is_unknown() {
+    fn parses_replies_and_treats_protocol_errors_as_indeterminate() {
         use Disposition::{Fail, Ok, Unknown};
         let answer = |line: &str| -> String { format!("while read -r q; do echo '{line}'; done") };
         for (script, disposition, error, value) in [
@@ -255,22 +257,25 @@ mod tests {
             ("read -r q; exec sleep 100".into(), Unknown, Some("client-silent"), Value::Nil),
         ] {
             let times = if error == Some("client-silent") { 1 } else { 2 };
-            for answered in asked(&script, times) {
+            for answered in run_reads(&script, times) {
                 assert_eq!(answered, (disposition, error.map(SmolStr::from), value.clone()), "{script}");
             }
         }
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-        let Answer { reply, .. } = runtime.block_on(async {
-            let programs =
-                Programs::new(vec![(vec!["/no/such/program".into()], Vec::new())], vec!["n1".into()], Duration::MAX);
-            programs.ask(Asker { client: 7, sequence: 1 }, &Op::new(Function::Read, Value::Nil), 0).await
+        let ClientReply { reply, .. } = runtime.block_on(async {
+            let programs = ClientPrograms::new(
+                vec![(vec!["/no/such/program".into()], Vec::new())],
+                vec!["n1".into()],
+                Duration::MAX,
+            );
+            programs.invoke(RequestOrigin { client: 7, sequence: 1 }, &Op::new(Function::Read, Value::Nil), 0).await
         });
         assert_eq!(reply.disposition, Disposition::Fail, "an unsent request is a definite failure");
     }
 
     #[test]
     fn the_value_in_the_reply_to_a_change_is_not_its_result() {
-        let programs = Programs::new(Vec::new(), Vec::new(), Duration::MAX);
+        let programs = ClientPrograms::new(Vec::new(), Vec::new(), Duration::MAX);
         for (name, line, expected) in [
             ("write", r#"{"type": "ok", "value": "OK"}"#, Value::Nil),
             ("write", r#"{"type": "ok", "value": true}"#, Value::Nil),
@@ -282,30 +287,30 @@ mod tests {
             ("read", r#"{"type": "ok", "value": "OK"}"#, "OK".into()),
         ] {
             let op = Op::on(Function::named(name), "k", 1);
-            assert_eq!(programs.read(&op, line.as_bytes()), Ok(Answer::ok(expected)), "{name} {line}");
+            assert_eq!(programs.parse_reply(&op, line.as_bytes()), Ok(ClientReply::ok(expected)), "{name} {line}");
         }
     }
 
     #[test]
     fn a_client_that_is_slow_to_start_is_waited_for() {
         let script = r#"sleep 6; read -r q; echo '{"type": "ok", "value": 3}'"#;
-        assert_eq!(asked(script, 1), [(Disposition::Ok, None, Value::Int(3))]);
+        assert_eq!(run_reads(script, 1), [(Disposition::Ok, None, Value::Int(3))]);
     }
 
     #[test]
-    fn a_client_that_never_reads_is_not_waited_for_for_ever() {
+    fn startup_wait_is_bounded() {
         let (_reader, mut writer) = std::io::pipe().unwrap();
         std::io::Write::write_all(&mut writer, b"a question\n").unwrap();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-        let start = started(Some(writer.into()), Duration::ZERO, Duration::from_millis(100));
+        let start = wait_for_startup(Some(writer.into()), Duration::ZERO, Duration::from_millis(100));
         assert!(runtime.block_on(async { timeout(Duration::from_secs(60), start).await }).is_ok());
     }
 
     #[test]
-    fn the_question_is_the_operation_and_a_client_is_kept() {
+    fn sends_operations_as_json_and_reuses_the_process() {
         let script = r#"n=0; while read -r q; do n=$((n+1)); case "$q" in
             '{"f":"read","key":"x","process":7}') echo "{\"type\": \"ok\", \"value\": $n}";; *) exit 1;; esac; done"#;
-        let values: Vec<Value> = asked(script, 3).into_iter().map(|(_, _, value)| value).collect();
+        let values: Vec<Value> = run_reads(script, 3).into_iter().map(|(_, _, value)| value).collect();
         assert_eq!(values, [Value::Int(1), Value::Int(2), Value::Int(3)]);
     }
 }

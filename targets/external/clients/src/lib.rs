@@ -50,7 +50,7 @@ mod values;
 #[cfg(feature = "zookeeper")]
 mod zookeeper;
 
-pub use answer::{Answer, unhurried};
+pub use answer::{ClientReply, with_backoff};
 pub use host::run;
 pub use options::CLIENT;
-pub use plan::{Clients, clients, clients_with_ports};
+pub use plan::{ClientPlan, clients, clients_with_ports};

@@ -28,12 +28,12 @@ use crate::values::decode;
 /// JetStream error codes that prove that a request had no effect. Other errors are indeterminate.
 const NO_MESSAGE: u64 = 10_037;
 const NO_STREAM: u64 = 10_059;
-const OTHER_SEQUENCE: u64 = 10_071;
+const WRONG_LAST_SEQUENCE: u64 = 10_071;
 /// A standalone server cannot replicate a stream.
-const ALONE: u64 = 10_074;
+const NOT_CLUSTERED: u64 = 10_074;
 /// Message status codes.
-const NOTHING: u64 = 404;
-const NOBODY: u64 = 503;
+const NOT_FOUND: u64 = 404;
+const NO_RESPONDERS: u64 = 503;
 
 /// The stream that backs the key-value bucket.
 const BUCKET: &str = "KV_keys";
@@ -43,7 +43,7 @@ pub(crate) struct Nats {
     stream: Stream,
     /// The prefix of this connection's reply subjects.
     inbox: String,
-    asked: u64,
+    request_id: u64,
 }
 
 /// A message, and the status that it has if it has no content.
@@ -54,7 +54,7 @@ struct Message {
 }
 
 /// A reply, or the reason why there is none.
-type Said<T> = Result<T, Error>;
+type NatsResult<T> = Result<T, Error>;
 
 #[derive(Debug, PartialEq)]
 enum Error {
@@ -67,8 +67,8 @@ enum Error {
 impl From<Error> for Failure {
     fn from(error: Error) -> Failure {
         match error {
-            Error::Api(OTHER_SEQUENCE, _) => Failure::not_done(),
-            Error::Status(NOBODY) => Failure::definite("no-responders"),
+            Error::Api(WRONG_LAST_SEQUENCE, _) => Failure::not_done(),
+            Error::Status(NO_RESPONDERS) => Failure::definite("no-responders"),
             Error::Status(status) => Failure::indeterminate(format_args!("error{status}")),
             Error::Api(number, description) => Failure::indeterminate(format_args!("error{number}: {description}")),
         }
@@ -76,7 +76,7 @@ impl From<Error> for Failure {
 }
 
 /// Builds the `CONNECT` options. An empty `login` connects anonymously.
-pub(crate) fn account(login: &str) -> Result<Json, String> {
+pub(crate) fn connect_options(login: &str) -> Result<Json, String> {
     let hello = json!({"verbose": false, "pedantic": false, "headers": true, "no_responders": true});
     let Json::Object(mut hello) = hello else { return Ok(Json::Null) };
     match login.split_whitespace().collect::<Vec<_>>()[..] {
@@ -91,7 +91,7 @@ pub(crate) fn account(login: &str) -> Result<Json, String> {
     Ok(hello.into())
 }
 
-fn odd() -> io::Error {
+fn protocol_error() -> io::Error {
     io::Error::other("this is not NATS")
 }
 
@@ -102,8 +102,8 @@ fn text_value(bytes: &[u8]) -> Value {
 impl Nats {
     /// Publishes a request with a fresh reply subject.
     async fn send(&mut self, subject: &str, headers: &str, content: &[u8]) -> io::Result<()> {
-        self.asked += 1;
-        let reply = format!("{}.{}", self.inbox, self.asked);
+        self.request_id += 1;
+        let reply = format!("{}.{}", self.inbox, self.request_id);
         let mut text = match headers {
             "" => format!("PUB {subject} {reply} {}\r\n", content.len()),
             _ => format!("HPUB {subject} {reply} {} {}\r\n{headers}", headers.len(), headers.len() + content.len()),
@@ -126,31 +126,31 @@ impl Nats {
     }
 
     /// Receives the next reply to the last request, or the next message on `subject`.
-    async fn hear(&mut self, subject: &str) -> io::Result<Message> {
-        let mine = format!("{}.{}", self.inbox, self.asked);
+    async fn receive(&mut self, subject: &str) -> io::Result<Message> {
+        let reply_subject = format!("{}.{}", self.inbox, self.request_id);
         loop {
             let line = self.line().await?;
             let words: Vec<&str> = line.split_whitespace().collect();
             let number = |word: Option<&&str>| word.and_then(|word| word.parse().ok()).filter(|n| *n <= MAX_REPLY);
             match words[..] {
                 ["MSG" | "HMSG", to, ..] => {
-                    let length = number(words.last()).ok_or_else(odd)?;
+                    let length = number(words.last()).ok_or_else(protocol_error)?;
                     let head = match words[0] {
-                        "HMSG" => number(words.get(words.len().saturating_sub(2))).ok_or_else(odd)?,
+                        "HMSG" => number(words.get(words.len().saturating_sub(2))).ok_or_else(protocol_error)?,
                         _ => 0,
                     };
                     let mut content = vec![0; length + 2];
                     self.stream.read_exact(&mut content).await?;
                     content.truncate(length);
-                    if to != mine && to != subject {
+                    if to != reply_subject && to != subject {
                         // A late reply to an earlier request.
                         continue;
                     }
-                    let content_of = content.split_off(head.min(length));
+                    let payload = content.split_off(head.min(length));
                     // The first header line is like `NATS/1.0 503`, with an optional description.
                     let head = String::from_utf8_lossy(&content);
                     let status = head.lines().next().and_then(|first| first.split(' ').nth(1)?.parse().ok());
-                    return Ok(Message { status: status.unwrap_or(0), content: content_of });
+                    return Ok(Message { status: status.unwrap_or(0), content: payload });
                 }
                 ["PING"] => net::send(&mut self.stream, b"PONG\r\n").await?,
                 _ => {}
@@ -159,13 +159,13 @@ impl Nats {
     }
 
     /// Sends a JetStream request. The reply is JSON, or a status if there are no responders.
-    async fn ask(&mut self, subject: &str, headers: &str, content: &[u8]) -> io::Result<Said<Json>> {
+    async fn request(&mut self, subject: &str, headers: &str, content: &[u8]) -> io::Result<NatsResult<Json>> {
         self.send(subject, headers, content).await?;
-        let Message { status, content } = self.hear("").await?;
+        let Message { status, content } = self.receive("").await?;
         if status > 0 {
             return Ok(Err(Error::Status(status)));
         }
-        let answer: Json = serde_json::from_slice(&content).map_err(|_| odd())?;
+        let answer: Json = serde_json::from_slice(&content).map_err(|_| protocol_error())?;
         match answer.get("error") {
             Some(error) => {
                 let description = error["description"].as_str().unwrap_or_default();
@@ -175,12 +175,12 @@ impl Nats {
         }
     }
 
-    async fn api(&mut self, what: &str, content: &Json) -> io::Result<Said<Json>> {
-        self.ask(&format!("$JS.API.{what}"), "", content.to_string().as_bytes()).await
+    async fn api(&mut self, endpoint: &str, content: &Json) -> io::Result<NatsResult<Json>> {
+        self.request(&format!("$JS.API.{endpoint}"), "", content.to_string().as_bytes()).await
     }
 
     /// Creates a stream unless it exists.
-    async fn make(&mut self, stream: &str) -> io::Result<Said<Json>> {
+    async fn create_stream(&mut self, stream: &str) -> io::Result<NatsResult<Json>> {
         let mut config = json!({
             "name": stream, "subjects": [stream], "storage": "file", "num_replicas": 3, "allow_direct": true,
         });
@@ -188,35 +188,41 @@ impl Nats {
             config["subjects"] = json!(["$KV.keys.>"]);
             config["max_msgs_per_subject"] = json!(1);
         }
-        let made = self.api(&format!("STREAM.CREATE.{stream}"), &config).await?;
-        if !matches!(made, Err(Error::Api(ALONE, _))) {
-            return Ok(made);
+        let created = self.api(&format!("STREAM.CREATE.{stream}"), &config).await?;
+        if !matches!(created, Err(Error::Api(NOT_CLUSTERED, _))) {
+            return Ok(created);
         }
         config["num_replicas"] = json!(1);
         self.api(&format!("STREAM.CREATE.{stream}"), &config).await
     }
 
     /// Stores a message. If there are no responders, creates the stream and tries again.
-    async fn store(&mut self, stream: &str, subject: &str, headers: &str, content: &str) -> io::Result<Said<Json>> {
-        let stored = self.ask(subject, headers, content.as_bytes()).await?;
-        if stored != Err(Error::Status(NOBODY)) {
+    async fn store(
+        &mut self,
+        stream: &str,
+        subject: &str,
+        headers: &str,
+        content: &str,
+    ) -> io::Result<NatsResult<Json>> {
+        let stored = self.request(subject, headers, content.as_bytes()).await?;
+        if stored != Err(Error::Status(NO_RESPONDERS)) {
             return Ok(stored);
         }
-        match self.make(stream).await? {
+        match self.create_stream(stream).await? {
             // The message has not been stored.
             Err(_) => Ok(stored),
-            Ok(_) => self.ask(subject, headers, content.as_bytes()).await,
+            Ok(_) => self.request(subject, headers, content.as_bytes()).await,
         }
     }
 
     /// A key's value and the sequence number of its message, or nil and zero for an unset key.
-    async fn get(&mut self, key: &str) -> io::Result<Said<(Value, u64)>> {
+    async fn get(&mut self, key: &str) -> io::Result<NatsResult<(Value, u64)>> {
         let last = json!({ "last_by_subj": format!("$KV.keys.{key}") });
         Ok(match self.api(&format!("STREAM.MSG.GET.{BUCKET}"), &last).await? {
             Ok(found) => {
                 let text = |path: &str| found.pointer(path).and_then(Json::as_str).unwrap_or_default();
-                let value = STANDARD.decode(text("/message/data")).map_err(|_| odd())?;
-                let number = found.pointer("/message/seq").and_then(Json::as_u64).ok_or_else(odd)?;
+                let value = STANDARD.decode(text("/message/data")).map_err(|_| protocol_error())?;
+                let number = found.pointer("/message/seq").and_then(Json::as_u64).ok_or_else(protocol_error)?;
                 Ok((text_value(&value), number))
             }
             Err(Error::Api(NO_MESSAGE | NO_STREAM, _)) => Ok((Value::Nil, 0)),
@@ -226,22 +232,22 @@ impl Nats {
 
     /// Reads all messages of a stream. A partial read is an error, because missing messages would look like lost
     /// writes.
-    async fn messages(&mut self, stream: &str) -> io::Result<Said<Value>> {
+    async fn messages(&mut self, stream: &str) -> io::Result<NatsResult<Value>> {
         let config = json!({"stream_name": stream, "config": {"ack_policy": "none", "deliver_policy": "all"}});
         let consumer = match self.api(&format!("CONSUMER.CREATE.{stream}"), &config).await? {
             Err(Error::Api(NO_STREAM, _)) => return Ok(Ok(Value::Vector(Vec::new()))),
             Err(error) => return Ok(Err(error)),
             Ok(consumer) => consumer,
         };
-        let name = consumer["name"].as_str().ok_or_else(odd)?;
-        let count = consumer["num_pending"].as_u64().ok_or_else(odd)?;
+        let name = consumer["name"].as_str().ok_or_else(protocol_error)?;
+        let count = consumer["num_pending"].as_u64().ok_or_else(protocol_error)?;
         let mut all = Vec::new();
         if count > 0 {
             let batch = json!({"batch": count, "no_wait": true}).to_string();
             self.send(&format!("$JS.API.CONSUMER.MSG.NEXT.{stream}.{name}"), "", batch.as_bytes()).await?;
         }
         while (all.len() as u64) < count {
-            let message = self.hear(stream).await?;
+            let message = self.receive(stream).await?;
             if message.status > 0 {
                 return Ok(Err(Error::Status(message.status)));
             }
@@ -250,15 +256,15 @@ impl Nats {
         Ok(Ok(Value::Vector(all)))
     }
 
-    async fn carry_out(&mut self, words: &[String]) -> io::Result<Said<Value>> {
+    async fn execute(&mut self, words: &[String]) -> io::Result<NatsResult<Value>> {
         let words: Vec<&str> = words.iter().map(String::as_str).collect();
         Ok(match words[..] {
             ["get", key] => self.get(key).await?.map(|(value, _)| value),
             ["direct", key] => {
                 let last = json!({ "last_by_subj": format!("$KV.keys.{key}") }).to_string();
                 self.send(&format!("$JS.API.DIRECT.GET.{BUCKET}"), "", last.as_bytes()).await?;
-                match self.hear("").await? {
-                    Message { status: NOTHING, .. } => Ok(Value::Nil),
+                match self.receive("").await? {
+                    Message { status: NOT_FOUND, .. } => Ok(Value::Nil),
                     Message { status: 0, content } => Ok(text_value(&content)),
                     Message { status, .. } => Err(Error::Status(status)),
                 }
@@ -266,10 +272,10 @@ impl Nats {
             ["put", key, value] => self.store(BUCKET, &format!("$KV.keys.{key}"), "", value).await?.map(|_| Value::Nil),
             ["cas", key, from, to] => match self.get(key).await? {
                 Ok((Value::Text(stored), last)) if decode(&stored) == decode(from) => {
-                    let only = format!("NATS/1.0\r\nNats-Expected-Last-Subject-Sequence: {last}\r\n\r\n");
-                    self.store(BUCKET, &format!("$KV.keys.{key}"), &only, to).await?.map(|_| Value::Nil)
+                    let precondition = format!("NATS/1.0\r\nNats-Expected-Last-Subject-Sequence: {last}\r\n\r\n");
+                    self.store(BUCKET, &format!("$KV.keys.{key}"), &precondition, to).await?.map(|_| Value::Nil)
                 }
-                Ok(_) => Err(Error::Api(OTHER_SEQUENCE, String::new())),
+                Ok(_) => Err(Error::Api(WRONG_LAST_SEQUENCE, String::new())),
                 Err(error) => Err(error),
             },
             ["publish", stream, value] => self.store(stream, stream, "", value).await?.map(|_| Value::Nil),
@@ -285,10 +291,10 @@ impl Session for Nats {
     type Template = String;
 
     async fn open(endpoint: &Endpoint<'_>) -> io::Result<Nats> {
-        let hello = account(endpoint.login).map_err(io::Error::other)?;
+        let hello = connect_options(endpoint.login).map_err(io::Error::other)?;
         // The inbox must differ from that of every other connection, past or present.
         let unique = std::hash::RandomState::new().build_hasher().finish();
-        let mut client = Nats { stream: endpoint.connect().await?, inbox: format!("_INBOX.{unique:x}"), asked: 0 };
+        let mut client = Nats { stream: endpoint.connect().await?, inbox: format!("_INBOX.{unique:x}"), request_id: 0 };
         let hello = format!("CONNECT {hello}\r\nSUB {}.* 1\r\nPING\r\n", client.inbox);
         net::send(&mut client.stream, hello.as_bytes()).await?;
         // The reply to PING shows that the login was accepted.
@@ -303,7 +309,7 @@ impl Session for Nats {
         };
         call.log_request(words.join(" "));
         call.may_take_effect = true;
-        let reply = self.carry_out(&words).await?.map_err(Failure::from);
+        let reply = self.execute(&words).await?.map_err(Failure::from);
         call.log_result(&reply);
         call.decode(&reply?)
     }
@@ -345,7 +351,7 @@ mod tests {
 
     #[duress_testkit::requires("nats-server")]
     #[test]
-    fn a_real_server_answers() {
+    fn works_against_real_nats() {
         let folder = tempfile::tempdir().unwrap();
         let server = Server::start(|port| {
             let mut command = Command::new("nats-server");
@@ -361,17 +367,20 @@ mod tests {
             ("poll", "messages all"),
         ];
         block_on(async {
-            let mut one = server.open::<Nats>("").await.unwrap();
+            let mut session = server.open::<Nats>("").await.unwrap();
             // The server accepts connections before JetStream is ready.
-            while one.api("STREAM.NAMES", &json!({})).await.unwrap().is_err() {
+            while session.api("STREAM.NAMES", &json!({})).await.unwrap().is_err() {
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
             // Provoke the definite errors.
-            assert_eq!(one.ask("nowhere", "", b"1").await.unwrap(), Err(Error::Status(NOBODY)));
-            assert!(matches!(one.api("STREAM.INFO.nothing", &json!({})).await, Ok(Err(Error::Api(NO_STREAM, _)))));
-            one.make(BUCKET).await.unwrap().unwrap();
+            assert_eq!(session.request("nowhere", "", b"1").await.unwrap(), Err(Error::Status(NO_RESPONDERS)));
+            assert!(matches!(session.api("STREAM.INFO.nothing", &json!({})).await, Ok(Err(Error::Api(NO_STREAM, _)))));
+            session.create_stream(BUCKET).await.unwrap().unwrap();
             let expected = "NATS/1.0\r\nNats-Expected-Last-Subject-Sequence: 7\r\n\r\n";
-            assert!(matches!(one.ask("$KV.keys.x", expected, b"1").await, Ok(Err(Error::Api(OTHER_SEQUENCE, _)))));
+            assert!(matches!(
+                session.request("$KV.keys.x", expected, b"1").await,
+                Ok(Err(Error::Api(WRONG_LAST_SEQUENCE, _)))
+            ));
             let client = Client::<Nats>::new(&server, "", "register", &statements);
             client.check_register().await;
             for (op, expected) in [
@@ -389,7 +398,7 @@ mod tests {
     }
 
     #[test]
-    fn statements_are_understood_or_refused() {
+    fn validates_commands() {
         let op = Op::on(Function::Write, "k", 1);
         assert_eq!(command("put {key} {value}", &op).unwrap(), ["put", "k", "1"]);
         for wrong in ["get", "put {key}", "delete {key}", "get a.b", "messages *"] {

@@ -8,8 +8,8 @@ use std::net::Ipv4Addr;
 use duress_core::history::Host;
 
 /// Replaces every placeholder with the result of `resolve`.
-pub(crate) fn fill(text: &str, hole: &mut dyn FnMut(&str) -> Result<String, String>) -> Result<String, String> {
-    fill_in_context(text, &mut |name, _| hole(name))
+pub(crate) fn fill(text: &str, resolve: &mut dyn FnMut(&str) -> Result<String, String>) -> Result<String, String> {
+    fill_in_context(text, &mut |name, _| resolve(name))
 }
 
 /// The text on both sides of a placeholder, which decides how its value is escaped.
@@ -24,7 +24,7 @@ pub(crate) struct Context<'a> {
 /// Like [`fill`], but `resolve` also receives the text around each placeholder.
 pub(crate) fn fill_in_context(
     text: &str,
-    hole: &mut dyn FnMut(&str, Context<'_>) -> Result<String, String>,
+    resolve: &mut dyn FnMut(&str, Context<'_>) -> Result<String, String>,
 ) -> Result<String, String> {
     let mut filled = String::with_capacity(text.len());
     let mut rest = text;
@@ -37,7 +37,7 @@ pub(crate) fn fill_in_context(
             rest = &rest[1..];
             continue;
         }
-        let Some(end) = closing(rest) else {
+        let Some(end) = closing_brace(rest) else {
             let shown: String = rest.chars().take(30).collect();
             return Err(format!("`{shown}` has no closing brace"));
         };
@@ -45,7 +45,7 @@ pub(crate) fn fill_in_context(
         match escaped {
             true => filled.push_str(inner),
             false => {
-                let replacement = hole(inner, Context { before: &filled, after: &rest[end + 1..] })?;
+                let replacement = resolve(inner, Context { before: &filled, after: &rest[end + 1..] })?;
                 filled.push_str(&replacement);
             }
         }
@@ -56,7 +56,7 @@ pub(crate) fn fill_in_context(
 }
 
 /// The offset of the brace that matches the one at the start of `text`.
-fn closing(text: &str) -> Option<usize> {
+fn closing_brace(text: &str) -> Option<usize> {
     let mut depth = 0usize;
     for (at, byte) in text.bytes().enumerate() {
         match byte {
@@ -85,7 +85,7 @@ pub(crate) fn words(statement: &str) -> Result<Vec<String>, String> {
 
 /// The values of the placeholders for one node.
 #[derive(Clone, Copy, Debug)]
-pub struct Around<'a> {
+pub struct NodePlaceholders<'a> {
     /// The names and addresses of all nodes.
     pub nodes: &'a [(Host, Ipv4Addr)],
     /// The index of the node that the text is about.
@@ -95,7 +95,7 @@ pub struct Around<'a> {
     /// The value of `{port}`.
     pub port: Option<u16>,
     /// The values of `{data}` and `{files}`. `None` for a client.
-    pub own: Option<(&'a str, &'a str)>,
+    pub directories: Option<(&'a str, &'a str)>,
 }
 
 /// The built-in placeholders, as opposed to names of nodes and groups.
@@ -104,7 +104,7 @@ pub const NAMES: &[&str] = &["name", "index", "address", "port", "nodes", "other
 /// The placeholders, for messages.
 const KNOWN: &str = "{name}, {index}, {address}, {port}, {n1}, {nodes}, {others}, {here}, a group's name; for a node also {data} and {files}";
 
-impl Around<'_> {
+impl NodePlaceholders<'_> {
     /// A text with its placeholders filled in.
     pub fn fill(&self, text: &str) -> Result<String, String> {
         fill(text, &mut |placeholder| self.resolve(placeholder))
@@ -112,7 +112,7 @@ impl Around<'_> {
 
     fn resolve(&self, placeholder: &str) -> Result<String, String> {
         let (name, address) = &self.nodes[self.node];
-        Ok(match (placeholder, self.own) {
+        Ok(match (placeholder, self.directories) {
             ("name", _) => name.to_string(),
             ("index", _) => name[group(name).len()..].into(),
             ("address", _) => address.to_string(),
@@ -124,7 +124,7 @@ impl Around<'_> {
                 if let Some((_, address)) = self.nodes.iter().find(|(name, _)| name == other) {
                     return Ok(address.to_string());
                 }
-                return self.several(other).unwrap_or_else(|| {
+                return self.expand_group(other).unwrap_or_else(|| {
                     Err(format!(
                         "there is no placeholder `{{{other}}}` here; there are {KNOWN}. `{{{{…}}}}` stands for itself"
                     ))
@@ -135,33 +135,35 @@ impl Around<'_> {
 
     /// Expands `{nodes}`, `{others}` or a group name to comma-separated addresses. `{nodes:TEXT}` expands `TEXT` for
     /// each node, and `{nodes/SEPARATOR/TEXT}` also sets the separator.
-    fn several(&self, placeholder: &str) -> Option<Result<String, String>> {
-        let (who, rest) = placeholder.split_at(placeholder.find([':', '/']).unwrap_or(placeholder.len()));
+    fn expand_group(&self, placeholder: &str) -> Option<Result<String, String>> {
+        let (selector, rest) = placeholder.split_at(placeholder.find([':', '/']).unwrap_or(placeholder.len()));
         let own_group = group(&self.nodes[self.node].0);
-        let of = match who {
-            "nodes" => SERVING,
+        let selected_group = match selector {
+            "nodes" => SERVER_PREFIX,
             "others" => own_group,
             name => name,
         };
-        let (between, text) = match rest.chars().next() {
+        let (separator, text) = match rest.chars().next() {
             None => (",", "{address}"),
             Some(':') => (",", &rest[1..]),
             Some(_) => rest[1..].split_once('/')?,
         };
         let nodes: Vec<usize> = (0..self.nodes.len())
-            .filter(|node| group(&self.nodes[*node].0) == of && (who != "others" || *node != self.node))
+            .filter(|node| {
+                group(&self.nodes[*node].0) == selected_group && (selector != "others" || *node != self.node)
+            })
             .collect();
-        if nodes.is_empty() && who != "others" {
+        if nodes.is_empty() && selector != "others" {
             return None;
         }
         let each: Result<Vec<String>, String> =
-            nodes.into_iter().map(|node| Around { node, ..*self }.fill(text)).collect();
-        Some(each.map(|each| each.join(between)))
+            nodes.into_iter().map(|node| NodePlaceholders { node, ..*self }.fill(text)).collect();
+        Some(each.map(|each| each.join(separator)))
     }
 }
 
 /// The name prefix of the nodes that serve clients.
-pub const SERVING: &str = "n";
+pub const SERVER_PREFIX: &str = "n";
 
 /// A node's group: its name without the trailing digits.
 pub fn group(name: &str) -> &str {
@@ -175,12 +177,13 @@ mod tests {
     fn filled(text: &str) -> Result<String, String> {
         let names = ["n1", "n2", "n3", "proxy1", "proxy2"];
         let nodes: Vec<_> = (1..).zip(names).map(|(n, name)| (name.into(), Ipv4Addr::new(10, 0, 0, n))).collect();
-        Around { nodes: &nodes, node: 1, here: "/x", port: Some(80), own: Some(("/d", "/f")) }.fill(text)
+        NodePlaceholders { nodes: &nodes, node: 1, here: "/x", port: Some(80), directories: Some(("/d", "/f")) }
+            .fill(text)
     }
 
     #[test]
     fn placeholders_are_filled_in_and_nothing_else_is() {
-        for (text, wanted) in [
+        for (text, expected) in [
             ("plain", "plain"),
             ("{name}-{index} {address}:{port} {data} {files} {here}/s", "n2-2 10.0.0.2:80 /d /f /x/s"),
             ("{n3}:1", "10.0.0.3:1"),
@@ -194,7 +197,7 @@ mod tests {
             (r#"{"a": {"b": "{name}"}}"#, r#"{"a": {"b": "n2"}}"#),
             ("{ } {} {{name}} {1}", "{ } {} {name} {1}"),
         ] {
-            assert_eq!(filled(text).as_deref(), Ok(wanted), "{text}");
+            assert_eq!(filled(text).as_deref(), Ok(expected), "{text}");
         }
         for (text, part) in [("{nmae}", "no placeholder `{nmae}`"), ("{name", "no closing brace"), ("{n4}", "{n4}")] {
             assert!(filled(text).unwrap_err().contains(part), "{text}");

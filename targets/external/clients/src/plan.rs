@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use duress_core::history::{Function, Host, Op};
-use duress_core::plugin::{Opts, Problem};
+use duress_core::plugin::{OptionError, Opts};
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
@@ -20,12 +20,12 @@ use crate::http::Request;
 use crate::mysql;
 #[cfg(feature = "nats")]
 use crate::nats;
-use crate::placeholders::{self, Around, SERVING, group};
+use crate::placeholders::{self, NodePlaceholders, SERVER_PREFIX, group};
 #[cfg(feature = "postgres")]
 use crate::postgres;
 #[cfg(feature = "redis")]
 use crate::redis;
-use crate::settings::{Filled, at, needed, pairs, port, words};
+use crate::settings::{SettingResult, at_option, expand_list, expand_map, port, require_port};
 #[cfg(any(feature = "mysql", feature = "postgres"))]
 use crate::sql;
 use crate::template::sample;
@@ -79,7 +79,7 @@ pub(crate) type Command = (Vec<String>, Vec<(String, String)>);
 
 /// The kind of client, with its settings.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) enum Asking {
+pub(crate) enum ClientProtocol {
     /// A user's program, with one command for each node.
     Programs(Vec<Command>),
     #[cfg(feature = "http")]
@@ -100,18 +100,18 @@ pub(crate) enum Asking {
 
 /// The configuration of a client host.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Clients {
+pub struct ClientPlan {
     pub(crate) nodes: Vec<(Host, Ipv4Addr)>,
-    pub(crate) protocol: Asking,
+    pub(crate) protocol: ClientProtocol,
     /// The timeout of one operation.
     pub timeout: Duration,
     /// The port of each node, if probes only open a TCP connection.
-    pub(crate) connect: Option<Vec<u16>>,
+    pub(crate) probe_ports: Option<Vec<u16>>,
     /// The name of the workload, or empty if it is not known.
     pub workload: String,
 }
 
-impl Clients {
+impl ClientPlan {
     /// The operations that the client supports, and whether it may support others too.
     pub fn operations(&self, options: &Opts) -> (Cow<'static, [&'static str]>, bool) {
         let declared = |has: &dyn Fn(&str) -> bool| {
@@ -125,20 +125,20 @@ impl Clients {
         };
         match &self.protocol {
             #[cfg(feature = "http")]
-            Asking::Http(config) => declared(&|name| config.templates.get(name).is_some()),
+            ClientProtocol::Http(config) => declared(&|name| config.templates.get(name).is_some()),
             #[cfg(feature = "zookeeper")]
-            Asking::Zookeeper(config) => without_transactions(config),
+            ClientProtocol::Zookeeper(config) => without_transactions(config),
             #[cfg(feature = "amqp")]
-            Asking::Amqp(config) => without_transactions(config),
+            ClientProtocol::Amqp(config) => without_transactions(config),
             #[cfg(feature = "nats")]
-            Asking::Nats(config) => without_transactions(config),
+            ClientProtocol::Nats(config) => without_transactions(config),
             #[cfg(feature = "redis")]
-            Asking::Redis(config) => with_transactions(config),
+            ClientProtocol::Redis(config) => with_transactions(config),
             #[cfg(feature = "postgres")]
-            Asking::Postgres(config) => with_transactions(config),
+            ClientProtocol::Postgres(config) => with_transactions(config),
             #[cfg(feature = "mysql")]
-            Asking::Mysql(config) => with_transactions(config),
-            Asking::Programs(_) => match options.group("client").is_some_and(|client| client.flag("cas")) {
+            ClientProtocol::Mysql(config) => with_transactions(config),
+            ClientProtocol::Programs(_) => match options.group("client").is_some_and(|client| client.flag("cas")) {
                 true => (["read", "write", "cas"].as_slice().into(), true),
                 false => (["read", "write"].as_slice().into(), true),
             },
@@ -147,67 +147,69 @@ impl Clients {
 }
 
 /// Validates `target.client` for a cluster of these nodes.
-pub fn clients(options: &Opts, nodes: &[(Host, Ipv4Addr)]) -> Filled<Clients> {
+pub fn clients(options: &Opts, nodes: &[(Host, Ipv4Addr)]) -> SettingResult<ClientPlan> {
     clients_with_ports(options, nodes, &[])
 }
 
 /// Like [`clients`], where `ports` replace `target.port` for the first nodes.
-pub fn clients_with_ports(options: &Opts, nodes: &[(Host, Ipv4Addr)], ports: &[u16]) -> Filled<Clients> {
+pub fn clients_with_ports(options: &Opts, nodes: &[(Host, Ipv4Addr)], ports: &[u16]) -> SettingResult<ClientPlan> {
     let client = options.group("client").ok_or_else(missing)?;
     let planner = Planner { options, client, nodes, ports, kind: kind(client)? };
     let protocol = match planner.kind {
-        "command" => Asking::Programs((0..nodes.len()).map(|node| planner.program(node)).collect::<Filled<_>>()?),
+        "command" => {
+            ClientProtocol::Programs((0..nodes.len()).map(|node| planner.program(node)).collect::<SettingResult<_>>()?)
+        }
         #[cfg(feature = "http")]
-        "http" => Asking::Http(planner.http()?),
+        "http" => ClientProtocol::Http(planner.http()?),
         #[cfg(feature = "redis")]
         "redis" => {
             let login = |login: &str| if login.is_empty() { Ok(Vec::new()) } else { placeholders::words(login) };
-            Asking::Redis(planner.commands(redis::Command::render, login)?)
+            ClientProtocol::Redis(planner.commands(redis::Command::render, login)?)
         }
         #[cfg(feature = "postgres")]
         "postgres" => {
             let login = |login: &str| postgres::config(login, client.group("tls").is_some());
-            Asking::Postgres(planner.commands(|text, op| sql::statement(text, op, postgres::DIALECT), login)?)
+            ClientProtocol::Postgres(planner.commands(|text, op| sql::statement(text, op, postgres::DIALECT), login)?)
         }
         #[cfg(feature = "mysql")]
-        "mysql" => {
-            Asking::Mysql(planner.commands(|text, op| sql::statement(text, op, mysql::DIALECT), mysql::Account::parse)?)
-        }
+        "mysql" => ClientProtocol::Mysql(
+            planner.commands(|text, op| sql::statement(text, op, mysql::DIALECT), mysql::Account::parse)?,
+        ),
         #[cfg(feature = "zookeeper")]
-        "zookeeper" => Asking::Zookeeper(planner.commands(zookeeper::command, |_| Ok(()))?),
+        "zookeeper" => ClientProtocol::Zookeeper(planner.commands(zookeeper::command, |_| Ok(()))?),
         #[cfg(feature = "amqp")]
-        "amqp" => Asking::Amqp(planner.commands(amqp::command, |login| amqp::account(login).map(drop))?),
+        "amqp" => ClientProtocol::Amqp(planner.commands(amqp::command, |login| amqp::parse_login(login).map(drop))?),
         #[cfg(feature = "nats")]
-        "nats" => Asking::Nats(planner.commands(nats::command, nats::account)?),
+        "nats" => ClientProtocol::Nats(planner.commands(nats::command, nats::connect_options)?),
         kind => return Err(compiled_out(kind)),
     };
-    let connect = (client.choice("probe") == "connect").then(|| planner.ports("client.probe")).transpose()?;
-    Ok(Clients {
+    let probe_ports = (client.choice("probe") == "connect").then(|| planner.ports("client.probe")).transpose()?;
+    Ok(ClientPlan {
         nodes: nodes.to_vec(),
         protocol,
         timeout: client.duration("timeout"),
-        connect,
+        probe_ports,
         workload: String::new(),
     })
 }
 
-fn missing() -> Problem {
-    Problem::new(&["client"], "an exec target needs `client`: who asks the nodes").suggest(
+fn missing() -> OptionError {
+    OptionError::new(&["client"], "an exec target needs `client`: who asks the nodes").suggest(
         "write it like `client: {command: [python3, \"{here}/client.py\", \"{address}\"]}`, or `client: {http: …}`",
     )
 }
 
-fn compiled_out(kind: &str) -> Problem {
+fn compiled_out(kind: &str) -> OptionError {
     invalid(&format!("client.{kind}"), format_args!("this build does not include the `{kind}` client"))
         .suggest(format!("enable the `{kind}` feature of the duress-clients crate, or use `client.command`"))
 }
 
-fn invalid(path: &str, why: impl std::fmt::Display) -> Problem {
-    Problem::at(path, format!("target.{path}: {why}"))
+fn invalid(path: &str, reason: impl std::fmt::Display) -> OptionError {
+    OptionError::at(path, format!("target.{path}: {reason}"))
 }
 
 /// The one kind of client that is configured. Options that it would ignore are refused.
-fn kind(client: &Opts) -> Filled<&'static str> {
+fn kind(client: &Opts) -> SettingResult<&'static str> {
     let is_given = |name: &str| match name {
         "command" => !client.words(name).is_empty(),
         "http" => !client.groups(name).is_empty(),
@@ -219,7 +221,8 @@ fn kind(client: &Opts) -> Filled<&'static str> {
     let mut given = kinds.into_iter().filter(|kind| is_given(kind));
     let kind = given.next().ok_or_else(missing)?;
     if let Some(other) = given.next() {
-        let problem = Problem::at(format!("client.{other}"), format!("target.client has both `{kind}` and `{other}`"));
+        let problem =
+            OptionError::at(format!("client.{other}"), format!("target.client has both `{kind}` and `{other}`"));
         return Err(problem.suggest("leave one"));
     }
     match APPLIES_TO.iter().find(|(option, kinds)| is_given(option) && !kinds.contains(&kind)) {
@@ -241,18 +244,18 @@ struct Planner<'a> {
 }
 
 impl Planner<'_> {
-    fn around(&self, node: usize) -> Around<'_> {
+    fn placeholders(&self, node: usize) -> NodePlaceholders<'_> {
         let port = self.ports.get(node).copied().or(port(self.options));
-        Around { nodes: self.nodes, node, here: self.options.text("here"), port, own: None }
+        NodePlaceholders { nodes: self.nodes, node, here: self.options.text("here"), port, directories: None }
     }
 
     /// A text with its placeholders replaced, for each node.
-    fn for_each_node(&self, text: &str, path: &str) -> Filled<Vec<String>> {
-        (0..self.nodes.len()).map(|node| at(path, self.around(node).fill(text))).collect()
+    fn for_each_node(&self, text: &str, path: &str) -> SettingResult<Vec<String>> {
+        (0..self.nodes.len()).map(|node| at_option(path, self.placeholders(node).fill(text))).collect()
     }
 
-    fn port(&self, path: &str) -> Filled<u16> {
-        needed(self.client_port().or(port(self.options)), path)
+    fn port(&self, path: &str) -> SettingResult<u16> {
+        require_port(self.client_port().or(port(self.options)), path)
     }
 
     /// The port that clients use instead of `target.port`. If that port serves HTTP, as Patroni's does, it cannot be
@@ -267,21 +270,23 @@ impl Planner<'_> {
     }
 
     /// The port of each node.
-    fn ports(&self, path: &str) -> Filled<Vec<u16>> {
-        (0..self.nodes.len()).map(|node| needed(self.client_port().or(self.around(node).port), path)).collect()
+    fn ports(&self, path: &str) -> SettingResult<Vec<u16>> {
+        (0..self.nodes.len())
+            .map(|node| require_port(self.client_port().or(self.placeholders(node).port), path))
+            .collect()
     }
 
-    fn program(&self, node: usize) -> Filled<Command> {
-        let command = words(&self.around(node), self.client, "command", "client.command")?;
-        Ok((command, pairs(&self.around(node), self.client, "environment", "client.environment")?))
+    fn program(&self, node: usize) -> SettingResult<Command> {
+        let command = expand_list(&self.placeholders(node), self.client, "command", "client.command")?;
+        Ok((command, expand_map(&self.placeholders(node), self.client, "environment", "client.environment")?))
     }
 
     #[cfg(feature = "http")]
-    fn http(&self) -> Filled<Config<Request>> {
+    fn http(&self) -> SettingResult<Config<Request>> {
         let parse = |(name, options): &(SmolStr, Opts)| {
             Ok((name.to_string(), Request::parse(options, &format!("client.http.{name}"))?))
         };
-        self.config(self.client.groups("http").iter().map(parse).collect::<Filled<_>>()?)
+        self.config(self.client.groups("http").iter().map(parse).collect::<SettingResult<_>>()?)
     }
 
     /// The settings of a client whose templates are texts. The two functions validate templates and logins.
@@ -289,19 +294,19 @@ impl Planner<'_> {
         &self,
         render: impl Fn(&str, &Op) -> Result<T, String>,
         parse_login: impl Fn(&str) -> Result<L, String>,
-    ) -> Filled<Config<String>> {
+    ) -> SettingResult<Config<String>> {
         let templates = self.client.pairs(self.kind).iter();
         let config = self.config(templates.map(|(name, text)| (name.to_string(), text.to_string())).collect())?;
         for (name, template) in &config.templates.0 {
-            at(format!("client.{}.{name}", self.kind), render(template, &sample()))?;
+            at_option(format!("client.{}.{name}", self.kind), render(template, &sample()))?;
         }
         for login in &config.logins {
-            at("client.login", parse_login(login))?;
+            at_option("client.login", parse_login(login))?;
         }
         Ok(config)
     }
 
-    fn config<T>(&self, templates: Vec<(String, T)>) -> Filled<Config<T>> {
+    fn config<T>(&self, templates: Vec<(String, T)>) -> SettingResult<Config<T>> {
         let has_transactions = matches!(self.kind, "redis" | "postgres" | "mysql");
         let mut seen = Vec::new();
         for (name, _) in &templates {
@@ -326,10 +331,12 @@ impl Planner<'_> {
         })
     }
 
-    fn tls(&self, tls: &Opts) -> Filled<TlsOptions> {
+    fn tls(&self, tls: &Opts) -> SettingResult<TlsOptions> {
         let here = Path::new(self.options.text("here").as_str());
         let file = |name: &str| {
-            let path = tls.maybe_text(name).map(|path| at(format!("client.tls.{name}"), self.around(0).fill(path)));
+            let path = tls
+                .maybe_text(name)
+                .map(|path| at_option(format!("client.tls.{name}"), self.placeholders(0).fill(path)));
             path.transpose().map(|path| path.map(|path| here.join(path).to_string_lossy().into_owned()))
         };
         let identity = match (file("cert")?, file("key")?) {
@@ -348,14 +355,14 @@ impl Planner<'_> {
         }
         // `here` is relative until the options belong to a scenario.
         if here.is_absolute() {
-            at("client.tls", Tls::load(&options))?;
+            at_option("client.tls", Tls::load(&options))?;
         }
         Ok(options)
     }
 
-    fn sentinel(&self, sentinel: &Opts) -> Filled<Sentinel> {
+    fn sentinel(&self, sentinel: &Opts) -> SettingResult<Sentinel> {
         let master = sentinel.maybe_text("master").ok_or_else(|| invalid("client.sentinel", "`master` is missing"))?;
-        let default = [SmolStr::new_static(SERVING)];
+        let default = [SmolStr::new_static(SERVER_PREFIX)];
         let mut nodes = Vec::new();
         for name in Some(sentinel.words("on")).filter(|on| !on.is_empty()).unwrap_or(&default) {
             let before = nodes.len();
@@ -369,7 +376,7 @@ impl Planner<'_> {
         }
         let login = sentinel.maybe_text("login").map_or("", SmolStr::as_str);
         if !login.is_empty() {
-            at("client.sentinel.login", placeholders::words(login))?;
+            at_option("client.sentinel.login", placeholders::words(login))?;
         }
         Ok(Sentinel {
             master: master.to_string(),

@@ -12,7 +12,7 @@ use std::time::Duration;
 use duress_core::history::{Op, Value};
 use tokio::time::timeout;
 
-use crate::answer::Answer;
+use crate::answer::ClientReply;
 use crate::call::Call;
 use crate::config::Config;
 use crate::endpoint::{Endpoint, Nodes};
@@ -50,7 +50,7 @@ pub(crate) trait Session: Sized + Send {
 }
 
 /// The connections of one client host.
-pub(crate) struct Sessions<S: Session> {
+pub(crate) struct SessionPool<S: Session> {
     config: Config<S::Template>,
     nodes: Nodes,
     workload: String,
@@ -61,7 +61,7 @@ pub(crate) struct Sessions<S: Session> {
     logged: Mutex<HashMap<(String, bool), usize>>,
 }
 
-impl<S: Session> std::fmt::Debug for Sessions<S> {
+impl<S: Session> std::fmt::Debug for SessionPool<S> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Sessions").field("nodes", &self.nodes).finish_non_exhaustive()
     }
@@ -71,15 +71,15 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl<S: Session> Sessions<S> {
-    pub(crate) fn new(config: Config<S::Template>, nodes: Nodes, workload: &str, timeout: Duration) -> Sessions<S> {
+impl<S: Session> SessionPool<S> {
+    pub(crate) fn new(config: Config<S::Template>, nodes: Nodes, workload: &str, timeout: Duration) -> SessionPool<S> {
         let tls = config.tls.as_ref().map(Tls::load).transpose();
         let (idle, logged) = Default::default();
-        Sessions { config, nodes, workload: workload.into(), timeout, tls, idle, logged }
+        SessionPool { config, nodes, workload: workload.into(), timeout, tls, idle, logged }
     }
 
     /// Executes an operation, starting at `node`. The answer names the node that handled it last.
-    pub(crate) async fn ask(&self, op: &Op, node: usize) -> Answer {
+    pub(crate) async fn invoke(&self, op: &Op, node: usize) -> ClientReply {
         let mut call = Call {
             op,
             templates: &self.config.templates,
@@ -95,9 +95,9 @@ impl<S: Session> Sessions<S> {
             eprintln!("{}\n  {}", super::failure::one_line(op), transcript.join("\n  "));
         }
         let answer = match result {
-            Ok(value) => Answer::ok(value),
-            Err(failure) if failure.definite || !call.may_take_effect => Answer::failed(failure.message),
-            Err(failure) => Answer::unknown(failure.message),
+            Ok(value) => ClientReply::ok(value),
+            Err(failure) if failure.definite || !call.may_take_effect => ClientReply::failed(failure.message),
+            Err(failure) => ClientReply::unknown(failure.message),
         };
         answer.answered_by(answered_by)
     }

@@ -15,7 +15,7 @@ use nix::unistd::Pid;
 use crate::call::Templates;
 use crate::config::{Config, TlsOptions};
 use crate::endpoint::{Endpoint, Nodes};
-use crate::sessions::{Session, Sessions};
+use crate::sessions::{Session, SessionPool};
 
 /// Texts that a careless client would change, misread or execute.
 pub(crate) const TEXTS: &[&str] = &[
@@ -72,8 +72,8 @@ impl Server {
                     .and_then(|child| child.try_wait().unwrap())
                     .is_some_and(|status| !status.success())
             {
-                let said = std::fs::read(log.path()).unwrap();
-                panic!("{command:?} does not listen at {address}:\n{}", String::from_utf8_lossy(&said));
+                let logged = std::fs::read(log.path()).unwrap();
+                panic!("{command:?} does not listen at {address}:\n{}", String::from_utf8_lossy(&logged));
             }
             std::thread::sleep(Duration::from_millis(20));
         }
@@ -146,8 +146,8 @@ pub(crate) fn certificates(folder: &Path) -> TlsOptions {
         $new -subj /CN=ca -keyout ca-key.pem -out ca.pem
         $new -subj /CN=db -keyout key.pem -out cert.pem -CA ca.pem -CAkey ca-key.pem \
             -addext subjectAltName=DNS:db.test -addext basicConstraints=critical,CA:FALSE";
-    let made = Command::new("sh").args(["-ec", script]).current_dir(folder).output().unwrap();
-    assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
+    let output = Command::new("sh").args(["-ec", script]).current_dir(folder).output().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let path = |name| folder.join(name).to_string_lossy().into_owned();
     TlsOptions {
         ca: Some(path("ca.pem")),
@@ -179,17 +179,17 @@ pub(crate) fn config<T: Clone>(server: &Server, login: &str, templates: &[(&str,
 }
 
 /// A built-in client that sends every operation to the first node.
-pub(crate) struct Client<S: Session>(Sessions<S>);
+pub(crate) struct Client<S: Session>(SessionPool<S>);
 
 impl<S: Session<Template = String>> Client<S> {
     pub(crate) fn new(server: &Server, login: &str, workload: &str, templates: &[(&str, &str)]) -> Client<S> {
-        Client::of(&[server], workload, config(server, login, templates))
+        Client::with_config(&[server], workload, config(server, login, templates))
     }
 }
 
 impl<S: Session> Client<S> {
-    pub(crate) fn of(servers: &[&Server], workload: &str, config: Config<S::Template>) -> Client<S> {
-        Client(Sessions::new(config, nodes(servers), workload, Duration::from_secs(30)))
+    pub(crate) fn with_config(servers: &[&Server], workload: &str, config: Config<S::Template>) -> Client<S> {
+        Client(SessionPool::new(config, nodes(servers), workload, Duration::from_secs(30)))
     }
 
     /// Executes `NAME [KEY [JSON]]`, where the key `-` means none. Compares the outcome with `ok [JSON]`, or with
@@ -198,7 +198,7 @@ impl<S: Session> Client<S> {
         let mut parts = op.splitn(3, ' ');
         let f = Function::named(parts.next().unwrap());
         let key = parts.next().filter(|key| *key != "-").map(Value::from);
-        let reply = self.0.ask(&Op { f, key, value: parts.next().map(json).unwrap_or_default() }, 0).await.reply;
+        let reply = self.0.invoke(&Op { f, key, value: parts.next().map(json).unwrap_or_default() }, 0).await.reply;
         let (outcome, detail) = expected.split_once(' ').unwrap_or((expected, ""));
         let has_error = reply.error.as_ref().is_some_and(|error| error.starts_with(detail));
         let matches = match (outcome, reply.disposition) {

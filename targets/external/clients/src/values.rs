@@ -55,7 +55,7 @@ pub(crate) fn is_conditional(op: &Op) -> bool {
 
 /// The kind of result that an operation expects.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) enum Shape {
+pub(crate) enum ResultShape {
     /// No result: the operation only changes state.
     Nothing,
     /// One value, or nil.
@@ -88,23 +88,23 @@ const SCALAR_READS: &[&str] = &[
     "write-skew",
 ];
 
-impl Shape {
+impl ResultShape {
     /// The result that `op` expects under the workload of this name.
-    pub(crate) fn of(op: &Op, workload: &str) -> Shape {
+    pub(crate) fn for_op(op: &Op, workload: &str) -> ResultShape {
         match op.name() {
-            "txn" => Shape::Any,
-            name if op.only_changes() || name == "remove" => Shape::Nothing,
-            "contains" => Shape::Boolean,
-            "dequeue" | "acquire" | "propose" | "echo" => Shape::Scalar,
-            "drain" => Shape::List,
+            "txn" => ResultShape::Any,
+            name if op.is_write_only() || name == "remove" => ResultShape::Nothing,
+            "contains" => ResultShape::Boolean,
+            "dequeue" | "acquire" | "propose" | "echo" => ResultShape::Scalar,
+            "drain" => ResultShape::List,
             "read" | "get" => match (workload, op.key.is_some()) {
-                ("append-log" | "list-append", true) | ("set", false) => Shape::List,
-                ("bank", false) => Shape::Map,
-                ("pn-counter", false) => Shape::Scalar,
-                (_, true) if SCALAR_READS.contains(&workload) => Shape::Scalar,
-                _ => Shape::Any,
+                ("append-log" | "list-append", true) | ("set", false) => ResultShape::List,
+                ("bank", false) => ResultShape::Map,
+                ("pn-counter", false) => ResultShape::Scalar,
+                (_, true) if SCALAR_READS.contains(&workload) => ResultShape::Scalar,
+                _ => ResultShape::Any,
             },
-            _ => Shape::Any,
+            _ => ResultShape::Any,
         }
     }
 
@@ -112,13 +112,13 @@ impl Shape {
     /// is indeterminate, so that a misread value never reaches a checker.
     pub(crate) fn decode(self, op: &Op, reply: &Value) -> Result<Value, Failure> {
         let (decoded, expected) = match self {
-            Shape::Nothing => return Ok(Value::Nil),
-            Shape::Any => return Ok(structured(reply)),
-            Shape::Scalar => (scalar(reply), "one value"),
-            Shape::Boolean if reply.is_nil() => return Ok(false.into()),
-            Shape::Boolean => (boolean(reply).map(Value::Bool), "true or false"),
-            Shape::List => (list(reply), "a list of integers"),
-            Shape::Map => (balances(reply), "the balances of the accounts"),
+            ResultShape::Nothing => return Ok(Value::Nil),
+            ResultShape::Any => return Ok(structured(reply)),
+            ResultShape::Scalar => (scalar(reply), "one value"),
+            ResultShape::Boolean if reply.is_nil() => return Ok(false.into()),
+            ResultShape::Boolean => (boolean(reply).map(Value::Bool), "true or false"),
+            ResultShape::List => (list(reply), "a list of integers"),
+            ResultShape::Map => (balances(reply), "the balances of the accounts"),
         };
         match decoded {
             Some(Value::Nil) if op.f == Function::Acquire => Err(Failure::unexpected("a fencing token", reply)),
@@ -240,7 +240,7 @@ mod tests {
             ("set-removes", &contains, r#""maybe""#, None),
             ("custom", &keyed, r#""[1]""#, Some("[1]")),
         ] {
-            let decoded = Shape::of(op, workload).decode(op, &json(reply));
+            let decoded = ResultShape::for_op(op, workload).decode(op, &json(reply));
             assert_eq!(decoded.ok(), expected.map(json), "{workload} {reply}");
         }
     }

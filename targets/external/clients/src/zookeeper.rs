@@ -33,11 +33,11 @@ const SET: i32 = 5;
 const SYNC: i32 = 9;
 
 /// Matches any version of a znode.
-const ANY: i32 = -1;
+const ANY_VERSION: i32 = -1;
 /// The byte offset of the version in a `Stat` record.
-const VERSION: usize = 32;
+const VERSION_OFFSET: usize = 32;
 /// The requested session timeout, in milliseconds. The server may grant less.
-const LIFE: i32 = 40_000;
+const SESSION_TIMEOUT_MS: i32 = 40_000;
 /// The characters that are percent-encoded in a key, in addition to those outside ASCII.
 const RESERVED: &AsciiSet = &CONTROLS.add(b'/').add(b'%').add(b'.');
 
@@ -45,14 +45,14 @@ const RESERVED: &AsciiSet = &CONTROLS.add(b'/').add(b'%').add(b'.');
 pub(crate) struct Zookeeper {
     stream: Stream,
     /// The ID (`xid`) of the last request.
-    last: i32,
+    last_xid: i32,
     /// The idle time after which the session is too close to its expiry to be used.
     max_idle: Duration,
-    used: Instant,
+    last_used: Instant,
 }
 
 /// A reply's payload, or its error code.
-type Said = Result<Vec<u8>, i32>;
+type ZookeeperReply = Result<Vec<u8>, i32>;
 
 fn write_buffer(into: &mut Vec<u8>, bytes: &[u8]) {
     into.extend_from_slice(&(bytes.len() as i32).to_be_bytes());
@@ -60,7 +60,7 @@ fn write_buffer(into: &mut Vec<u8>, bytes: &[u8]) {
 }
 
 /// Splits a length-prefixed buffer from the front of `bytes`.
-fn buffer(bytes: &[u8]) -> io::Result<(&[u8], &[u8])> {
+fn read_buffer(bytes: &[u8]) -> io::Result<(&[u8], &[u8])> {
     let (length, rest) = bytes.split_first_chunk().ok_or(io::ErrorKind::UnexpectedEof)?;
     let length = usize::try_from(i32::from_be_bytes(*length)).unwrap_or(0);
     Ok(rest.split_at_checked(length).ok_or(io::ErrorKind::UnexpectedEof)?)
@@ -83,16 +83,16 @@ impl Zookeeper {
         net::send(&mut self.stream, &frame).await
     }
 
-    async fn ask(&mut self, kind: i32, content: &[u8]) -> io::Result<Said> {
-        self.last += 1;
-        let number = self.last;
+    async fn round_trip(&mut self, kind: i32, content: &[u8]) -> io::Result<ZookeeperReply> {
+        self.last_xid += 1;
+        let number = self.last_xid;
         self.send(&[&number.to_be_bytes()[..], &kind.to_be_bytes(), content].concat()).await?;
         loop {
             let answer = self.frame().await?;
             let (head, content) = answer.split_first_chunk::<16>().ok_or(io::ErrorKind::UnexpectedEof)?;
             let word = |at: usize| i32::from_be_bytes([head[at], head[at + 1], head[at + 2], head[at + 3]]);
             if word(0) == number {
-                self.used = Instant::now();
+                self.last_used = Instant::now();
                 return Ok(if word(12) == 0 { Ok(content.to_vec()) } else { Err(word(12)) });
             }
         }
@@ -103,27 +103,27 @@ impl Zookeeper {
         let mut request = Vec::new();
         write_buffer(&mut request, path.as_bytes());
         request.push(0);
-        Ok(match self.ask(GET, &request).await? {
+        Ok(match self.round_trip(GET, &request).await? {
             Err(error) => Err(error),
             Ok(answer) => {
-                let (value, stat) = buffer(&answer)?;
-                let version = stat.get(VERSION..VERSION + 4).ok_or(io::ErrorKind::UnexpectedEof)?;
+                let (value, stat) = read_buffer(&answer)?;
+                let version = stat.get(VERSION_OFFSET..VERSION_OFFSET + 4).ok_or(io::ErrorKind::UnexpectedEof)?;
                 let version = i32::from_be_bytes([version[0], version[1], version[2], version[3]]);
                 Ok((String::from_utf8_lossy(value).into_owned(), version))
             }
         })
     }
 
-    async fn set(&mut self, path: &str, value: &str, version: i32) -> io::Result<Said> {
+    async fn set(&mut self, path: &str, value: &str, version: i32) -> io::Result<ZookeeperReply> {
         let mut request = Vec::new();
         write_buffer(&mut request, path.as_bytes());
         write_buffer(&mut request, value.as_bytes());
         request.extend_from_slice(&version.to_be_bytes());
-        self.ask(SET, &request).await
+        self.round_trip(SET, &request).await
     }
 
     /// Creates a znode with an open ACL.
-    async fn create(&mut self, path: &str, value: &str) -> io::Result<Said> {
+    async fn create(&mut self, path: &str, value: &str) -> io::Result<ZookeeperReply> {
         let mut request = Vec::new();
         write_buffer(&mut request, path.as_bytes());
         write_buffer(&mut request, value.as_bytes());
@@ -132,15 +132,15 @@ impl Zookeeper {
         write_buffer(&mut request, b"world");
         write_buffer(&mut request, b"anyone");
         request.extend_from_slice(&0_i32.to_be_bytes());
-        self.ask(CREATE, &request).await
+        self.round_trip(CREATE, &request).await
     }
 
-    async fn carry_out(&mut self, words: &[String]) -> io::Result<Result<Value, i32>> {
+    async fn execute(&mut self, words: &[String]) -> io::Result<Result<Value, i32>> {
         let words: Vec<&str> = words.iter().map(String::as_str).collect();
         if let ["sync", _, path] = words[..] {
             let mut request = Vec::new();
             write_buffer(&mut request, path.as_bytes());
-            if let Err(error) = self.ask(SYNC, &request).await? {
+            if let Err(error) = self.round_trip(SYNC, &request).await? {
                 return Ok(Err(error));
             }
         }
@@ -150,14 +150,14 @@ impl Zookeeper {
                 found => found.map(|(data, _)| data.as_str().into()),
             },
             ["set", path, value] => {
-                let mut said = self.set(path, value, ANY).await?;
-                if said == Err(NO_NODE) {
-                    said = self.create(path, value).await?;
+                let mut reply = self.set(path, value, ANY_VERSION).await?;
+                if reply == Err(NO_NODE) {
+                    reply = self.create(path, value).await?;
                 }
-                if said == Err(NODE_EXISTS) {
-                    said = self.set(path, value, ANY).await?;
+                if reply == Err(NODE_EXISTS) {
+                    reply = self.set(path, value, ANY_VERSION).await?;
                 }
-                said.map(|_| Value::Nil)
+                reply.map(|_| Value::Nil)
             }
             ["cas", path, from, to] => match self.get(path).await? {
                 Ok((value, version)) if decode(&value) == decode(from) => {
@@ -176,14 +176,16 @@ impl Session for Zookeeper {
 
     async fn open(endpoint: &Endpoint<'_>) -> io::Result<Zookeeper> {
         let stream = endpoint.connect().await?;
-        let mut client = Zookeeper { stream, last: 0, max_idle: Duration::ZERO, used: Instant::now() };
+        let mut client = Zookeeper { stream, last_xid: 0, max_idle: Duration::ZERO, last_used: Instant::now() };
         // Protocol version 0, last seen zxid 0, and a new session with an empty password of 16 bytes.
-        let hello = [&[0; 12][..], &LIFE.to_be_bytes(), &[0; 8], &16_i32.to_be_bytes(), &[0; 16], &[0]].concat();
+        let hello =
+            [&[0; 12][..], &SESSION_TIMEOUT_MS.to_be_bytes(), &[0; 8], &16_i32.to_be_bytes(), &[0; 16], &[0]].concat();
         client.send(&hello).await?;
         let answer = client.frame().await?;
-        let life = answer.get(4..8).ok_or(io::ErrorKind::UnexpectedEof)?;
-        let life = i32::from_be_bytes([life[0], life[1], life[2], life[3]]);
-        client.max_idle = Duration::from_millis(u64::try_from(life).unwrap_or(0) / 3);
+        let session_timeout = answer.get(4..8).ok_or(io::ErrorKind::UnexpectedEof)?;
+        let session_timeout =
+            i32::from_be_bytes([session_timeout[0], session_timeout[1], session_timeout[2], session_timeout[3]]);
+        client.max_idle = Duration::from_millis(u64::try_from(session_timeout).unwrap_or(0) / 3);
         Ok(client)
     }
 
@@ -192,13 +194,13 @@ impl Session for Zookeeper {
         let words = command(template, call.op).map_err(Failure::unsendable)?;
         call.log_request(words.join(" "));
         call.may_take_effect = true;
-        let reply = self.carry_out(&words).await?.map_err(failure);
+        let reply = self.execute(&words).await?.map_err(failure);
         call.log_result(&reply);
         call.decode(&reply?)
     }
 
     fn is_closed(&mut self) -> bool {
-        self.used.elapsed() > self.max_idle || net::is_closed(&mut self.stream)
+        self.last_used.elapsed() > self.max_idle || net::is_closed(&mut self.stream)
     }
 }
 
@@ -270,24 +272,24 @@ mod tests {
 
     #[duress_testkit::requires("/usr/share/java/zookeeper.jar")]
     #[test]
-    fn a_real_server_answers() {
+    fn works_against_real_zookeeper() {
         let folder = tempfile::tempdir().unwrap();
         let server = server(folder.path());
         let statements =
             [("read", "sync get /{key}"), ("write", "set /{key} {value}"), ("cas", "cas /{key} {from} {to}")];
         block_on(async {
             // The server accepts connections shortly before it serves them.
-            let mut one = loop {
+            let mut session = loop {
                 let open = server.open::<Zookeeper>("");
-                if let Ok(Ok(one)) = tokio::time::timeout(Duration::from_secs(1), open).await {
-                    break one;
+                if let Ok(Ok(session)) = tokio::time::timeout(Duration::from_secs(1), open).await {
+                    break session;
                 }
             };
             // Provoke the definite errors.
-            assert_eq!(one.set("/x", "1", ANY).await.unwrap(), Err(NO_NODE));
-            one.create("/x", "1").await.unwrap().unwrap();
-            assert_eq!(one.create("/x", "1").await.unwrap(), Err(NODE_EXISTS));
-            assert_eq!(one.set("/x", "1", 7).await.unwrap(), Err(BAD_VERSION));
+            assert_eq!(session.set("/x", "1", ANY_VERSION).await.unwrap(), Err(NO_NODE));
+            session.create("/x", "1").await.unwrap().unwrap();
+            assert_eq!(session.create("/x", "1").await.unwrap(), Err(NODE_EXISTS));
+            assert_eq!(session.set("/x", "1", 7).await.unwrap(), Err(BAD_VERSION));
             let client = Client::<Zookeeper>::new(&server, "", "register", &statements);
             client.check_register().await;
             // Let the session expire. The client must open a new one.
@@ -297,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn statements_are_understood_or_refused() {
+    fn validates_commands() {
         let op = Op::on(Function::Write, "k", 1);
         assert_eq!(command("set /a/{key} {value}", &op).unwrap(), ["set", "/a/k", "1"]);
         for wrong in ["get", "get {key}", "delete /{key}", "set /{key}"] {

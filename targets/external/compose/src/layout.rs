@@ -1,9 +1,9 @@
 //! Assigns the containers of a project to nodes: `n1`, `n2`, … for the services that clients use, then all others.
 
-use duress_clients::placeholders::SERVING;
-use duress_clients::settings::{self, Filled};
+use duress_clients::placeholders::SERVER_PREFIX;
+use duress_clients::settings::{self, SettingResult};
 use duress_core::history::Host;
-use duress_core::plugin::{Group, Opts, Problem, Value};
+use duress_core::plugin::{Group, OptionError, Opts, Value};
 use smol_str::SmolStr;
 
 use crate::container::Dependency;
@@ -14,7 +14,7 @@ use crate::resolve::{self, invalid};
 const MAX_NODES: usize = 32;
 
 /// The nodes of a project.
-pub(crate) struct Layout {
+pub(crate) struct ComposeLayout {
     pub(crate) project_name: String,
     pub(crate) project: Project,
     pub(crate) nodes: Vec<Node>,
@@ -48,10 +48,10 @@ pub(crate) enum Lifetime {
     Unknown,
 }
 
-impl Layout {
-    pub(crate) fn of(options: &Opts) -> Filled<Layout> {
+impl ComposeLayout {
+    pub(crate) fn from_options(options: &Opts) -> SettingResult<ComposeLayout> {
         let Some(text) = options.maybe_text("file") else {
-            let problem = Problem::new(&["file"], "a compose target needs `file`: the Compose file");
+            let problem = OptionError::new(&["file"], "a compose target needs `file`: the Compose file");
             return Err(problem.suggest("write it like `file: compose.yaml`"));
         };
         let (project_name, project) = resolve::project(text)?;
@@ -60,7 +60,10 @@ impl Layout {
         jobs.extend((0..services.len()).filter(|at| is_awaited(services, &services[*at], Condition::Completed)));
         let mut serving = named(options, "asks", services)?;
         if let Some(job) = serving.iter().find(|at| jobs.contains(at)) {
-            return Err(Problem::new(&["asks"], format!("clients can't use `{}`: it is a job", services[*job].name)));
+            return Err(OptionError::new(
+                &["asks"],
+                format!("clients can't use `{}`: it is a job", services[*job].name),
+            ));
         } else if serving.is_empty() {
             serving.extend(
                 (0..services.len()).filter(|at| !services[*at].network.published.is_empty() && !jobs.contains(at)),
@@ -71,7 +74,8 @@ impl Layout {
             if !project.report.errors.is_empty() {
                 return Err(invalid(project.report.errors.join("\n")));
             }
-            let problem = Problem::new(&["asks"], "no running service publishes a port, so clients have none to use");
+            let problem =
+                OptionError::new(&["asks"], "no running service publishes a port, so clients have none to use");
             return Err(problem.suggest("name the services, as in `asks: [web]`"));
         };
         let count: usize = services.iter().map(|service| usize::from(service.replicas)).sum();
@@ -86,7 +90,7 @@ impl Layout {
         let mut groups: Vec<(Group, Vec<Node>)> = vec![(Group { option: None, ..Group::servers(0) }, Vec::new())];
         for at in serving.iter().copied().chain((0..services.len()).filter(|at| !serving.contains(at))) {
             let (service, serves) = (&services[at], serving.contains(&at));
-            let prefix = SmolStr::from(if serves { SERVING.into() } else { group_name(&service.name) });
+            let prefix = SmolStr::from(if serves { SERVER_PREFIX.into() } else { group_name(&service.name) });
             let known = groups.iter().position(|(group, _)| group.prefix == prefix).unwrap_or_else(|| {
                 let group =
                     Group { name: prefix.clone(), prefix: prefix.clone(), count: 0, serves: false, option: None };
@@ -109,12 +113,12 @@ impl Layout {
             }
         }
         let (groups, nodes): (Vec<_>, Vec<_>) = groups.into_iter().filter(|(group, _)| group.count > 0).unzip();
-        Ok(Layout { project_name, project, nodes: nodes.into_iter().flatten().collect(), groups, options })
+        Ok(ComposeLayout { project_name, project, nodes: nodes.into_iter().flatten().collect(), groups, options })
     }
 
     /// The layout of a project that has no invalid or unsupported key.
-    pub(crate) fn runnable(options: &Opts) -> Result<Layout, String> {
-        let layout = Layout::of(options).map_err(|problem| problem.message)?;
+    pub(crate) fn runnable(options: &Opts) -> Result<ComposeLayout, String> {
+        let layout = ComposeLayout::from_options(options).map_err(|problem| problem.message)?;
         if layout.project.report.errors.is_empty() { Ok(layout) } else { Err(layout.project.report.errors.join("\n")) }
     }
 
@@ -148,12 +152,12 @@ fn is_awaited(services: &[Service], service: &Service, condition: Condition) -> 
 }
 
 /// The indexes of the services that an option names, without repeats.
-fn named(options: &Opts, option: &str, services: &[Service]) -> Filled<Vec<usize>> {
+fn named(options: &Opts, option: &str, services: &[Service]) -> SettingResult<Vec<usize>> {
     let mut indexes = Vec::new();
     for (at, name) in options.words(option).iter().enumerate() {
         let Some(index) = services.iter().position(|service| service.name == *name) else {
             let names: Vec<&str> = services.iter().map(|service| service.name.as_str()).collect();
-            let problem = Problem::at(format!("{option}.{at}"), format!("there is no service {name:?}"));
+            let problem = OptionError::at(format!("{option}.{at}"), format!("there is no service {name:?}"));
             return Err(problem.suggest(format!("there are {}", names.join(", "))));
         };
         indexes.extend(Some(index).filter(|index| !indexes.contains(index)));

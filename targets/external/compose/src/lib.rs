@@ -22,7 +22,7 @@ mod target;
 mod tests;
 mod yaml;
 
-use duress_adapter::Kit;
+use duress_adapter::TargetAdapter;
 
 /// The targets of this crate.
-pub static TARGETS: &[&dyn Kit] = &[&target::Compose];
+pub static TARGETS: &[&dyn TargetAdapter] = &[&target::Compose];

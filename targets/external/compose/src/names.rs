@@ -5,31 +5,31 @@ use std::net::Ipv4Addr;
 use duress_core::history::Host;
 
 use crate::container::Routes;
-use crate::layout::Layout;
+use crate::layout::ComposeLayout;
 use crate::model::{Mount, Source};
 
 /// The nodes with the addresses that their names resolve to: a service's `ipv4_address`, or else the node's own.
-pub(crate) fn advertised(layout: &Layout, hosts: &[(Host, Ipv4Addr)]) -> Vec<(Host, Ipv4Addr)> {
+pub(crate) fn advertised(layout: &ComposeLayout, hosts: &[(Host, Ipv4Addr)]) -> Vec<(Host, Ipv4Addr)> {
     let fixed = |node| layout.service(node).network.addresses.first().copied();
     hosts.iter().enumerate().map(|(node, (name, address))| (name.clone(), fixed(node).unwrap_or(*address))).collect()
 }
 
 /// The routes to static addresses that a node needs, or a client host if `own` is none.
-pub(crate) fn routes(layout: &Layout, hosts: &[(Host, Ipv4Addr)], own: Option<usize>) -> Routes {
+pub(crate) fn routes(layout: &ComposeLayout, hosts: &[(Host, Ipv4Addr)], own: Option<usize>) -> Routes {
     let addresses = |node| layout.service(node).network.addresses.clone();
     let others = hosts.iter().enumerate().filter(|(node, _)| Some(*node) != own);
     let via = others.flat_map(|(node, (_, gateway))| addresses(node).into_iter().map(|address| (address, *gateway)));
     Routes { own: own.map(addresses).unwrap_or_default(), via: via.collect() }
 }
 
-fn container_name(layout: &Layout, node: usize) -> String {
+fn container_name(layout: &ComposeLayout, node: usize) -> String {
     let service = layout.service(node);
     let numbered = || format!("{}-{}-{}", layout.project_name, service.name, layout.nodes[node].replica);
     service.network.container_name.clone().unwrap_or_else(numbered)
 }
 
 /// A node's host name: its `hostname`, or else the node's name unless that is the name of another service.
-pub(crate) fn hostname(layout: &Layout, node: usize) -> String {
+pub(crate) fn hostname(layout: &ComposeLayout, node: usize) -> String {
     layout.service(node).network.hostname.clone().unwrap_or_else(|| {
         let name = layout.nodes[node].name.to_string();
         let taken = (0..layout.nodes.len()).any(|other| other != node && declared(layout, other).contains(&name));
@@ -38,7 +38,7 @@ pub(crate) fn hostname(layout: &Layout, node: usize) -> String {
 }
 
 /// The names that Docker's DNS would resolve to a node, without their network.
-fn declared(layout: &Layout, node: usize) -> Vec<String> {
+fn declared(layout: &ComposeLayout, node: usize) -> Vec<String> {
     let (service, replica) = (layout.service(node), layout.nodes[node].replica);
     // The spelling of Compose 1, which older files rely on.
     let legacy = format!("{}_{}_{replica}", layout.project_name, service.name);
@@ -48,7 +48,7 @@ fn declared(layout: &Layout, node: usize) -> Vec<String> {
 }
 
 /// All names of a node. The first is the canonical one.
-pub(crate) fn of(layout: &Layout, node: usize) -> Vec<String> {
+pub(crate) fn host_names(layout: &ComposeLayout, node: usize) -> Vec<String> {
     let (network, hostname, declared) = (&layout.service(node).network, hostname(layout, node), declared(layout, node));
     let mut names: Vec<String> = network.domain.iter().map(|domain| format!("{hostname}.{domain}")).collect();
     let qualified =
@@ -60,11 +60,11 @@ pub(crate) fn of(layout: &Layout, node: usize) -> Vec<String> {
 }
 
 /// A node's `/etc/hosts`. `hosts` has the [advertised] addresses.
-pub(crate) fn hosts_file(layout: &Layout, hosts: &[(Host, Ipv4Addr)], node: usize) -> String {
+pub(crate) fn hosts_file(layout: &ComposeLayout, hosts: &[(Host, Ipv4Addr)], node: usize) -> String {
     let own = &layout.service(node).network;
     let mut lines = vec!["127.0.0.1 localhost".to_owned()];
     lines.extend(own.extra_hosts.iter().map(|(name, address)| format!("{address} {name}")));
-    let mut names: Vec<Vec<String>> = (0..hosts.len()).map(|other| of(layout, other)).collect();
+    let mut names: Vec<Vec<String>> = (0..hosts.len()).map(|other| host_names(layout, other)).collect();
     for (other, (name, _)) in hosts.iter().enumerate() {
         let links = own.links.iter().filter(|(service, _)| *service == layout.service(other).name);
         for alias in links.map(|(_, alias)| alias.as_str()) {
@@ -86,13 +86,15 @@ pub(crate) fn hosts_file(layout: &Layout, hosts: &[(Host, Ipv4Addr)], node: usiz
 }
 
 /// The lines that a client host adds to its `/etc/hosts`, so that clients can follow the names that servers advertise.
-pub(crate) fn client_hosts(layout: &Layout, hosts: &[(Host, Ipv4Addr)]) -> String {
-    let line = |(node, (_, address)): (usize, &(Host, Ipv4Addr))| format!("{address} {}\n", of(layout, node).join(" "));
+pub(crate) fn client_hosts(layout: &ComposeLayout, hosts: &[(Host, Ipv4Addr)]) -> String {
+    let line = |(node, (_, address)): (usize, &(Host, Ipv4Addr))| {
+        format!("{address} {}\n", host_names(layout, node).join(" "))
+    };
     advertised(layout, hosts).iter().enumerate().map(line).collect()
 }
 
 /// The files in `/etc` that the engine would generate for a node.
-pub(crate) fn files(layout: &Layout, hosts: &[(Host, Ipv4Addr)], node: usize) -> Vec<Mount> {
+pub(crate) fn files(layout: &ComposeLayout, hosts: &[(Host, Ipv4Addr)], node: usize) -> Vec<Mount> {
     let resolver = &layout.service(node).network.resolver;
     let files = [
         ("/etc/hosts", Some(hosts_file(layout, hosts, node))),

@@ -1,10 +1,10 @@
 //! The options of a `compose` target.
 
 use duress_core::plugin::{Opt, Shrink};
-use duress_process::options::{ASSUMES, CLIENTS, ENDS, HERE, PROMISES, QUORUM, ROLES, SETTLE};
+use duress_process::options::{ASSUMPTIONS, CLIENTS, EXIT_POLICY, GUARANTEE, HERE, QUORUM, ROLES, SETTLE};
 
 /// All options of the `compose` target, including those shared with `exec`.
-pub(crate) static COMPOSED: &[Opt] = &[
+pub(crate) static COMPOSE_OPTIONS: &[Opt] = &[
     Opt::file("file", "The Compose file."),
     Opt::words("overrides", "Further Compose files that are merged into `file`, like repeated `docker compose -f`."),
     Opt::words("env_files", "Files of variables to interpolate. The default is `.env` next to `file`."),
@@ -19,7 +19,7 @@ pub(crate) static COMPOSED: &[Opt] = &[
     CLIENTS,
     Opt { shrink: Shrink::Never, ..QUORUM },
     SETTLE,
-    PROMISES,
-    ASSUMES,
-    ENDS,
+    GUARANTEE,
+    ASSUMPTIONS,
+    EXIT_POLICY,
 ];

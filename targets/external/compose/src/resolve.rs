@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use duress_core::plugin::{Opts, Problem, Value};
+use duress_core::plugin::{OptionError, Opts, Value};
 
 use crate::load::{self, Input, Request, Variables};
 use crate::model::Project;
@@ -12,11 +12,11 @@ use crate::yaml::Node;
 ///
 /// Invalid keys of a file are refused here, where their lines are known. Those of an inline project are refused only
 /// when a run starts, because a stored run holds its project inline and must stay readable.
-pub(crate) fn resolve(options: &mut Opts, base: &Path, environment: Variables) -> Result<(), Problem> {
-    let Some(file) = options.maybe_text("file").map(ToString::to_string) else { return options.settle(base) };
+pub(crate) fn resolve(options: &mut Opts, base: &Path, environment: Variables) -> Result<(), OptionError> {
+    let Some(file) = options.maybe_text("file").map(ToString::to_string) else { return options.resolve_paths(base) };
     // `settle` would otherwise read the file, without remembering its directory.
     options.set("file", Value::Nothing)?;
-    options.settle(base)?;
+    options.resolve_paths(base)?;
     let path = |path: &str| std::path::absolute(base.join(path)).unwrap_or_else(|_| base.join(path));
     let words = |name| options.words(name).iter().map(ToString::to_string);
     let inline = file.contains('\n');
@@ -43,16 +43,16 @@ pub(crate) fn resolve(options: &mut Opts, base: &Path, environment: Variables) -
 }
 
 /// Reads the project that [`resolve`] has stored.
-pub(crate) fn project(text: &str) -> Result<(String, Project), Problem> {
+pub(crate) fn project(text: &str) -> Result<(String, Project), OptionError> {
     let request = Request { files: vec![Input::Inline(text.into())], directory: "/".into(), ..Request::default() };
     let document = load::load(&request).map_err(invalid)?;
     Ok((document.text_at("name").unwrap_or_default().into(), Project::read(&document)))
 }
 
-fn write(document: &Node) -> Result<String, Problem> {
+fn write(document: &Node) -> Result<String, OptionError> {
     serde_yaml::to_string(&document.to_yaml()).map_err(|e| invalid(e.to_string()))
 }
 
-pub(crate) fn invalid(message: String) -> Problem {
-    Problem::new(&["file"], message)
+pub(crate) fn invalid(message: String) -> OptionError {
+    OptionError::new(&["file"], message)
 }

@@ -8,8 +8,8 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
-use crate::container::{Backing, Mounted, SHARED, Seed, disk_name};
-use crate::layout::Layout;
+use crate::container::{Backing, Mounted, SHARED, VolumeSeed, disk_name};
+use crate::layout::ComposeLayout;
 use crate::model::{Mount, Source};
 
 /// Limits on one bind mount, which travels to the container in a single message.
@@ -36,7 +36,7 @@ impl Usage {
 }
 
 /// The store of a mount of `node`. A host path inside a directory that another service writes belongs to that directory.
-fn store<'a>(layout: &'a Layout, node: usize, mount: &'a Mount) -> Option<Store<'a>> {
+fn store<'a>(layout: &'a ComposeLayout, node: usize, mount: &'a Mount) -> Option<Store<'a>> {
     match &mount.source {
         Source::Volume { name, .. } => name.as_deref().map(Store::Volume),
         Source::Bind { path, .. } => {
@@ -54,7 +54,7 @@ fn store<'a>(layout: &'a Layout, node: usize, mount: &'a Mount) -> Option<Store<
 }
 
 /// The usage of every store. A single host file is private to each node, and counts as never written.
-fn usages(layout: &Layout) -> BTreeMap<Store<'_>, Usage> {
+fn usages(layout: &ComposeLayout) -> BTreeMap<Store<'_>, Usage> {
     let mut usages = BTreeMap::<Store<'_>, Usage>::new();
     for node in 0..layout.nodes.len() {
         for mount in &layout.service(node).mounts {
@@ -68,7 +68,7 @@ fn usages(layout: &Layout) -> BTreeMap<Store<'_>, Usage> {
 }
 
 /// A warning about the storage that disk faults can't reach.
-pub(crate) fn warnings(layout: &Layout) -> Vec<String> {
+pub(crate) fn warnings(layout: &ComposeLayout) -> Vec<String> {
     let shared = usages(layout).into_iter().filter(|(_, usage)| usage.is_shared()).map(|(store, _)| match store {
         Store::Volume(name) => name.to_owned(),
         Store::Host(path) => super::yaml::shorten(&path.to_string_lossy(), 200),
@@ -81,7 +81,7 @@ pub(crate) fn warnings(layout: &Layout) -> Vec<String> {
 }
 
 /// Checks that the host has the paths that must exist, and that all of them can be copied.
-pub(crate) fn check_sources(layout: &Layout) -> Result<(), String> {
+pub(crate) fn check_sources(layout: &ComposeLayout) -> Result<(), String> {
     for service in layout.project.services.iter().filter(|service| service.replicas > 0) {
         for mount in &service.mounts {
             let Source::Bind { path, create } = &mount.source else { continue };
@@ -99,7 +99,12 @@ pub(crate) fn check_sources(layout: &Layout) -> Result<(), String> {
 
 /// Plans the mounts of a node whose disk is `disk`, and writes the archives that they start from next to it. The
 /// `generated` mounts apply where the service has none of its own.
-pub(crate) fn prepare(layout: &Layout, node: usize, generated: &[Mount], disk: &Path) -> Result<Vec<Mounted>, String> {
+pub(crate) fn prepare(
+    layout: &ComposeLayout,
+    node: usize,
+    generated: &[Mount],
+    disk: &Path,
+) -> Result<Vec<Mounted>, String> {
     let (usages, own) = (usages(layout), &layout.service(node).mounts);
     let generated = generated.iter().filter(|mount| own.iter().all(|other| other.target != mount.target));
     let archives = disk.parent().unwrap_or(disk).join("mounts");
@@ -116,7 +121,7 @@ pub(crate) fn prepare(layout: &Layout, node: usize, generated: &[Mount], disk: &
             (Source::Volume { name, subpath, copy }, _) => Backing::Directory {
                 path: home.join(name.clone().unwrap_or_else(|| disk_name(&mount.target))),
                 subpath: subpath.clone(),
-                seed: if *copy && subpath.as_os_str().is_empty() { Seed::Image } else { Seed::Empty },
+                seed: if *copy && subpath.as_os_str().is_empty() { VolumeSeed::Image } else { VolumeSeed::Empty },
             },
             (Source::Content { text, uid, gid, mode }, _) => {
                 write_archive(&archive, |builder| append_text(builder, text, *uid, *gid, *mode)).map_err(failed)?;
@@ -127,7 +132,7 @@ pub(crate) fn prepare(layout: &Layout, node: usize, generated: &[Mount], disk: &
                 let name = format!("bind+{number}+{}", root.file_name().unwrap_or_default().display());
                 let subpath = path.strip_prefix(root).unwrap_or(Path::new("")).into();
                 match usage.writable {
-                    true => Backing::Directory { path: home.join(name), subpath, seed: Seed::Archive(archive) },
+                    true => Backing::Directory { path: home.join(name), subpath, seed: VolumeSeed::Archive(archive) },
                     false => Backing::Private(archive),
                 }
             }
@@ -140,7 +145,7 @@ pub(crate) fn prepare(layout: &Layout, node: usize, generated: &[Mount], disk: &
 
 type Builder = tar::Builder<io::BufWriter<File>>;
 
-/// Writes an archive unless an earlier start of the node has. Its top entry is [`Seed::ARCHIVE_ROOT`].
+/// Writes an archive unless an earlier start of the node has. Its top entry is [`VolumeSeed::ARCHIVE_ROOT`].
 fn write_archive(path: &Path, fill: impl FnOnce(&mut Builder) -> io::Result<()>) -> io::Result<()> {
     if path.exists() {
         return Ok(());
@@ -165,7 +170,7 @@ fn header(kind: tar::EntryType, size: usize, uid: u32, gid: u32, mode: u32) -> t
 fn append_text(builder: &mut Builder, text: &str, uid: u32, gid: u32, mode: u32) -> io::Result<()> {
     builder.append_data(
         &mut header(tar::EntryType::Regular, text.len(), uid, gid, mode),
-        Seed::ARCHIVE_ROOT,
+        VolumeSeed::ARCHIVE_ROOT,
         text.as_bytes(),
     )
 }
@@ -176,13 +181,13 @@ fn append_tree(builder: &mut Builder, root: &Path, disk: &Path) -> io::Result<()
     if !root.exists() {
         return builder.append_data(
             &mut header(tar::EntryType::Directory, 0, 0, 0, 0o755),
-            Seed::ARCHIVE_ROOT,
+            VolumeSeed::ARCHIVE_ROOT,
             io::empty(),
         );
     }
     let root = root.canonicalize()?;
     let run = disk.ancestors().skip(1).find_map(|path| path.canonicalize().ok()).unwrap_or_default();
-    let (mut pending, mut entries, mut bytes) = (vec![(root.clone(), PathBuf::from(Seed::ARCHIVE_ROOT))], 0, 0);
+    let (mut pending, mut entries, mut bytes) = (vec![(root.clone(), PathBuf::from(VolumeSeed::ARCHIVE_ROOT))], 0, 0);
     while let Some((path, name)) = pending.pop() {
         let located = |e: io::Error| io::Error::new(e.kind(), format!("{}: {e}", path.display()));
         let metadata = path.symlink_metadata().map_err(located)?;

@@ -5,19 +5,19 @@ use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::Duration;
 
-use duress_adapter::{AsPrograms, Hosts, Image, Kit, Place, Program};
+use duress_adapter::{HostAddresses, NodeImage, NodePlacement, Program, ProgramAdapter, TargetAdapter};
 use duress_clients::clients_with_ports;
-use duress_clients::placeholders::Around;
+use duress_clients::placeholders::NodePlaceholders;
 use duress_core::history::Host;
-use duress_core::plugin::{Facts, Opt, Opts, Problem, Target};
-use duress_process::{Attendant, Exec, Role, facts};
+use duress_core::plugin::{Opt, OptionError, Opts, Target, TargetFacts};
+use duress_process::{Exec, NodeMonitor, RoleProbe, facts};
 use nix::sys::signal::Signal;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
-use crate::container::{Launch, Readiness, Routes, Watch};
-use crate::layout::{Layout, Lifetime};
-use crate::options::COMPOSED;
+use crate::container::{Launch, Readiness, ReadinessWatch, Routes};
+use crate::layout::{ComposeLayout, Lifetime};
+use crate::options::COMPOSE_OPTIONS;
 use crate::{container, exits, layout, names, resolve, storage};
 
 /// How long the workload waits for a service that may be a job, unless it exits or opens a port sooner.
@@ -51,75 +51,75 @@ impl Target for Compose {
     }
 
     fn options(&self) -> &'static [Opt] {
-        COMPOSED
+        COMPOSE_OPTIONS
     }
 
-    fn resolve(&self, options: &mut Opts, base: &Path) -> Result<(), Problem> {
+    fn resolve(&self, options: &mut Opts, base: &Path) -> Result<(), OptionError> {
         // A variable that is not UTF-8 can't be part of a Compose file.
         let utf8 =
             std::env::vars_os().filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
         resolve::resolve(options, base, utf8.collect())
     }
 
-    fn facts(&self, options: &Opts) -> Result<Facts, Problem> {
-        let layout = Layout::of(options)?;
+    fn facts(&self, options: &Opts) -> Result<TargetFacts, OptionError> {
+        let layout = ComposeLayout::from_options(options)?;
         facts(&layout.options, layout.groups, options.duration("within"))
     }
 
-    fn stored_facts(&self, options: &Opts) -> Option<Facts> {
-        let layout = Layout::of(options).ok()?;
+    fn stored_facts(&self, options: &Opts) -> Option<TargetFacts> {
+        let layout = ComposeLayout::from_options(options).ok()?;
         Some(duress_process::declared_facts(&layout.options, layout.groups))
     }
 }
 
-impl Kit for Compose {
+impl TargetAdapter for Compose {
     fn target(&self) -> &'static dyn Target {
         &Compose
     }
 
-    fn programs(&self) -> Option<&dyn AsPrograms> {
+    fn programs(&self) -> Option<&dyn ProgramAdapter> {
         Some(self)
     }
 }
 
-impl AsPrograms for Compose {
-    fn node(&self, options: &Opts, place: &Place<'_>) -> Result<Program, String> {
-        let layout = Layout::runnable(options)?;
-        let (node, service) = (&layout.nodes[place.node], layout.service(place.node));
-        let directory = place.data.parent().unwrap_or(place.data);
-        let hosts = names::advertised(&layout, place.hosts.nodes);
-        let generated = names::files(&layout, &hosts, place.node);
+impl ProgramAdapter for Compose {
+    fn node(&self, options: &Opts, placement: &NodePlacement<'_>) -> Result<Program, String> {
+        let layout = ComposeLayout::runnable(options)?;
+        let (node, service) = (&layout.nodes[placement.node], layout.service(placement.node));
+        let directory = placement.data.parent().unwrap_or(placement.data);
+        let hosts = names::advertised(&layout, placement.hosts.nodes);
+        let generated = names::files(&layout, &hosts, placement.node);
         let (stage, incarnation) = exits::next_start(directory)?;
         let launch = Launch {
             node: node.name.to_string(),
             incarnation,
             stage,
-            dependencies: layout.dependencies(place.node),
-            hostname: names::hostname(&layout, place.node),
+            dependencies: layout.dependencies(placement.node),
+            hostname: names::hostname(&layout, placement.node),
             domain: service.network.domain.clone(),
-            routes: names::routes(&layout, place.hosts.nodes, Some(place.node)),
-            disk: place.data.into(),
-            mounts: storage::prepare(&layout, place.node, &generated, place.data)?,
+            routes: names::routes(&layout, placement.hosts.nodes, Some(placement.node)),
+            disk: placement.data.into(),
+            mounts: storage::prepare(&layout, placement.node, &generated, placement.data)?,
             process: service.process.clone(),
             healthcheck: service.healthcheck.clone(),
-            health_required: layout.health_required(place.node),
+            health_required: layout.health_required(placement.node),
         };
-        let advertised = Place { hosts: Hosts { nodes: &hosts, ..place.hosts }, ..*place };
-        let attendant = Attendant::of(&advertised, None, Vec::new(), role(&layout, &hosts, place.node)?);
-        let watch = Watch {
+        let advertised = NodePlacement { hosts: HostAddresses { nodes: &hosts, ..placement.hosts }, ..*placement };
+        let monitor = NodeMonitor::new(&advertised, None, Vec::new(), role(&layout, &hosts, placement.node)?);
+        let watch = ReadinessWatch {
             node: launch.node.clone(),
             incarnation,
-            address: hosts[place.node].1,
+            address: hosts[placement.node].1,
             log: directory.join("log"),
             post_start: service.post_start.clone(),
-            readiness: readiness(&layout, place.node),
-            attendant: to_json(attendant)?,
+            readiness: readiness(&layout, placement.node),
+            monitor: to_json(monitor)?,
         };
         Ok(Program {
             program: Default::default(),
             args: Vec::new(),
             env: Vec::new(),
-            working_dir: place.data.into(),
+            working_dir: placement.data.into(),
             attendant: to_json(watch)?,
             stop: service.stop_signal.unwrap_or(Signal::SIGTERM) as i32,
             stops_within: service.stop_grace_period.unwrap_or(STOP_GRACE_PERIOD),
@@ -127,22 +127,27 @@ impl AsPrograms for Compose {
         })
     }
 
-    fn images(&self, options: &Opts) -> Result<Vec<Image>, String> {
-        let layout = Layout::runnable(options)?;
+    fn images(&self, options: &Opts) -> Result<Vec<NodeImage>, String> {
+        let layout = ComposeLayout::runnable(options)?;
         storage::check_sources(&layout)?;
         let image = |(index, node): (usize, &layout::Node)| {
             let service = layout.service(index);
             let limits: Vec<_> = service.engine_options.iter().map(|(flag, value)| format!("{flag}={value}")).collect();
             let image =
                 if limits.is_empty() { service.image.clone() } else { service.image.clone() + "#" + &limits.join("&") };
-            Image { node: node.name.clone(), image, build: service.build.clone(), names: names::of(&layout, index) }
+            NodeImage {
+                node: node.name.clone(),
+                image,
+                build: service.build.clone(),
+                names: names::host_names(&layout, index),
+            }
         };
         Ok(layout.nodes.iter().enumerate().map(image).collect())
     }
 
     fn warnings(&self, options: &Opts) -> Vec<String> {
         // An invalid project is reported by `images`.
-        let Ok(layout) = Layout::runnable(options) else { return Vec::new() };
+        let Ok(layout) = ComposeLayout::runnable(options) else { return Vec::new() };
         [layout.project.report.warnings(), storage::warnings(&layout)].concat()
     }
 
@@ -155,11 +160,11 @@ impl AsPrograms for Compose {
     fn workload_clients(
         &self,
         options: &Opts,
-        hosts: &Hosts<'_>,
+        hosts: &HostAddresses<'_>,
         _serving: usize,
         workload: &str,
     ) -> Result<Json, String> {
-        let layout = Layout::runnable(options)?;
+        let layout = ComposeLayout::runnable(options)?;
         let ports: Vec<u16> = layout.nodes.iter().map_while(|node| node.port).collect();
         let clients = clients_with_ports(&layout.options, &names::advertised(&layout, hosts.nodes), &ports);
         let mut clients = clients.map_err(|problem| problem.message)?;
@@ -168,7 +173,7 @@ impl AsPrograms for Compose {
         to_json(ClientHost { routes, names, clients: to_json(clients)? })
     }
 
-    fn clients(&self, options: &Opts, hosts: &Hosts<'_>) -> Result<Json, String> {
+    fn clients(&self, options: &Opts, hosts: &HostAddresses<'_>) -> Result<Json, String> {
         self.workload_clients(options, hosts, hosts.nodes.len(), "")
     }
 
@@ -181,7 +186,7 @@ impl AsPrograms for Compose {
     }
 
     fn restarts(&self, options: &Opts, node: usize, data: &Path, success: bool, starting: bool) -> bool {
-        let Ok(layout) = Layout::runnable(options) else { return false };
+        let Ok(layout) = ComposeLayout::runnable(options) else { return false };
         let exit = exits::Exit { success, starting };
         // If the decision can't be stored, the exit is reported like any other.
         exit.handle(layout.nodes[node].lifetime, layout.service(node).restart, data.parent().unwrap_or(data))
@@ -189,9 +194,9 @@ impl AsPrograms for Compose {
     }
 
     fn attend(&self, config: Json, control: UnixStream) -> Result<(), String> {
-        let watch: Watch = from_json(config)?;
+        let watch: ReadinessWatch = from_json(config)?;
         watch.wait_until_ready().map_err(|e| format!("can't watch {}: {e}", watch.node))?;
-        Exec.attend(watch.attendant, control)
+        Exec.attend(watch.monitor, control)
     }
 
     fn run_clients(&self, config: Json, control: UnixStream) -> Result<(), String> {
@@ -211,7 +216,7 @@ fn from_json<T: serde::de::DeserializeOwned>(json: Json) -> Result<T, String> {
 }
 
 /// How a node shows that it is ready, if it has no health check.
-fn readiness(layout: &Layout, index: usize) -> Readiness {
+fn readiness(layout: &ComposeLayout, index: usize) -> Readiness {
     let node = &layout.nodes[index];
     match node.lifetime {
         Lifetime::Job => Readiness::Completion,
@@ -223,9 +228,12 @@ fn readiness(layout: &Layout, index: usize) -> Readiness {
 }
 
 /// How the role of a serving node is observed.
-fn role(layout: &Layout, nodes: &[(Host, Ipv4Addr)], node: usize) -> Result<Option<Role>, String> {
+fn role(layout: &ComposeLayout, nodes: &[(Host, Ipv4Addr)], node: usize) -> Result<Option<RoleProbe>, String> {
     let (options, own) = (&layout.options, &layout.nodes[node]);
-    let around = Around { nodes, node, here: options.text("here"), port: own.port, own: None };
-    let how = options.group("role").filter(|_| own.serves);
-    how.map(|how| duress_process::role(&around, how)).transpose().map_err(|problem| problem.message)
+    let placeholders = NodePlaceholders { nodes, node, here: options.text("here"), port: own.port, directories: None };
+    let role_options = options.group("role").filter(|_| own.serves);
+    role_options
+        .map(|role_options| duress_process::role(&placeholders, role_options))
+        .transpose()
+        .map_err(|problem| problem.message)
 }

@@ -6,12 +6,12 @@ use std::net::{SocketAddr, UdpSocket};
 use std::os::unix::net::UnixStream;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use duress_clients::{Answer, unhurried};
+use duress_clients::{ClientReply, with_backoff};
 use duress_core::history::{Op, Value};
 use duress_core::seed::Seed;
-use duress_runtime::client_host::{Asks, ClientHostError, run_client_host_of};
+use duress_runtime::client_host::{ClientHostError, TargetClient, run_client_host_with};
 use duress_target_api::client::Outcome;
-use duress_target_api::{Asker, NodeId, Reply};
+use duress_target_api::{NodeId, Reply, RequestOrigin};
 use serde_json::Value as Json;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::net::TcpStream;
@@ -22,7 +22,7 @@ use crate::config::{ClientConfig, PORT};
 use crate::link::Link;
 use crate::mailbox::Mailbox;
 use crate::message::Message;
-use crate::rpc::{self, Serves};
+use crate::rpc::{self, MaelstromWorkload};
 use crate::services::{self, is_service};
 
 /// Runs the client host until the controller closes the control channel.
@@ -33,7 +33,7 @@ pub(crate) fn run(config: ClientConfig, control: UnixStream) -> Result<(), Clien
         let idle = config.names.iter().map(|_| Mutex::default()).collect();
         Client { config, idle, pending, links }
     };
-    run_client_host_of(start, control)
+    run_client_host_with(start, control)
 }
 
 /// Requests in flight, by client name and `msg_id`. Any node may send the reply.
@@ -84,9 +84,9 @@ struct Client {
 }
 
 impl Client {
-    async fn connect(&self, node: usize, deadline: Instant) -> Result<Connection, Answer> {
+    async fn connect(&self, node: usize, deadline: Instant) -> Result<Connection, ClientReply> {
         let Ok(Ok(stream)) = timeout_at(deadline, TcpStream::connect((self.config.hosts[node], PORT))).await else {
-            return Err(Answer::failed("unreachable"));
+            return Err(ClientReply::failed("unreachable"));
         };
         let _ = stream.set_nodelay(true);
         Ok(BufReader::new(stream).lines())
@@ -107,8 +107,8 @@ impl Client {
         connection: &mut Connection,
         mut request: Message,
         id: u64,
-        by: Instant,
-    ) -> Result<Json, Answer> {
+        deadline: Instant,
+    ) -> Result<Json, ClientReply> {
         request.body["msg_id"] = id.into();
         let (key, (sender, reply)) = ((request.src.clone(), id), oneshot::channel());
         lock(&self.pending).insert(key.clone(), sender);
@@ -122,32 +122,32 @@ impl Client {
             io::Result::Ok(())
         };
         let outcome = tokio::select! {
-            reply = timeout_at(by, reply) => reply.ok().and_then(Result::ok).ok_or("timeout"),
+            reply = timeout_at(deadline, reply) => reply.ok().and_then(Result::ok).ok_or("timeout"),
             _ = until_closed => Err("connection-lost"),
         };
         lock(&self.pending).remove(&key);
-        outcome.map_err(Answer::unknown)
+        outcome.map_err(ClientReply::unknown)
     }
 
-    async fn perform(&self, who: Asker, op: &Op, node: usize) -> Result<Value, Answer> {
+    async fn perform(&self, origin: RequestOrigin, op: &Op, node: usize) -> Result<Value, ClientReply> {
         let ClientConfig { names, serves, timeout, strict, .. } = &self.config;
         let deadline = Instant::now() + *timeout;
-        self.links.as_ref().map_err(Answer::failed)?;
-        let name = names.get(node).ok_or_else(|| Answer::failed("no-such-node"))?;
+        self.links.as_ref().map_err(ClientReply::failed)?;
+        let name = names.get(node).ok_or_else(|| ClientReply::failed("no-such-node"))?;
         if op.is_probe() {
             // Maelstrom sends nodes nothing but the workload, so a probe goes no further than the relay.
             return self.connect(node, deadline).await.map(|_| Value::Nil);
         }
-        let request = serves.request(op).ok_or_else(|| Answer::failed("not-supported"))?;
+        let request = serves.request(op).ok_or_else(|| ClientReply::failed("not-supported"))?;
         let mut connection = match self.reuse(node) {
             Some(connection) => connection,
             None => self.connect(node, deadline).await?,
         };
         // The relay is client 0.
         let message =
-            |body: &Json| Message { src: format!("c{}", who.client + 1), dest: name.clone(), body: body.clone() };
+            |body: &Json| Message { src: format!("c{}", origin.client + 1), dest: name.clone(), body: body.clone() };
         // A poll takes two requests.
-        let id = if *serves == Serves::Kafka { 2 * who.sequence } else { who.sequence };
+        let id = if *serves == MaelstromWorkload::Kafka { 2 * origin.sequence } else { origin.sequence };
         let reply = self.call(&mut connection, message(&request), id, deadline).await?;
         let mut result = serves.result(op, &request, &reply, *strict);
         if let (Ok(_), Some(commit)) = (&result, rpc::commit_request(&reply)) {
@@ -159,11 +159,12 @@ impl Client {
     }
 }
 
-impl Asks for Client {
-    async fn ask(&self, who: Asker, op: &Op, first: NodeId) -> Outcome<Reply> {
-        let answer = async { self.perform(who, op, first.0.into()).await.map_or_else(|answer| answer, Answer::ok) };
-        unhurried(answer, first).await
+impl TargetClient for Client {
+    async fn invoke(&self, origin: RequestOrigin, op: &Op, first: NodeId) -> Outcome<Reply> {
+        let answer =
+            async { self.perform(origin, op, first.0.into()).await.map_or_else(|answer| answer, ClientReply::ok) };
+        with_backoff(answer, first).await
     }
 
-    fn moved(&self, _node: NodeId, _address: SocketAddr) {}
+    fn set_address(&self, _node: NodeId, _address: SocketAddr) {}
 }

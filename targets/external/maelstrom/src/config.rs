@@ -8,7 +8,7 @@ use duress_core::history::Host;
 use serde::{Deserialize, Serialize};
 
 use crate::mailbox::Latency;
-use crate::rpc::Serves;
+use crate::rpc::MaelstromWorkload;
 
 /// The TCP port on which relays accept clients.
 pub(crate) const PORT: u16 = 7600;
@@ -39,7 +39,7 @@ pub(crate) struct RelayConfig {
 pub(crate) struct ClientConfig {
     pub(crate) names: Vec<String>,
     pub(crate) hosts: Vec<Ipv4Addr>,
-    pub(crate) serves: Serves,
+    pub(crate) serves: MaelstromWorkload,
     pub(crate) timeout: Duration,
     pub(crate) latency: Latency,
     pub(crate) strict: bool,

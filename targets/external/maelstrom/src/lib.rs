@@ -17,7 +17,7 @@ mod services;
 mod target;
 mod topology;
 
-use duress_adapter::Kit;
+use duress_adapter::TargetAdapter;
 
 /// The targets of this crate.
-pub static TARGETS: &[&dyn Kit] = &[&target::Maelstrom];
+pub static TARGETS: &[&dyn TargetAdapter] = &[&target::Maelstrom];

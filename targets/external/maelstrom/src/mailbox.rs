@@ -31,7 +31,7 @@ enum Distribution {
 }
 
 impl Latency {
-    pub(crate) fn of(options: &Opts) -> Latency {
+    pub(crate) fn from_options(options: &Opts) -> Latency {
         let distribution = match options.choice("latency_dist") {
             "uniform" => Distribution::Uniform,
             "exponential" => Distribution::Exponential,

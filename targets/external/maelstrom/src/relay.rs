@@ -12,10 +12,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
-use duress_adapter::Said;
+use duress_adapter::MonitorReport;
 use duress_core::history::{Fact, Value};
 use duress_core::seed::Seed;
-use duress_process::say;
+use duress_process::send_json;
 use serde_json::{Value as Json, json};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::unix::pipe;
@@ -48,15 +48,15 @@ pub(crate) fn run(config: RelayConfig, control: UnixStream) -> io::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {
         control.set_nonblocking(true)?;
-        let (mut orders, mut controller) = tokio::net::UnixStream::from_std(control)?.into_split();
+        let (mut commands, mut controller) = tokio::net::UnixStream::from_std(control)?.into_split();
         let (reports, mut pending) = mpsc::channel(64);
         let closed = async {
             let mut ignored = [0; 1024];
-            while !matches!(orders.read(&mut ignored).await, Ok(0) | Err(_)) {}
+            while !matches!(commands.read(&mut ignored).await, Ok(0) | Err(_)) {}
         };
         let forward = async {
             while let Some(report) = pending.recv().await {
-                say(&mut controller, &report).await?;
+                send_json(&mut controller, &report).await?;
             }
             Ok(())
         };
@@ -70,7 +70,7 @@ pub(crate) fn run(config: RelayConfig, control: UnixStream) -> io::Result<()> {
 
 struct Relay {
     config: RelayConfig,
-    reports: mpsc::Sender<Said>,
+    reports: mpsc::Sender<MonitorReport>,
     /// Messages for the program.
     mailbox: Mailbox,
     /// By the index of the peer in `config.hosts`.
@@ -97,7 +97,7 @@ fn append_to(path: &Path) -> io::Result<File> {
 }
 
 impl Relay {
-    fn new(config: RelayConfig, reports: mpsc::Sender<Said>) -> io::Result<Arc<Relay>> {
+    fn new(config: RelayConfig, reports: mpsc::Sender<MonitorReport>) -> io::Result<Arc<Relay>> {
         let logs = config.log_send || config.log_recv;
         Ok(Arc::new(Relay {
             mailbox: Mailbox::new(config.latency, Seed(config.node as u64)),
@@ -159,7 +159,7 @@ impl Relay {
         // Listening only now lets a successful connection stand for an initialized node.
         let listener = TcpListener::bind((hosts[*node], PORT)).await?;
         let _ = self.reports.send(self.fact("maelstrom-init", self.name().into())).await;
-        let _ = self.reports.send(Said::Ready).await;
+        let _ = self.reports.send(MonitorReport::Ready).await;
         tokio::spawn(self.clone().report_counters());
         loop {
             tokio::spawn(self.clone().serve_client(listener.accept().await?.0));
@@ -184,8 +184,8 @@ impl Relay {
         self.violation(&problem, &body.to_string());
     }
 
-    fn fact(&self, what: &str, value: Value) -> Said {
-        Said::Fact(Fact { node: self.config.host.clone(), what: what.into(), value })
+    fn fact(&self, kind: &str, value: Value) -> MonitorReport {
+        MonitorReport::Fact(Fact { node: self.config.host.clone(), what: kind.into(), value })
     }
 
     /// Reports a protocol violation to the controller, and in the node's log in case the node never gets ready.
@@ -208,7 +208,7 @@ impl Relay {
             let messages = self.messages.load(Ordering::Relaxed);
             let dropped = self.dropped.load(Ordering::Relaxed) + link::overflows();
             if messages != reported.0 {
-                let _ = self.reports.send(Said::Sent(messages)).await;
+                let _ = self.reports.send(MonitorReport::Sent(messages)).await;
             }
             if dropped > reported.1 {
                 let _ = self.reports.send(self.fact("messages-dropped", (dropped - reported.1).into())).await;

@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 
-use duress_clients::Answer;
+use duress_clients::ClientReply;
 use duress_core::history::{Function, Op, Value};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, json};
@@ -15,7 +15,7 @@ const NEVER_WRITTEN: i64 = 0;
 
 /// The Maelstrom workload that a node implements.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Serves {
+pub(crate) enum MaelstromWorkload {
     Echo,
     UniqueIds,
     Broadcast,
@@ -28,36 +28,42 @@ pub(crate) enum Serves {
     RwRegister,
 }
 
-impl Serves {
-    pub(crate) fn named(name: &str) -> Serves {
+impl MaelstromWorkload {
+    pub(crate) fn named(name: &str) -> MaelstromWorkload {
         match name {
-            "echo" => Serves::Echo,
-            "unique-ids" => Serves::UniqueIds,
-            "broadcast" => Serves::Broadcast,
-            "g-set" => Serves::GSet,
-            "g-counter" | "pn-counter" => Serves::Counter,
-            "kafka" => Serves::Kafka,
-            "txn-list-append" => Serves::ListAppend,
-            "txn-rw-register" => Serves::RwRegister,
-            _ => Serves::LinKv,
+            "echo" => MaelstromWorkload::Echo,
+            "unique-ids" => MaelstromWorkload::UniqueIds,
+            "broadcast" => MaelstromWorkload::Broadcast,
+            "g-set" => MaelstromWorkload::GSet,
+            "g-counter" | "pn-counter" => MaelstromWorkload::Counter,
+            "kafka" => MaelstromWorkload::Kafka,
+            "txn-list-append" => MaelstromWorkload::ListAppend,
+            "txn-rw-register" => MaelstromWorkload::RwRegister,
+            _ => MaelstromWorkload::LinKv,
         }
     }
 
     /// The operations that the node supports. Readiness probes carry the name of the first.
     pub(crate) fn functions(self) -> &'static [&'static str] {
         match self {
-            Serves::Echo => &["echo"],
-            Serves::UniqueIds => &["generate"],
-            Serves::Broadcast | Serves::GSet | Serves::Counter => &["read", "add"],
-            Serves::Kafka => &["assign", "send", "poll"],
-            Serves::LinKv => &["write", "read", "cas"],
-            Serves::ListAppend | Serves::RwRegister => &["txn"],
+            MaelstromWorkload::Echo => &["echo"],
+            MaelstromWorkload::UniqueIds => &["generate"],
+            MaelstromWorkload::Broadcast | MaelstromWorkload::GSet | MaelstromWorkload::Counter => &["read", "add"],
+            MaelstromWorkload::Kafka => &["assign", "send", "poll"],
+            MaelstromWorkload::LinKv => &["write", "read", "cas"],
+            MaelstromWorkload::ListAppend | MaelstromWorkload::RwRegister => &["txn"],
         }
     }
 
     /// Whether Maelstrom waits for recovery and then reads the final state.
     pub(crate) fn has_final_reads(self) -> bool {
-        matches!(self, Serves::Broadcast | Serves::GSet | Serves::Counter | Serves::Kafka)
+        matches!(
+            self,
+            MaelstromWorkload::Broadcast
+                | MaelstromWorkload::GSet
+                | MaelstromWorkload::Counter
+                | MaelstromWorkload::Kafka
+        )
     }
 
     /// The request body for an operation, or `None` if the workload has no such operation.
@@ -65,20 +71,24 @@ impl Serves {
         let value = serde_json::to_value(&op.value).ok()?;
         let key = || op.key_text().map(|key| key_number(key));
         Some(match (self, op.name()) {
-            (Serves::Echo, "echo") => json!({"type": "echo", "echo": value}),
-            (Serves::UniqueIds, "generate") => json!({"type": "generate"}),
-            (Serves::Broadcast | Serves::GSet | Serves::Counter, "read") => json!({"type": "read"}),
-            (Serves::Broadcast, "add") => json!({"type": "broadcast", "message": value}),
-            (Serves::GSet, "add") => json!({"type": "add", "element": value}),
-            (Serves::Counter, "add") => json!({"type": "add", "delta": value}),
-            (Serves::Kafka, _) => kafka_request(op)?,
-            (Serves::LinKv, "read") => json!({"type": "read", "key": key()?}),
-            (Serves::LinKv, "write") => json!({"type": "write", "key": key()?, "value": value}),
-            (Serves::LinKv, "cas") => {
+            (MaelstromWorkload::Echo, "echo") => json!({"type": "echo", "echo": value}),
+            (MaelstromWorkload::UniqueIds, "generate") => json!({"type": "generate"}),
+            (MaelstromWorkload::Broadcast | MaelstromWorkload::GSet | MaelstromWorkload::Counter, "read") => {
+                json!({"type": "read"})
+            }
+            (MaelstromWorkload::Broadcast, "add") => json!({"type": "broadcast", "message": value}),
+            (MaelstromWorkload::GSet, "add") => json!({"type": "add", "element": value}),
+            (MaelstromWorkload::Counter, "add") => json!({"type": "add", "delta": value}),
+            (MaelstromWorkload::Kafka, _) => kafka_request(op)?,
+            (MaelstromWorkload::LinKv, "read") => json!({"type": "read", "key": key()?}),
+            (MaelstromWorkload::LinKv, "write") => json!({"type": "write", "key": key()?, "value": value}),
+            (MaelstromWorkload::LinKv, "cas") => {
                 let from = if value.get(0)?.is_null() { &json!(NEVER_WRITTEN) } else { &value[0] };
                 json!({"type": "cas", "key": key()?, "from": from, "to": value.get(1)?})
             }
-            (Serves::ListAppend | Serves::RwRegister, "txn") => json!({"type": "txn", "txn": value}),
+            (MaelstromWorkload::ListAppend | MaelstromWorkload::RwRegister, "txn") => {
+                json!({"type": "txn", "txn": value})
+            }
             _ => return None,
         })
     }
@@ -88,9 +98,9 @@ impl Serves {
         Some(match (self, request) {
             (_, "echo") => ("echo", Shape::Any),
             (_, "generate") => ("id", Shape::Any),
-            (Serves::Broadcast, "read") => ("messages", Shape::Array),
-            (Serves::GSet, "read") => ("value", Shape::Array),
-            (Serves::Counter, "read") => ("value", Shape::Integer),
+            (MaelstromWorkload::Broadcast, "read") => ("messages", Shape::Array),
+            (MaelstromWorkload::GSet, "read") => ("value", Shape::Array),
+            (MaelstromWorkload::Counter, "read") => ("value", Shape::Integer),
             (_, "read") => ("value", Shape::Any),
             (_, "txn") => ("txn", Shape::Array),
             (_, "send") => ("offset", Shape::Integer),
@@ -104,20 +114,20 @@ impl Serves {
     ///
     /// # Errors
     /// The outcome of the operation, if the reply is an error or is malformed.
-    pub(crate) fn result(self, op: &Op, request: &Json, reply: &Json, strict: bool) -> Result<Value, Answer> {
+    pub(crate) fn result(self, op: &Op, request: &Json, reply: &Json, strict: bool) -> Result<Value, ClientReply> {
         if reply["type"] == "error" {
             return match reply["code"].as_i64() {
-                Some(20) if self == Serves::LinKv && op.f == Function::Read => Ok(Value::Nil),
+                Some(20) if self == MaelstromWorkload::LinKv && op.f == Function::Read => Ok(Value::Nil),
                 // The codes that Maelstrom's errors.edn marks as definite.
                 Some(code @ (1 | 10 | 11 | 12 | 14 | 20 | 21 | 22 | 30)) => {
-                    Err(Answer::failed(format_smolstr!("error-{code}")))
+                    Err(ClientReply::failed(format_smolstr!("error-{code}")))
                 }
-                Some(code) => Err(Answer::unknown(format_smolstr!("error-{code}"))),
-                None => Err(Answer::unknown("error-without-code")),
+                Some(code) => Err(ClientReply::unknown(format_smolstr!("error-{code}"))),
+                None => Err(ClientReply::unknown("error-without-code")),
             };
         }
         // The `maelstrom-protocol` checker looks for this prefix.
-        let malformed = |problem| Answer::unknown(format_smolstr!("malformed-reply: {problem}"));
+        let malformed = |problem| ClientReply::unknown(format_smolstr!("malformed-reply: {problem}"));
         self.parse(op, request, reply, strict).map_err(malformed)
     }
 
@@ -132,14 +142,14 @@ impl Serves {
         let found = &reply[name];
         let result = match (self, kind) {
             // Maelstrom reads the array as a set, so duplicates are not an anomaly.
-            (Serves::Broadcast | Serves::GSet, _) => {
+            (MaelstromWorkload::Broadcast | MaelstromWorkload::GSet, _) => {
                 let mut seen = HashSet::new();
                 found.as_array().into_iter().flatten().filter(|element| seen.insert(*element)).cloned().collect()
             }
             // In a history, nil would mean that there is no result to check.
-            (Serves::Echo | Serves::UniqueIds, _) if found.is_null() => json!({name: null}),
+            (MaelstromWorkload::Echo | MaelstromWorkload::UniqueIds, _) if found.is_null() => json!({name: null}),
             (_, "txn") => {
-                schema::check_txn(&request["txn"], found, self == Serves::ListAppend)?;
+                schema::check_txn(&request["txn"], found, self == MaelstromWorkload::ListAppend)?;
                 found.clone()
             }
             (_, "send") => {

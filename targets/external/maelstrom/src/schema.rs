@@ -79,9 +79,11 @@ pub(crate) fn check(request: &str, fields: &[(&str, Shape)], body: &Json, strict
 /// Checks that `completed` is the transaction `requested` with its reads filled in. If `lists`, reads return arrays.
 pub(crate) fn check_txn(requested: &Json, completed: &Json, lists: bool) -> Result<(), String> {
     let [requested, completed] = [requested, completed].map(|txn| txn.as_array().map_or(&[][..], Vec::as_slice));
-    let completes = |(asked, step): (&Json, &Json)| match step.as_array().map(Vec::as_slice) {
-        Some([f, key, value]) if f == "r" => asked[0] == *f && asked[1] == *key && (!lists || Shape::Array.fits(value)),
-        _ => asked == step,
+    let completes = |(invoked, step): (&Json, &Json)| match step.as_array().map(Vec::as_slice) {
+        Some([f, key, value]) if f == "r" => {
+            invoked[0] == *f && invoked[1] == *key && (!lists || Shape::Array.fits(value))
+        }
+        _ => invoked == step,
     };
     if requested.len() == completed.len() && requested.iter().zip(completed).all(completes) {
         return Ok(());

@@ -7,17 +7,17 @@ use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::Duration;
 
-use duress_adapter::{AsPrograms, Hosts, Kit, Place, Program};
-use duress_clients::placeholders::Around;
-use duress_core::plugin::{Facts, Group, Opt, Opts, Problem, Target, Value};
-use duress_process::anywhere;
+use duress_adapter::{HostAddresses, NodePlacement, Program, ProgramAdapter, TargetAdapter};
+use duress_clients::placeholders::NodePlaceholders;
+use duress_core::plugin::{Group, Opt, OptionError, Opts, Target, TargetFacts, Value};
+use duress_process::dummy_hosts;
 use nix::sys::signal::Signal;
 use nix::sys::stat::Mode;
 use nix::unistd::mkfifo;
 
 use crate::config::{ClientConfig, RelayConfig};
 use crate::mailbox::Latency;
-use crate::rpc::Serves;
+use crate::rpc::MaelstromWorkload;
 use crate::{client, message, relay, services, topology};
 
 /// The `maelstrom` target.
@@ -70,7 +70,7 @@ static OPTIONS: &[Opt] = &[
     Opt::millis("settle", 0..=600_000, 10_000, "The wait between the last heal and the final reads.").or(
         "10s for broadcast, sets, counters and kafka; otherwise 5s",
         |draft| {
-            let serves = Serves::named(draft.choice("serves").unwrap_or_default());
+            let serves = MaelstromWorkload::named(draft.choice("serves").unwrap_or_default());
             Value::Duration(Duration::from_secs(if serves.has_final_reads() { 10 } else { 5 }))
         },
     ),
@@ -92,13 +92,13 @@ static OPTIONS: &[Opt] = &[
 ];
 
 /// The Maelstrom ids of the nodes.
-fn names(options: &Opts) -> Result<Vec<String>, Problem> {
+fn names(options: &Opts) -> Result<Vec<String>, OptionError> {
     let (given, count) = (options.words("names"), options.integer("nodes") as usize);
     if given.is_empty() {
         return Ok((0..count).map(|node| format!("n{node}")).collect());
     }
     if given.len() != count {
-        return Err(Problem::new(&["names"], format!("target.names has {} ids for {count} nodes", given.len())));
+        return Err(OptionError::new(&["names"], format!("target.names has {} ids for {count} nodes", given.len())));
     }
     for (at, name) in given.iter().enumerate() {
         let problem = match name.as_str() {
@@ -107,19 +107,21 @@ fn names(options: &Opts) -> Result<Vec<String>, Problem> {
             _ if given[..at].contains(name) => "is used twice",
             _ => continue,
         };
-        return Err(Problem::new(&["names"], format!("the node id {name:?} {problem}")));
+        return Err(OptionError::new(&["names"], format!("the node id {name:?} {problem}")));
     }
     Ok(given.iter().map(ToString::to_string).collect())
 }
 
-fn command(options: &Opts, around: &Around<'_>) -> Result<Vec<String>, Problem> {
+fn command(options: &Opts, placeholders: &NodePlaceholders<'_>) -> Result<Vec<String>, OptionError> {
     let words = options.words("command");
     if words.is_empty() {
-        let problem = Problem::new(&["command"], "a maelstrom target needs `command`: the program that is a node");
+        let problem = OptionError::new(&["command"], "a maelstrom target needs `command`: the program that is a node");
         return Err(problem.suggest("write it like `command: [python3, \"{here}/node.py\"]`"));
     }
     let fill = |(at, word): (usize, &smol_str::SmolStr)| {
-        around.fill(word).map_err(|what| Problem::at(format!("command.{at}"), format!("target.command.{at}: {what}")))
+        placeholders
+            .fill(word)
+            .map_err(|error| OptionError::at(format!("command.{at}"), format!("target.command.{at}: {error}")))
     };
     words.iter().enumerate().map(fill).collect()
 }
@@ -141,57 +143,61 @@ impl Target for Maelstrom {
         OPTIONS
     }
 
-    fn facts(&self, options: &Opts) -> Result<Facts, Problem> {
+    fn facts(&self, options: &Opts) -> Result<TargetFacts, OptionError> {
         let count = options.integer("nodes");
         let groups = vec![Group::servers(count as u16)];
-        let nodes = anywhere(&groups);
-        command(options, &Around { nodes: &nodes, node: 0, here: options.text("here"), port: None, own: None })?;
+        let nodes = dummy_hosts(&groups);
+        command(
+            options,
+            &NodePlaceholders { nodes: &nodes, node: 0, here: options.text("here"), port: None, directories: None },
+        )?;
         names(options)?;
-        let serves = Serves::named(options.choice("serves"));
-        Ok(Facts {
+        let serves = MaelstromWorkload::named(options.choice("serves"));
+        Ok(TargetFacts {
             groups,
             attempt_timeout: options.duration("timeout"),
             settle: options.duration("settle"),
             probe: serves.functions()[0],
             functions: serves.functions().into(),
-            ..Facts::default()
+            ..TargetFacts::default()
         })
     }
 }
 
-impl Kit for Maelstrom {
+impl TargetAdapter for Maelstrom {
     fn target(&self) -> &'static dyn Target {
         &Maelstrom
     }
 
-    fn programs(&self) -> Option<&dyn AsPrograms> {
+    fn programs(&self) -> Option<&dyn ProgramAdapter> {
         Some(self)
     }
 }
 
-fn addresses(hosts: &Hosts<'_>) -> Vec<Ipv4Addr> {
+fn addresses(hosts: &HostAddresses<'_>) -> Vec<Ipv4Addr> {
     hosts.nodes.iter().map(|(_, address)| address).chain(hosts.clients).copied().collect()
 }
 
-impl AsPrograms for Maelstrom {
+impl ProgramAdapter for Maelstrom {
     /// A shell connects the pipes and then executes the program.
-    fn node(&self, options: &Opts, place: &Place<'_>) -> Result<Program, String> {
-        let nodes = place.hosts.nodes;
-        let around = Around { nodes, node: place.node, here: options.text("here"), port: None, own: None };
-        let command = command(options, &around).map_err(|problem| problem.message)?;
-        let directory = place.data.parent().unwrap_or(place.data);
+    fn node(&self, options: &Opts, placement: &NodePlacement<'_>) -> Result<Program, String> {
+        let nodes = placement.hosts.nodes;
+        let placeholders =
+            NodePlaceholders { nodes, node: placement.node, here: options.text("here"), port: None, directories: None };
+        let command = command(options, &placeholders).map_err(|problem| problem.message)?;
+        let directory = placement.data.parent().unwrap_or(placement.data);
         let pipes = directory.join("pipes");
         make_pipes(&pipes).map_err(|e| format!("can't make pipes in {}: {e}", pipes.display()))?;
         let pipes = pipes.to_string_lossy().into_owned();
         let relay = RelayConfig {
             names: names(options).map_err(|problem| problem.message)?,
-            hosts: addresses(&place.hosts),
-            node: place.node,
-            host: nodes[place.node].0.clone(),
+            hosts: addresses(&placement.hosts),
+            node: placement.node,
+            host: nodes[placement.node].0.clone(),
             directory: directory.to_path_buf(),
             topology: (options.choice("serves") == "broadcast")
                 .then(|| topology::neighbours(options.choice("topology"), nodes.len())),
-            latency: Latency::of(options),
+            latency: Latency::from_options(options),
             strict: options.flag("strict"),
             log_send: options.flag("log_send"),
             log_recv: options.flag("log_recv"),
@@ -201,7 +207,7 @@ impl AsPrograms for Maelstrom {
             program: "sh".into(),
             args: shell.into_iter().map(Into::into).chain(command.into_iter().map(Into::into)).collect(),
             env: options.pairs("environment").iter().map(|(n, t)| (n.as_str().into(), t.as_str().into())).collect(),
-            working_dir: place.data.to_path_buf(),
+            working_dir: placement.data.to_path_buf(),
             attendant: serde_json::to_value(relay).map_err(|e| e.to_string())?,
             stop: Signal::SIGTERM as i32,
             stops_within: Duration::from_secs(10),
@@ -209,13 +215,13 @@ impl AsPrograms for Maelstrom {
         })
     }
 
-    fn clients(&self, options: &Opts, hosts: &Hosts<'_>) -> Result<serde_json::Value, String> {
+    fn clients(&self, options: &Opts, hosts: &HostAddresses<'_>) -> Result<serde_json::Value, String> {
         let clients = ClientConfig {
             names: names(options).map_err(|problem| problem.message)?,
             hosts: addresses(hosts),
-            serves: Serves::named(options.choice("serves")),
+            serves: MaelstromWorkload::named(options.choice("serves")),
             timeout: options.duration("timeout"),
-            latency: Latency::of(options),
+            latency: Latency::from_options(options),
             strict: options.flag("strict"),
         };
         serde_json::to_value(clients).map_err(|e| e.to_string())

@@ -7,7 +7,7 @@ pub(crate) fn neighbours(kind: &str, count: usize) -> Vec<Vec<usize>> {
         let parent = node.checked_sub(1).map(|previous| previous / branches);
         parent.into_iter().chain(node * branches + 1..=(node + 1) * branches).collect()
     };
-    let of = |node: usize| {
+    let neighbours_of = |node: usize| {
         let mut candidates: Vec<usize> = match kind {
             "tree2" => tree(node, 2),
             "tree3" => tree(node, 3),
@@ -23,7 +23,7 @@ pub(crate) fn neighbours(kind: &str, count: usize) -> Vec<Vec<usize>> {
         candidates.retain(|other| *other < count);
         candidates
     };
-    (0..count).map(of).collect()
+    (0..count).map(neighbours_of).collect()
 }
 
 #[cfg(test)]

@@ -19,11 +19,11 @@ mod sidecars;
 mod target;
 mod templates;
 
-use duress_adapter::Kit;
+use duress_adapter::TargetAdapter;
 
-pub use monitor::{Attendant, listening, say};
-pub use plan::{Look, Role, Step, anywhere, role};
+pub use monitor::{NodeMonitor, listening, send_json};
+pub use plan::{ProbeMethod, RoleProbe, SetupStep, dummy_hosts, role};
 pub use target::{Exec, declared_facts, facts};
 
 /// The targets of this crate.
-pub static TARGETS: &[&dyn Kit] = &[&Exec];
+pub static TARGETS: &[&dyn TargetAdapter] = &[&Exec];

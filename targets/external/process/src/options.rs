@@ -15,7 +15,7 @@ const PREPARE: &[Opt] = &[
     Opt::phrase("on", "On which node: its name, or `each`, which is meant unless it is given."),
 ];
 
-const BESIDE: &[Opt] = &[Opt::words("command", "The program and its arguments.")];
+const SIDECAR: &[Opt] = &[Opt::words("command", "The program and its arguments.")];
 
 const READY: &[Opt] = &[
     Opt::integer("tcp", 1..=65_535, 1, "The port that takes connections then; `port` unless anything is given here.")
@@ -61,14 +61,14 @@ const ROLE: &[Opt] = &[
 
 const COMMAND: Opt =
     Opt::words("command", "The program and its arguments. No shell reads them. It runs in its data directory.");
-const PREPARES: Opt = Opt::list(
+const PREPARE_STEPS: Opt = Opt::list(
     "prepare",
     PREPARE,
     "What is run on a node before its first start, in its data directory and in this order.",
 );
-const BESIDES: Opt = Opt::groups(
+const SIDECARS: Opt = Opt::groups(
     "beside",
-    BESIDE,
+    SIDECAR,
     "Other programs on each node, by their names. They start, stand still and die with it; each has a log.",
 );
 const ROOT: Opt =
@@ -84,23 +84,23 @@ const PORT: Opt = Opt::integer(
     "Where it serves. Nodes have addresses of their own, so all can have the same port.",
 )
 .unset();
-const READIES: Opt =
+const READINESS: Opt =
     Opt::group("ready", READY, "How one sees that a node is ready; `port` takes connections then unless it is given.");
-const STOPS: Opt = Opt::group("stop", STOP, "How a node is asked to end, which the fault `shutdown` does.");
+const SHUTDOWN: Opt = Opt::group("stop", STOP, "How a node is asked to end, which the fault `shutdown` does.");
 
 /// The options of an auxiliary group, whose nodes do not serve clients.
 const GROUP: &[Opt] = &[
     Opt::integer("nodes", 1..=32, 1, "How many there are."),
     COMMAND,
-    PREPARES,
-    BESIDES,
+    PREPARE_STEPS,
+    SIDECARS,
     ROOT,
     ENVIRONMENT,
     FILES,
     TEMPLATES,
     PORT,
-    READIES,
-    STOPS,
+    READINESS,
+    SHUTDOWN,
 ];
 
 /// The directory that `{here}` expands to.
@@ -126,11 +126,11 @@ pub const SETTLE: Opt = Opt::millis(
     "How long after the last fault its nodes have to tell each other everything, before they are asked a last time.",
 );
 /// The guarantee that the target claims.
-pub const PROMISES: Opt = Opt::phrase("promises", "What it promises, in your words.");
+pub const GUARANTEE: Opt = Opt::phrase("promises", "What it promises, in your words.");
 /// The assumptions of the guarantee.
-pub const ASSUMES: Opt = Opt::phrase("assumes", "Under which conditions.");
+pub const ASSUMPTIONS: Opt = Opt::phrase("assumes", "Under which conditions.");
 /// Whether a node may exit on its own.
-pub const ENDS: Opt = Opt::choice(
+pub const EXIT_POLICY: Opt = Opt::choice(
     "ends",
     &[("finding", "a broken promise"), ("expected", "on record, and no more")],
     "What it is if a node ends by itself.",
@@ -139,8 +139,8 @@ pub const ENDS: Opt = Opt::choice(
 pub(crate) static OPTIONS: &[Opt] = &[
     Opt::nodes(1..=32, 3),
     COMMAND,
-    PREPARES,
-    BESIDES,
+    PREPARE_STEPS,
+    SIDECARS,
     ROOT,
     ENVIRONMENT,
     FILES,
@@ -152,28 +152,29 @@ pub(crate) static OPTIONS: &[Opt] = &[
         "Further nodes that clients don't ask, by the name of their group: those of `proxy` are `proxy1`, `proxy2`, ….",
     ),
     HERE,
-    READIES,
-    STOPS,
+    READINESS,
+    SHUTDOWN,
     Opt::list("setup", SETUP, "What is run once the nodes are ready, in this order."),
     ROLES,
     CLIENTS,
     QUORUM,
     SETTLE,
-    PROMISES,
-    ASSUMES,
-    ENDS,
+    GUARANTEE,
+    ASSUMPTIONS,
+    EXIT_POLICY,
 ];
 
 #[cfg(test)]
 mod tests {
     use std::net::Ipv4Addr;
 
-    use duress_core::plugin::{Kind, Opts, Value};
+    use duress_core::plugin::{OptionKind, Opts, Value};
 
     use super::*;
 
     fn group(name: &str, given: &[(&str, Value)]) -> Value {
-        let Some(Kind::Group(options)) = OPTIONS.iter().find(|option| option.name == name).map(|option| option.kind)
+        let Some(OptionKind::Group(options)) =
+            OPTIONS.iter().find(|option| option.name == name).map(|option| option.kind)
         else {
             panic!("{name} is a group of options")
         };

@@ -6,10 +6,10 @@ use std::net::Ipv4Addr;
 use std::path::Path;
 use std::time::Duration;
 
-use duress_clients::placeholders::{Around, NAMES, group};
-use duress_clients::settings::{Filled, at, needed, pairs, port, words};
+use duress_clients::placeholders::{NAMES, NodePlaceholders, group};
+use duress_clients::settings::{SettingResult, at_option, expand_list, expand_map, port, require_port};
 use duress_core::history::Host;
-use duress_core::plugin::{Group, Opts, Problem};
+use duress_core::plugin::{Group, OptionError, Opts};
 use nix::sys::signal::Signal;
 use regex_lite::Regex;
 use serde::{Deserialize, Serialize};
@@ -17,7 +17,7 @@ use smol_str::SmolStr;
 
 /// A method of probing a node's readiness or role.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub enum Look {
+pub enum ProbeMethod {
     /// Connects to a TCP port.
     Tcp(u16),
     /// Sends an HTTP GET request.
@@ -35,16 +35,16 @@ pub enum Look {
 
 /// A setup command.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Step {
+pub struct SetupStep {
     pub(crate) run: Vec<String>,
-    pub(crate) again: bool,
-    pub(crate) within: Duration,
+    pub(crate) every_start: bool,
+    pub(crate) timeout: Duration,
 }
 
 /// The configuration for detecting a node's role.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Role {
-    pub(crate) look: Look,
+pub struct RoleProbe {
+    pub(crate) probe: ProbeMethod,
     pub(crate) role: Option<String>,
     pub(crate) term: Option<String>,
     pub(crate) leads: Vec<String>,
@@ -54,62 +54,62 @@ pub struct Role {
 
 /// The launch plan of one node.
 #[derive(Clone, Debug)]
-pub(crate) struct Node {
+pub(crate) struct NodePlan {
     pub(crate) command: Vec<String>,
     /// Commands to run before the first start.
     pub(crate) prepare: Vec<Vec<String>>,
     /// The name and command of each sidecar. Sidecars start and stop with the node.
-    pub(crate) beside: Vec<(String, Vec<String>)>,
+    pub(crate) sidecars: Vec<(String, Vec<String>)>,
     /// Whether the node's processes see themselves as root.
     pub(crate) root: bool,
     pub(crate) environment: Vec<(String, String)>,
     pub(crate) files: Vec<(String, String)>,
-    pub(crate) ready: Option<Look>,
+    pub(crate) ready: Option<ProbeMethod>,
     /// The shutdown signal and its grace period.
     pub(crate) stop: (i32, Duration),
-    pub(crate) setup: Vec<Step>,
-    pub(crate) role: Option<Role>,
+    pub(crate) setup: Vec<SetupStep>,
+    pub(crate) role: Option<RoleProbe>,
 }
 
-fn pattern(text: &str, path: &str) -> Filled<String> {
-    at(path, Regex::new(text).map(|_| text.to_owned()).map_err(|e| format!("no regular expression: {e}")))
+fn pattern(text: &str, path: &str) -> SettingResult<String> {
+    at_option(path, Regex::new(text).map(|_| text.to_owned()).map_err(|e| format!("no regular expression: {e}")))
 }
 
 /// Parses the probe in `options`. At most one method may be given.
-fn look(around: &Around<'_>, options: &Opts, path: &str) -> Filled<Option<Look>> {
+fn probe(placeholders: &NodePlaceholders<'_>, options: &Opts, path: &str) -> SettingResult<Option<ProbeMethod>> {
     let mut found = Vec::new();
     if options.has("tcp") {
-        found.extend(options.maybe_integer("tcp").map(|port| Look::Tcp(port as u16)));
+        found.extend(options.maybe_integer("tcp").map(|port| ProbeMethod::Tcp(port as u16)));
     }
     if let Some(http) = options.maybe_text("http") {
         let path = format!("{path}.http");
-        let port = needed(around.port, &path)?;
-        found.push(Look::Http { port, path: at(path, around.fill(http))? });
+        let port = require_port(placeholders.port, &path)?;
+        found.push(ProbeMethod::Http { port, path: at_option(path, placeholders.fill(http))? });
     }
     if let Some(log) = options.maybe_text("log") {
-        found.push(Look::Log(pattern(log, &format!("{path}.log"))?));
+        found.push(ProbeMethod::Log(pattern(log, &format!("{path}.log"))?));
     }
-    let command = words(around, options, "command", &format!("{path}.command"))?;
+    let command = expand_list(placeholders, options, "command", &format!("{path}.command"))?;
     if !command.is_empty() {
-        found.push(Look::Command(command));
+        found.push(ProbeMethod::Command(command));
     }
     if found.len() > 1 {
-        return Err(Problem::at(path, format!("target.{path} says more than one way to look")).suggest("leave one"));
+        return Err(OptionError::at(path, format!("target.{path} says more than one way to look")).suggest("leave one"));
     }
     Ok(found.pop())
 }
 
 /// Validates `target.role` for one node.
-pub fn role(around: &Around<'_>, options: &Opts) -> Filled<Role> {
-    let Some(look) = look(around, options, "role")? else {
-        let problem = Problem::at("role", "target.role doesn't say how to look");
+pub fn role(placeholders: &NodePlaceholders<'_>, options: &Opts) -> SettingResult<RoleProbe> {
+    let Some(probe) = probe(placeholders, options, "role")? else {
+        let problem = OptionError::at("role", "target.role doesn't say how to look");
         return Err(problem.suggest("give one of `http`, `command` and `log`"));
     };
-    if let Look::Log(log) = &look
+    if let ProbeMethod::Log(log) = &probe
         && !log.contains("(?<role>")
         && !log.contains("(?P<role>")
     {
-        let problem = Problem::at("role.log", "target.role.log has no group `role`");
+        let problem = OptionError::at("role.log", "target.role.log has no group `role`");
         return Err(problem.suggest("write it like `became (?<role>leader|follower)`"));
     }
     let text = |name| options.maybe_text(name).map(ToString::to_string);
@@ -117,68 +117,70 @@ pub fn role(around: &Around<'_>, options: &Opts) -> Filled<Role> {
     if leads.is_empty() {
         leads = ["leader", "primary", "master"].map(String::from).into();
     }
-    Ok(Role { look, role: text("pointer"), term: text("term"), leads, shard: shard(around, options)? })
+    Ok(RoleProbe { probe, role: text("pointer"), term: text("term"), leads, shard: shard(placeholders, options)? })
 }
 
 /// The shard of this node according to `role.shards`.
-fn shard(around: &Around<'_>, options: &Opts) -> Filled<Option<String>> {
+fn shard(placeholders: &NodePlaceholders<'_>, options: &Opts) -> SettingResult<Option<String>> {
     let mut shards: Vec<(&str, &SmolStr)> = Vec::new();
     for (shard, members) in options.pairs("shards") {
         let path = format!("role.shards.{shard}");
         for member in members.split([' ', ',']).filter(|member| !member.is_empty()) {
-            if !around.nodes.iter().any(|(name, _)| name == member) {
-                return at(path, Err(format!("there is no node {member:?}")));
+            if !placeholders.nodes.iter().any(|(name, _)| name == member) {
+                return at_option(path, Err(format!("there is no node {member:?}")));
             }
             if let Some((_, other)) = shards.iter().find(|(name, _)| *name == member) {
-                return at(path, Err(format!("{member} is already in the shard {other}")));
+                return at_option(path, Err(format!("{member} is already in the shard {other}")));
             }
             shards.push((member, shard));
         }
     }
-    let (own, _) = &around.nodes[around.node];
+    let (own, _) = &placeholders.nodes[placeholders.node];
     Ok(shards.iter().find(|(name, _)| name == own).map(|(_, shard)| shard.to_string()))
 }
 
 /// The commands in `list` that run on this node. `default_on` applies to steps without `on`. `in_each` is whether `on:
 /// each` includes this node.
 fn steps<'a>(
-    around: &Around<'_>,
+    placeholders: &NodePlaceholders<'_>,
     options: &'a Opts,
     list: &str,
-    usual: &str,
-    each: bool,
-) -> Filled<Vec<(Vec<String>, &'a Opts)>> {
-    let (own, _) = &around.nodes[around.node];
+    default_on: &str,
+    in_each: bool,
+) -> SettingResult<Vec<(Vec<String>, &'a Opts)>> {
+    let (own, _) = &placeholders.nodes[placeholders.node];
     let mut steps = Vec::new();
     for (number, step) in options.list(list).iter().enumerate() {
         let path = format!("{list}.{number}");
-        let run = words(around, step, "run", &format!("{path}.run"))?;
+        let run = expand_list(placeholders, step, "run", &format!("{path}.run"))?;
         if run.is_empty() {
-            return Err(Problem::at(path.clone(), format!("target.{path} runs nothing")).suggest("give it `run`"));
+            return Err(OptionError::at(path.clone(), format!("target.{path} runs nothing")).suggest("give it `run`"));
         }
-        let on = step.maybe_text("on").map_or(usual, SmolStr::as_str);
-        if on != "each" && !around.nodes.iter().any(|(name, _)| name == on || group(name) == on) {
-            let problem = Problem::at(format!("{path}.on"), format!("there is no node {on:?}"));
+        let on = step.maybe_text("on").map_or(default_on, SmolStr::as_str);
+        if on != "each" && !placeholders.nodes.iter().any(|(name, _)| name == on || group(name) == on) {
+            let problem = OptionError::at(format!("{path}.on"), format!("there is no node {on:?}"));
             return Err(problem.suggest("write a node's name, such as n1, a group's, or `each`"));
         }
-        if (each && on == "each") || on == own || on == group(own) {
+        if (in_each && on == "each") || on == own || on == group(own) {
             steps.push((run, step));
         }
     }
     Ok(steps)
 }
 
-fn beside(around: &Around<'_>, options: &Opts) -> Filled<Vec<(String, Vec<String>)>> {
+fn sidecars(placeholders: &NodePlaceholders<'_>, options: &Opts) -> SettingResult<Vec<(String, Vec<String>)>> {
     let mut programs = Vec::new();
     for (name, program) in options.groups("beside") {
         let path = format!("beside.{name}");
         if !is_file_name(name) || name == "attendant" {
-            let problem = Problem::at(path, format!("{name:?} can't name a program, for its log has that name"));
+            let problem = OptionError::at(path, format!("{name:?} can't name a program, for its log has that name"));
             return Err(problem.suggest("use letters, digits, `-`, `_` and `.`"));
         }
-        let command = words(around, program, "command", &format!("{path}.command"))?;
+        let command = expand_list(placeholders, program, "command", &format!("{path}.command"))?;
         if command.is_empty() {
-            return Err(Problem::at(path.clone(), format!("target.{path} runs nothing")).suggest("give it `command`"));
+            return Err(
+                OptionError::at(path.clone(), format!("target.{path} runs nothing")).suggest("give it `command`")
+            );
         }
         programs.push((name.to_string(), command));
     }
@@ -186,60 +188,71 @@ fn beside(around: &Around<'_>, options: &Opts) -> Filled<Vec<(String, Vec<String
 }
 
 /// Plans one node. `directories` holds the values of `{data}` and `{files}`.
-pub(crate) fn node(nodes: &[(Host, Ipv4Addr)], node: usize, options: &Opts, own: (&str, &str)) -> Filled<Node> {
+pub(crate) fn node(
+    nodes: &[(Host, Ipv4Addr)],
+    node: usize,
+    options: &Opts,
+    directories: (&str, &str),
+) -> SettingResult<NodePlan> {
     let here = options.text("here");
-    let around = |options| Around { nodes, node, here, port: port(options), own: Some(own) };
+    let placeholders =
+        |options| NodePlaceholders { nodes, node, here, port: port(options), directories: Some(directories) };
     let named = group(&nodes[node].0);
-    let (serves, mut known) = match options.groups("groups").iter().find(|(group, _)| group == named) {
-        Some((group, options)) => (false, program(&around(options), options).map_err(|what| in_group(group, what))?),
-        None => (true, program(&around(options), options)?),
+    let (serves, mut plan) = match options.groups("groups").iter().find(|(group, _)| group == named) {
+        Some((group, options)) => {
+            (false, program(&placeholders(options), options).map_err(|error| in_group(group, error))?)
+        }
+        None => (true, program(&placeholders(options), options)?),
     };
-    let around = around(options);
-    let step =
-        |(run, step): (Vec<String>, &Opts)| Step { run, again: step.flag("again"), within: step.duration("within") };
-    known.setup = steps(&around, options, "setup", &nodes[0].0, serves)?.into_iter().map(step).collect();
+    let placeholders = placeholders(options);
+    let step = |(run, step): (Vec<String>, &Opts)| SetupStep {
+        run,
+        every_start: step.flag("again"),
+        timeout: step.duration("within"),
+    };
+    plan.setup = steps(&placeholders, options, "setup", &nodes[0].0, serves)?.into_iter().map(step).collect();
     if serves {
-        known.role = options.group("role").map(|group| role(&around, group)).transpose()?;
+        plan.role = options.group("role").map(|group| role(&placeholders, group)).transpose()?;
     }
-    Ok(known)
+    Ok(plan)
 }
 
 /// Prefixes the option paths in an error with the group's path.
-fn in_group(group: &str, problem: Problem) -> Problem {
+fn in_group(group: &str, problem: OptionError) -> OptionError {
     let options = problem.options.iter().map(|option| format!("groups.{group}.{option}").into()).collect();
     let message = problem.message.replace("target.", &format!("target.groups.{group}."));
-    Problem { options, message, ..problem }
+    OptionError { options, message, ..problem }
 }
 
 /// Plans a node's processes, leaving `setup` and `role` empty.
-fn program(around: &Around<'_>, options: &Opts) -> Filled<Node> {
-    let command = words(around, options, "command", "command")?;
+fn program(placeholders: &NodePlaceholders<'_>, options: &Opts) -> SettingResult<NodePlan> {
+    let command = expand_list(placeholders, options, "command", "command")?;
     if command.is_empty() {
-        let problem = Problem::new(&["command"], "an exec target needs `command`: the program that is a node");
+        let problem = OptionError::new(&["command"], "an exec target needs `command`: the program that is a node");
         return Err(problem.suggest(
             "write it like `command: [my-server, --listen, \"{address}:8000\"]`, or begin with `duress init exec`",
         ));
     }
-    let mut files = pairs(around, options, "files", "files")?;
+    let mut files = expand_map(placeholders, options, "files", "files")?;
     for (number, template) in options.words("templates").iter().enumerate() {
-        files.push(at(format!("templates.{number}"), from_template(around, template))?);
+        files.push(at_option(format!("templates.{number}"), from_template(placeholders, template))?);
     }
     if let Some((name, _)) = files.iter().find(|(name, _)| !is_file_name(name)) {
-        let problem = Problem::at(format!("files.{name}"), format!("{name:?} is no file's name"));
+        let problem = OptionError::at(format!("files.{name}"), format!("{name:?} is no file's name"));
         return Err(problem.suggest("use letters, digits, `-`, `_` and `.`; files have no directories"));
     }
     let ready = match options.group("ready") {
-        Some(group) => look(around, group, "ready")?,
+        Some(group) => probe(placeholders, group, "ready")?,
         None => None,
     };
-    Ok(Node {
+    Ok(NodePlan {
         command,
-        prepare: steps(around, options, "prepare", "each", true)?.into_iter().map(|(run, _)| run).collect(),
-        beside: beside(around, options)?,
+        prepare: steps(placeholders, options, "prepare", "each", true)?.into_iter().map(|(run, _)| run).collect(),
+        sidecars: sidecars(placeholders, options)?,
         root: options.flag("root"),
-        environment: pairs(around, options, "environment", "environment")?,
+        environment: expand_map(placeholders, options, "environment", "environment")?,
         files,
-        ready: ready.or(around.port.map(Look::Tcp)),
+        ready: ready.or(placeholders.port.map(ProbeMethod::Tcp)),
         stop: stop(options),
         setup: Vec::new(),
         role: None,
@@ -259,11 +272,11 @@ fn stop(options: &Opts) -> (i32, Duration) {
 }
 
 /// The auxiliary groups, whose nodes do not serve clients.
-pub(crate) fn groups(options: &Opts) -> Filled<Vec<Group>> {
+pub(crate) fn groups(options: &Opts) -> SettingResult<Vec<Group>> {
     let each = options.groups("groups").iter().map(|(name, group)| {
         let fits = (2..=12).contains(&name.len()) && name.chars().all(|c| c.is_ascii_lowercase());
         if !fits || NAMES.contains(&name.as_str()) {
-            let problem = Problem::at(format!("groups.{name}"), format!("{name:?} can't name a group of nodes"));
+            let problem = OptionError::at(format!("groups.{name}"), format!("{name:?} can't name a group of nodes"));
             return Err(problem.suggest("use 2 to 12 small letters, and no other placeholder's name"));
         }
         let count = group.integer("nodes") as u16;
@@ -273,28 +286,28 @@ pub(crate) fn groups(options: &Opts) -> Filled<Vec<Group>> {
 }
 
 /// The maximum number of bytes read from a template.
-const LONGEST: u64 = 1 << 20;
+const MAX_TEMPLATE_BYTES: u64 = 1 << 20;
 
 /// Returns a template's file name and its content, expanded for this node. The content is empty if the options do not
 /// belong to a scenario yet.
-fn from_template(around: &Around<'_>, template: &str) -> Result<(String, String), String> {
-    let path = around.fill(template)?;
-    if !Path::new(around.here).is_absolute() {
+fn from_template(placeholders: &NodePlaceholders<'_>, template: &str) -> Result<(String, String), String> {
+    let path = placeholders.fill(template)?;
+    if !Path::new(placeholders.here).is_absolute() {
         return Ok((path.rsplit('/').next().unwrap_or_default().to_string(), String::new()));
     }
-    let wrong = |e: std::io::Error| format!("can't read {path}: {e}");
+    let read_error = |e: std::io::Error| format!("can't read {path}: {e}");
     // Reading a pipe or a terminal could block.
-    let metadata = Path::new(&path).metadata().map_err(wrong)?;
+    let metadata = Path::new(&path).metadata().map_err(read_error)?;
     if !metadata.is_file() {
         return Err(format!("{path} is no file"));
     }
-    if metadata.len() > LONGEST {
-        return Err(format!("the template {path} is larger than {} MiB", LONGEST >> 20));
+    if metadata.len() > MAX_TEMPLATE_BYTES {
+        return Err(format!("the template {path} is larger than {} MiB", MAX_TEMPLATE_BYTES >> 20));
     }
     let mut text = String::new();
-    File::open(&path).map_err(wrong)?.take(LONGEST).read_to_string(&mut text).map_err(wrong)?;
+    File::open(&path).map_err(read_error)?.take(MAX_TEMPLATE_BYTES).read_to_string(&mut text).map_err(read_error)?;
     let name = Path::new(&path).file_name().unwrap_or_default().to_string_lossy().into_owned();
-    Ok((name, around.fill(&text).map_err(|what| format!("in {path}: {what}"))?))
+    Ok((name, placeholders.fill(&text).map_err(|error| format!("in {path}: {error}"))?))
 }
 
 fn is_file_name(name: &str) -> bool {
@@ -303,6 +316,6 @@ fn is_file_name(name: &str) -> bool {
 }
 
 /// Node names with dummy addresses, for validating options before hosts exist.
-pub fn anywhere(groups: &[Group]) -> Vec<(Host, Ipv4Addr)> {
+pub fn dummy_hosts(groups: &[Group]) -> Vec<(Host, Ipv4Addr)> {
     groups.iter().flat_map(Group::names).map(|name| (name, Ipv4Addr::LOCALHOST)).collect()
 }

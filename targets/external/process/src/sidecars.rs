@@ -6,7 +6,7 @@
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use duress_adapter::Notice;
+use duress_adapter::MonitorNotice;
 use serde::{Deserialize, Serialize};
 
 /// The file of exit statuses. Each line reads `INCARNATION STATUS NAME`.
@@ -25,8 +25,8 @@ impl ExitFile {
     }
 
     /// The exit that a line reports, if it belongs to this incarnation.
-    pub(crate) fn parse(&self, line: &str) -> Option<Notice> {
+    pub(crate) fn parse(&self, line: &str) -> Option<MonitorNotice> {
         let (status, name) = line.strip_prefix(&self.incarnation)?.strip_prefix(' ')?.split_once(' ')?;
-        Some(Notice::SidecarExited { name: name.to_owned(), status: status.parse().ok()? })
+        Some(MonitorNotice::SidecarExited { name: name.to_owned(), status: status.parse().ok()? })
     }
 }

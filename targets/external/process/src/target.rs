@@ -6,15 +6,15 @@ use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::Duration;
 
-use duress_adapter::{AsPrograms, Hosts, Kit, Place, Program, Start};
-use duress_core::plugin::{Facts, Group, Opt, Opts, Problem, Target};
+use duress_adapter::{HostAddresses, NodePlacement, Program, ProgramAdapter, ScenarioTemplate, TargetAdapter};
+use duress_core::plugin::{Group, Opt, OptionError, Opts, Target, TargetFacts};
 
 use crate::launch;
-use crate::monitor::{self, Attendant};
+use crate::monitor::{self, NodeMonitor};
 use crate::options::OPTIONS;
 use crate::plan;
 use crate::sidecars::ExitFile;
-use crate::templates::STARTS;
+use crate::templates::SCENARIO_TEMPLATES;
 
 /// The `exec` target, which runs an arbitrary program on each node.
 pub struct Exec;
@@ -36,33 +36,33 @@ impl Target for Exec {
         OPTIONS
     }
 
-    fn facts(&self, options: &Opts) -> Result<Facts, Problem> {
+    fn facts(&self, options: &Opts) -> Result<TargetFacts, OptionError> {
         let count = options.integer("nodes");
         let groups = [vec![Group::servers(count as u16)], plan::groups(options)?].concat();
-        let nodes = plan::anywhere(&groups);
+        let nodes = plan::dummy_hosts(&groups);
         for node in 0..nodes.len() {
             plan::node(&nodes, node, options, ("", ""))?;
         }
         let ready = options.group("ready").map(|ready| ready.duration("within"));
-        facts(options, groups, ready.unwrap_or(Facts::default().ready))
+        facts(options, groups, ready.unwrap_or(TargetFacts::default().ready))
     }
 
-    fn stored_facts(&self, options: &Opts) -> Option<Facts> {
+    fn stored_facts(&self, options: &Opts) -> Option<TargetFacts> {
         let servers = Group::servers(options.integer("nodes") as u16);
         Some(declared_facts(options, [vec![servers], plan::groups(options).ok()?].concat()))
     }
 }
 
 /// Validates the client and quorum options, and derives the target's facts.
-pub fn facts(options: &Opts, groups: Vec<Group>, ready: Duration) -> Result<Facts, Problem> {
+pub fn facts(options: &Opts, groups: Vec<Group>, ready: Duration) -> Result<TargetFacts, OptionError> {
     let count = servers(&groups);
-    let clients = duress_clients::clients(options, &plan::anywhere(&groups))?;
+    let clients = duress_clients::clients(options, &plan::dummy_hosts(&groups))?;
     if let Some(quorum) = options.maybe_integer("quorum").filter(|quorum| *quorum > count) {
         let message = format!("target.quorum ({quorum}) is more than there are nodes ({count})");
-        return Err(Problem::new(&["quorum", "nodes"], message).suggest("lower it, or leave it out"));
+        return Err(OptionError::new(&["quorum", "nodes"], message).suggest("lower it, or leave it out"));
     }
     let (functions, open) = clients.operations(options);
-    Ok(Facts { attempt_timeout: clients.timeout, ready, functions, open, ..declared_facts(options, groups) })
+    Ok(TargetFacts { attempt_timeout: clients.timeout, ready, functions, open, ..declared_facts(options, groups) })
 }
 
 fn servers(groups: &[Group]) -> u64 {
@@ -70,9 +70,9 @@ fn servers(groups: &[Group]) -> u64 {
 }
 
 /// The facts that the options state directly, without validating the commands and the client.
-pub fn declared_facts(options: &Opts, groups: Vec<Group>) -> Facts {
+pub fn declared_facts(options: &Opts, groups: Vec<Group>) -> TargetFacts {
     let text = |name| options.maybe_text(name).map(|text| text.to_string()).unwrap_or_default();
-    Facts {
+    TargetFacts {
         quorum: options.maybe_integer("quorum").filter(|quorum| *quorum < servers(&groups)).map(|quorum| quorum as u16),
         groups,
         leads: options.group("role").is_some(),
@@ -84,7 +84,7 @@ pub fn declared_facts(options: &Opts, groups: Vec<Group>) -> Facts {
         open: true,
         promises: text("promises").into(),
         assumes: text("assumes").into(),
-        ..Facts::default()
+        ..TargetFacts::default()
     }
 }
 
@@ -93,26 +93,26 @@ pub(crate) fn tests_client(options: &Opts) -> bool {
     options.group("client").is_some_and(|client| client.flag("self_test"))
 }
 
-impl Kit for Exec {
+impl TargetAdapter for Exec {
     fn target(&self) -> &'static dyn Target {
         &Exec
     }
 
-    fn programs(&self) -> Option<&dyn AsPrograms> {
+    fn programs(&self) -> Option<&dyn ProgramAdapter> {
         Some(self)
     }
 
-    fn starts(&self) -> &'static [Start] {
-        STARTS
+    fn starts(&self) -> &'static [ScenarioTemplate] {
+        SCENARIO_TEMPLATES
     }
 }
 
-impl AsPrograms for Exec {
-    fn node(&self, options: &Opts, place: &Place<'_>) -> Result<Program, String> {
-        let folder = place.data.parent().unwrap_or(place.data);
+impl ProgramAdapter for Exec {
+    fn node(&self, options: &Opts, placement: &NodePlacement<'_>) -> Result<Program, String> {
+        let folder = placement.data.parent().unwrap_or(placement.data);
         let files = folder.join("files");
-        let (data, files) = (place.data.to_string_lossy(), files.to_string_lossy());
-        let node = plan::node(place.hosts.nodes, place.node, options, (&data, &files));
+        let (data, files) = (placement.data.to_string_lossy(), files.to_string_lossy());
+        let node = plan::node(placement.hosts.nodes, placement.node, options, (&data, &files));
         let node = node.map_err(|problem| problem.message)?;
         for (name, text) in &node.files {
             write_once(Path::new(&*files), name, text).map_err(|e| format!("can't write the file {name}: {e}"))?;
@@ -121,34 +121,34 @@ impl AsPrograms for Exec {
         let temporary = folder.join("tmp");
         fs::create_dir_all(&temporary).map_err(|e| format!("can't make {}: {e}", temporary.display()))?;
         let exits = ExitFile::new(folder);
-        let mut words = launch::command(&node, folder, &exits).into_iter();
+        let mut argv = launch::command(&node, folder, &exits).into_iter();
         let mut environment = vec![("TMPDIR".to_owned(), temporary.to_string_lossy().into_owned())];
         environment.extend(node.environment);
-        let attendant = Attendant {
+        let monitor = NodeMonitor {
             environment: environment.clone(),
-            sidecars: (!node.beside.is_empty()).then_some(exits),
-            ..Attendant::of(place, node.ready, node.setup, node.role)
+            sidecars: (!node.sidecars.is_empty()).then_some(exits),
+            ..NodeMonitor::new(placement, node.ready, node.setup, node.role)
         };
         Ok(Program {
-            program: words.next().unwrap_or_default().into(),
-            args: words.map(Into::into).collect(),
+            program: argv.next().unwrap_or_default().into(),
+            args: argv.map(Into::into).collect(),
             env: environment.into_iter().map(|(name, text)| (name.into(), text.into())).collect(),
-            working_dir: place.data.to_path_buf(),
-            attendant: serde_json::to_value(attendant).map_err(|e| e.to_string())?,
+            working_dir: placement.data.to_path_buf(),
+            attendant: serde_json::to_value(monitor).map_err(|e| e.to_string())?,
             stop: node.stop.0,
             stops_within: node.stop.1,
             contained: None,
         })
     }
 
-    fn clients(&self, options: &Opts, hosts: &Hosts<'_>) -> Result<serde_json::Value, String> {
+    fn clients(&self, options: &Opts, hosts: &HostAddresses<'_>) -> Result<serde_json::Value, String> {
         self.workload_clients(options, hosts, hosts.nodes.len(), "")
     }
 
     fn workload_clients(
         &self,
         options: &Opts,
-        hosts: &Hosts<'_>,
+        hosts: &HostAddresses<'_>,
         _serving: usize,
         workload: &str,
     ) -> Result<serde_json::Value, String> {

@@ -1,6 +1,6 @@
 //! The scenario templates for `duress init`, embedded from `examples` with the programs that they need.
 
-use duress_adapter::Start;
+use duress_adapter::ScenarioTemplate;
 
 /// A file of an example.
 macro_rules! example {
@@ -10,8 +10,8 @@ macro_rules! example {
 }
 
 /// The templates. CI runs each of them.
-pub(crate) static STARTS: &[Start] = &[
-    Start {
+pub(crate) static SCENARIO_TEMPLATES: &[ScenarioTemplate] = &[
+    ScenarioTemplate {
         kind: "exec",
         about: "a program of yours: as an example, a key-value store in Python and its client",
         folder: "examples/own-program/",
@@ -21,31 +21,31 @@ pub(crate) static STARTS: &[Start] = &[
             example!("own-program", "client.py"),
         ],
     },
-    Start {
+    ScenarioTemplate {
         kind: "etcd",
         about: "etcd, three nodes, asked by HTTP",
         folder: "examples/systems/",
         files: &[example!("systems", "etcd.yaml")],
     },
-    Start {
+    ScenarioTemplate {
         kind: "redis",
         about: "Redis with Sentinel, three nodes",
         folder: "examples/systems/",
         files: &[example!("systems", "redis.yaml"), example!("systems", "redis.py")],
     },
-    Start {
+    ScenarioTemplate {
         kind: "postgres",
         about: "PostgreSQL, one node, whose power fails",
         folder: "examples/systems/",
         files: &[example!("systems", "postgres.yaml")],
     },
-    Start {
+    ScenarioTemplate {
         kind: "zookeeper",
         about: "ZooKeeper, three nodes",
         folder: "examples/systems/",
         files: &[example!("systems", "zookeeper.yaml")],
     },
-    Start {
+    ScenarioTemplate {
         kind: "nats",
         about: "NATS with JetStream, three nodes",
         folder: "examples/systems/",

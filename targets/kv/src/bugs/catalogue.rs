@@ -3,7 +3,7 @@
 use super::Mode::{self, Paxos, PrimaryBackup, Quorum};
 use super::Trigger::{self, ClockDrift, Crash, Network, Partition, Pause, PowerLoss, SlowDisk};
 use super::Workload::{ListAppend, Lock, Register, WriteSkew};
-use super::{Bug, Needs, Workload};
+use super::{Bug, BugConditions, Workload};
 
 pub(super) struct Entry {
     pub(super) bug: Bug,
@@ -11,7 +11,7 @@ pub(super) struct Entry {
     pub(super) modes: &'static [Mode],
     pub(super) description: &'static str,
     pub(super) resembles: &'static str,
-    pub(super) needs: Needs,
+    pub(super) needs: BugConditions,
 }
 
 pub(super) const ALL: [Bug; ENTRIES.len()] = {
@@ -24,16 +24,16 @@ pub(super) const ALL: [Bug; ENTRIES.len()] = {
     all
 };
 
-const fn needs(workload: Workload, triggers: &'static [Trigger]) -> Needs {
-    Needs { workload, triggers, options: &[], retries: false }
+const fn needs(workload: Workload, triggers: &'static [Trigger]) -> BugConditions {
+    BugConditions { workload, triggers, options: &[], retries: false }
 }
 
-const fn with(needs: Needs, options: &'static [(Mode, &'static str, &'static str)]) -> Needs {
-    Needs { options, ..needs }
+const fn with_options(needs: BugConditions, options: &'static [(Mode, &'static str, &'static str)]) -> BugConditions {
+    BugConditions { options, ..needs }
 }
 
-const fn retries(needs: Needs) -> Needs {
-    Needs { retries: true, ..needs }
+const fn retries(needs: BugConditions) -> BugConditions {
+    BugConditions { retries: true, ..needs }
 }
 
 /// Snapshots are taken often enough to matter in a short run.
@@ -113,7 +113,7 @@ pub(super) const ENTRIES: &[Entry] = &[
         description: "A node that restarts from a snapshot has forgotten its promise and what it accepted beyond \
                       the snapshot.",
         resembles: "No incident known to us. Snapshots stand for what was applied, not for an acceptor's promises.",
-        needs: with(needs(Register, &[Crash]), &[(Paxos, "snapshot_every", "50")]),
+        needs: with_options(needs(Register, &[Crash]), &[(Paxos, "snapshot_every", "50")]),
     },
     Entry {
         bug: Bug::AcceptWithoutCheckingPromise,
@@ -141,7 +141,7 @@ pub(super) const ENTRIES: &[Entry] = &[
                       voter's.",
         resembles: "https://github.com/elastic/elasticsearch/issues/2488: under partitions that intersect, one \
                     Elasticsearch node could count towards two masters, and both were elected.",
-        needs: with(needs(Register, &[Partition, Network]), &[(Paxos, "nodes", "5")]),
+        needs: with_options(needs(Register, &[Partition, Network]), &[(Paxos, "nodes", "5")]),
     },
     Entry {
         bug: Bug::OffByOneMajority,
@@ -150,7 +150,7 @@ pub(super) const ENTRIES: &[Entry] = &[
         description: "With an even number of nodes, half of them pass for a majority.",
         resembles: "Elasticsearch before 7.0 with `minimum_master_nodes` at half of the master-eligible nodes, a \
                     common operator's mistake: each half of a partition elected a master.",
-        needs: with(needs(Register, &[Partition]), &[(Paxos, "nodes", "4"), (PrimaryBackup, "nodes", "4")]),
+        needs: with_options(needs(Register, &[Partition]), &[(Paxos, "nodes", "4"), (PrimaryBackup, "nodes", "4")]),
     },
     Entry {
         bug: Bug::DuellingProposers,
@@ -159,7 +159,7 @@ pub(super) const ENTRIES: &[Entry] = &[
         description: "Candidates neither ask before they prepare nor back off: whoever is overtaken tries again at \
                       once, and nobody gets to lead (livelock).",
         resembles: "Described as a lack of progress in \"Paxos Made Simple\" (section 2.4).",
-        needs: with(needs(Register, &[Crash]), &[(Paxos, "nodes", "5")]),
+        needs: with_options(needs(Register, &[Crash]), &[(Paxos, "nodes", "5")]),
     },
     Entry {
         bug: Bug::CommitIndexRegresses,
@@ -169,7 +169,7 @@ pub(super) const ENTRIES: &[Entry] = &[
         resembles: "Kafka before KIP-207 \
                     (https://cwiki.apache.org/confluence/display/KAFKA/KIP-207%3A+Offsets+returned+by+ListOffsetsResponse+should+be+monotonically+increasing+even+during+a+partition+leader+change): \
                     after a change of leader the latest offset could go backwards.",
-        needs: with(needs(Register, &[Partition, Network]), &[(Paxos, "snapshot_every", "4")]),
+        needs: with_options(needs(Register, &[Partition, Network]), &[(Paxos, "snapshot_every", "4")]),
     },
     Entry {
         bug: Bug::ReadBeforeApply,
@@ -188,7 +188,7 @@ pub(super) const ENTRIES: &[Entry] = &[
                       leader answers from its lease while a new one writes.",
         resembles: "MongoDB 2.6.7 (https://aphyr.com/posts/322-jepsen-mongodb-stale-reads): reads from a \
                     primary that had been replaced were stale.",
-        needs: retries(with(needs(Register, &[Partition, ClockDrift]), LONG_LEASE)),
+        needs: retries(with_options(needs(Register, &[Partition, ClockDrift]), LONG_LEASE)),
     },
     Entry {
         bug: Bug::LeaseIgnoresClockDrift,
@@ -198,7 +198,7 @@ pub(super) const ENTRIES: &[Entry] = &[
                       at different rates.",
         resembles: "No incident known to us. Gray and Cheriton, \"Leases\" (1989), have the holder shorten its term \
                     by the clocks' uncertainty.",
-        needs: retries(with(
+        needs: retries(with_options(
             needs(Register, &[Partition, ClockDrift]),
             &[
                 (Paxos, "reads", "lease"),
@@ -216,7 +216,7 @@ pub(super) const ENTRIES: &[Entry] = &[
                       after a pause, old answers pass for a fresh lease.",
         resembles: "The pause in Kleppmann's \"How to do distributed locking\" (2016): a process that was stopped \
                     goes on as though no time had passed.",
-        needs: retries(with(needs(Register, &[Pause, Partition]), &[(Paxos, "reads", "lease")])),
+        needs: retries(with_options(needs(Register, &[Pause, Partition]), &[(Paxos, "reads", "lease")])),
     },
     Entry {
         bug: Bug::LeaseGrantLostOnRestart,
@@ -226,7 +226,7 @@ pub(super) const ENTRIES: &[Entry] = &[
                       once.",
         resembles: "No incident known to us. Gray and Cheriton, \"Leases\" (1989, section 2), have a restarted \
                     server wait until every lease it may have granted has expired.",
-        needs: retries(with(needs(Register, &[Crash, Partition, ClockDrift]), LONG_LEASE)),
+        needs: retries(with_options(needs(Register, &[Crash, Partition, ClockDrift]), LONG_LEASE)),
     },
     Entry {
         bug: Bug::RetryAppliedTwice,
@@ -245,7 +245,7 @@ pub(super) const ENTRIES: &[Entry] = &[
                       where the state came from a snapshot.",
         resembles: "No incident known to us. Ongaro's thesis (section 6.3) makes the clients' sessions a part of the \
                     replicated state, snapshots included.",
-        needs: retries(with(
+        needs: retries(with_options(
             needs(Register, &[Crash, SlowDisk]),
             &[(Paxos, "snapshot_every", "4"), (PrimaryBackup, "snapshot_every", "64")],
         )),
@@ -310,7 +310,7 @@ pub(super) const ENTRIES: &[Entry] = &[
         resembles: "MySQL's semi-synchronous replication, which gives up waiting after a timeout \
                     (https://dev.mysql.com/doc/refman/9.5/en/replication-semisync-interface.html), with an \
                     automatic failover beside it.",
-        needs: with(needs(Register, &[Partition]), &[(PrimaryBackup, "failover", "fenced")]),
+        needs: with_options(needs(Register, &[Partition]), &[(PrimaryBackup, "failover", "fenced")]),
     },
     Entry {
         bug: Bug::QuorumsDoNotOverlap,
@@ -359,7 +359,7 @@ pub(super) const ENTRIES: &[Entry] = &[
                       log): tokens are granted again.",
         resembles: "Hazelcast 3.8.3 (https://jepsen.io/analyses/hazelcast-3-8-3): ids that should have been \
                     unique were given out twice after a partition.",
-        needs: with(needs(Lock, &[Crash]), SNAPSHOTS),
+        needs: with_options(needs(Lock, &[Crash]), SNAPSHOTS),
     },
     Entry {
         bug: Bug::LockReleasedByStaleHolder,
@@ -418,7 +418,7 @@ pub(super) const ENTRIES: &[Entry] = &[
         description: "A leader that had to take a higher ballot counts late answers to its older one.",
         resembles: "No incident known to us. Breaks phase 2 of \"Paxos Made Simple\" (section 2.2): a value is chosen when \
                     a majority has accepted it in the same ballot.",
-        needs: with(needs(Register, &[Partition, Network]), &[(Paxos, "nodes", "5")]),
+        needs: with_options(needs(Register, &[Partition, Network]), &[(Paxos, "nodes", "5")]),
     },
     Entry {
         bug: Bug::LeaseFromOneAnswer,
@@ -427,7 +427,10 @@ pub(super) const ENTRIES: &[Entry] = &[
         description: "The leader renews its lease with the answer of any one follower, not with those of a majority.",
         resembles: "No incident known to us. Breaks the rule of leader leases in \"Paxos Made Live\" (section 5.2): a \
                     majority must have granted it.",
-        needs: with(retries(needs(Register, &[Partition])), &[(Paxos, "reads", "lease"), (Paxos, "nodes", "5")]),
+        needs: with_options(
+            retries(needs(Register, &[Partition])),
+            &[(Paxos, "reads", "lease"), (Paxos, "nodes", "5")],
+        ),
     },
     Entry {
         bug: Bug::CandidateIgnoresOwnGrant,
@@ -437,7 +440,7 @@ pub(super) const ENTRIES: &[Entry] = &[
                       itself.",
         resembles: "No incident known to us. Gray and Cheriton, \"Leases\" (1989), have whoever granted a lease honour it \
                     until it ends.",
-        needs: with(retries(needs(Register, &[Partition, ClockDrift])), LONG_LEASE),
+        needs: with_options(retries(needs(Register, &[Partition, ClockDrift])), LONG_LEASE),
     },
     Entry {
         bug: Bug::AppendsBehindTornTail,
@@ -467,7 +470,7 @@ pub(super) const ENTRIES: &[Entry] = &[
                       no other log that counts.",
         resembles: "A bug of this service's own, found by a hunt after some tens of thousands of runs. Breaks step 6 of \
                     InstallSnapshot in Ongaro and Ousterhout's Raft (2014, figure 13).",
-        needs: with(needs(Register, &[Partition, Crash, Network]), &[(PrimaryBackup, "snapshot_every", "8")]),
+        needs: with_options(needs(Register, &[Partition, Crash, Network]), &[(PrimaryBackup, "snapshot_every", "8")]),
     },
     Entry {
         bug: Bug::SealingRoundLeftOut,
@@ -477,7 +480,7 @@ pub(super) const ENTRIES: &[Entry] = &[
                       one that was started again meanwhile may have been admitted by the old primary.",
         resembles: "No incident known to us. That fencing must come after the last moment at which the fenced could be let \
                     in again is what STONITH's order of steps is for.",
-        needs: with(
+        needs: with_options(
             needs(Register, &[Partition, Crash]),
             &[(PrimaryBackup, "failover", "fenced"), (PrimaryBackup, "nodes", "3")],
         ),
@@ -498,7 +501,7 @@ pub(super) const ENTRIES: &[Entry] = &[
         modes: &[Paxos],
         description: "A transaction sees what others are about to commit, even if that is refused later.",
         resembles: "VoltDB 6.3 showed writes that were never committed (https://jepsen.io/analyses/voltdb-6-3).",
-        needs: with(needs(ListAppend, &[]), SNAPSHOT_ISOLATION),
+        needs: with_options(needs(ListAppend, &[]), SNAPSHOT_ISOLATION),
     },
     Entry {
         bug: Bug::LostUpdateAtRetry,
@@ -508,7 +511,7 @@ pub(super) const ENTRIES: &[Entry] = &[
                       keeps what was read the first time.",
         resembles: "TiDB up to 2.1.7 tried transactions again without looking at conflicts, and lost updates \
                     (https://jepsen.io/analyses/tidb-2.1.7).",
-        needs: with(needs(ListAppend, &[]), SNAPSHOT_ISOLATION),
+        needs: with_options(needs(ListAppend, &[]), SNAPSHOT_ISOLATION),
     },
     Entry {
         bug: Bug::StaleSnapshotAfterFailOver,
@@ -518,6 +521,6 @@ pub(super) const ENTRIES: &[Entry] = &[
                       was deposed before it knows of that.",
         resembles: "No incident known to us. Breaks the rule that a new leader must know what is committed before it serves \
                     reads (Ongaro and Ousterhout, \"In Search of an Understandable Consensus Algorithm\", section 8).",
-        needs: with(needs(ListAppend, &[Partition, Crash]), SNAPSHOT_ISOLATION),
+        needs: with_options(needs(ListAppend, &[Partition, Crash]), SNAPSHOT_ISOLATION),
     },
 ];

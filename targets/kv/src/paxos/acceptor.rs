@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use duress_target_api::{Effects, NodeId, Observation, Reading};
+use duress_target_api::{ClockReading, Effects, NodeId, Observation};
 
 use super::log::Entry;
-use super::{Ballot, Grant, Message, Part, Paxos, Reads, Record, Round};
+use super::{Ballot, LeaseGrant, Message, Paxos, Reads, Record, RoleState, Round};
 use crate::bugs::Bug;
 use crate::store::{Command, is_checkpoint};
 
@@ -16,7 +16,7 @@ impl Paxos {
         from: NodeId,
         ballot: Ballot,
         round: Round,
-        now: Reading,
+        now: ClockReading,
         effects: &mut Effects<Self>,
     ) -> bool {
         let unchecked = self.bug(Bug::AcceptWithoutCheckingPromise);
@@ -31,13 +31,13 @@ impl Paxos {
         if ballot > self.promised || (unchecked && ballot < self.promised) {
             self.promise(ballot, effects);
         }
-        self.part = Part::Follower { returning: false };
+        self.state = RoleState::Follower { returning: false };
         self.leader = Some(from);
-        self.heard = Some(now.monotonic);
-        self.postpone(now);
+        self.last_heard = Some(now.monotonic);
+        self.reset_election_deadline(now);
         if self.config.reads == Reads::Lease {
             // A majority promised this ballot, so any lease granted to another leader has expired on enough nodes.
-            self.grant = Grant { to: Some(from), until: now.monotonic + self.config.lease };
+            self.grant = LeaseGrant { to: Some(from), until: now.monotonic + self.config.lease };
         }
         self.last_round = self.last_round.max(round);
         true
@@ -58,23 +58,23 @@ impl Paxos {
         // Each leader numbers its own rounds. The new leader would mistake an echo of its predecessor's round for an
         // acknowledgement of a round that it has not sent yet.
         self.last_round = Round::default();
-        self.missing = false;
-        self.owes_answer = false;
+        self.has_gap = false;
+        self.ack_pending = false;
         self.incoming = None;
     }
 
     pub(super) fn accept(&mut self, first: u64, commit: u64, commands: Arc<Vec<Command>>, effects: &mut Effects<Self>) {
         if first > self.accepted + 1 {
-            self.missing = true;
+            self.has_gap = true;
             self.learn(commit, effects);
-            self.answer_leader(effects);
+            self.ack_leader(effects);
             return;
         }
-        self.missing = false;
+        self.has_gap = false;
         let known = usize::try_from(self.accepted + 1 - first).unwrap_or(usize::MAX);
         if known >= commands.len() {
             self.learn(commit, effects);
-            self.answer_leader(effects);
+            self.ack_leader(effects);
             return;
         }
         let new = if known == 0 { commands } else { Arc::new(commands[known..].to_vec()) };
@@ -93,10 +93,10 @@ impl Paxos {
         }
         self.write(Record::Accept { ballot, commit: self.commit(), first, commands }, effects);
         self.syncing.push_back((self.journal.written(), self.accepted));
-        let leads = matches!(self.part, Part::Leader(_));
+        let leads = matches!(self.state, RoleState::Leader(_));
         if !leads && self.bug(Bug::AckBeforeDurable) || leads && self.bug(Bug::LeaderCountsItselfBeforeDurable) {
             self.synced = self.accepted;
-            self.answer_leader(effects);
+            self.ack_leader(effects);
         }
     }
 
@@ -107,14 +107,14 @@ impl Paxos {
     }
 
     /// Acknowledges the leader's latest message, deferring until the promise for its ballot is durable.
-    pub(super) fn answer_leader(&mut self, effects: &mut Effects<Self>) {
+    pub(super) fn ack_leader(&mut self, effects: &mut Effects<Self>) {
         let Some(leader) = self.leader.filter(|leader| *leader != self.me) else { return };
-        self.owes_answer = self.promise_position > self.journal.durable_position();
-        if self.owes_answer {
+        self.ack_pending = self.promise_position > self.journal.durable_position();
+        if self.ack_pending {
             self.journal.sync(effects);
             return;
         }
-        let missing_from = self.missing.then_some(self.accepted);
+        let missing_from = self.has_gap.then_some(self.accepted);
         let (ballot, round) = (self.promised, self.last_round);
         effects.send(leader, Message::Accepted { ballot, round, through: self.synced, missing_from });
     }
@@ -125,7 +125,7 @@ impl Paxos {
             let Some(entry) = self.log.get(self.commit() + 1) else { break };
             let outcome = self.store.apply_with(&entry.command, self.config.bug);
             if let Some(request) = entry.command.request()
-                && let Some(id) = self.desk.take((request.client, request.sequence))
+                && let Some(id) = self.requests.take((request.client, request.sequence))
             {
                 let response = self.response(outcome);
                 effects.respond(id, response);

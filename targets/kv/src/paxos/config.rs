@@ -13,7 +13,7 @@ use crate::store::Isolation;
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Config {
-    /// The number of nodes, at most [`crate::MOST_NODES`]. Membership is static.
+    /// The number of nodes, at most [`crate::MAX_NODES`]. Membership is static.
     pub nodes: u16,
     /// Seeds the randomized election timeouts.
     #[serde(with = "seed")]
@@ -78,8 +78,8 @@ impl Config {
         if self.bug == Some(Bug::LeaseIgnoresClockDrift) {
             return self.lease;
         }
-        let kept = 1_000_000 - self.max_clock_drift_ppm.min(1_000_000);
-        self.lease * kept / 1_000_000
+        let usable_ppm = 1_000_000 - self.max_clock_drift_ppm.min(1_000_000);
+        self.lease * usable_ppm / 1_000_000
     }
 }
 

@@ -4,11 +4,11 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use duress_target_api::{Effects, NodeId, Reading};
+use duress_target_api::{ClockReading, Effects, NodeId};
 
-use super::snapshot::Outgoing;
-use super::{Grant, Message, Part, Paxos, Reads, Round, Timer, fitting};
-use crate::MOST_NODES;
+use super::snapshot::OutgoingSnapshot;
+use super::{LeaseGrant, Message, Paxos, Reads, RoleState, Round, Timer, count_fitting};
+use crate::MAX_NODES;
 use crate::bugs::Bug;
 use crate::store::Command;
 
@@ -18,19 +18,19 @@ const MAX_BATCHES: usize = 2;
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Leader {
     /// Ordered by node id.
-    pub followers: Vec<Follower>,
+    pub followers: Vec<FollowerProgress>,
     /// The last slot of each batch in flight.
     batches: VecDeque<u64>,
     /// Reads may be served once this slot is applied. It covers everything chosen in earlier ballots.
     ready: u64,
     /// The latest round sent for waiting reads.
     read_round: u64,
-    pub outgoing: Option<Outgoing>,
+    pub outgoing: Option<OutgoingSnapshot>,
 }
 
 /// The leader's view of a follower's progress.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Follower {
+pub(super) struct FollowerProgress {
     node: NodeId,
     /// The next slot to send.
     pub next: u64,
@@ -40,7 +40,7 @@ pub(super) struct Follower {
     acked_round: Round,
     /// Whether the follower has responded in this ballot.
     answered: bool,
-    heard: Duration,
+    last_heard: Duration,
     sent: Duration,
     /// The last reported gap, and the time of its last retransmission.
     filled: Option<(u64, Duration)>,
@@ -49,41 +49,41 @@ pub(super) struct Follower {
 }
 
 impl Leader {
-    pub(super) fn follower(&mut self, node: NodeId) -> Option<&mut Follower> {
+    pub(super) fn follower(&mut self, node: NodeId) -> Option<&mut FollowerProgress> {
         self.followers.iter_mut().find(|follower| follower.node == node)
     }
 }
 
 impl Paxos {
     /// Becomes leader and proposes the commands recovered in phase 1.
-    pub(super) fn lead(&mut self, mut commands: Vec<Command>, now: Reading, effects: &mut Effects<Self>) {
+    pub(super) fn become_leader(&mut self, mut commands: Vec<Command>, now: ClockReading, effects: &mut Effects<Self>) {
         let next = self.commit() + 1;
-        let follower = |node| Follower {
+        let follower = |node| FollowerProgress {
             node,
             next,
             acked: 0,
             acked_round: Round::default(),
             answered: false,
-            heard: now.monotonic,
+            last_heard: now.monotonic,
             sent: now.monotonic,
             filled: None,
             received: 0,
         };
         let ready = self.commit() + commands.len() as u64;
         self.leader = Some(self.me);
-        self.part = Part::Leader(Leader {
+        self.state = RoleState::Leader(Leader {
             followers: self.peers().map(follower).collect(),
             batches: VecDeque::new(),
             ready,
             read_round: 0,
             outgoing: None,
         });
-        self.dismiss_lost(&commands, effects);
+        self.abort_lost_requests(&commands, effects);
         if commands.is_empty() {
             self.heartbeat(now, effects, |_| true);
         }
         while !commands.is_empty() {
-            let rest = commands.split_off(fitting(commands.iter()));
+            let rest = commands.split_off(count_fitting(commands.iter()));
             self.propose(std::mem::replace(&mut commands, rest), now, effects);
         }
         effects.set_timer(Timer::Tick, self.config.heartbeat);
@@ -91,38 +91,38 @@ impl Paxos {
         self.serve_reads(now, effects);
     }
 
-    pub(super) fn next_round(&mut self, now: Reading) -> Round {
+    pub(super) fn next_round(&mut self, now: ClockReading) -> Round {
         self.round += 1;
         if self.config.reads == Reads::Lease {
-            self.grant = Grant { to: Some(self.me), until: now.monotonic + self.config.lease };
+            self.grant = LeaseGrant { to: Some(self.me), until: now.monotonic + self.config.lease };
         }
         Round { number: self.round, sent: now.monotonic }
     }
 
     /// Proposes pending requests until `MAX_BATCHES` are in flight.
-    pub(super) fn flush(&mut self, now: Reading, effects: &mut Effects<Self>) {
-        while let Part::Leader(leader) = &self.part
+    pub(super) fn flush(&mut self, now: ClockReading, effects: &mut Effects<Self>) {
+        while let RoleState::Leader(leader) = &self.state
             && leader.batches.len() < MAX_BATCHES
-            && !self.desk.pending.is_empty()
+            && !self.requests.pending.is_empty()
         {
             let at = now.wall;
-            let batch = self.desk.next_batch(at);
+            let batch = self.requests.next_batch(at);
             self.propose(batch, now, effects);
         }
     }
 
     /// Phase 2a for the slots after the last.
-    fn propose(&mut self, commands: Vec<Command>, now: Reading, effects: &mut Effects<Self>) {
+    fn propose(&mut self, commands: Vec<Command>, now: ClockReading, effects: &mut Effects<Self>) {
         let commands = Arc::new(commands);
         let first = self.accepted + 1;
         self.accept_new(commands.clone(), effects);
         let (last, ballot, commit) = (self.accepted, self.promised, self.commit());
         let round = self.next_round(now);
-        let Part::Leader(leader) = &mut self.part else { return };
+        let RoleState::Leader(leader) = &mut self.state else { return };
         leader.batches.push_back(last);
         for follower in &mut leader.followers {
             // A lagging follower must catch up first. An unresponsive follower gets only heartbeats.
-            let silent = now.monotonic.saturating_sub(follower.heard) >= self.config.election_timeout;
+            let silent = now.monotonic.saturating_sub(follower.last_heard) >= self.config.election_timeout;
             if follower.next == first && !silent {
                 follower.next = last + 1;
                 follower.sent = now.monotonic;
@@ -133,10 +133,10 @@ impl Paxos {
     }
 
     /// Sends an empty accept to the followers that `to` picks.
-    fn heartbeat(&mut self, now: Reading, effects: &mut Effects<Self>, to: impl Fn(&Follower) -> bool) {
+    fn heartbeat(&mut self, now: ClockReading, effects: &mut Effects<Self>, to: impl Fn(&FollowerProgress) -> bool) {
         let round = self.next_round(now);
         let (ballot, commit, commands) = (self.promised, self.commit(), Arc::default());
-        let Part::Leader(leader) = &mut self.part else { return };
+        let RoleState::Leader(leader) = &mut self.state else { return };
         for follower in leader.followers.iter_mut().filter(|follower| to(follower)) {
             follower.sent = now.monotonic;
             let (first, commands) = (follower.next, Arc::clone(&commands));
@@ -144,25 +144,25 @@ impl Paxos {
         }
     }
 
-    pub(super) fn leader_tick(&mut self, now: Reading, effects: &mut Effects<Self>) {
-        let heard = self.by_majority(now.monotonic, |follower| follower.heard);
-        if now.monotonic.saturating_sub(heard) >= self.config.election_timeout {
+    pub(super) fn leader_tick(&mut self, now: ClockReading, effects: &mut Effects<Self>) {
+        let last_heard = self.quorum_value(now.monotonic, |follower| follower.last_heard);
+        if now.monotonic.saturating_sub(last_heard) >= self.config.election_timeout {
             self.become_follower(None, now, effects);
             return;
         }
         let recent = self.config.heartbeat / 2;
         self.heartbeat(now, effects, |follower| now.monotonic.saturating_sub(follower.sent) >= recent);
-        self.forget_outgoing();
+        self.drop_unused_snapshot();
         effects.set_timer(Timer::Tick, self.config.heartbeat);
     }
 
     /// The greatest value that a majority has reached, counting this node as `own`.
-    fn by_majority<T: Ord + Copy>(&self, own: T, of: impl Fn(&Follower) -> T) -> T {
-        let Part::Leader(leader) = &self.part else { return own };
+    fn quorum_value<T: Ord + Copy>(&self, own: T, value_of: impl Fn(&FollowerProgress) -> T) -> T {
+        let RoleState::Leader(leader) = &self.state else { return own };
         // This runs on every acknowledgement and clusters are small, so use a descending insertion sort on the stack.
-        let mut values = [own; MOST_NODES];
-        for (place, follower) in (1..MOST_NODES).zip(&leader.followers) {
-            let (value, mut at) = (of(follower), place);
+        let mut values = [own; MAX_NODES];
+        for (index, follower) in (1..MAX_NODES).zip(&leader.followers) {
+            let (value, mut at) = (value_of(follower), index);
             while at > 0 && values[at - 1] < value {
                 values[at] = values[at - 1];
                 at -= 1;
@@ -178,12 +178,12 @@ impl Paxos {
         round: Round,
         through: u64,
         missing_from: Option<u64>,
-        now: Reading,
+        now: ClockReading,
         effects: &mut Effects<Self>,
     ) {
         let (base, last) = (self.log.base(), self.log.last());
-        let patience = self.config.heartbeat / 4;
-        let Some(follower) = self.heard_from(from, round, now) else { return };
+        let retransmit_interval = self.config.heartbeat / 4;
+        let Some(follower) = self.record_ack(from, round, now) else { return };
         follower.acked = follower.acked.max(through.min(last));
         follower.next = follower.next.max(through.min(last) + 1);
         let has_all_sent = follower.next == through.saturating_add(1);
@@ -192,14 +192,14 @@ impl Paxos {
         let send = match gap {
             Some(slot) => {
                 // Several acknowledgements may report the same gap. Retransmit only once.
-                let again = follower
-                    .filled
-                    .is_none_or(|(filled, at)| filled != slot || now.monotonic.saturating_sub(at) >= patience);
-                if again {
+                let retransmit = follower.filled.is_none_or(|(filled, at)| {
+                    filled != slot || now.monotonic.saturating_sub(at) >= retransmit_interval
+                });
+                if retransmit {
                     follower.filled = Some((slot, now.monotonic));
                     follower.next = slot.min(last) + 1;
                 }
-                again
+                retransmit
             }
             None => has_all_sent,
         };
@@ -211,18 +211,23 @@ impl Paxos {
     }
 
     /// Records a follower's acknowledgement of `round`.
-    pub(super) fn heard_from(&mut self, from: NodeId, round: Round, now: Reading) -> Option<&mut Follower> {
-        let Part::Leader(leader) = &mut self.part else { return None };
+    pub(super) fn record_ack(
+        &mut self,
+        from: NodeId,
+        round: Round,
+        now: ClockReading,
+    ) -> Option<&mut FollowerProgress> {
+        let RoleState::Leader(leader) = &mut self.state else { return None };
         let follower = leader.follower(from)?;
-        follower.heard = now.monotonic;
+        follower.last_heard = now.monotonic;
         follower.acked_round = follower.acked_round.max(round);
         follower.answered = true;
         Some(follower)
     }
 
     /// Sends a follower the next message's worth of missing entries.
-    pub(super) fn send_next(&mut self, to: NodeId, now: Reading, effects: &mut Effects<Self>) {
-        let Part::Leader(leader) = &mut self.part else { return };
+    pub(super) fn send_next(&mut self, to: NodeId, now: ClockReading, effects: &mut Effects<Self>) {
+        let RoleState::Leader(leader) = &mut self.state else { return };
         let Some(next) = leader.follower(to).map(|follower| follower.next) else { return };
         if next <= self.log.base() {
             self.send_snapshot(to, now, effects);
@@ -234,7 +239,7 @@ impl Paxos {
         let commands = Arc::new(self.log.chunk(next));
         let round = self.next_round(now);
         let (ballot, commit) = (self.promised, self.commit());
-        let Part::Leader(leader) = &mut self.part else { return };
+        let RoleState::Leader(leader) = &mut self.state else { return };
         if let Some(follower) = leader.follower(to) {
             follower.next = next + commands.len() as u64;
             follower.sent = now.monotonic;
@@ -243,15 +248,15 @@ impl Paxos {
     }
 
     /// Applies the entries accepted by a majority, then proposes pending requests.
-    pub(super) fn advance(&mut self, now: Reading, effects: &mut Effects<Self>) {
+    pub(super) fn advance(&mut self, now: ClockReading, effects: &mut Effects<Self>) {
         if self.log.last() > self.commit() {
-            let chosen = self.by_majority(self.synced, |follower| follower.acked);
+            let chosen = self.quorum_value(self.synced, |follower| follower.acked);
             if chosen > self.commit() {
                 self.apply_through(chosen, effects);
             }
         }
         let commit = self.commit();
-        let Part::Leader(leader) = &mut self.part else { return };
+        let RoleState::Leader(leader) = &mut self.state else { return };
         while leader.batches.front().is_some_and(|last| *last <= commit) {
             leader.batches.pop_front();
         }
@@ -259,37 +264,37 @@ impl Paxos {
     }
 
     /// Whether everything chosen in earlier ballots has been applied.
-    fn caught_up(&self) -> bool {
+    fn is_caught_up(&self) -> bool {
         if self.bug(Bug::ReadBeforeApply) {
-            return matches!(self.part, Part::Leader(_));
+            return matches!(self.state, RoleState::Leader(_));
         }
-        matches!(&self.part, Part::Leader(leader) if self.commit() >= leader.ready)
+        matches!(&self.state, RoleState::Leader(leader) if self.commit() >= leader.ready)
     }
 
     /// Whether reads may be answered from the state at once.
-    pub(super) fn holds_lease(&self, now: Reading) -> bool {
+    pub(super) fn holds_lease(&self, now: ClockReading) -> bool {
         let supported_at = || {
             if self.bug(Bug::LeaseFromOneAnswer)
-                && let Part::Leader(leader) = &self.part
+                && let RoleState::Leader(leader) = &self.state
             {
                 return leader.followers.iter().map(|f| f.answered.then_some(f.acked_round.sent)).max().flatten();
             }
-            self.by_majority(Some(now.monotonic), |follower| {
+            self.quorum_value(Some(now.monotonic), |follower| {
                 let from_answer = self.bug(Bug::LeaseCountedFromAnswer);
-                let sent = if from_answer { follower.heard } else { follower.acked_round.sent };
+                let sent = if from_answer { follower.last_heard } else { follower.acked_round.sent };
                 follower.answered.then_some(sent)
             })
         };
         self.config.reads == Reads::Lease
-            && self.caught_up()
+            && self.is_caught_up()
             && supported_at().is_some_and(|sent| now.monotonic < sent + self.config.usable_lease())
     }
 
     /// The round that a majority must acknowledge before a new read is served, which is the next round.
-    pub(super) fn round_of_reads(&self) -> u64 {
+    pub(super) fn next_read_round(&self) -> u64 {
         if self.bug(Bug::ReadJoinsRoundUnderWay)
-            && let Part::Leader(leader) = &self.part
-            && leader.read_round > self.by_majority(self.round, |follower| follower.acked_round.number)
+            && let RoleState::Leader(leader) = &self.state
+            && leader.read_round > self.quorum_value(self.round, |follower| follower.acked_round.number)
         {
             return leader.read_round;
         }
@@ -297,40 +302,40 @@ impl Paxos {
     }
 
     /// Serves the confirmed reads, and starts a round for the rest unless one is in flight.
-    pub(super) fn serve_reads(&mut self, now: Reading, effects: &mut Effects<Self>) {
-        if self.desk.reads.is_empty() || !self.caught_up() {
+    pub(super) fn serve_reads(&mut self, now: ClockReading, effects: &mut Effects<Self>) {
+        if self.requests.reads.is_empty() || !self.is_caught_up() {
             return;
         }
         loop {
-            let confirmed = self.by_majority(self.round, |follower| follower.acked_round.number);
+            let confirmed = self.quorum_value(self.round, |follower| follower.acked_round.number);
             self.answer_reads(confirmed, effects);
             // Transactions may have begun.
             self.flush(now, effects);
-            let Part::Leader(leader) = &mut self.part else { return };
-            if self.desk.reads.is_empty() || leader.read_round > confirmed {
+            let RoleState::Leader(leader) = &mut self.state else { return };
+            if self.requests.reads.is_empty() || leader.read_round > confirmed {
                 return;
             }
             // Contacting only the most recently heard quorum halves the messages. If one of its members is down, the
             // next heartbeat reaches the others.
-            let mut heard: Vec<(Duration, NodeId)> =
-                leader.followers.iter().map(|follower| (follower.heard, follower.node)).collect();
-            heard.sort_unstable_by(|a, b| b.cmp(a));
+            let mut last_heard: Vec<(Duration, NodeId)> =
+                leader.followers.iter().map(|follower| (follower.last_heard, follower.node)).collect();
+            last_heard.sort_unstable_by(|a, b| b.cmp(a));
             let enough = usize::from(self.config.nodes) / 2;
-            let least = heard.get(enough.wrapping_sub(1)).copied();
+            let least = last_heard.get(enough.wrapping_sub(1)).copied();
             leader.read_round = self.round + 1;
             let followers: Vec<NodeId> =
-                heard.iter().filter(|one| Some(**one) >= least).map(|(_, node)| *node).collect();
-            self.ask(&followers, now, effects);
+                last_heard.iter().filter(|one| Some(**one) >= least).map(|(_, node)| *node).collect();
+            self.send_read_probe(&followers, now, effects);
             if enough > 0 {
                 return;
             }
         }
     }
 
-    fn ask(&mut self, followers: &[NodeId], now: Reading, effects: &mut Effects<Self>) {
+    fn send_read_probe(&mut self, followers: &[NodeId], now: ClockReading, effects: &mut Effects<Self>) {
         let round = self.next_round(now);
         let (ballot, commit, commands) = (self.promised, self.commit(), Arc::default());
-        let Part::Leader(leader) = &mut self.part else { return };
+        let RoleState::Leader(leader) = &mut self.state else { return };
         for node in followers {
             if let Some(follower) = leader.follower(*node) {
                 let (first, commands) = (follower.next, Arc::clone(&commands));

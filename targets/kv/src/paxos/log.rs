@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use super::{Ballot, fitting};
+use super::{Ballot, count_fitting};
 use crate::store::Command;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -54,29 +54,29 @@ impl Log {
     }
 
     /// The entries starting at `slot`, which must be after `base`.
-    pub(super) fn from(&self, slot: u64) -> impl Iterator<Item = &Entry> {
+    pub(super) fn entries_from(&self, slot: u64) -> impl Iterator<Item = &Entry> {
         let skip = usize::try_from(slot.saturating_sub(self.base + 1)).unwrap_or(usize::MAX);
         self.entries.range(skip.min(self.entries.len())..)
     }
 
     /// The commands starting at `slot` that fit in one message.
     pub(super) fn chunk(&self, slot: u64) -> Vec<Command> {
-        let count = fitting(self.from(slot).map(|entry| &entry.command));
-        self.from(slot).take(count).map(|entry| entry.command.clone()).collect()
+        let count = count_fitting(self.entries_from(slot).map(|entry| &entry.command));
+        self.entries_from(slot).take(count).map(|entry| entry.command.clone()).collect()
     }
 
     /// Discards every slot after `last`. Only for
     /// [`Bug::AcceptorForgetsAfterSnapshot`](crate::bugs::Bug::AcceptorForgetsAfterSnapshot): a correct acceptor never
     /// discards accepted entries.
-    pub(super) fn forget_beyond(&mut self, last: u64) {
-        let kept = usize::try_from(last.saturating_sub(self.base)).unwrap_or(usize::MAX);
+    pub(super) fn truncate_after(&mut self, last: u64) {
+        let retained = usize::try_from(last.saturating_sub(self.base)).unwrap_or(usize::MAX);
         self.bytes -=
-            self.entries.range(kept.min(self.entries.len())..).map(|entry| entry.command.size()).sum::<usize>();
-        self.entries.truncate(kept);
+            self.entries.range(retained.min(self.entries.len())..).map(|entry| entry.command.size()).sum::<usize>();
+        self.entries.truncate(retained);
     }
 
     /// Discards every slot up to `base`, which may be past the end of the log.
-    pub(super) fn forget_through(&mut self, base: u64) {
+    pub(super) fn compact_through(&mut self, base: u64) {
         while self.base < base {
             match self.entries.pop_front() {
                 Some(entry) => {

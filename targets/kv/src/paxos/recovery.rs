@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use duress_target_api::{Effects, NodeId, Reading};
+use duress_target_api::{ClockReading, Effects, NodeId};
 
 use super::log::Entry;
-use super::{Ballot, CHUNK, Grant, Part, Paxos, Reads, Record};
+use super::{Ballot, LeaseGrant, MAX_CHUNK_BYTES, Paxos, Reads, Record, RoleState};
 use crate::bugs::Bug;
 use crate::observations;
 use crate::store::Store;
@@ -14,23 +14,23 @@ use crate::store::Store;
 const MAX_LOG_BYTES: usize = 32 << 20;
 
 impl Paxos {
-    pub(super) fn start(&mut self, recovered: Vec<Record>, now: Reading, effects: &mut Effects<Self>) {
+    pub(super) fn start(&mut self, recovered: Vec<Record>, now: ClockReading, effects: &mut Effects<Self>) {
         let fresh = recovered.is_empty();
         self.damaged = self.replay(recovered).is_none();
-        self.part = Part::Follower { returning: !fresh };
+        self.state = RoleState::Follower { returning: !fresh };
         if self.damaged {
             return;
         }
         if self.snapshot_index > 0 {
-            observations::state(observations::STARTS, self.snapshot_index, effects);
+            observations::emit(observations::STARTED_FROM_SNAPSHOT, self.snapshot_index, effects);
         }
-        self.postpone(now);
+        self.reset_election_deadline(now);
         if fresh && self.me == NodeId(0) {
             // A new cluster has no leader, so campaign immediately.
             self.deadline = now.monotonic;
         }
         if !fresh && self.config.reads == Reads::Lease && !self.bug(Bug::LeaseGrantLostOnRestart) {
-            self.grant = Grant { to: None, until: now.monotonic + self.config.lease };
+            self.grant = LeaseGrant { to: None, until: now.monotonic + self.config.lease };
         }
         self.election_timer(now, effects);
     }
@@ -49,7 +49,7 @@ impl Paxos {
                     if last {
                         self.store = Store::from_bytes(&std::mem::take(&mut snapshot))?;
                         self.snapshot_index = self.commit();
-                        self.log.forget_through(self.commit());
+                        self.log.compact_through(self.commit());
                     }
                 }
                 Record::Promise { .. } if self.bug(Bug::LostBallotOnRestart) => {}
@@ -67,10 +67,11 @@ impl Paxos {
         }
         if self.bug(Bug::AcceptorForgetsAfterSnapshot) && self.snapshot_index > 0 {
             self.promised = Ballot::default();
-            self.log.forget_beyond(self.commit());
+            self.log.truncate_after(self.commit());
         }
         self.highest_round = self.promised.round;
-        let accepted = self.log.from(self.commit() + 1).take_while(|entry| entry.ballot == self.promised).count();
+        let accepted =
+            self.log.entries_from(self.commit() + 1).take_while(|entry| entry.ballot == self.promised).count();
         self.accepted = self.commit() + accepted as u64;
         self.synced = self.accepted;
         snapshot.is_empty().then_some(())
@@ -88,29 +89,30 @@ impl Paxos {
         let every = self.config.snapshot_every.max(1);
         let entries = self.commit() - self.snapshot_index;
         // Records that add no entries (promises, repeated acceptances) also grow the log.
-        if entries >= every || self.records >= every.saturating_mul(2).saturating_add(1000) || self.too_many_bytes() {
+        if entries >= every || self.records >= every.saturating_mul(2).saturating_add(1000) || self.exceeds_byte_limit()
+        {
             self.write_snapshot(effects);
             // Some chosen entries stay in memory for followers that are only a little behind.
-            let kept = if self.too_many_bytes() { 0 } else { every / 2 };
-            self.log.forget_through(self.commit().saturating_sub(kept).max(self.log.base()));
+            let retained = if self.exceeds_byte_limit() { 0 } else { every / 2 };
+            self.log.compact_through(self.commit().saturating_sub(retained).max(self.log.base()));
         }
     }
 
-    fn too_many_bytes(&self) -> bool {
+    fn exceeds_byte_limit(&self) -> bool {
         self.log.bytes() > MAX_LOG_BYTES && self.log.base() < self.commit()
     }
 
     /// Rewrites the log as a snapshot followed by the uncommitted entries.
     pub(super) fn write_snapshot(&mut self, effects: &mut Effects<Self>) {
         let state = self.store.to_bytes_with(self.config.bug);
-        let pieces = state.len().div_ceil(CHUNK);
+        let chunks = state.len().div_ceil(MAX_CHUNK_BYTES);
         let mut records: Vec<Record> = state
-            .chunks(CHUNK)
+            .chunks(MAX_CHUNK_BYTES)
             .enumerate()
-            .map(|(i, bytes)| Record::Snapshot { bytes: bytes.to_vec(), last: i + 1 == pieces })
+            .map(|(i, bytes)| Record::Snapshot { bytes: bytes.to_vec(), last: i + 1 == chunks })
             .collect();
         let commit = self.commit();
-        let mut open = self.log.from(commit + 1).zip(commit + 1..).peekable();
+        let mut open = self.log.entries_from(commit + 1).zip(commit + 1..).peekable();
         while let Some((entry, first)) = open.next() {
             let ballot = entry.ballot;
             let mut commands = vec![entry.command.clone()];

@@ -2,43 +2,44 @@
 
 use std::sync::Arc;
 
-use duress_target_api::{Effects, NodeId, Reading};
+use duress_target_api::{ClockReading, Effects, NodeId};
 
-use super::{CHUNK, Message, Part, Paxos, Round};
+use super::{MAX_CHUNK_BYTES, Message, Paxos, RoleState, Round};
 use crate::bugs::Bug;
 use crate::observations;
 use crate::store::Store;
 
 /// The maximum snapshot size.
-const MAX_SNAPSHOT: u64 = 1 << 32;
+const MAX_SNAPSHOT_BYTES: u64 = 1 << 32;
 
 /// The snapshot that the leader is sending. Its index stays fixed until every follower has it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Outgoing {
+pub(super) struct OutgoingSnapshot {
     index: u64,
     bytes: Arc<Vec<u8>>,
 }
 
 /// A partially received snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Incoming {
+pub(super) struct IncomingSnapshot {
     index: u64,
     bytes: Vec<u8>,
 }
 
 impl Paxos {
-    pub(super) fn send_snapshot(&mut self, to: NodeId, now: Reading, effects: &mut Effects<Self>) {
+    pub(super) fn send_snapshot(&mut self, to: NodeId, now: ClockReading, effects: &mut Effects<Self>) {
         let base = self.log.base();
         let (index, ballot, round) = (self.commit(), self.promised, self.next_round(now));
-        let Part::Leader(leader) = &mut self.part else { return };
+        let RoleState::Leader(leader) = &mut self.state else { return };
         if leader.outgoing.as_ref().is_none_or(|outgoing| outgoing.index < base) {
-            leader.outgoing = Some(Outgoing { index, bytes: Arc::new(self.store.to_bytes_with(self.config.bug)) });
+            leader.outgoing =
+                Some(OutgoingSnapshot { index, bytes: Arc::new(self.store.to_bytes_with(self.config.bug)) });
             leader.followers.iter_mut().for_each(|follower| follower.received = 0);
         }
         let Some(received) = leader.follower(to).map(|follower| follower.received) else { return };
         let Some(outgoing) = &leader.outgoing else { return };
         let from = usize::try_from(received).unwrap_or(usize::MAX).min(outgoing.bytes.len());
-        let to_end = (from + CHUNK).min(outgoing.bytes.len());
+        let to_end = (from + MAX_CHUNK_BYTES).min(outgoing.bytes.len());
         let bytes = Arc::new(outgoing.bytes[from..to_end].to_vec());
         let (index, offset, total) = (outgoing.index, from as u64, outgoing.bytes.len() as u64);
         effects.send(to, Message::Snapshot { ballot, round, index, offset, total, bytes });
@@ -50,14 +51,14 @@ impl Paxos {
         round: Round,
         index: u64,
         received: u64,
-        now: Reading,
+        now: ClockReading,
         effects: &mut Effects<Self>,
     ) {
-        if self.heard_from(from, round, now).is_none() {
+        if self.record_ack(from, round, now).is_none() {
             return;
         }
         let base = self.log.base();
-        let Part::Leader(leader) = &mut self.part else { return };
+        let RoleState::Leader(leader) = &mut self.state else { return };
         let sending = leader.outgoing.as_ref().is_some_and(|outgoing| outgoing.index == index);
         if let Some(follower) = leader.follower(from)
             && sending
@@ -70,9 +71,9 @@ impl Paxos {
     }
 
     /// Drops the snapshot once no follower needs it.
-    pub(super) fn forget_outgoing(&mut self) {
+    pub(super) fn drop_unused_snapshot(&mut self) {
         let base = self.log.base();
-        if let Part::Leader(leader) = &mut self.part
+        if let RoleState::Leader(leader) = &mut self.state
             && leader.followers.iter().all(|follower| follower.next > base)
         {
             leader.outgoing = None;
@@ -87,12 +88,12 @@ impl Paxos {
         bytes: &[u8],
         effects: &mut Effects<Self>,
     ) {
-        if (index <= self.commit() && !self.bug(Bug::CommitIndexRegresses)) || total > MAX_SNAPSHOT {
+        if (index <= self.commit() && !self.bug(Bug::CommitIndexRegresses)) || total > MAX_SNAPSHOT_BYTES {
             self.incoming = None;
-            return self.answer_leader(effects);
+            return self.ack_leader(effects);
         }
         if self.incoming.as_ref().is_none_or(|incoming| incoming.index != index) {
-            self.incoming = Some(Incoming { index, bytes: Vec::new() });
+            self.incoming = Some(IncomingSnapshot { index, bytes: Vec::new() });
         }
         let Some(incoming) = &mut self.incoming else { return };
         if incoming.bytes.len() as u64 == offset && offset.saturating_add(bytes.len() as u64) <= total {
@@ -104,7 +105,7 @@ impl Paxos {
             if let Some(store) = store.filter(|store| store.index() == index) {
                 self.install(store, effects);
             }
-            self.answer_leader(effects);
+            self.ack_leader(effects);
         } else if let Some(leader) = self.leader
             && self.promise_position <= self.journal.durable_position()
         {
@@ -117,10 +118,10 @@ impl Paxos {
     fn install(&mut self, store: Store, effects: &mut Effects<Self>) {
         self.store = store;
         let index = self.commit();
-        self.log.forget_through(index);
+        self.log.compact_through(index);
         self.accepted = self.accepted.max(index);
-        self.missing = false;
-        observations::state(observations::TAKES_OVER, index, effects);
+        self.has_gap = false;
+        observations::emit(observations::INSTALLED_SNAPSHOT, index, effects);
         self.write_snapshot(effects);
         self.syncing.push_back((self.journal.written(), self.accepted));
     }

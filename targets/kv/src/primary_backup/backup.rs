@@ -1,6 +1,6 @@
 //! The backup role: receives log entries and snapshots from the primary.
 
-use duress_target_api::{Effect, Effects, NodeId, Observation, Reading, Role};
+use duress_target_api::{ClockReading, Effect, Effects, NodeId, Observation, Role};
 
 use super::PrimaryBackup;
 use super::log::Log;
@@ -10,11 +10,11 @@ use crate::observations;
 use crate::store::{Store, is_checkpoint};
 
 /// The maximum size of a received snapshot.
-const MAX_SNAPSHOT: u64 = 1 << 30;
+const MAX_SNAPSHOT_BYTES: u64 = 1 << 30;
 
 /// A partially received snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Incoming {
+pub(super) struct PartialSnapshot {
     position: Position,
     total: u64,
     bytes: Vec<u8>,
@@ -22,7 +22,7 @@ pub(super) struct Incoming {
 
 impl PrimaryBackup {
     /// Becomes a backup of `from` and returns true, if `from` is the primary of the current view or a newer one.
-    pub(super) fn follow(&mut self, from: NodeId, view: u64, now: Reading, effects: &mut Effects<Self>) -> bool {
+    pub(super) fn follow(&mut self, from: NodeId, view: u64, now: ClockReading, effects: &mut Effects<Self>) -> bool {
         if from != self.config.primary(view) || from == self.me {
             return false;
         }
@@ -30,20 +30,20 @@ impl PrimaryBackup {
             effects.send(from, Message::Newer { view: self.view });
             return false;
         }
-        self.adopt(view, now, effects);
+        self.enter_view(view, now, effects);
         self.role = Role::Backup;
         self.leader = Some(from);
         self.candidacy = None;
-        self.awaiting = None;
-        self.outdone = false;
-        self.heard = now.monotonic;
+        self.deferred = None;
+        self.peer_is_ahead = false;
+        self.last_heard = now.monotonic;
         self.attempts = 0;
-        self.wait(now);
+        self.reset_failover_deadline(now);
         true
     }
 
     /// Appends the primary's entries to the log, and acknowledges or rejects them.
-    pub(super) fn append(
+    pub(super) fn on_append(
         &mut self,
         from: NodeId,
         mut previous: Position,
@@ -83,13 +83,14 @@ impl PrimaryBackup {
                     return self.reject(from, applied, true, effects);
                 }
                 self.log.truncate(first);
-                let news = entries.split_off(known);
-                self.write(news, effects);
+                let new_entries = entries.split_off(known);
+                self.write(new_entries, effects);
             }
             self.verified = end;
         }
-        let (view, life) = (self.view, self.life);
-        let ack = |matched| Effect::Send { to: from, message: Message::Ack { view, life, matched, probe } };
+        let (view, incarnation) = (self.view, self.incarnation);
+        let ack =
+            |matched| Effect::Send { to: from, message: Message::Ack { view, life: incarnation, matched, probe } };
         // A probe is echoed without waiting for the entries to sync, provided that the incarnation number is durable.
         if probe > 0 && self.journal.durable_position() > 0 && self.log.durable() < self.log.last() {
             effects.push(ack(0));
@@ -105,22 +106,22 @@ impl PrimaryBackup {
         if reset {
             self.in_sync = false;
         }
-        effects.send(to, Message::Reject { view: self.view, life: self.life, last, reset });
+        effects.send(to, Message::Reject { view: self.view, life: self.incarnation, last, reset });
     }
 
     /// Handles a snapshot chunk from the primary.
-    pub(super) fn snapshot(
+    pub(super) fn on_snapshot(
         &mut self,
         from: NodeId,
         position: Position,
         total: u64,
         offset: u64,
-        part: &[u8],
+        chunk: &[u8],
         effects: &mut Effects<Self>,
     ) {
-        let (view, life) = (self.view, self.life);
+        let (view, incarnation) = (self.view, self.incarnation);
         if position.index <= self.verified && !self.reset {
-            let message = Message::Ack { view, life, matched: self.verified, probe: 0 };
+            let message = Message::Ack { view, life: incarnation, matched: self.verified, probe: 0 };
             return self.journal.when_durable(Effect::Send { to: from, message }, effects);
         }
         if position.index <= self.log.applied() && !self.reset {
@@ -128,21 +129,22 @@ impl PrimaryBackup {
             return self.reject(from, self.log.applied(), false, effects);
         }
         if self.incoming.as_ref().is_none_or(|i| i.position != position || i.total != total) {
-            self.incoming = Some(Incoming { position, total, bytes: Vec::new() });
+            self.incoming = Some(PartialSnapshot { position, total, bytes: Vec::new() });
         }
         let Some(incoming) = &mut self.incoming else { return };
-        let room = total.min(MAX_SNAPSHOT).saturating_sub(incoming.bytes.len() as u64);
-        if offset == incoming.bytes.len() as u64 && part.len() as u64 <= room {
-            incoming.bytes.extend_from_slice(part);
+        let room = total.min(MAX_SNAPSHOT_BYTES).saturating_sub(incoming.bytes.len() as u64);
+        if offset == incoming.bytes.len() as u64 && chunk.len() as u64 <= room {
+            incoming.bytes.extend_from_slice(chunk);
         }
         let received = incoming.bytes.len() as u64;
         if received < total {
-            return effects.send(from, Message::SnapshotAck { view, life, index: position.index, received });
+            return effects
+                .send(from, Message::SnapshotAck { view, life: incarnation, index: position.index, received });
         }
         let store = self.incoming.take().and_then(|incoming| Store::from_bytes(&incoming.bytes));
         let Some(store) = store.filter(|store| store.index() == position.index) else { return };
         self.install(store, position.view, effects);
-        let message = Message::Ack { view, life, matched: self.verified, probe: 0 };
+        let message = Message::Ack { view, life: incarnation, matched: self.verified, probe: 0 };
         self.journal.when_durable(Effect::Send { to: from, message }, effects);
     }
 
@@ -157,7 +159,7 @@ impl PrimaryBackup {
             self.log.install(store, view);
         }
         self.rewrite(effects);
-        observations::state(observations::TAKES_OVER, index, effects);
+        observations::emit(observations::INSTALLED_SNAPSHOT, index, effects);
         self.verified = index;
         self.reset = false;
         if is_checkpoint(index) {

@@ -121,16 +121,16 @@ impl Config {
 
     /// The delay from the primary's last message to a failover attempt. Staggered across nodes so that normally only
     /// one attempts it.
-    pub(super) fn patience(&self, me: NodeId, view: u64, attempt: u64) -> Duration {
+    pub(super) fn failover_delay(&self, me: NodeId, view: u64, attempt: u64) -> Duration {
         let timeout = self.failover_timeout;
         let nodes = u64::from(self.nodes.max(1));
         // The node next in line is the first to act.
         let order = (u64::from(me.0) + nodes - view % nodes + nodes - 1) % nodes;
-        let spread = timeout * (order.min(16) as u32) / 2;
+        let stagger = timeout * (order.min(16) as u32) / 2;
         match self.failover {
-            Failover::None | Failover::Timeout => timeout + spread,
+            Failover::None | Failover::Timeout => timeout + stagger,
             // The primary acts after one timeout, so it fences a partitioned backup before the backup fences it.
-            Failover::Fenced | Failover::Oracle if attempt == 0 => timeout * 3 / 2 + spread,
+            Failover::Fenced | Failover::Oracle if attempt == 0 => timeout * 3 / 2 + stagger,
             Failover::Fenced | Failover::Oracle | Failover::Vote => {
                 let key = [u64::from(me.0), view, attempt];
                 self.seed.derive("failover").decide(&key).between(timeout, timeout * 2)

@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use duress_target_api::{Effect, Effects, NodeId, Reading, Role};
+use duress_target_api::{ClockReading, Effect, Effects, NodeId, Role};
 
 use super::message::{Message, Position};
-use super::{Awaited, Failover, PrimaryBackup};
+use super::{DeferredAction, Failover, PrimaryBackup};
 use crate::bugs::Bug;
 
 /// An attempt to become primary. The node first runs a non-disruptive pre-vote, then enters the view and requests
@@ -15,17 +15,17 @@ use crate::bugs::Bug;
 pub(super) struct Candidacy {
     view: u64,
     firm: bool,
-    promises: BTreeMap<NodeId, Promised>,
+    promises: BTreeMap<NodeId, ViewChangeVote>,
     /// The nodes fenced since the attempt began.
     fenced: BTreeSet<NodeId>,
     /// Whether the second fencing round has started, after every peer promised or was fenced. See
-    /// [`PrimaryBackup::judge`].
+    /// [`PrimaryBackup::advance_candidacy`].
     sealed: bool,
 }
 
 /// A peer's response to a view change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Promised {
+pub(super) struct ViewChangeVote {
     pub(super) granted: bool,
     pub(super) in_sync: bool,
     pub(super) position: Position,
@@ -33,32 +33,34 @@ pub(super) struct Promised {
 
 impl PrimaryBackup {
     /// Restarts the failover timeout.
-    pub(super) fn wait(&mut self, now: Reading) {
-        self.deadline = now.monotonic + self.config.patience(self.me, self.view, self.attempts);
+    pub(super) fn reset_failover_deadline(&mut self, now: ClockReading) {
+        self.deadline = now.monotonic + self.config.failover_delay(self.me, self.view, self.attempts);
     }
 
     /// Handles an expired failover timeout.
-    pub(super) fn act(&mut self, now: Reading, effects: &mut Effects<Self>) {
-        let returned = self.role == Role::Recovering;
+    pub(super) fn on_failover_timeout(&mut self, now: ClockReading, effects: &mut Effects<Self>) {
+        let restarted = self.role == Role::Recovering;
         let previous = self.candidacy.take();
         self.leader = None;
         match self.config.failover {
             Failover::None if self.me == NodeId(0) => self.promote(now, effects),
             Failover::None => {}
             // A restarted node first defers to a peer with a more up-to-date log.
-            Failover::Timeout if returned && self.outdone && self.attempts == 0 => self.canvass(now, effects),
+            Failover::Timeout if restarted && self.peer_is_ahead && self.attempts == 0 => {
+                self.start_pre_vote(now, effects)
+            }
             Failover::Timeout => self.promote(now, effects),
-            Failover::Vote => self.canvass(now, effects),
-            Failover::Oracle => self.claim(effects),
+            Failover::Vote => self.start_pre_vote(now, effects),
+            Failover::Oracle => self.propose_takeover(effects),
             Failover::Fenced => {
-                self.canvass(now, effects);
+                self.start_pre_vote(now, effects);
                 if self.in_sync {
                     self.fence_silent(previous.as_ref(), effects);
                 }
             }
         }
         self.attempts += 1;
-        self.wait(now);
+        self.reset_failover_deadline(now);
     }
 
     /// Fences the nodes that block failover: the unresponsive primary on the first attempt, then any node that did not
@@ -77,52 +79,52 @@ impl PrimaryBackup {
     }
 
     /// Becomes primary of this node's next view without a vote.
-    pub(super) fn promote(&mut self, now: Reading, effects: &mut Effects<Self>) {
+    pub(super) fn promote(&mut self, now: ClockReading, effects: &mut Effects<Self>) {
         let old = self.config.primary(self.view);
         if let Some(view) = self.config.next_view(self.view, self.me) {
-            self.adopt(view, now, effects);
-            self.awaiting = Some((self.journal.written(), Awaited::Lead(Some(old))));
+            self.enter_view(view, now, effects);
+            self.deferred = Some((self.journal.written(), DeferredAction::Lead(Some(old))));
         }
     }
 
     /// Asks all peers whether they would accept this node as primary.
-    pub(super) fn canvass(&mut self, now: Reading, effects: &mut Effects<Self>) {
+    pub(super) fn start_pre_vote(&mut self, now: ClockReading, effects: &mut Effects<Self>) {
         let Some(view) = self.config.next_view(self.view, self.me) else { return };
         let candidacy =
             Candidacy { view, firm: false, promises: BTreeMap::new(), fenced: BTreeSet::new(), sealed: false };
-        self.ask(candidacy, now, effects);
+        self.request_promises(candidacy, now, effects);
     }
 
-    fn ask(&mut self, candidacy: Candidacy, now: Reading, effects: &mut Effects<Self>) {
+    fn request_promises(&mut self, candidacy: Candidacy, now: ClockReading, effects: &mut Effects<Self>) {
         let (view, firm, position) = (candidacy.view, candidacy.firm, self.log.position());
         self.candidacy = Some(candidacy);
         for node in self.others() {
             effects.send(node, Message::ViewChange { view, firm, position });
         }
-        self.judge(now, effects);
+        self.advance_candidacy(now, effects);
     }
 
     /// Runs the deferred action if its log write is now durable.
-    pub(super) fn awaited(&mut self, now: Reading, effects: &mut Effects<Self>) {
-        match self.awaiting {
+    pub(super) fn run_deferred(&mut self, now: ClockReading, effects: &mut Effects<Self>) {
+        match self.deferred {
             Some((position, action)) if position <= self.journal.durable_position() => {
-                self.awaiting = None;
+                self.deferred = None;
                 match action {
-                    Awaited::Lead(old) => {
+                    DeferredAction::Lead(old) => {
                         // Timeout failover assumes that the old primary is dead. Dead backups time out later.
                         let mut active = self.others();
                         match self.config.failover {
                             Failover::Timeout => active.retain(|node| Some(*node) != old),
                             // A backup is admitted once it answers.
                             Failover::Fenced => active.clear(),
-                            Failover::Oracle => active.retain(|node| self.bound.contains(node)),
+                            Failover::Oracle => active.retain(|node| self.possible_members.contains(node)),
                             Failover::None | Failover::Vote => {}
                         }
-                        self.lead(&active, now, effects);
+                        self.become_primary(&active, now, effects);
                     }
-                    Awaited::Campaign => {
+                    DeferredAction::Campaign => {
                         if let Some(candidacy) = self.candidacy.take() {
-                            self.ask(candidacy, now, effects);
+                            self.request_promises(candidacy, now, effects);
                         }
                     }
                 }
@@ -132,45 +134,45 @@ impl PrimaryBackup {
     }
 
     /// Handles a peer's `ViewChange`.
-    pub(super) fn view_change(
+    pub(super) fn on_view_change(
         &mut self,
         from: NodeId,
         view: u64,
         firm: bool,
         position: Position,
-        now: Reading,
+        now: ClockReading,
         effects: &mut Effects<Self>,
     ) {
         if from == self.me || from != self.config.primary(view) || self.config.failover == Failover::None {
             return;
         }
-        let again = view == self.view && firm && self.leader.is_none() && self.leading.is_none();
-        if view <= self.view && !again {
+        let is_retry = view == self.view && firm && self.leader.is_none() && self.leading.is_none();
+        if view <= self.view && !is_retry {
             return effects.send(from, Message::Newer { view: self.view });
         }
-        let mine = self.log.position();
-        let recent = now.monotonic.saturating_sub(self.heard) < self.config.failover_timeout;
-        let led = self.leading.is_some() || (self.leader.is_some() && recent);
-        let granted = !led
+        let own_position = self.log.position();
+        let recent = now.monotonic.saturating_sub(self.last_heard) < self.config.failover_timeout;
+        let has_primary = self.leading.is_some() || (self.leader.is_some() && recent);
+        let granted = !has_primary
             && match self.config.failover {
-                Failover::Vote => position >= mine || self.bug(Bug::PromotionWithoutCatchUp),
+                Failover::Vote => position >= own_position || self.bug(Bug::PromotionWithoutCatchUp),
                 Failover::Fenced => true,
                 Failover::None | Failover::Timeout | Failover::Oracle => false,
             };
         // Prefer a node that is in sync or has a more up-to-date log.
         let better = match self.config.failover {
-            Failover::Vote => mine > position,
-            Failover::Fenced => mine > position || self.in_sync,
+            Failover::Vote => own_position > position,
+            Failover::Fenced => own_position > position || self.in_sync,
             Failover::None | Failover::Timeout | Failover::Oracle => false,
         };
-        if !led && better && self.candidacy.is_none() {
+        if !has_primary && better && self.candidacy.is_none() {
             let soon = now.monotonic + self.config.heartbeat;
             self.deadline = self.deadline.min(soon);
         }
         if granted && firm {
-            self.adopt(view, now, effects);
+            self.enter_view(view, now, effects);
         }
-        let message = Message::Promise { view, firm, granted, in_sync: self.in_sync, position: mine };
+        let message = Message::Promise { view, firm, granted, in_sync: self.in_sync, position: own_position };
         if firm && !self.bug(Bug::PromiseBeforeDurable) {
             self.journal.when_durable(Effect::Send { to: from, message }, effects);
         } else {
@@ -184,37 +186,37 @@ impl PrimaryBackup {
         from: NodeId,
         view: u64,
         firm: bool,
-        promised: Promised,
-        now: Reading,
+        promised: ViewChangeVote,
+        now: ClockReading,
         effects: &mut Effects<Self>,
     ) {
-        self.outdone |= promised.position > self.log.position();
+        self.peer_is_ahead |= promised.position > self.log.position();
         let Some(candidacy) = &mut self.candidacy else { return };
         if candidacy.view != view || candidacy.firm != firm || from == self.me {
             return;
         }
         candidacy.promises.insert(from, promised);
-        self.judge(now, effects);
+        self.advance_candidacy(now, effects);
     }
 
     /// Handles the controller's confirmation that `node` is fenced.
-    pub(super) fn fenced(&mut self, node: NodeId, now: Reading, effects: &mut Effects<Self>) {
+    pub(super) fn fenced(&mut self, node: NodeId, now: ClockReading, effects: &mut Effects<Self>) {
         if self.leading.is_some() {
-            return self.without(node, now, effects);
+            return self.drop_fenced_backup(node, now, effects);
         }
         if let Some(candidacy) = &mut self.candidacy {
             candidacy.fenced.insert(node);
-            self.judge(now, effects);
+            self.advance_candidacy(now, effects);
         }
     }
 
     /// Advances the candidacy to its next stage once enough peers agree.
-    fn judge(&mut self, now: Reading, effects: &mut Effects<Self>) {
-        if self.awaiting.is_some() {
+    fn advance_candidacy(&mut self, now: ClockReading, effects: &mut Effects<Self>) {
+        if self.deferred.is_some() {
             return;
         }
         let others = self.others();
-        let mine = self.log.position();
+        let own_position = self.log.position();
         let Some(candidacy) = &mut self.candidacy else { return };
         let granted = |node: &NodeId| candidacy.promises.get(node).filter(|promised| promised.granted);
         let enough = match self.config.failover {
@@ -224,7 +226,7 @@ impl PrimaryBackup {
                 others.iter().all(|node| granted(node).is_some() || candidacy.fenced.contains(node))
             }
             // Every peer must agree, and none may have a more up-to-date log.
-            Failover::Fenced => others.iter().all(|node| granted(node).is_some_and(|p| p.position <= mine)),
+            Failover::Fenced => others.iter().all(|node| granted(node).is_some_and(|p| p.position <= own_position)),
         };
         if !enough {
             return;
@@ -234,13 +236,13 @@ impl PrimaryBackup {
             candidacy.promises.clear();
             let candidacy = self.candidacy.take();
             let view = candidacy.as_ref().map_or(self.view, |c| c.view);
-            self.adopt(view, now, effects);
+            self.enter_view(view, now, effects);
             self.candidacy = candidacy;
             self.role = Role::Candidate;
             if self.bug(Bug::PromiseBeforeDurable) {
-                return self.candidacy.take().map_or((), |candidacy| self.ask(candidacy, now, effects));
+                return self.candidacy.take().map_or((), |candidacy| self.request_promises(candidacy, now, effects));
             }
-            self.awaiting = Some((self.journal.written(), Awaited::Campaign));
+            self.deferred = Some((self.journal.written(), DeferredAction::Campaign));
             return;
         }
         // A fenced node may have restarted and been readmitted by the old primary before that was stopped. No primary
@@ -248,36 +250,36 @@ impl PrimaryBackup {
         let seals = self.config.bug != Some(Bug::SealingRoundLeftOut);
         if self.config.failover == Failover::Fenced && !candidacy.sealed && others.len() > 1 && seals {
             candidacy.sealed = true;
-            let again: Vec<NodeId> = others.iter().copied().filter(|node| granted(node).is_none()).collect();
+            let to_fence: Vec<NodeId> = others.iter().copied().filter(|node| granted(node).is_none()).collect();
             candidacy.fenced.clear();
-            if !again.is_empty() {
-                again.into_iter().for_each(|node| effects.push(Effect::Fence { node }));
+            if !to_fence.is_empty() {
+                to_fence.into_iter().for_each(|node| effects.push(Effect::Fence { node }));
                 return;
             }
         }
         // In-sync nodes that promised assume that no write is acknowledged without them.
         let active: Vec<NodeId> =
             candidacy.promises.iter().filter(|(_, p)| p.granted && p.in_sync).map(|(node, _)| *node).collect();
-        self.lead(&active, now, effects);
+        self.become_primary(&active, now, effects);
     }
 
     /// Handles the discovery of a newer view.
-    pub(super) fn outrun(&mut self, view: u64, now: Reading, effects: &mut Effects<Self>) {
+    pub(super) fn on_newer_view(&mut self, view: u64, now: ClockReading, effects: &mut Effects<Self>) {
         if view <= self.view {
             return;
         }
-        let led = self.leading.is_some();
-        self.adopt(view, now, effects);
+        let was_primary = self.leading.is_some();
+        self.enter_view(view, now, effects);
         if self.config.failover == Failover::None && self.me == NodeId(0) {
             return self.promote(now, effects);
         }
         // The previous primary is the most likely to win the next election.
-        if led && matches!(self.config.failover, Failover::Vote | Failover::Fenced) {
-            self.deadline = now.monotonic + self.pause();
+        if was_primary && matches!(self.config.failover, Failover::Vote | Failover::Fenced) {
+            self.deadline = now.monotonic + self.campaign_jitter();
         }
     }
 
-    fn pause(&self) -> Duration {
+    fn campaign_jitter(&self) -> Duration {
         let key = [u64::from(self.me.0), self.view];
         self.config.seed.derive("pause").decide(&key).between(Duration::ZERO, self.config.heartbeat)
     }

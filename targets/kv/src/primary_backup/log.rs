@@ -7,11 +7,11 @@ use crate::bugs::Bug;
 use crate::store::{Outcome, Store};
 
 /// The maximum size of the entries in a message. The last entry may exceed it.
-const BATCH_BYTES: usize = 256 << 10;
+const MAX_BATCH_BYTES: usize = 256 << 10;
 /// The maximum number of entries in a message.
-const BATCH_ENTRIES: usize = 1024;
+const MAX_BATCH_ENTRIES: usize = 1024;
 /// The size of snapshot chunks on disk and in messages.
-pub(super) const PART_BYTES: usize = 512 << 10;
+pub(super) const CHUNK_BYTES: usize = 512 << 10;
 
 /// Entries `base + 1 ..= last`, of which those up to the store's index have been applied.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -122,8 +122,8 @@ impl Log {
     /// entries.
     pub(super) fn truncate(&mut self, first: u64) {
         let first = first.max(self.applied() + 1);
-        let kept = first.saturating_sub(self.base.index + 1);
-        self.entries.truncate(usize::try_from(kept).unwrap_or(usize::MAX));
+        let retained = first.saturating_sub(self.base.index + 1);
+        self.entries.truncate(usize::try_from(retained).unwrap_or(usize::MAX));
         self.durable = self.durable.min(first - 1);
         for (_, last) in &mut self.written {
             *last = (*last).min(first - 1);
@@ -131,7 +131,7 @@ impl Log {
     }
 
     /// The journal is durable up to `position`.
-    pub(super) fn synced(&mut self, position: u64) {
+    pub(super) fn mark_synced(&mut self, position: u64) {
         while let Some((_, last)) = self.written.front().filter(|(at, _)| *at <= position) {
             self.durable = self.durable.max(*last);
             self.written.pop_front();
@@ -139,7 +139,7 @@ impl Log {
     }
 
     /// Records that the journal write at `position` persists the whole log.
-    pub(super) fn rewritten(&mut self, position: u64) {
+    pub(super) fn mark_rewritten(&mut self, position: u64) {
         self.written.push_back((position, self.last()));
     }
 
@@ -148,11 +148,11 @@ impl Log {
         let skip = usize::try_from(first.saturating_sub(self.base.index + 1)).unwrap_or(usize::MAX);
         let mut bytes = 0;
         let fits = |entry: &&Entry| {
-            let room = bytes < BATCH_BYTES;
+            let room = bytes < MAX_BATCH_BYTES;
             bytes += entry.command.size();
             room
         };
-        self.entries.iter().skip(skip).take(BATCH_ENTRIES).take_while(fits).cloned().collect()
+        self.entries.iter().skip(skip).take(MAX_BATCH_ENTRIES).take_while(fits).cloned().collect()
     }
 
     /// Applies the next entry and returns its index and outcome, or `None` at the end of the log.
@@ -164,7 +164,7 @@ impl Log {
     }
 
     /// Discards applied entries except the last `keep`, which let slow backups catch up without a snapshot.
-    pub(super) fn forget(&mut self, keep: u64) {
+    pub(super) fn compact(&mut self, keep: u64) {
         let until = self.applied().saturating_sub(keep);
         if let Some(view) = self.view_at(until).filter(|_| until > self.base.index) {
             self.entries.drain(..(until - self.base.index) as usize);
@@ -176,7 +176,7 @@ impl Log {
     pub(super) fn records(&self, bug: Option<Bug>) -> Vec<Record> {
         let parts = self.store.to_bytes_with(bug);
         let mut records: Vec<Record> =
-            parts.chunks(PART_BYTES).map(|bytes| Record::Part { bytes: bytes.to_vec() }).collect();
+            parts.chunks(CHUNK_BYTES).map(|bytes| Record::Part { bytes: bytes.to_vec() }).collect();
         records.push(Record::Snapshot { view: self.view_at(self.applied()).unwrap_or(0) });
         let mut first = self.applied() + 1;
         while first <= self.last() {

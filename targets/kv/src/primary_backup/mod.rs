@@ -29,9 +29,9 @@ mod primary;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use duress_target_api::wal::{Damage, Recovered};
+use duress_target_api::wal::{LogCorruption, Recovered};
 use duress_target_api::{
-    Effects, Input, Journal, Machine, NodeId, Observation, Reading, RequestId, Role, RoleName, Status,
+    ClockReading, Effects, Input, Journal, Machine, NodeId, Observation, RequestId, Role, RoleName, Status,
 };
 
 use crate::api::{Op, Refusal, Reply, Request, Response};
@@ -42,10 +42,10 @@ use crate::store::is_checkpoint;
 pub use config::{Config, Failover, Reads, Replication};
 pub use message::{Entry, Message, Position, Record, Ruling};
 
-use backup::Incoming;
+use backup::PartialSnapshot;
 use election::Candidacy;
 use log::Log;
-use primary::Leading;
+use primary::PrimaryState;
 
 /// The only timer, which drives heartbeats and timeout checks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -61,46 +61,46 @@ pub struct PrimaryBackup {
     /// Entries in the log on disk since its last rewrite.
     logged: u64,
     /// Incremented at every start.
-    life: u64,
+    incarnation: u64,
     /// The node takes part in no view before this one.
     view: u64,
     role: Role,
     /// The primary of `view`, once it has been heard.
     leader: Option<NodeId>,
     /// The time of the last message from the primary.
-    heard: Duration,
+    last_heard: Duration,
     /// The log has every acknowledged write, and will for the rest of this incarnation ([`Failover::Fenced`]).
     in_sync: bool,
     /// Present while this node is primary.
-    leading: Option<Leading>,
+    leading: Option<PrimaryState>,
     /// The log equals the primary's up to this index.
     verified: u64,
     /// The applied state is to be replaced by the primary's, even by an older one.
     reset: bool,
     /// A partially received snapshot.
-    incoming: Option<Incoming>,
+    incoming: Option<PartialSnapshot>,
     /// The time at which failover starts unless a primary is heard from.
     deadline: Duration,
     /// The number of failover attempts since the last message from a primary.
     attempts: u64,
     candidacy: Option<Candidacy>,
     /// A peer has a more up-to-date log ([`Failover::Timeout`], after a restart).
-    outdone: bool,
+    peer_is_ahead: bool,
     /// An action to run once the journal is durable up to the given position.
-    awaiting: Option<(u64, Awaited)>,
+    deferred: Option<(u64, DeferredAction)>,
     /// The latest known ruling ([`Failover::Oracle`]). Authoritative on the oracle.
     ruling: Ruling,
     /// The members of the latest ruling and of any ruling that this primary has proposed since.
-    bound: BTreeSet<NodeId>,
+    possible_members: BTreeSet<NodeId>,
     /// The time of the last tick, used to detect process pauses.
-    ticked: Duration,
+    last_tick: Duration,
     /// The role, view and leader last reported.
-    said: Option<(Role, u64, Option<NodeId>)>,
+    last_reported: Option<(Role, u64, Option<NodeId>)>,
 }
 
 /// An action deferred until the view is durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-enum Awaited {
+enum DeferredAction {
     /// Become primary, replacing the given node.
     Lead(Option<NodeId>),
     /// Request firm promises from the peers.
@@ -123,11 +123,11 @@ impl Machine for PrimaryBackup {
             journal: Journal::default(),
             log: Log::default(),
             logged: 0,
-            life: 0,
+            incarnation: 0,
             view: 0,
             role: Role::Recovering,
             leader: None,
-            heard: Duration::ZERO,
+            last_heard: Duration::ZERO,
             in_sync: false,
             leading: None,
             verified: 0,
@@ -136,16 +136,16 @@ impl Machine for PrimaryBackup {
             deadline: Duration::ZERO,
             attempts: 0,
             candidacy: None,
-            outdone: false,
-            awaiting: None,
-            bound: ruling.members.clone(),
+            peer_is_ahead: false,
+            deferred: None,
+            possible_members: ruling.members.clone(),
             ruling,
-            ticked: Duration::ZERO,
-            said: None,
+            last_tick: Duration::ZERO,
+            last_reported: None,
         }
     }
 
-    fn step(&mut self, input: Input<Self>, now: Reading, effects: &mut Effects<Self>) {
+    fn step(&mut self, input: Input<Self>, now: ClockReading, effects: &mut Effects<Self>) {
         match input {
             Input::Started { recovered } => self.start(&recovered, now, effects),
             Input::Message { from, message } => self.receive(from, message, now, effects),
@@ -153,18 +153,18 @@ impl Machine for PrimaryBackup {
             Input::Request { id, request } => self.request(id, request, now, effects),
             Input::Durable { through } => {
                 self.journal.durable(through, effects);
-                self.log.synced(self.journal.durable_position());
-                self.awaited(now, effects);
+                self.log.mark_synced(self.journal.durable_position());
+                self.run_deferred(now, effects);
                 self.advance(now, effects);
             }
             Input::Fenced { node } => self.fenced(node, now, effects),
         }
         self.compact(effects);
         self.journal.sync(effects);
-        self.say(now, effects);
+        self.report_status(now, effects);
     }
 
-    fn status(&self, _now: Reading) -> Status {
+    fn status(&self, _now: ClockReading) -> Status {
         Status {
             role: self.role,
             term: self.view,
@@ -174,7 +174,7 @@ impl Machine for PrimaryBackup {
         }
     }
 
-    fn read_log(config: &Config, bytes: &[u8]) -> Result<Recovered<Record>, Damage> {
+    fn read_log(config: &Config, bytes: &[u8]) -> Result<Recovered<Record>, LogCorruption> {
         bugs::read_log(config.bug, bytes)
     }
 }
@@ -184,14 +184,14 @@ impl PrimaryBackup {
         self.config.bug == Some(bug)
     }
 
-    fn start(&mut self, mut recovered: &[Record], now: Reading, effects: &mut Effects<Self>) {
+    fn start(&mut self, mut recovered: &[Record], now: ClockReading, effects: &mut Effects<Self>) {
         if self.bug(Bug::LastRecordDroppedOnRestart) {
             recovered = recovered.split_last().map_or(recovered, |(_, rest)| rest);
         }
         self.log = Log::recover(recovered);
         for record in recovered {
             match record {
-                Record::Life { life } => self.life = self.life.max(*life),
+                Record::Life { life: incarnation } => self.incarnation = self.incarnation.max(*incarnation),
                 Record::View { .. } if self.bug(Bug::LostBallotOnRestart) => {}
                 Record::View { view } => self.view = self.view.max(*view),
                 Record::Entries { entries, .. } => self.logged += entries.len() as u64,
@@ -204,27 +204,27 @@ impl PrimaryBackup {
             return;
         }
         if self.log.base().index > 0 {
-            observations::state(observations::STARTS, self.log.applied(), effects);
+            observations::emit(observations::STARTED_FROM_SNAPSHOT, self.log.applied(), effects);
         }
-        self.life = self.life.saturating_add(1);
-        self.journal.append(Record::Life { life: self.life }, effects);
-        self.ticked = now.monotonic;
-        self.wait(now);
+        self.incarnation = self.incarnation.saturating_add(1);
+        self.journal.append(Record::Life { life: self.incarnation }, effects);
+        self.last_tick = now.monotonic;
+        self.reset_failover_deadline(now);
         let first = self.me == NodeId(0);
         if recovered.is_empty() && first {
             // The first node leads a new cluster in view 0. It waits until its incarnation is durable, so that it
             // cannot bootstrap twice.
-            self.awaiting = Some((self.journal.written(), Awaited::Lead(None)));
+            self.deferred = Some((self.journal.written(), DeferredAction::Lead(None)));
         } else if self.config.failover == Failover::None && first {
             self.promote(now, effects);
         } else if self.config.failover == Failover::Timeout && !recovered.is_empty() {
-            self.canvass(now, effects);
+            self.start_pre_vote(now, effects);
         }
         effects.set_timer(Tick, self.config.heartbeat);
     }
 
     /// Enters `view` as a backup, if it is newer than the current view.
-    fn adopt(&mut self, view: u64, now: Reading, effects: &mut Effects<Self>) {
+    fn enter_view(&mut self, view: u64, now: ClockReading, effects: &mut Effects<Self>) {
         if view <= self.view {
             return;
         }
@@ -235,7 +235,7 @@ impl PrimaryBackup {
             self.log.truncate(self.log.applied() + 1);
         }
         self.candidacy = None;
-        self.awaiting = None;
+        self.deferred = None;
         self.leader = None;
         self.verified = 0;
         self.reset = false;
@@ -243,48 +243,48 @@ impl PrimaryBackup {
         if self.role != Role::Recovering {
             self.role = Role::Backup;
         }
-        self.wait(now);
+        self.reset_failover_deadline(now);
     }
 
-    fn receive(&mut self, from: NodeId, message: Message, now: Reading, effects: &mut Effects<Self>) {
+    fn receive(&mut self, from: NodeId, message: Message, now: ClockReading, effects: &mut Effects<Self>) {
         match message {
-            Message::Append { view, life, active, previous, entries, last, commit, probe } => {
+            Message::Append { view, life: incarnation, active, previous, entries, last, commit, probe } => {
                 if self.follow(from, view, now, effects) {
                     // `active` applies only to the named incarnation. An earlier one may have been fenced since.
-                    self.in_sync = active && life == self.life;
-                    self.append(from, previous, entries, last, probe, effects);
+                    self.in_sync = active && incarnation == self.incarnation;
+                    self.on_append(from, previous, entries, last, probe, effects);
                     self.apply(commit.min(self.verified), effects);
                 }
             }
             Message::Snapshot { view, position, total, offset, bytes } => {
                 if self.follow(from, view, now, effects) {
-                    self.snapshot(from, position, total, offset, &bytes, effects);
+                    self.on_snapshot(from, position, total, offset, &bytes, effects);
                 }
             }
-            Message::Ack { view, life, matched, probe } if view == self.view => {
-                self.acked(from, life, matched, probe, now, effects);
+            Message::Ack { view, life: incarnation, matched, probe } if view == self.view => {
+                self.on_ack(from, incarnation, matched, probe, now, effects);
             }
-            Message::Reject { view, life, last, reset } if view == self.view => {
-                self.rejected(from, life, last, reset, now, effects);
+            Message::Reject { view, life: incarnation, last, reset } if view == self.view => {
+                self.on_reject(from, incarnation, last, reset, now, effects);
             }
-            Message::SnapshotAck { view, life, index, received } if view == self.view => {
-                self.snapshot_acked(from, life, index, received, now, effects);
+            Message::SnapshotAck { view, life: incarnation, index, received } if view == self.view => {
+                self.on_snapshot_ack(from, incarnation, index, received, now, effects);
             }
-            Message::Newer { view } => self.outrun(view, now, effects),
+            Message::Newer { view } => self.on_newer_view(view, now, effects),
             Message::ViewChange { view, firm, position } => {
-                self.view_change(from, view, firm, position, now, effects);
+                self.on_view_change(from, view, firm, position, now, effects);
             }
             Message::Promise { view, firm, granted, in_sync, position } => {
-                self.promised(from, view, firm, election::Promised { granted, in_sync, position }, now, effects);
+                self.promised(from, view, firm, election::ViewChangeVote { granted, in_sync, position }, now, effects);
             }
-            Message::Rule(ruling) => self.rule(from, ruling, effects),
-            Message::Ruling(ruling) => self.obey(ruling, now, effects),
+            Message::Rule(ruling) => self.on_proposed_ruling(from, ruling, effects),
+            Message::Ruling(ruling) => self.on_ruling(ruling, now, effects),
             // Ignore responses from other views.
             Message::Ack { .. } | Message::Reject { .. } | Message::SnapshotAck { .. } => {}
         }
     }
 
-    fn request(&mut self, id: RequestId, request: Request, now: Reading, effects: &mut Effects<Self>) {
+    fn request(&mut self, id: RequestId, request: Request, now: ClockReading, effects: &mut Effects<Self>) {
         let takes_part = matches!(self.role, Role::Backup | Role::Primary);
         let own_state = match &request.op {
             Op::Scan { .. } => true,
@@ -308,29 +308,29 @@ impl PrimaryBackup {
         }
     }
 
-    fn tick(&mut self, now: Reading, effects: &mut Effects<Self>) {
+    fn tick(&mut self, now: ClockReading, effects: &mut Effects<Self>) {
         effects.set_timer(Tick, self.config.heartbeat);
-        let since = now.monotonic.saturating_sub(self.ticked);
-        self.ticked = now.monotonic;
+        let since = now.monotonic.saturating_sub(self.last_tick);
+        self.last_tick = now.monotonic;
         // Silence during this node's own pause is no evidence of peer failure. Timeout failover deliberately omits this
         // check.
         let paused = since > self.config.heartbeat + self.config.failover_timeout / 2;
         if paused && self.config.failover != Failover::Timeout {
-            self.forgive(now);
+            self.reset_timeouts(now);
         }
         if self.leading.is_some() {
-            self.lead_on(now, effects);
-        } else if self.awaiting.is_none() && now.monotonic >= self.deadline {
-            self.act(now, effects);
+            self.primary_tick(now, effects);
+        } else if self.deferred.is_none() && now.monotonic >= self.deadline {
+            self.on_failover_timeout(now, effects);
         }
     }
 
     /// Restarts all failure-detection timeouts.
-    fn forgive(&mut self, now: Reading) {
+    fn reset_timeouts(&mut self, now: ClockReading) {
         if let Some(leading) = &mut self.leading {
-            leading.peers.values_mut().for_each(|peer| peer.heard = now.monotonic);
+            leading.peers.values_mut().for_each(|peer| peer.last_heard = now.monotonic);
         }
-        self.deadline = now.monotonic + self.config.patience(self.me, self.view, self.attempts);
+        self.deadline = now.monotonic + self.config.failover_delay(self.me, self.view, self.attempts);
     }
 
     /// Applies committed entries and responds to the waiting clients.
@@ -353,16 +353,16 @@ impl PrimaryBackup {
         let every = self.config.snapshot_every.max(1);
         let unapplied = self.log.last() - self.log.applied();
         if self.logged >= every.max(self.log.store().len() as u64) + 2 * unapplied {
-            self.log.forget(every / 2);
+            self.log.compact(every / 2);
             self.rewrite(effects);
         }
     }
 
     fn rewrite(&mut self, effects: &mut Effects<Self>) {
-        let mut records = vec![Record::Life { life: self.life }, Record::View { view: self.view }];
+        let mut records = vec![Record::Life { life: self.incarnation }, Record::View { view: self.view }];
         records.extend(self.log.records(self.config.bug));
         self.journal.rewrite(records, effects);
-        self.log.rewritten(self.journal.written());
+        self.log.mark_rewritten(self.journal.written());
         self.logged = self.log.last() - self.log.applied();
     }
 
@@ -378,9 +378,9 @@ impl PrimaryBackup {
     }
 
     /// Reports the status if the role, view or leader has changed.
-    fn say(&mut self, now: Reading, effects: &mut Effects<Self>) {
-        let saying = (self.role, self.view, self.leader);
-        if self.said.replace(saying) != Some(saying) {
+    fn report_status(&mut self, now: ClockReading, effects: &mut Effects<Self>) {
+        let current = (self.role, self.view, self.leader);
+        if self.last_reported.replace(current) != Some(current) {
             effects.observe(Observation::Status(self.status(now)));
         }
     }

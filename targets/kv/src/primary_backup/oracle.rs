@@ -15,10 +15,10 @@
 
 use std::collections::BTreeSet;
 
-use duress_target_api::{Effect, Effects, NodeId, Reading};
+use duress_target_api::{ClockReading, Effect, Effects, NodeId};
 
 use super::message::{Message, Record, Ruling};
-use super::{Awaited, PrimaryBackup};
+use super::{DeferredAction, PrimaryBackup};
 
 impl PrimaryBackup {
     /// Whether this node is the oracle, whose id follows those of the data nodes.
@@ -27,56 +27,56 @@ impl PrimaryBackup {
     }
 
     /// Handles a proposal on the oracle, and responds with the resulting ruling.
-    pub(super) fn rule(&mut self, from: NodeId, wanted: Ruling, effects: &mut Effects<Self>) {
-        let present = &self.ruling;
-        if wanted.number == present.number.saturating_add(1)
-            && wanted.view >= present.view
-            && from == self.config.primary(wanted.view)
-            && present.members.contains(&from)
+    pub(super) fn on_proposed_ruling(&mut self, from: NodeId, proposed: Ruling, effects: &mut Effects<Self>) {
+        let current = &self.ruling;
+        if proposed.number == current.number.saturating_add(1)
+            && proposed.view >= current.view
+            && from == self.config.primary(proposed.view)
+            && current.members.contains(&from)
         {
-            self.ruling = wanted;
+            self.ruling = proposed;
             self.journal.rewrite(vec![Record::Ruling(self.ruling.clone())], effects);
         }
         let message = Message::Ruling(self.ruling.clone());
         self.journal.when_durable(Effect::Send { to: from, message }, effects);
     }
 
-    fn petition(&self, view: u64, members: BTreeSet<NodeId>, effects: &mut Effects<Self>) {
+    fn propose_ruling(&self, view: u64, members: BTreeSet<NodeId>, effects: &mut Effects<Self>) {
         let ruling = Ruling { number: self.ruling.number.saturating_add(1), view, members };
         effects.send(NodeId(self.config.nodes), Message::Rule(ruling));
     }
 
     /// Proposes this node as primary. A non-member or a node with a stale ruling just receives the current ruling.
-    pub(super) fn claim(&self, effects: &mut Effects<Self>) {
+    pub(super) fn propose_takeover(&self, effects: &mut Effects<Self>) {
         if let Some(view) = self.config.next_view(self.view.max(self.ruling.view), self.me) {
-            self.petition(view, BTreeSet::from([self.me]), effects);
+            self.propose_ruling(view, BTreeSet::from([self.me]), effects);
         }
     }
 
     /// On the primary, proposes `members` unless they are already the membership.
-    pub(super) fn belong(&mut self, members: BTreeSet<NodeId>, effects: &mut Effects<Self>) {
-        if members != self.ruling.members || members != self.bound {
-            self.bound.extend(&members);
-            self.petition(self.view, members, effects);
+    pub(super) fn propose_members(&mut self, members: BTreeSet<NodeId>, effects: &mut Effects<Self>) {
+        if members != self.ruling.members || members != self.possible_members {
+            self.possible_members.extend(&members);
+            self.propose_ruling(self.view, members, effects);
         }
     }
 
     /// Adopts a newer ruling from the oracle.
-    pub(super) fn obey(&mut self, ruling: Ruling, now: Reading, effects: &mut Effects<Self>) {
+    pub(super) fn on_ruling(&mut self, ruling: Ruling, now: ClockReading, effects: &mut Effects<Self>) {
         if ruling.number <= self.ruling.number {
             return;
         }
         // Proposals based on earlier rulings can no longer succeed.
-        self.bound.clone_from(&ruling.members);
+        self.possible_members.clone_from(&ruling.members);
         self.ruling = ruling;
         let view = self.ruling.view;
         if view > self.view && self.config.primary(view) == self.me {
-            self.adopt(view, now, effects);
-            self.awaiting = Some((self.journal.written(), Awaited::Lead(Some(self.me))));
+            self.enter_view(view, now, effects);
+            self.deferred = Some((self.journal.written(), DeferredAction::Lead(Some(self.me))));
         } else if view > self.view {
-            self.outrun(view, now, effects);
-        } else if self.leader.is_none() && self.awaiting.is_none() && self.ruling.members.contains(&self.me) {
-            self.claim(effects);
+            self.on_newer_view(view, now, effects);
+        } else if self.leader.is_none() && self.deferred.is_none() && self.ruling.members.contains(&self.me) {
+            self.propose_takeover(effects);
         }
     }
 }

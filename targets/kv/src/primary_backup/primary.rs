@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use duress_target_api::{Effect, Effects, NodeId, Reading, RequestId, Role};
+use duress_target_api::{ClockReading, Effect, Effects, NodeId, RequestId, Role};
 use smol_str::format_smolstr;
 
-use super::log::PART_BYTES;
+use super::log::CHUNK_BYTES;
 use super::message::{Entry, Message, Position};
 use super::{Failover, PrimaryBackup, Replication};
 use crate::api::{Op, Refusal, Request};
@@ -21,11 +21,11 @@ const WINDOW: usize = 2;
 
 /// The primary's state for its backups and clients.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Leading {
+pub(super) struct PrimaryState {
     /// The index of the view's first entry. Commits and reads wait for that entry, because until then the primary does
     /// not know which inherited entries were acknowledged.
     start: u64,
-    pub(super) peers: BTreeMap<NodeId, Peer>,
+    pub(super) peers: BTreeMap<NodeId, BackupProgress>,
     /// The waiting request for each log index.
     pub(super) pending: BTreeMap<u64, RequestId>,
     /// Reads awaiting confirmation, each with the probe number that confirms it.
@@ -40,11 +40,11 @@ pub(super) struct Leading {
 
 /// The primary's view of a backup's progress.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub(super) struct Peer {
+pub(super) struct BackupProgress {
     /// The highest incarnation seen.
-    life: u64,
+    incarnation: u64,
     /// The time of the backup's last response.
-    pub(super) heard: Duration,
+    pub(super) last_heard: Duration,
     /// Whether writes wait for this backup ([`Replication::Sync`], except with failover by vote).
     active: bool,
     /// The backup has every entry up to this index on disk.
@@ -65,15 +65,15 @@ pub(super) struct Peer {
 
 impl PrimaryBackup {
     /// Becomes primary of `self.view`, which must be durable. `active` is the initial active set.
-    pub(super) fn lead(&mut self, active: &[NodeId], now: Reading, effects: &mut Effects<Self>) {
+    pub(super) fn become_primary(&mut self, active: &[NodeId], now: ClockReading, effects: &mut Effects<Self>) {
         let last = self.log.last();
-        let peer = |node: &NodeId| Peer {
-            heard: now.monotonic,
+        let peer = |node: &NodeId| BackupProgress {
+            last_heard: now.monotonic,
             active: active.contains(node),
             next: last + 1,
-            ..Peer::default()
+            ..BackupProgress::default()
         };
-        self.leading = Some(Leading {
+        self.leading = Some(PrimaryState {
             start: last + 1,
             peers: self.others().iter().map(|node| (*node, peer(node))).collect(),
             pending: BTreeMap::new(),
@@ -88,7 +88,7 @@ impl PrimaryBackup {
         self.in_sync = true;
         self.attempts = 0;
         self.write(vec![Entry { view: self.view, command: Command::Noop }], effects);
-        self.pump_all(now, effects);
+        self.replicate_all(now, effects);
         self.advance(now, effects);
     }
 
@@ -106,7 +106,7 @@ impl PrimaryBackup {
     }
 
     /// Puts a request into the log.
-    pub(super) fn propose(&mut self, id: RequestId, request: Request, now: Reading, effects: &mut Effects<Self>) {
+    pub(super) fn propose(&mut self, id: RequestId, request: Request, now: ClockReading, effects: &mut Effects<Self>) {
         let index = self.log.last() + 1;
         match &mut self.leading {
             Some(leading) if leading.pending.len() < MAX_PENDING => leading.pending.insert(index, id),
@@ -114,12 +114,12 @@ impl PrimaryBackup {
         };
         let command = Command::Request { request, at: now.wall };
         self.write(vec![Entry { view: self.view, command }], effects);
-        self.pump_all(now, effects);
+        self.replicate_all(now, effects);
     }
 
     /// Serves a read from the applied state. Waits for confirmation from a majority with `vote`, or from all members
     /// with `oracle`. Other modes respond immediately.
-    pub(super) fn read(&mut self, id: RequestId, op: Op, now: Reading, effects: &mut Effects<Self>) {
+    pub(super) fn read(&mut self, id: RequestId, op: Op, now: ClockReading, effects: &mut Effects<Self>) {
         let Some(leading) = &mut self.leading else { return };
         let behind = self.log.applied() < leading.start && self.config.bug != Some(Bug::ReadBeforeApply);
         if behind || leading.reads.len() >= MAX_PENDING {
@@ -132,21 +132,21 @@ impl PrimaryBackup {
         // A probe in flight may have been echoed before this read arrived.
         let joins = self.config.bug == Some(Bug::ReadJoinsRoundUnderWay) && leading.confirmed < leading.probe;
         leading.reads.push_back((leading.probe + u64::from(!joins), id, op));
-        self.confirm(now, effects);
+        self.confirm_reads(now, effects);
     }
 
     /// Serves the confirmed reads, and sends a probe for the rest unless one is in flight. Reads that arrive meanwhile
     /// share the next probe.
-    fn confirm(&mut self, now: Reading, effects: &mut Effects<Self>) {
-        let needed = self.config.majority().saturating_sub(1);
+    fn confirm_reads(&mut self, now: ClockReading, effects: &mut Effects<Self>) {
+        let peers_needed = self.config.majority().saturating_sub(1);
         let Some(leading) = &mut self.leading else { return };
         let mut echoed: Vec<u64> = leading.peers.values().map(|peer| peer.probe).collect();
         echoed.sort_unstable_by(|a, b| b.cmp(a));
         // A node without peers needs no confirmation.
         let alone = leading.probe + 1;
-        leading.confirmed = match needed.checked_sub(1) {
+        leading.confirmed = match peers_needed.checked_sub(1) {
             _ if self.config.failover == Failover::Oracle => {
-                let members = leading.peers.iter().filter(|(node, _)| self.bound.contains(node));
+                let members = leading.peers.iter().filter(|(node, _)| self.possible_members.contains(node));
                 members.map(|(_, peer)| peer.probe).min().unwrap_or(alone)
             }
             Some(at) => echoed.get(at).copied().unwrap_or(0),
@@ -171,17 +171,17 @@ impl PrimaryBackup {
     }
 
     /// Handles a backup's `Ack`.
-    pub(super) fn acked(
+    pub(super) fn on_ack(
         &mut self,
         from: NodeId,
-        life: u64,
+        incarnation: u64,
         matched: u64,
         probe: u64,
-        now: Reading,
+        now: ClockReading,
         effects: &mut Effects<Self>,
     ) {
         let last = self.log.last();
-        let Some(peer) = self.peer(from, life, now) else { return };
+        let Some(peer) = self.peer(from, incarnation, now) else { return };
         if matched > last {
             return;
         }
@@ -204,45 +204,45 @@ impl PrimaryBackup {
             }
         }
         self.advance(now, effects);
-        self.confirm(now, effects);
-        self.pump(from, now, effects);
+        self.confirm_reads(now, effects);
+        self.replicate(from, now, effects);
     }
 
     /// Handles a backup's `Reject`.
-    pub(super) fn rejected(
+    pub(super) fn on_reject(
         &mut self,
         from: NodeId,
-        life: u64,
+        incarnation: u64,
         last: u64,
         reset: bool,
-        now: Reading,
+        now: ClockReading,
         effects: &mut Effects<Self>,
     ) {
         let end = self.log.last();
-        let Some(peer) = self.peer(from, life, now) else { return };
+        let Some(peer) = self.peer(from, incarnation, now) else { return };
         peer.batches.clear();
         if reset {
             peer.matched = 0;
             peer.snapshot.get_or_insert(0);
-            self.send_part(from, now, effects);
+            self.send_snapshot_chunk(from, now, effects);
         } else {
             peer.snapshot = None;
             peer.next = last.min(end) + 1;
-            self.pump(from, now, effects);
+            self.replicate(from, now, effects);
         }
     }
 
     /// Handles a backup's `SnapshotAck`.
-    pub(super) fn snapshot_acked(
+    pub(super) fn on_snapshot_ack(
         &mut self,
         from: NodeId,
-        life: u64,
+        incarnation: u64,
         index: u64,
         received: u64,
-        now: Reading,
+        now: ClockReading,
         effects: &mut Effects<Self>,
     ) {
-        if self.peer(from, life, now).is_none() {
+        if self.peer(from, incarnation, now).is_none() {
             return;
         }
         let Some(leading) = &mut self.leading else { return };
@@ -253,20 +253,20 @@ impl PrimaryBackup {
             && peer.snapshot.is_some_and(|offset| offset != received)
         {
             peer.snapshot = Some(received);
-            self.send_part(from, now, effects);
+            self.send_snapshot_chunk(from, now, effects);
         }
     }
 
     /// Records a response from a backup and returns its progress.
-    fn peer(&mut self, node: NodeId, life: u64, now: Reading) -> Option<&mut Peer> {
+    fn peer(&mut self, node: NodeId, incarnation: u64, now: ClockReading) -> Option<&mut BackupProgress> {
         let peer = self.leading.as_mut()?.peers.get_mut(&node)?;
-        peer.life = peer.life.max(life);
-        peer.heard = now.monotonic;
+        peer.incarnation = peer.incarnation.max(incarnation);
+        peer.last_heard = now.monotonic;
         Some(peer)
     }
 
     /// Advances the commit index and applies the newly committed entries.
-    pub(super) fn advance(&mut self, now: Reading, effects: &mut Effects<Self>) {
+    pub(super) fn advance(&mut self, now: ClockReading, effects: &mut Effects<Self>) {
         let Some(leading) = &self.leading else { return };
         let own = if self.bug(Bug::LeaderCountsItselfBeforeDurable) { self.log.last() } else { self.log.durable() };
         let commit = match (self.config.replication, self.config.failover) {
@@ -275,7 +275,7 @@ impl PrimaryBackup {
                 let mut matched: Vec<u64> = leading.peers.values().map(|peer| peer.matched).collect();
                 matched.push(own);
                 matched.sort_unstable_by(|a, b| b.cmp(a));
-                matched.get(self.needed(now) - 1).copied().unwrap_or(0)
+                matched.get(self.commit_quorum(now) - 1).copied().unwrap_or(0)
             }
             (Replication::Sync, _) => {
                 leading.peers.values().filter(|peer| peer.active).map(|peer| peer.matched).fold(own, u64::min)
@@ -289,34 +289,34 @@ impl PrimaryBackup {
     }
 
     /// The commit quorum size with failover by vote.
-    fn needed(&self, now: Reading) -> usize {
+    fn commit_quorum(&self, now: ClockReading) -> usize {
         if self.bug(Bug::DeposedPrimaryStillAcks)
             && let Some(leading) = &self.leading
         {
             let timeout = self.config.failover_timeout;
-            let heard = |peer: &&Peer| now.monotonic.saturating_sub(peer.heard) < timeout;
+            let heard = |peer: &&BackupProgress| now.monotonic.saturating_sub(peer.last_heard) < timeout;
             return leading.peers.values().filter(heard).count().div_ceil(2) + 1;
         }
         self.config.majority()
     }
 
     /// Retransmits, sends heartbeats and handles unresponsive backups.
-    pub(super) fn lead_on(&mut self, now: Reading, effects: &mut Effects<Self>) {
-        let late = self.config.heartbeat * 2;
+    pub(super) fn primary_tick(&mut self, now: ClockReading, effects: &mut Effects<Self>) {
+        let retransmit_after = self.config.heartbeat * 2;
         for node in self.others() {
             let Some(peer) = self.leading.as_mut().and_then(|leading| leading.peers.get_mut(&node)) else { continue };
             let since = now.monotonic.saturating_sub(peer.sent);
-            if since >= late
+            if since >= retransmit_after
                 && let Some((first, _)) = peer.batches.front()
             {
                 peer.next = *first;
                 peer.batches.clear();
             }
             if peer.snapshot.is_some() {
-                if since >= late {
-                    self.send_part(node, now, effects);
+                if since >= retransmit_after {
+                    self.send_snapshot_chunk(node, now, effects);
                 }
-            } else if !self.pump(node, now, effects) {
+            } else if !self.replicate(node, now, effects) {
                 self.heartbeat(node, now, effects);
             }
         }
@@ -325,7 +325,7 @@ impl PrimaryBackup {
     }
 
     /// Handles timed-out backups according to the failover strategy.
-    fn drop_silent(&mut self, now: Reading, effects: &mut Effects<Self>) {
+    fn drop_silent(&mut self, now: ClockReading, effects: &mut Effects<Self>) {
         let timeout = self.config.failover_timeout;
         let Some(leading) = &mut self.leading else { return };
         let silent = |since: Duration| now.monotonic.saturating_sub(since) >= timeout;
@@ -333,59 +333,60 @@ impl PrimaryBackup {
             Failover::Vote if self.config.bug == Some(Bug::DeposedPrimaryStillAcks) => {}
             Failover::Fenced if self.config.bug != Some(Bug::BackupDroppedWithoutFencing) => {
                 for (node, peer) in &mut leading.peers {
-                    if peer.active && silent(peer.heard) && peer.fencing.is_none_or(silent) {
+                    if peer.active && silent(peer.last_heard) && peer.fencing.is_none_or(silent) {
                         peer.fencing = Some(now.monotonic);
                         effects.push(Effect::Fence { node: *node });
                     }
                 }
             }
             Failover::None | Failover::Timeout | Failover::Fenced => {
-                for (node, peer) in leading.peers.iter_mut().filter(|(_, peer)| peer.active && silent(peer.heard)) {
+                for (node, peer) in leading.peers.iter_mut().filter(|(_, peer)| peer.active && silent(peer.last_heard))
+                {
                     peer.active = false;
-                    observations::state(observations::GOES_ON, format_smolstr!("{node}"), effects);
+                    observations::emit(observations::DROPPED_BACKUP, format_smolstr!("{node}"), effects);
                 }
             }
             Failover::Oracle => {
                 let mut members = BTreeSet::from([self.me]);
                 for (node, peer) in &mut leading.peers {
-                    if !silent(peer.heard) {
+                    if !silent(peer.last_heard) {
                         members.extend(peer.active.then_some(*node));
-                    } else if !self.bound.contains(node) {
+                    } else if !self.possible_members.contains(node) {
                         peer.active = false;
                     }
                 }
-                self.belong(members, effects);
-                self.confirm(now, effects);
+                self.propose_members(members, effects);
+                self.confirm_reads(now, effects);
             }
             Failover::Vote => {
-                let heard = leading.peers.values().filter(|peer| !silent(peer.heard)).count();
+                let heard = leading.peers.values().filter(|peer| !silent(peer.last_heard)).count();
                 if heard + 1 < self.config.majority() {
                     self.step_down(effects);
-                    self.wait(now);
+                    self.reset_failover_deadline(now);
                 }
             }
         }
     }
 
     /// Removes a fenced backup from the active set.
-    pub(super) fn without(&mut self, node: NodeId, now: Reading, effects: &mut Effects<Self>) {
+    pub(super) fn drop_fenced_backup(&mut self, node: NodeId, now: ClockReading, effects: &mut Effects<Self>) {
         if let Some(peer) = self.leading.as_mut().and_then(|leading| leading.peers.get_mut(&node)) {
             peer.active = false;
             peer.fencing = None;
-            observations::state(observations::GOES_ON, format_smolstr!("{node}"), effects);
+            observations::emit(observations::DROPPED_BACKUP, format_smolstr!("{node}"), effects);
         }
         self.advance(now, effects);
     }
 
-    fn pump_all(&mut self, now: Reading, effects: &mut Effects<Self>) {
+    fn replicate_all(&mut self, now: ClockReading, effects: &mut Effects<Self>) {
         for node in self.others() {
-            self.pump(node, now, effects);
+            self.replicate(node, now, effects);
         }
     }
 
     /// Sends unsent entries to a backup until its window is full. Returns true if anything was sent.
-    fn pump(&mut self, to: NodeId, now: Reading, effects: &mut Effects<Self>) -> bool {
-        let mut pumped = false;
+    fn replicate(&mut self, to: NodeId, now: ClockReading, effects: &mut Effects<Self>) -> bool {
+        let mut sent_any = false;
         loop {
             let base = self.log.base().index;
             let Some(peer) = self.leading.as_mut().and_then(|leading| leading.peers.get_mut(&to)) else { break };
@@ -394,7 +395,7 @@ impl PrimaryBackup {
             }
             if peer.next <= base {
                 peer.snapshot = Some(0);
-                self.send_part(to, now, effects);
+                self.send_snapshot_chunk(to, now, effects);
                 return true;
             }
             let first = peer.next;
@@ -406,29 +407,36 @@ impl PrimaryBackup {
             peer.batches.push_back((first, last));
             peer.next = last + 1;
             self.send_append(to, first, entries, now, effects);
-            pumped = true;
+            sent_any = true;
         }
-        pumped
+        sent_any
     }
 
-    fn heartbeat(&mut self, to: NodeId, now: Reading, effects: &mut Effects<Self>) {
+    fn heartbeat(&mut self, to: NodeId, now: ClockReading, effects: &mut Effects<Self>) {
         let Some(peer) = self.leading.as_ref().and_then(|leading| leading.peers.get(&to)) else { return };
         let first = peer.next.max(self.log.base().index + 1);
         self.send_append(to, first, Vec::new(), now, effects);
     }
 
-    fn send_append(&mut self, to: NodeId, first: u64, entries: Vec<Entry>, now: Reading, effects: &mut Effects<Self>) {
+    fn send_append(
+        &mut self,
+        to: NodeId,
+        first: u64,
+        entries: Vec<Entry>,
+        now: ClockReading,
+        effects: &mut Effects<Self>,
+    ) {
         let (view, last, commit) = (self.view, self.log.last(), self.log.applied());
         let previous = Position { view: self.log.view_at(first - 1).unwrap_or(0), index: first - 1 };
         let Some(leading) = &mut self.leading else { return };
         let Some(peer) = leading.peers.get_mut(&to) else { return };
         peer.sent = now.monotonic;
-        let (life, active, probe) = (peer.life, peer.active, leading.probe);
-        effects.send(to, Message::Append { view, life, active, previous, entries, last, commit, probe });
+        let (incarnation, active, probe) = (peer.incarnation, peer.active, leading.probe);
+        effects.send(to, Message::Append { view, life: incarnation, active, previous, entries, last, commit, probe });
     }
 
     /// Sends a backup its next snapshot chunk.
-    fn send_part(&mut self, to: NodeId, now: Reading, effects: &mut Effects<Self>) {
+    fn send_snapshot_chunk(&mut self, to: NodeId, now: ClockReading, effects: &mut Effects<Self>) {
         let base = self.log.base().index;
         let Some(leading) = &mut self.leading else { return };
         // A snapshot older than the log's base would leave a gap before the retained entries.
@@ -441,9 +449,10 @@ impl PrimaryBackup {
         let Some((position, bytes)) = &leading.outgoing else { return };
         let Some(peer) = leading.peers.get_mut(&to) else { return };
         let offset = peer.snapshot.unwrap_or(0);
-        let part = bytes.iter().skip(usize::try_from(offset).unwrap_or(usize::MAX)).take(PART_BYTES).copied().collect();
+        let chunk =
+            bytes.iter().skip(usize::try_from(offset).unwrap_or(usize::MAX)).take(CHUNK_BYTES).copied().collect();
         peer.sent = now.monotonic;
         let (view, position, total) = (self.view, *position, bytes.len() as u64);
-        effects.send(to, Message::Snapshot { view, position, total, offset, bytes: part });
+        effects.send(to, Message::Snapshot { view, position, total, offset, bytes: chunk });
     }
 }

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::time::Duration;
 
-use duress_target_api::{Effect, Effects, NodeId, Reading, RequestId};
+use duress_target_api::{ClockReading, Effect, Effects, NodeId, RequestId};
 
 use super::config::Timestamps;
 use super::message::{Answer, Ask, Message, RoundId, Tag};
-use super::operation::{Operation, Phase};
+use super::operation::{Operation, RoundPhase};
 use super::{MAX_OPERATIONS, Quorum, Tick};
 use crate::api::{Key, Op, Refusal, Reply, Request, Response, Token, Value};
 use crate::bugs::Bug;
@@ -18,22 +18,22 @@ use crate::bugs::Bug;
 const MAX_SCAN_BYTES: usize = 32 << 20;
 
 /// An operation's transition after a replica responds.
-enum Next {
+enum RoundTransition {
     /// Wait for more responses.
     Wait,
     /// Respond to the client and finish.
     Finish(Result<Reply, Refusal>),
     /// Respond to the client, then repair stale replicas.
-    Linger(Value, Tag),
+    RespondAndRepair(Value, Tag),
     /// Start another round.
-    Round(Phase, Ask, Vec<NodeId>),
+    Round(RoundPhase, Ask, Vec<NodeId>),
     /// Fail a lock acquisition and revoke its partial grants.
     Abandon(Refusal),
 }
 
 impl Quorum {
     /// A client's request.
-    pub(super) fn request(&mut self, id: RequestId, request: Request, now: Reading, effects: &mut Effects<Self>) {
+    pub(super) fn request(&mut self, id: RequestId, request: Request, now: ClockReading, effects: &mut Effects<Self>) {
         if !self.ready || self.operations.len() >= MAX_OPERATIONS {
             return self.respond(Some(id), Err(Refusal::Unavailable), effects);
         }
@@ -46,12 +46,14 @@ impl Quorum {
                 if self.config.reads() == 1 && !self.config.read_repair && targets.contains(&self.me) {
                     targets = vec![self.me];
                 }
-                (Phase::ReadQuery { key: key.clone() }, Ask::Query { key }, targets)
+                (RoundPhase::ReadQuery { key: key.clone() }, Ask::Query { key }, targets)
             }
             Op::Write { key, value } => {
                 let targets = self.config.placement(&key);
                 match self.config.timestamps {
-                    Timestamps::Logical => (Phase::WriteQuery { key: key.clone(), value }, Ask::Query { key }, targets),
+                    Timestamps::Logical => {
+                        (RoundPhase::WriteQuery { key: key.clone(), value }, Ask::Query { key }, targets)
+                    }
                     Timestamps::Wall => {
                         let mut time = u64::try_from(now.wall.as_nanos()).unwrap_or(u64::MAX);
                         if self.config.bug == Some(Bug::TieBrokenByArrival) {
@@ -59,22 +61,22 @@ impl Quorum {
                             time -= time % 1_000_000;
                         }
                         let tag = Tag { time, round: self.next_round() };
-                        (Phase::WriteStore, Ask::Store { key, tag, value }, targets)
+                        (RoundPhase::WriteStore, Ask::Store { key, tag, value }, targets)
                     }
                 }
             }
             Op::Scan { prefix } => {
                 let ask = Ask::Scan { prefix: prefix.clone(), after: None };
-                (Phase::Scan { prefix, found: Vec::new(), bytes: 0 }, ask, all)
+                (RoundPhase::Scan { prefix, found: Vec::new(), bytes: 0 }, ask, all)
             }
             Op::Acquire { lock, lease } => {
-                (Phase::AcquireToken { lock: lock.clone(), lease }, Ask::Token { lock }, all)
+                (RoundPhase::AcquireToken { lock: lock.clone(), lease }, Ask::Token { lock }, all)
             }
             Op::Renew { lock, token, lease } => {
-                (Phase::Consent, Ask::Extend { lock, token: token.0, client: request.client, lease }, all)
+                (RoundPhase::UpdateLease, Ask::Extend { lock, token: token.0, client: request.client, lease }, all)
             }
             Op::Release { lock, token } => {
-                (Phase::Consent, Ask::Free { lock, token: token.0, client: request.client }, all)
+                (RoundPhase::UpdateLease, Ask::Free { lock, token: token.0, client: request.client }, all)
             }
         };
         let operation = Operation {
@@ -92,15 +94,15 @@ impl Quorum {
 
     /// The round that the next [`begin`](Self::begin) starts.
     fn next_round(&self) -> RoundId {
-        RoundId { node: self.me, life: self.life, number: self.rounds + 1 }
+        RoundId { node: self.me, life: self.incarnation, number: self.rounds + 1 }
     }
 
     /// Starts a round by sending the operation's request to its replicas.
-    fn begin(&mut self, operation: Operation, now: Reading, effects: &mut Effects<Self>) {
+    fn begin(&mut self, operation: Operation, now: ClockReading, effects: &mut Effects<Self>) {
         let round = self.next_round();
         self.rounds += 1;
         for to in &operation.targets {
-            self.put(*to, round, &operation.ask, now, effects);
+            self.send_request(*to, round, &operation.ask, now, effects);
         }
         self.operations.insert(round.number, operation);
         if !self.ticking {
@@ -110,28 +112,28 @@ impl Quorum {
     }
 
     /// Sends a request to one replica, which may be local.
-    fn put(&mut self, to: NodeId, round: RoundId, ask: &Ask, now: Reading, effects: &mut Effects<Self>) {
+    fn send_request(&mut self, to: NodeId, round: RoundId, ask: &Ask, now: ClockReading, effects: &mut Effects<Self>) {
         if to != self.me {
             return effects.send(to, Message::Ask { round, ask: ask.clone() });
         }
         let (answer, position) = self.serve(ask, round, now, effects);
         if position <= self.journal.durable_position() {
-            self.arrived.push_back((round.number, answer));
+            self.local_responses.push_back((round.number, answer));
         } else {
             self.journal.sync(effects);
-            self.waiting.push_back((self.journal.written(), round.number, answer));
+            self.unsynced_responses.push_back((self.journal.written(), round.number, answer));
         }
     }
 
     /// Delivers the local replica's durable responses. Loops because a delivery may start a round that completes
     /// immediately. Terminates because operations have few rounds and scans have a size limit.
-    pub(super) fn settle(&mut self, now: Reading, effects: &mut Effects<Self>) {
+    pub(super) fn deliver_local_responses(&mut self, now: ClockReading, effects: &mut Effects<Self>) {
         loop {
             let durable = self.journal.durable_position();
-            if let Some((number, answer)) = self.arrived.pop_front() {
+            if let Some((number, answer)) = self.local_responses.pop_front() {
                 self.deliver(number, self.me, answer, now, effects);
-            } else if self.waiting.front().is_some_and(|(position, ..)| *position <= durable) {
-                if let Some((_, number, answer)) = self.waiting.pop_front() {
+            } else if self.unsynced_responses.front().is_some_and(|(position, ..)| *position <= durable) {
+                if let Some((_, number, answer)) = self.unsynced_responses.pop_front() {
                     self.deliver(number, self.me, answer, now, effects);
                 }
             } else {
@@ -146,7 +148,7 @@ impl Quorum {
         number: u64,
         from: NodeId,
         answer: Answer,
-        now: Reading,
+        now: ClockReading,
         effects: &mut Effects<Self>,
     ) {
         let Some(mut operation) = self.operations.remove(&number) else { return };
@@ -154,50 +156,52 @@ impl Quorum {
             self.operations.insert(number, operation);
             return;
         }
-        if let Phase::Repair { key, tag, value } = &operation.phase {
+        if let RoundPhase::Repair { key, tag, value } = &operation.phase {
             let (key, tag, value) = (key.clone(), *tag, value.clone());
             self.repair(from, &answer, key, tag, value, effects);
         }
         operation.answers.insert(from, answer);
         match self.next(&operation, now) {
-            Next::Wait => {
+            RoundTransition::Wait => {
                 self.operations.insert(number, operation);
             }
-            Next::Finish(result) => self.respond(operation.request, result, effects),
-            Next::Linger(value, tag) => self.linger(number, operation, value, tag, effects),
-            Next::Round(phase, ask, targets) => {
+            RoundTransition::Finish(result) => self.respond(operation.request, result, effects),
+            RoundTransition::RespondAndRepair(value, tag) => {
+                self.respond_and_repair(number, operation, value, tag, effects)
+            }
+            RoundTransition::Round(phase, ask, targets) => {
                 let next =
                     Operation { ask, targets, phase, answers: BTreeMap::new(), sent: now.monotonic, ..operation };
                 self.begin(next, now, effects);
             }
-            Next::Abandon(refusal) => self.abandon(number, operation, refusal, now, effects),
+            RoundTransition::Abandon(refusal) => self.abandon(number, operation, refusal, now, effects),
         }
     }
 
     /// Computes an operation's transition from the responses so far.
-    fn next(&self, operation: &Operation, now: Reading) -> Next {
+    fn next(&self, operation: &Operation, now: ClockReading) -> RoundTransition {
         let answered = operation.answers.len();
         match &operation.phase {
-            Phase::WriteQuery { key, value } => {
+            RoundPhase::WriteQuery { key, value } => {
                 if answered < self.config.reads() {
-                    return Next::Wait;
+                    return RoundTransition::Wait;
                 }
                 let time = operation.newest().map_or(0, |(tag, ..)| tag.time).saturating_add(1);
                 let tag = Tag { time, round: self.next_round() };
                 let ask = Ask::Store { key: key.clone(), tag, value: value.clone() };
-                Next::Round(Phase::WriteStore, ask, operation.targets.clone())
+                RoundTransition::Round(RoundPhase::WriteStore, ask, operation.targets.clone())
             }
-            Phase::WriteStore if answered < self.config.writes() => Next::Wait,
-            Phase::WriteStore => Next::Finish(Ok(Reply::Done)),
-            Phase::ReadQuery { .. } if answered < self.config.reads() => Next::Wait,
-            Phase::ReadQuery { key } => self.after_read(operation, key),
-            Phase::WriteBack { holders, .. } if answered + holders < self.config.writes() => Next::Wait,
-            Phase::WriteBack { value, .. } => Next::Finish(Ok(Reply::Value(Some(value.clone())))),
-            Phase::Repair { .. } if answered < operation.targets.len() => Next::Wait,
+            RoundPhase::WriteStore if answered < self.config.writes() => RoundTransition::Wait,
+            RoundPhase::WriteStore => RoundTransition::Finish(Ok(Reply::Done)),
+            RoundPhase::ReadQuery { .. } if answered < self.config.reads() => RoundTransition::Wait,
+            RoundPhase::ReadQuery { key } => self.after_read(operation, key),
+            RoundPhase::WriteBack { holders, .. } if answered + holders < self.config.writes() => RoundTransition::Wait,
+            RoundPhase::WriteBack { value, .. } => RoundTransition::Finish(Ok(Reply::Value(Some(value.clone())))),
+            RoundPhase::Repair { .. } if answered < operation.targets.len() => RoundTransition::Wait,
             // The client already has its response.
-            Phase::Repair { .. } => Next::Finish(Ok(Reply::Done)),
-            Phase::Scan { prefix, found, bytes } => self.after_page(operation, prefix, found, *bytes),
-            Phase::AcquireToken { lock, lease } => {
+            RoundPhase::Repair { .. } => RoundTransition::Finish(Ok(Reply::Done)),
+            RoundPhase::Scan { prefix, found, bytes } => self.after_page(operation, prefix, found, *bytes),
+            RoundPhase::AcquireToken { lock, lease } => {
                 let mut highest = 0;
                 let mut free = 0;
                 for answer in operation.answers.values() {
@@ -208,67 +212,67 @@ impl Quorum {
                 }
                 let held = answered - free;
                 if held > usize::from(self.config.nodes) - self.config.majority() {
-                    return Next::Finish(Err(Refusal::LockHeld));
+                    return RoundTransition::Finish(Err(Refusal::LockHeld));
                 }
                 if free < self.config.majority() {
-                    return Next::Wait;
+                    return RoundTransition::Wait;
                 }
                 let token = highest.saturating_add(1);
                 let ask = Ask::Grant { lock: lock.clone(), token, client: operation.client, lease: *lease };
-                let phase = Phase::AcquireGrant { lock: lock.clone(), token, lease: *lease };
-                Next::Round(phase, ask, operation.targets.clone())
+                let phase = RoundPhase::AcquireGrant { lock: lock.clone(), token, lease: *lease };
+                RoundTransition::Round(phase, ask, operation.targets.clone())
             }
-            Phase::AcquireGrant { token, lease, .. } => {
+            RoundPhase::AcquireGrant { token, lease, .. } => {
                 let (granted, refused) = operation.votes();
                 if refused > usize::from(self.config.nodes) - self.config.majority() {
-                    return Next::Abandon(Refusal::LockHeld);
+                    return RoundTransition::Abandon(Refusal::LockHeld);
                 }
                 if granted < self.config.majority() {
-                    return Next::Wait;
+                    return RoundTransition::Wait;
                 }
                 // The holder measures its lease from the request, so the lease has already expired.
                 if now.monotonic.saturating_sub(operation.started) >= *lease {
-                    return Next::Abandon(Refusal::Unknown);
+                    return RoundTransition::Abandon(Refusal::Unknown);
                 }
-                Next::Finish(Ok(Reply::Granted(Token(*token))))
+                RoundTransition::Finish(Ok(Reply::Granted(Token(*token))))
             }
-            Phase::Consent => {
+            RoundPhase::UpdateLease => {
                 let (granted, refused) = operation.votes();
                 if granted >= self.config.majority() {
-                    Next::Finish(Ok(Reply::Done))
+                    RoundTransition::Finish(Ok(Reply::Done))
                 } else if refused > usize::from(self.config.nodes) - self.config.majority() {
-                    Next::Finish(Err(Refusal::NotHolder))
+                    RoundTransition::Finish(Err(Refusal::NotHolder))
                 } else {
-                    Next::Wait
+                    RoundTransition::Wait
                 }
             }
         }
     }
 
     /// R replicas have answered a read.
-    fn after_read(&self, operation: &Operation, key: &Key) -> Next {
+    fn after_read(&self, operation: &Operation, key: &Key) -> RoundTransition {
         let Some((tag, value, holders)) = operation.newest() else {
             // No write of this key has completed, so no write-back is needed.
-            return Next::Finish(Ok(Reply::Value(None)));
+            return RoundTransition::Finish(Ok(Reply::Value(None)));
         };
         if !self.config.write_back || holders >= self.config.writes() {
             if self.config.read_repair && self.operations.len() < MAX_OPERATIONS / 2 {
-                return Next::Linger(value, tag);
+                return RoundTransition::RespondAndRepair(value, tag);
             }
-            return Next::Finish(Ok(Reply::Value(Some(value))));
+            return RoundTransition::Finish(Ok(Reply::Value(Some(value))));
         }
         let holds =
             |node: &NodeId| matches!(operation.answers.get(node), Some(Answer::Value(Some((t, _)))) if *t == tag);
         let targets = operation.targets.iter().copied().filter(|node| !holds(node)).collect();
         let ask = Ask::Store { key: key.clone(), tag, value: value.clone() };
-        Next::Round(Phase::WriteBack { value, holders }, ask, targets)
+        RoundTransition::Round(RoundPhase::WriteBack { value, holders }, ask, targets)
     }
 
     /// Merges the pages of a scan once, for every group of replicas, R have answered.
-    fn after_page(&self, operation: &Operation, prefix: &Key, found: &[(Key, Value)], bytes: usize) -> Next {
+    fn after_page(&self, operation: &Operation, prefix: &Key, found: &[(Key, Value)], bytes: usize) -> RoundTransition {
         let answered = |group: Vec<NodeId>| group.iter().filter(|n| operation.answers.contains_key(n)).count();
         if (0..self.config.nodes).any(|first| answered(self.config.group(first)) < self.config.reads()) {
-            return Next::Wait;
+            return RoundTransition::Wait;
         }
         // A truncated page gives no information about the keys after its last entry.
         let mut end: Option<&Key> = None;
@@ -289,43 +293,54 @@ impl Quorum {
         let mut found = found.to_vec();
         let page = merged.range::<&Key, _>((Bound::Unbounded, upper.as_ref()));
         found.extend(page.map(|(key, (_, value))| ((*key).clone(), (*value).clone())));
-        let Some(end) = end.cloned() else { return Next::Finish(Ok(Reply::Entries(found))) };
+        let Some(end) = end.cloned() else { return RoundTransition::Finish(Ok(Reply::Entries(found))) };
         let bytes = bytes.max(found.iter().map(|(k, v)| k.len() + v.len()).sum());
         if bytes > MAX_SCAN_BYTES {
-            return Next::Finish(Err(Refusal::Unavailable));
+            return RoundTransition::Finish(Err(Refusal::Unavailable));
         }
         let ask = Ask::Scan { prefix: prefix.clone(), after: Some(end) };
-        Next::Round(Phase::Scan { prefix: prefix.clone(), found, bytes }, ask, operation.targets.clone())
+        RoundTransition::Round(
+            RoundPhase::Scan { prefix: prefix.clone(), found, bytes },
+            ask,
+            operation.targets.clone(),
+        )
     }
 
     /// Responds to a read, repairs the stale replicas, and keeps the operation open for late responses.
-    fn linger(&mut self, number: u64, mut operation: Operation, value: Value, tag: Tag, effects: &mut Effects<Self>) {
-        let Phase::ReadQuery { key } = operation.phase else { return };
+    fn respond_and_repair(
+        &mut self,
+        number: u64,
+        mut operation: Operation,
+        value: Value,
+        tag: Tag,
+        effects: &mut Effects<Self>,
+    ) {
+        let RoundPhase::ReadQuery { key } = operation.phase else { return };
         self.respond(operation.request.take(), Ok(Reply::Value(Some(value.clone()))), effects);
         for (node, answer) in &operation.answers {
             self.repair(*node, answer, key.clone(), tag, value.clone(), effects);
         }
         if operation.answers.len() < operation.targets.len() {
-            operation.phase = Phase::Repair { key, tag, value };
+            operation.phase = RoundPhase::Repair { key, tag, value };
             self.operations.insert(number, operation);
         }
     }
 
     /// Sends `value` to a replica whose response was stale. If the response was newer, stores it locally instead.
     fn repair(&mut self, to: NodeId, answer: &Answer, key: Key, tag: Tag, value: Value, effects: &mut Effects<Self>) {
-        let Answer::Value(theirs) = answer else { return };
-        match theirs {
+        let Answer::Value(replica_value) = answer else { return };
+        match replica_value {
             Some((t, v)) if *t > tag && self.config.bug != Some(Bug::ReadRepairWritesOlderTag) => {
-                self.keep(key, *t, v.clone(), effects)
+                self.store_locally(key, *t, v.clone(), effects)
             }
             Some((t, _)) if *t == tag => {}
-            _ if to == self.me => self.keep(key, tag, value, effects),
+            _ if to == self.me => self.store_locally(key, tag, value, effects),
             _ => effects.send(to, Message::Repair { key, tag, value }),
         }
     }
 
     /// Stores a repaired value locally, if this node is a replica of the key.
-    fn keep(&mut self, key: Key, tag: Tag, value: Value, effects: &mut Effects<Self>) {
+    fn store_locally(&mut self, key: Key, tag: Tag, value: Value, effects: &mut Effects<Self>) {
         if !self.config.placement(&key).contains(&self.me) {
             return;
         }
@@ -341,24 +356,24 @@ impl Quorum {
         number: u64,
         operation: Operation,
         refusal: Refusal,
-        now: Reading,
+        now: ClockReading,
         effects: &mut Effects<Self>,
     ) {
-        if let Phase::AcquireGrant { lock, .. } = &operation.phase {
+        if let RoundPhase::AcquireGrant { lock, .. } = &operation.phase {
             let granted = RoundId { number, ..self.next_round() };
             let ask = Ask::Abandon { lock: lock.clone(), granted };
             let round = self.next_round();
             self.rounds += 1;
             for to in self.config.all() {
                 // No operation has this round number, so the responses are ignored.
-                self.put(to, round, &ask, now, effects);
+                self.send_request(to, round, &ask, now, effects);
             }
         }
         self.respond(operation.request, Err(refusal), effects);
     }
 
     /// Times out expired operations and retransmits to unresponsive replicas.
-    pub(super) fn tick(&mut self, now: Reading, effects: &mut Effects<Self>) {
+    pub(super) fn tick(&mut self, now: ClockReading, effects: &mut Effects<Self>) {
         self.ticking = false;
         let age = |since: Duration| now.monotonic.saturating_sub(since);
         let late = |o: &Operation| age(o.started) >= self.config.request_timeout;
@@ -375,7 +390,7 @@ impl Quorum {
                 continue;
             }
             operation.sent = now.monotonic;
-            let round = RoundId { node: self.me, life: self.life, number: *number };
+            let round = RoundId { node: self.me, life: self.incarnation, number: *number };
             for to in &operation.targets {
                 // Requests to the local replica are never lost.
                 if *to != self.me && !operation.answers.contains_key(to) {
@@ -389,11 +404,13 @@ impl Quorum {
         }
     }
 
-    fn time_out(&mut self, number: u64, operation: Operation, now: Reading, effects: &mut Effects<Self>) {
+    fn time_out(&mut self, number: u64, operation: Operation, now: ClockReading, effects: &mut Effects<Self>) {
         match operation.phase {
-            Phase::AcquireGrant { .. } => self.abandon(number, operation, Refusal::Unknown, now, effects),
+            RoundPhase::AcquireGrant { .. } => self.abandon(number, operation, Refusal::Unknown, now, effects),
             // A replica may have applied the request.
-            Phase::WriteStore | Phase::Consent => self.respond(operation.request, Err(Refusal::Unknown), effects),
+            RoundPhase::WriteStore | RoundPhase::UpdateLease => {
+                self.respond(operation.request, Err(Refusal::Unknown), effects)
+            }
             // Only queries were sent, or a write-back that propagates an existing write.
             _ => self.respond(operation.request, Err(Refusal::Unavailable), effects),
         }

@@ -21,8 +21,8 @@ mod replica;
 
 use std::collections::{BTreeMap, VecDeque};
 
-use duress_target_api::wal::{Damage, Recovered};
-use duress_target_api::{Effect, Effects, Input, Journal, Machine, NodeId, Observation, Reading, Role, Status};
+use duress_target_api::wal::{LogCorruption, Recovered};
+use duress_target_api::{ClockReading, Effect, Effects, Input, Journal, Machine, NodeId, Observation, Role, Status};
 
 use crate::api;
 use crate::bugs::{self, Bug};
@@ -49,7 +49,7 @@ pub struct Quorum {
     journal: Journal<Quorum>,
     replica: Replica,
     /// Incremented at every start, so that rounds and tags are never reused.
-    life: u64,
+    incarnation: u64,
     /// Whether the incarnation number is durable.
     ready: bool,
     /// The number of the latest round.
@@ -57,9 +57,9 @@ pub struct Quorum {
     /// Operations in progress, keyed by their current round number.
     operations: BTreeMap<u64, Operation>,
     /// Undelivered responses from the local replica. Empty between steps.
-    arrived: VecDeque<(u64, Answer)>,
+    local_responses: VecDeque<(u64, Answer)>,
     /// Local responses waiting for the journal to be durable up to a position.
-    waiting: VecDeque<(u64, u64, Answer)>,
+    unsynced_responses: VecDeque<(u64, u64, Answer)>,
     ticking: bool,
     /// Records in the log since its last rewrite.
     logged: u64,
@@ -79,18 +79,18 @@ impl Machine for Quorum {
             me,
             journal: Journal::default(),
             replica: Replica::new(config.bug),
-            life: 0,
+            incarnation: 0,
             ready: false,
             rounds: 0,
             operations: BTreeMap::new(),
-            arrived: VecDeque::new(),
-            waiting: VecDeque::new(),
+            local_responses: VecDeque::new(),
+            unsynced_responses: VecDeque::new(),
             ticking: false,
             logged: 0,
         }
     }
 
-    fn step(&mut self, input: Input<Self>, now: Reading, effects: &mut Effects<Self>) {
+    fn step(&mut self, input: Input<Self>, now: ClockReading, effects: &mut Effects<Self>) {
         match input {
             Input::Started { recovered } => self.start(recovered, now, effects),
             Input::Message { from, message } => self.receive(from, message, now, effects),
@@ -105,11 +105,11 @@ impl Machine for Quorum {
             }
             Input::Fenced { .. } => {}
         }
-        self.settle(now, effects);
+        self.deliver_local_responses(now, effects);
         self.compact(effects);
     }
 
-    fn status(&self, _now: Reading) -> Status {
+    fn status(&self, _now: ClockReading) -> Status {
         Status {
             role: if self.ready { Role::Replica } else { Role::Recovering },
             term: 0,
@@ -119,33 +119,33 @@ impl Machine for Quorum {
         }
     }
 
-    fn read_log(config: &Config, bytes: &[u8]) -> Result<Recovered<Record>, Damage> {
+    fn read_log(config: &Config, bytes: &[u8]) -> Result<Recovered<Record>, LogCorruption> {
         bugs::read_log(config.bug, bytes)
     }
 }
 
 impl Quorum {
-    fn start(&mut self, mut recovered: Vec<Record>, now: Reading, effects: &mut Effects<Self>) {
+    fn start(&mut self, mut recovered: Vec<Record>, now: ClockReading, effects: &mut Effects<Self>) {
         if self.config.bug == Some(Bug::LastRecordDroppedOnRestart) {
             recovered.pop();
         }
         self.logged = recovered.len() as u64;
         for record in recovered {
-            if let Record::Life { life } = record {
-                self.life = self.life.max(life);
+            if let Record::Life { life: incarnation } = record {
+                self.incarnation = self.incarnation.max(incarnation);
             }
             self.replica.recover(record, now.monotonic);
         }
-        self.life = match self.config.bug {
+        self.incarnation = match self.config.bug {
             Some(Bug::LifeReusedAfterRestart) => 1,
-            _ => self.life.saturating_add(1),
+            _ => self.incarnation.saturating_add(1),
         };
-        self.append(Record::Life { life: self.life }, effects);
+        self.append(Record::Life { life: self.incarnation }, effects);
         self.journal.sync(effects);
         effects.observe(Observation::Status(self.status(now)));
     }
 
-    fn receive(&mut self, from: NodeId, message: Message, now: Reading, effects: &mut Effects<Self>) {
+    fn receive(&mut self, from: NodeId, message: Message, now: ClockReading, effects: &mut Effects<Self>) {
         match message {
             // Responding is safe before the incarnation number is durable: the response either reflects the recovered
             // log or waits for a sync.
@@ -159,7 +159,7 @@ impl Quorum {
                 }
             }
             Message::Answer { round, answer } => {
-                if round.life == self.life && round.node == self.me {
+                if round.life == self.incarnation && round.node == self.me {
                     self.deliver(round.number, from, answer, now, effects);
                 }
             }
@@ -175,7 +175,7 @@ impl Quorum {
     }
 
     /// Returns the replica's response and the journal position that must be durable before it is sent.
-    fn serve(&mut self, ask: &Ask, round: RoundId, now: Reading, effects: &mut Effects<Self>) -> (Answer, u64) {
+    fn serve(&mut self, ask: &Ask, round: RoundId, now: ClockReading, effects: &mut Effects<Self>) -> (Answer, u64) {
         let served = self.replica.serve(ask, round, now.monotonic, self.journal.written());
         if let Some(record) = served.record {
             self.append(record, effects);
@@ -199,7 +199,7 @@ impl Quorum {
         if self.logged < self.config.snapshot_every.max(64).saturating_add(needed.saturating_mul(2)) {
             return;
         }
-        let mut records = vec![Record::Life { life: self.life }];
+        let mut records = vec![Record::Life { life: self.incarnation }];
         records.extend(self.replica.records());
         self.logged = records.len() as u64;
         self.journal.rewrite(records, effects);

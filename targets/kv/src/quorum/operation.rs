@@ -26,12 +26,12 @@ pub(super) struct Operation {
     /// The responses received in this round.
     pub(super) answers: BTreeMap<NodeId, Answer>,
     /// The purpose of this round.
-    pub(super) phase: Phase,
+    pub(super) phase: RoundPhase,
 }
 
 /// The purpose of a round.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) enum Phase {
+pub(super) enum RoundPhase {
     /// A write that looks for the greatest tag.
     WriteQuery {
         /// The key.
@@ -88,7 +88,7 @@ pub(super) enum Phase {
         lease: Duration,
     },
     /// A renewal or release that collects votes.
-    Consent,
+    UpdateLease,
 }
 
 impl Operation {

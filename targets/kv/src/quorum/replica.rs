@@ -9,9 +9,9 @@ use crate::api::{Key, LockName, Value};
 use crate::bugs::Bug;
 
 /// The maximum number of entries in a scan page.
-const PAGE_ENTRIES: usize = 4096;
+const MAX_PAGE_ENTRIES: usize = 4096;
 /// The maximum size of a scan page's keys and values. The last entry may exceed it.
-const PAGE_BYTES: usize = 512 << 10;
+const MAX_PAGE_BYTES: usize = 512 << 10;
 
 /// Registers and leases of one node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -39,7 +39,7 @@ struct Lock {
 }
 
 impl Lock {
-    fn held(&self, now: Duration) -> bool {
+    fn is_held(&self, now: Duration) -> bool {
         self.lease.as_ref().is_some_and(|(lease, until)| lease.ended.is_none() && now < *until)
     }
 
@@ -50,7 +50,7 @@ impl Lock {
 }
 
 /// A response, the record to persist for it, and the journal position that must be durable before it is sent.
-pub(super) struct Served {
+pub(super) struct ReplicaResponse {
     pub(super) answer: Answer,
     pub(super) record: Option<Record>,
     pub(super) position: u64,
@@ -126,9 +126,9 @@ impl Replica {
     }
 
     /// Answers a coordinator. `written` is the journal's position before this answer's record.
-    pub(super) fn serve(&mut self, ask: &Ask, round: RoundId, now: Duration, written: u64) -> Served {
+    pub(super) fn serve(&mut self, ask: &Ask, round: RoundId, now: Duration, written: u64) -> ReplicaResponse {
         // A response to a mutation, or to a possible retransmission of one, waits for all writes to be durable.
-        let with = |answer, record: Option<Record>| Served {
+        let respond = |answer, record: Option<Record>| ReplicaResponse {
             position: if record.is_some() { written + 1 } else { written },
             answer,
             record,
@@ -136,7 +136,7 @@ impl Replica {
         match ask {
             Ask::Query { key } => {
                 let register = self.registers.get(key);
-                Served {
+                ReplicaResponse {
                     answer: Answer::Value(register.map(|r| (r.tag, r.value.clone()))),
                     record: None,
                     // A reader must not see a value that a crash could still lose.
@@ -145,23 +145,25 @@ impl Replica {
             }
             Ask::Store { key, tag, value } => {
                 let record = self.store(key.clone(), *tag, value.clone(), written + 1);
-                with(Answer::Stored, record)
+                respond(Answer::Stored, record)
             }
-            Ask::Scan { prefix, after } => with(self.page(prefix, after.as_ref()), None),
+            Ask::Scan { prefix, after } => respond(self.page(prefix, after.as_ref()), None),
             Ask::Token { lock } => {
                 let lock = self.locks.get(lock);
-                let answer =
-                    Answer::Token { highest: lock.map_or(0, |l| l.highest), held: lock.is_some_and(|l| l.held(now)) };
-                with(answer, None)
+                let answer = Answer::Token {
+                    highest: lock.map_or(0, |l| l.highest),
+                    held: lock.is_some_and(|l| l.is_held(now)),
+                };
+                respond(answer, None)
             }
             Ask::Grant { lock: name, token, client, lease } => {
                 let lock = self.locks.entry(name.clone()).or_default();
-                let again = lock.lease.as_ref().is_some_and(|(l, _)| l.granted == round) && lock.held(now);
-                if again {
-                    return with(Answer::Lease { granted: true }, None);
+                let is_duplicate = lock.lease.as_ref().is_some_and(|(l, _)| l.granted == round) && lock.is_held(now);
+                if is_duplicate {
+                    return respond(Answer::Lease { granted: true }, None);
                 }
-                let granted = *token > lock.highest && !lock.held(now);
-                let news = *token > lock.highest;
+                let granted = *token > lock.highest && !lock.is_held(now);
+                let is_new_token = *token > lock.highest;
                 // A refusal also consumes the token: a delayed duplicate of this request must not be granted after the
                 // coordinator has reported a definite failure.
                 lock.highest = lock.highest.max(*token);
@@ -169,14 +171,14 @@ impl Replica {
                     let grant = Lease { token: *token, client: *client, granted: round, length: *lease, ended: None };
                     lock.lease = Some((grant, now.saturating_add(*lease)));
                 }
-                let record = news.then(|| lock.record(name));
-                with(Answer::Lease { granted }, record)
+                let record = is_new_token.then(|| lock.record(name));
+                respond(Answer::Lease { granted }, record)
             }
             Ask::Extend { lock: name, token, client, lease } => {
-                let whosever = self.bug == Some(Bug::LeaseRenewedAfterExpiry);
+                let skip_owner_check = self.bug == Some(Bug::LeaseRenewedAfterExpiry);
                 let held = self.locks.get_mut(name).and_then(|lock| match &mut lock.lease {
                     Some((l, until))
-                        if whosever
+                        if skip_owner_check
                             || l.token == *token && l.client == *client && l.ended.is_none() && now < *until =>
                     {
                         // A delayed duplicate must not shorten a newer extension.
@@ -192,18 +194,19 @@ impl Replica {
                     Some((lock, true)) if self.bug != Some(Bug::LongerRenewalNotWritten) => Some(lock.record(name)),
                     _ => None,
                 };
-                with(Answer::Lease { granted: held.is_some() }, record)
+                respond(Answer::Lease { granted: held.is_some() }, record)
             }
             Ask::Free { lock, token, client } => {
-                let whosever = self.bug == Some(Bug::LockReleasedByStaleHolder);
-                let mine =
-                    |l: &Lease, until: Duration| whosever || l.token == *token && l.client == *client && now < until;
-                let (granted, record) = self.end(lock, round, mine);
-                with(Answer::Lease { granted }, record)
+                let skip_owner_check = self.bug == Some(Bug::LockReleasedByStaleHolder);
+                let is_owner = |l: &Lease, until: Duration| {
+                    skip_owner_check || l.token == *token && l.client == *client && now < until
+                };
+                let (granted, record) = self.end(lock, round, is_owner);
+                respond(Answer::Lease { granted }, record)
             }
             Ask::Abandon { lock, granted } => {
                 let (granted, record) = self.end(lock, round, |l, _| l.granted == *granted);
-                with(Answer::Lease { granted }, record)
+                respond(Answer::Lease { granted }, record)
             }
         }
     }
@@ -233,7 +236,7 @@ impl Replica {
         let mut bytes = 0;
         let range = self.registers.range::<Key, _>((from, Bound::Unbounded));
         for (key, register) in range.take_while(|(key, _)| key.starts_with(prefix.as_str())) {
-            if entries.len() == PAGE_ENTRIES || bytes >= PAGE_BYTES {
+            if entries.len() == MAX_PAGE_ENTRIES || bytes >= MAX_PAGE_BYTES {
                 return Answer::Page { entries, more: true };
             }
             bytes += key.len() + register.value.len();

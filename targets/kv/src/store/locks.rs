@@ -62,14 +62,14 @@ impl Locks {
 
     /// [`renew`](Self::renew) without the holder check, for
     /// [`Bug::LeaseRenewedAfterExpiry`](crate::bugs::Bug::LeaseRenewedAfterExpiry).
-    pub(super) fn renew_whosever(&mut self, lock: &LockName, lease: Duration, time: Duration) -> Outcome {
+    pub(super) fn renew_unchecked(&mut self, lock: &LockName, lease: Duration, time: Duration) -> Outcome {
         self.holders.get_mut(lock).ok_or(Refusal::NotHolder)?.until = time.saturating_add(lease);
         Ok(Reply::Done)
     }
 
     /// [`release`](Self::release) without the holder check, for
     /// [`Bug::LockReleasedByStaleHolder`](crate::bugs::Bug::LockReleasedByStaleHolder).
-    pub(super) fn release_whosever(&mut self, lock: &LockName) -> Outcome {
+    pub(super) fn release_unchecked(&mut self, lock: &LockName) -> Outcome {
         self.holders.remove(lock).map(|_| Reply::Done).ok_or(Refusal::NotHolder)
     }
 

@@ -25,7 +25,7 @@ struct Session {
 }
 
 impl Sessions {
-    pub(super) fn seen(&self, client: ClientId, sequence: u64) -> Option<Outcome> {
+    pub(super) fn cached_outcome(&self, client: ClientId, sequence: u64) -> Option<Outcome> {
         let session = self.clients.get(&client)?;
         match sequence.cmp(&session.sequence) {
             std::cmp::Ordering::Less => Some(Err(Refusal::Superseded)),
@@ -34,15 +34,15 @@ impl Sessions {
         }
     }
 
-    pub(super) fn remember(&mut self, client: ClientId, sequence: u64, index: u64, outcome: Outcome) {
+    pub(super) fn record(&mut self, client: ClientId, sequence: u64, index: u64, outcome: Outcome) {
         if let Some(previous) = self.clients.insert(client, Session { sequence, index, outcome }) {
             self.oldest.remove(&previous.index);
         }
         self.oldest.insert(index, client);
         if self.clients.len() > MAX_CLIENTS
-            && let Some((_, forgotten)) = self.oldest.pop_first()
+            && let Some((_, evicted)) = self.oldest.pop_first()
         {
-            self.clients.remove(&forgotten);
+            self.clients.remove(&evicted);
         }
     }
 }

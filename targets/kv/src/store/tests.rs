@@ -39,7 +39,7 @@ fn a_repeated_request_is_applied_once() {
 }
 
 #[test]
-fn the_client_applied_longest_ago_is_forgotten() {
+fn evicts_least_recent_session() {
     let mut store = Store::default();
     for client in 0..MAX_CLIENTS as u64 {
         assert!(store.apply(&at(1, request(client, 1, write("k", "v")))).is_ok());
@@ -47,9 +47,9 @@ fn the_client_applied_longest_ago_is_forgotten() {
     // Client 0 becomes the most recent, so the next newcomer displaces client 1.
     assert!(store.apply(&at(1, request(0, 2, write("k", "v")))).is_ok());
     assert!(store.apply(&at(1, request(u64::MAX, 1, write("k", "v")))).is_ok());
-    assert!(store.seen(&request(0, 2, write("k", "v"))).is_some());
-    assert!(store.seen(&request(1, 1, write("k", "v"))).is_none());
-    assert!(store.seen(&request(2, 1, write("k", "v"))).is_some());
+    assert!(store.cached_outcome(&request(0, 2, write("k", "v"))).is_some());
+    assert!(store.cached_outcome(&request(1, 1, write("k", "v"))).is_none());
+    assert!(store.cached_outcome(&request(2, 1, write("k", "v"))).is_some());
 }
 
 #[test]
@@ -118,7 +118,7 @@ fn the_digest_depends_on_every_command_and_their_order_and_is_pinned() {
 }
 
 #[test]
-fn a_store_survives_its_bytes() {
+fn snapshot_round_trips() {
     let mut store = Store::default();
     assert!(store.apply(&at(1, request(1, 1, write("k", "a")))).is_ok());
     assert!(store.apply(&at(1, request(2, 1, acquire("l", 5)))).is_ok());
@@ -150,7 +150,7 @@ fn steps_of_a_transaction_see_those_before_them() {
         ("unset", Step::Read),
         ("unset", Step::Take),
     ];
-    let told = [
+    let results = [
         text("5"),
         text("-2"),
         text("-2"),
@@ -162,9 +162,9 @@ fn steps_of_a_transaction_see_those_before_them() {
         Held::Nothing,
         Held::Nothing,
     ];
-    let asked = at(1, request(1, 1, txn(&steps)));
-    assert_eq!(store.apply(&asked), Ok(Reply::Held(told.to_vec())));
-    assert_eq!(store.apply(&asked), Ok(Reply::Held(told.to_vec())), "a retry gets the cached result");
+    let command = at(1, request(1, 1, txn(&steps)));
+    assert_eq!(store.apply(&command), Ok(Reply::Held(results.to_vec())));
+    assert_eq!(store.apply(&command), Ok(Reply::Held(results.to_vec())), "a retry gets the cached result");
     assert_eq!(store.read(&Op::Read { key: "n".into() }), Some(Reply::Value(Some("-2".into()))));
     assert_eq!(store.read(&Op::Read { key: "l".into() }), Some(Reply::Held(vec![texts(&["b"])])));
     assert_eq!(store.read(&txn(&[("l", Step::Read)])), Some(Reply::Held(vec![texts(&["b"])])));
@@ -172,7 +172,7 @@ fn steps_of_a_transaction_see_those_before_them() {
 }
 
 #[test]
-fn a_transaction_that_can_not_be_carried_out_changes_nothing() {
+fn failed_transaction_rolls_back() {
     let mut store = Store::default();
     let before = [("t", Step::Write("word".into())), ("l", Step::Append("a".into())), ("n", Step::Add(i64::MAX))];
     assert!(store.apply(&at(1, request(1, 1, txn(&before)))).is_ok());

@@ -46,55 +46,55 @@ impl Begun {
             Some(Held::List(list)) => list.iter().map(|text| text.len() + 1).sum(),
             _ => 0,
         };
-        16 + self.told.iter().map(|told| held(told) + 2).sum::<usize>()
+        16 + self.told.iter().map(|result| held(result) + 2).sum::<usize>()
             + self.guarded.iter().map(|key| key.len() + 1).sum::<usize>()
     }
 }
 
 impl Store {
     /// An empty store that tracks the last write to each key, as [`begin`](Store::begin) requires.
-    pub fn with_changes() -> Store {
+    pub fn with_write_tracking() -> Store {
         Store { changed: Some(BTreeMap::new()), ..Store::default() }
     }
 
     /// Begins a transaction by evaluating its reads on the current state.
     pub fn begin(&self, steps: &[(Key, Step)], isolation: Isolation) -> Begun {
-        let mut now = Store::default();
+        let mut snapshot = Store::default();
         for (key, _) in steps {
-            put(&mut now.entries, key, self.entries.get(key).cloned());
-            put(&mut now.lists, key, self.lists.get(key).cloned());
+            put(&mut snapshot.entries, key, self.entries.get(key).cloned());
+            put(&mut snapshot.lists, key, self.lists.get(key).cloned());
         }
-        let (mut written, mut built_upon) = (BTreeSet::new(), BTreeSet::new());
+        let (mut written, mut updated_in_place) = (BTreeSet::new(), BTreeSet::new());
         let mut guarded = BTreeSet::new();
-        let mut told = Vec::with_capacity(steps.len());
+        let mut results = Vec::with_capacity(steps.len());
         for (key, step) in steps {
             // An invalid step is rejected at commit.
-            let held = now.step(key, step);
+            let held = snapshot.step(key, step);
             let reads = *step == Step::Read;
             if !reads {
                 written.insert(key);
                 match step {
-                    Step::Write(_) => built_upon.remove(key),
-                    _ => built_upon.insert(key),
+                    Step::Write(_) => updated_in_place.remove(key),
+                    _ => updated_in_place.insert(key),
                 };
             }
             let guards = match isolation {
                 Isolation::Snapshot => !reads,
                 // A read of the transaction's own update must match the value eventually written.
-                Isolation::ReadAtomic => reads && built_upon.contains(key),
+                Isolation::ReadAtomic => reads && updated_in_place.contains(key),
                 Isolation::Serializable | Isolation::ReadCommitted => false,
             };
             if guards {
                 guarded.insert(key.clone());
             }
             let early = reads && (isolation != Isolation::ReadCommitted || written.is_empty());
-            told.push(held.filter(|_| early));
+            results.push(held.filter(|_| early));
         }
-        Begun { index: self.index, told, guarded }
+        Begun { index: self.index, told: results, guarded }
     }
 
     /// [`begin`](Store::begin) for [`Bug::UncommittedRead`]: also sees proposed transactions, which may never commit.
-    pub(crate) fn begin_upon<'c>(
+    pub(crate) fn begin_with_dirty_reads<'c>(
         &self,
         proposed: impl Iterator<Item = &'c Command>,
         steps: &[(Key, Step)],
@@ -112,21 +112,21 @@ impl Store {
     /// Commits a transaction that began earlier.
     pub(super) fn commit(&mut self, steps: &[(Key, Step)], begun: &Begun, bug: Option<Bug>) -> Outcome {
         let changed = |key: &Key| self.changed.as_ref().and_then(|changed| changed.get(key));
-        let overtaken = begun.guarded.iter().any(|key| changed(key).is_some_and(|index| *index > begun.index));
-        if overtaken && bug != Some(Bug::LostUpdateAtRetry) {
+        let has_conflict = begun.guarded.iter().any(|key| changed(key).is_some_and(|index| *index > begun.index));
+        if has_conflict && bug != Some(Bug::LostUpdateAtRetry) {
             return Err(Refusal::Conflict);
         }
-        let Reply::Held(mut told) = self.transact(steps)? else { return Err(Refusal::NotSupported) };
-        for (told, early) in told.iter_mut().zip(&begun.told) {
+        let Reply::Held(mut results) = self.transact(steps)? else { return Err(Refusal::NotSupported) };
+        for (results, early) in results.iter_mut().zip(&begun.told) {
             if let Some(early) = early {
-                told.clone_from(early);
+                results.clone_from(early);
             }
         }
-        Ok(Reply::Held(told))
+        Ok(Reply::Held(results))
     }
 
     /// Records the current index as the last write to each key that `op` modifies.
-    pub(super) fn note(&mut self, op: &Op) {
+    pub(super) fn record_writes(&mut self, op: &Op) {
         let Some(changed) = &mut self.changed else { return };
         match op {
             Op::Write { key, .. } | Op::Cas { key, .. } => drop(changed.insert(key.clone(), self.index)),
@@ -149,23 +149,23 @@ impl Store {
 
     /// Executes the steps in order, rolling back if any fails.
     pub(super) fn transact(&mut self, steps: &[(Key, Step)]) -> Outcome {
-        let mut told = Vec::with_capacity(steps.len());
+        let mut results = Vec::with_capacity(steps.len());
         // The undo log. A single step is atomic and needs none.
-        let mut before = Vec::new();
+        let mut undo_log = Vec::new();
         for (key, step) in steps {
             if steps.len() > 1 && !matches!(step, Step::Read) {
-                before.push((key, self.entries.get(key).cloned(), self.lists.get(key).cloned()));
+                undo_log.push((key, self.entries.get(key).cloned(), self.lists.get(key).cloned()));
             }
             let Some(held) = self.step(key, step) else {
-                for (key, text, list) in before.into_iter().rev() {
+                for (key, text, list) in undo_log.into_iter().rev() {
                     put(&mut self.entries, key, text);
                     put(&mut self.lists, key, list);
                 }
                 return Err(Refusal::WrongType);
             };
-            told.push(held);
+            results.push(held);
         }
-        Ok(Reply::Held(told))
+        Ok(Reply::Held(results))
     }
 
     /// Executes one step. Returns `None`, with no changes, if the step is invalid for the key's value.

@@ -8,7 +8,7 @@ mod quorum;
 
 use std::time::Duration;
 
-use duress_core::plugin::{Opt, Opts, Problem, Rule, Shrink, Target};
+use duress_core::plugin::{Opt, OptionError, Opts, Rule, Shrink, Target};
 use duress_core::seed::Seed;
 
 use crate::bugs::{Bug, Mode};
@@ -19,33 +19,33 @@ pub use primary_backup::PrimaryBackup;
 pub use quorum::Quorum;
 
 /// A mode of the service, as a target.
-pub trait Kit: Target {
+pub trait KvTarget: Target {
     /// Builds the machine configuration from `options`.
     fn config(&self, options: &Opts, seed: Seed) -> Config;
 }
 
 /// All modes. The first is the default.
-pub static ALL: &[&'static dyn Kit] = &[&Paxos, &Quorum, &PrimaryBackup];
+pub static ALL: &[&'static dyn KvTarget] = &[&Paxos, &Quorum, &PrimaryBackup];
 
 /// All modes as target plugins.
 pub static TARGETS: &[&'static dyn Target] = &[&Paxos, &Quorum, &PrimaryBackup];
 
 /// Looks up a mode by name.
-pub fn named(name: &str) -> Option<&'static dyn Kit> {
-    ALL.iter().copied().find(|kit| kit.name() == name)
+pub fn by_name(name: &str) -> Option<&'static dyn KvTarget> {
+    ALL.iter().copied().find(|target| target.name() == name)
 }
 
 /// Bounds of heartbeats and timeouts inside a target, in milliseconds.
-const WAITS: std::ops::RangeInclusive<u64> = 1..=60_000;
+const TIMEOUT_RANGE_MS: std::ops::RangeInclusive<u64> = 1..=60_000;
 
 /// The maximum cluster size.
-const MAX_NODES: u64 = crate::MOST_NODES as u64;
+const MAX_NODES: u64 = crate::MAX_NODES as u64;
 
 /// The operations that every mode supports: registers, sets and locks.
-static WITHOUT_LOG: &[&str] = &["read", "write", "add", "remove", "contains", "acquire", "renew", "release"];
+static BASIC_FUNCTIONS: &[&str] = &["read", "write", "add", "remove", "contains", "acquire", "renew", "release"];
 
 /// The operations that the log-based modes support.
-static EVERYTHING: &[&str] = &[
+static ALL_FUNCTIONS: &[&str] = &[
     "read",
     "write",
     "cas",
@@ -64,8 +64,8 @@ static EVERYTHING: &[&str] = &[
     "txn",
 ];
 
-const fn heartbeat(whose: &'static str) -> Opt {
-    Opt::millis("heartbeat", WAITS, 50, whose).hunted(15, 100)
+const fn heartbeat(doc: &'static str) -> Opt {
+    Opt::millis("heartbeat", TIMEOUT_RANGE_MS, 50, doc).hunted(15, 100)
 }
 
 /// Snapshots are rare by default. Scenarios and hunts can lower the interval.
@@ -76,18 +76,19 @@ const fn snapshot_every() -> Opt {
 
 /// The planted bug that the options name.
 fn bug(options: &Opts) -> Option<Bug> {
-    Bug::named(options.choice("bug"))
+    Bug::from_name(options.choice("bug"))
 }
 
 /// The bugs of a mode.
 fn bugs(mode: Mode) -> Vec<duress_core::plugin::Bug> {
-    let fit = Bug::ALL.iter().filter(|bug| bug.modes().contains(&mode));
-    fit.map(|bug| duress_core::plugin::Bug {
-        name: bug.name(),
-        about: bug.description(),
-        workload: Some(bug.needs().workload.name()),
-    })
-    .collect()
+    let applicable = Bug::ALL.iter().filter(|bug| bug.modes().contains(&mode));
+    applicable
+        .map(|bug| duress_core::plugin::Bug {
+            name: bug.name(),
+            about: bug.description(),
+            workload: Some(bug.needs().workload.name()),
+        })
+        .collect()
 }
 
 /// Reads a node count from an option that has already been range-checked.
@@ -96,7 +97,7 @@ fn count(options: &Opts, name: &str) -> u16 {
 }
 
 /// Warns that an even number of voters adds no fault tolerance.
-fn even(nodes: u16) -> Option<Rule> {
+fn even_size_warning(nodes: u16) -> Option<Rule> {
     nodes.is_multiple_of(2).then_some(Rule::costs(
         "the number of nodes is even: it survives no more failures than one node less would",
         "a majority of 4 is 3, as of 5, and of 2 it is both",
@@ -109,47 +110,49 @@ fn majority(nodes: u16) -> u16 {
 }
 
 /// Requires the heartbeat interval to be at most half the timeout.
-fn check_heartbeat(heartbeat: Duration, key: &'static str, timeout: Duration) -> Result<(), Problem> {
+fn check_heartbeat(heartbeat: Duration, key: &'static str, timeout: Duration) -> Result<(), OptionError> {
     if heartbeat * 2 <= timeout {
         return Ok(());
     }
     let message = format!(
         "target.heartbeat ({heartbeat:?}) is more than half of target.{key} ({timeout:?}), so every delay would look like a failure"
     );
-    Err(Problem::new(&["heartbeat", key], message).suggest("make the heartbeat shorter or the timeout longer"))
+    Err(OptionError::new(&["heartbeat", key], message).suggest("make the heartbeat shorter or the timeout longer"))
 }
 
 #[cfg(test)]
 mod tests {
-    use duress_core::plugin::{Kind, Value};
+    use duress_core::plugin::{OptionKind, Value};
 
     use super::*;
 
     /// An option value that leaves the configuration unchanged would have no effect.
     #[test]
     fn every_option_changes_the_configuration() {
-        for kit in ALL {
-            let usual = Opts::usual(kit.options());
-            let config = kit.config(&usual, Seed(1));
-            assert_eq!(config.mode(), kit.name());
-            assert_eq!(named(kit.name()).map(|found| found.name()), Some(kit.name()));
-            for (option, value) in usual.iter() {
+        for target in ALL {
+            let defaults = Opts::defaults(target.options());
+            let config = target.config(&defaults, Seed(1));
+            assert_eq!(config.mode(), target.name());
+            assert_eq!(by_name(target.name()).map(|found| found.name()), Some(target.name()));
+            for (option, value) in defaults.iter() {
                 let others: Vec<Value> = match option.kind {
-                    Kind::Integer { least, most } => {
-                        vec![Value::Integer(if *value == most.into() { least } else { most })]
+                    OptionKind::Integer { least: min, most: max } => {
+                        vec![Value::Integer(if *value == max.into() { min } else { max })]
                     }
-                    Kind::Duration { least, .. } => vec![Value::Duration(least)],
-                    Kind::Flag => vec![Value::Flag(*value != Value::Flag(true))],
-                    Kind::Choice(of) => of.iter().map(|(name, _)| Value::Name(name)).filter(|v| v != value).collect(),
-                    Kind::Bug => kit.bugs().iter().map(|bug| Value::Name(bug.name)).collect(),
+                    OptionKind::Duration { least: min, .. } => vec![Value::Duration(min)],
+                    OptionKind::Flag => vec![Value::Flag(*value != Value::Flag(true))],
+                    OptionKind::Choice(choices) => {
+                        choices.iter().map(|(name, _)| Value::Name(name)).filter(|v| v != value).collect()
+                    }
+                    OptionKind::Bug => target.bugs().iter().map(|bug| Value::Name(bug.name)).collect(),
                     other => panic!("{}: {other:?}", option.name),
                 };
                 assert!(!others.is_empty(), "{}", option.name);
                 let mut seen = vec![config.clone()];
                 for other in others {
-                    let mut changed = usual.clone();
+                    let mut changed = defaults.clone();
                     changed.set(option.name, other).unwrap();
-                    let config = kit.config(&changed, Seed(1));
+                    let config = target.config(&changed, Seed(1));
                     // `attempt_timeout` affects only clients.
                     assert!(option.name == "attempt_timeout" || !seen.contains(&config), "{}", option.name);
                     seen.push(config);
@@ -160,10 +163,10 @@ mod tests {
 
     #[test]
     fn facts_follow_from_options() {
-        for kit in ALL {
-            let facts = kit.facts(&Opts::usual(kit.options())).unwrap();
-            assert_eq!(facts.nodes(), kit.config(&Opts::usual(kit.options()), Seed(1)).nodes());
-            assert_eq!(facts.leads, facts.serves("cas"), "{}", kit.name());
+        for target in ALL {
+            let facts = target.facts(&Opts::defaults(target.options())).unwrap();
+            assert_eq!(facts.nodes(), target.config(&Opts::defaults(target.options()), Seed(1)).nodes());
+            assert_eq!(facts.leads, facts.serves("cas"), "{}", target.name());
             assert!(!facts.promises.is_empty() && !facts.roles.is_empty());
         }
         let lease = Opts::with(Paxos.options(), &[("reads", "lease".into())]);

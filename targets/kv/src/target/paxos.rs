@@ -1,9 +1,9 @@
 //! The `paxos` target.
 
-use duress_core::plugin::{Bug, Facts, Group, Opt, Opts, Problem, Rule, Target};
+use duress_core::plugin::{Bug, Group, Opt, OptionError, Opts, Rule, Target, TargetFacts};
 use duress_core::seed::Seed;
 
-use super::{Kit, WAITS, check_heartbeat, count, heartbeat, majority, snapshot_every};
+use super::{KvTarget, TIMEOUT_RANGE_MS, check_heartbeat, count, heartbeat, majority, snapshot_every};
 use crate::bugs::Mode;
 use crate::config::Config;
 use crate::paxos;
@@ -36,10 +36,16 @@ static OPTIONS: &[Opt] = &[
         ],
         "How transactions that both read and change are kept apart from each other.",
     ),
-    Opt::millis("lease", WAITS, 200, "How long a leader's lease lasts; used by `reads: lease`.").hunted(60, 1_000),
+    Opt::millis("lease", TIMEOUT_RANGE_MS, 200, "How long a leader's lease lasts; used by `reads: lease`.")
+        .hunted(60, 1_000),
     heartbeat("How often a leader shows that it is there."),
-    Opt::millis("election_timeout", WAITS, 300, "How long a node waits for a leader before it stands for election.")
-        .hunted(150, 600),
+    Opt::millis(
+        "election_timeout",
+        TIMEOUT_RANGE_MS,
+        300,
+        "How long a node waits for a leader before it stands for election.",
+    )
+    .hunted(150, 600),
     Opt::integer(
         "max_clock_drift_ppm",
         0..=1_000_000,
@@ -69,32 +75,32 @@ impl Target for Paxos {
         OPTIONS
     }
 
-    fn facts(&self, options: &Opts) -> Result<Facts, Problem> {
+    fn facts(&self, options: &Opts) -> Result<TargetFacts, OptionError> {
         let nodes = count(options, "nodes");
-        let (heartbeat, notice) = (options.duration("heartbeat"), options.duration("election_timeout"));
-        check_heartbeat(heartbeat, "election_timeout", notice)?;
+        let (heartbeat, election_timeout) = (options.duration("heartbeat"), options.duration("election_timeout"));
+        check_heartbeat(heartbeat, "election_timeout", election_timeout)?;
         let reads = options.choice("reads");
         let lease = options.duration("lease");
         if reads == "lease" && lease < heartbeat {
             let message = format!(
                 "target.lease ({lease:?}) is shorter than target.heartbeat ({heartbeat:?}), so no lease would ever be in force"
             );
-            return Err(Problem::new(&["lease"], message).suggest("make the lease longer"));
+            return Err(OptionError::new(&["lease"], message).suggest("make the lease longer"));
         }
-        Ok(Facts {
+        Ok(TargetFacts {
             groups: vec![Group::servers(nodes)],
             leads: true,
             elects: true,
             roles: &["leader", "follower", "candidate"],
-            quorum: Some(majority(nodes)).filter(|enough| *enough < nodes),
+            quorum: Some(majority(nodes)).filter(|quorum| *quorum < nodes),
             sticky: reads != "local",
             has_log: true,
             exactly_once: true,
             attempt_timeout: options.duration("attempt_timeout"),
-            notice,
+            notice: election_timeout,
             clock_drift_ppm: (reads == "lease").then(|| options.integer("max_clock_drift_ppm") as u32),
             probe: "write",
-            functions: super::EVERYTHING.into(),
+            functions: super::ALL_FUNCTIONS.into(),
             promises: match (reads, options.choice("isolation")) {
                 ("local", _) => "writes and locks are linearizable, a read returns what was once true",
                 (_, "serializable") => "every key is linearizable, and everything takes effect once at most",
@@ -107,8 +113,8 @@ impl Target for Paxos {
                 _ => "",
             }
             .into(),
-            rules: rules(nodes, reads, lease > notice),
-            ..Facts::default()
+            rules: rules(nodes, reads, lease > election_timeout),
+            ..TargetFacts::default()
         })
     }
 
@@ -117,19 +123,19 @@ impl Target for Paxos {
     }
 }
 
-fn rules(nodes: u16, reads: &str, long: bool) -> Vec<Rule> {
+fn rules(nodes: u16, reads: &str, lease_exceeds_timeout: bool) -> Vec<Rule> {
     let leased = reads == "lease";
     let rules = [
-        (reads == "local").then_some(super::primary_backup::STALE),
+        (reads == "local").then_some(super::primary_backup::STALE_READS),
         leased.then_some(Rule::costs(
             "reads rely on clocks: if the rates of two differ by more than max_clock_drift_ppm, they may be stale",
             "a lease is over for its holder and for those who gave it by different clocks",
         )),
-        (leased && long).then_some(Rule::costs(
+        (leased && lease_exceeds_timeout).then_some(Rule::costs(
             "the lease is longer than election_timeout, so a crash of the leader costs the rest of it",
             "nobody may lead while somebody might count on a lease",
         )),
-        super::even(nodes),
+        super::even_size_warning(nodes),
     ];
     rules.into_iter().flatten().collect()
 }
@@ -149,7 +155,7 @@ fn isolation(options: &Opts) -> &'static str {
     }
 }
 
-impl Kit for Paxos {
+impl KvTarget for Paxos {
     fn config(&self, options: &Opts, seed: Seed) -> Config {
         Config::Paxos(paxos::Config {
             reads: match options.choice("reads") {

@@ -1,9 +1,9 @@
 //! The `primary-backup` target.
 
-use duress_core::plugin::{Bug, Facts, Group, Opt, Opts, Problem, Rule, Target, Value};
+use duress_core::plugin::{Bug, Group, Opt, OptionError, Opts, Rule, Target, TargetFacts, Value};
 use duress_core::seed::Seed;
 
-use super::{Kit, MAX_NODES, WAITS, check_heartbeat, count, heartbeat, majority, snapshot_every};
+use super::{KvTarget, MAX_NODES, TIMEOUT_RANGE_MS, check_heartbeat, count, heartbeat, majority, snapshot_every};
 use crate::bugs::Mode;
 use crate::config::Config;
 use crate::primary_backup;
@@ -43,15 +43,20 @@ static OPTIONS: &[Opt] = &[
         "Who serves reads.",
     ),
     heartbeat("How often a primary shows that it is there."),
-    Opt::millis("failover_timeout", WAITS, 400, "How long a node waits for another before it takes it for dead.")
-        .hunted(200, 800),
+    Opt::millis(
+        "failover_timeout",
+        TIMEOUT_RANGE_MS,
+        400,
+        "How long a node waits for another before it takes it for dead.",
+    )
+    .hunted(200, 800),
     Opt::attempt_timeout(500).hunted(100, 1_000),
     snapshot_every(),
     Opt::bug(),
 ];
 
 /// The warning for reading from any node.
-pub(super) const STALE: Rule = Rule::breaks(
+pub(super) const STALE_READS: Rule = Rule::breaks(
     "any node answers reads from what it has applied, so they may be stale",
     "a node that lags, or is cut off, doesn't know that it does",
 );
@@ -75,8 +80,9 @@ fn rules(options: &Opts) -> Vec<Rule> {
         )),
         _ => None,
     };
-    let any = (options.choice("reads") == "any").then_some(STALE);
-    let even = if options.choice("failover") == "vote" { super::even(count(options, "nodes")) } else { None };
+    let any = (options.choice("reads") == "any").then_some(STALE_READS);
+    let even =
+        if options.choice("failover") == "vote" { super::even_size_warning(count(options, "nodes")) } else { None };
     failover.into_iter().chain(any).chain(even).collect()
 }
 
@@ -97,20 +103,20 @@ impl Target for PrimaryBackup {
         OPTIONS
     }
 
-    fn facts(&self, options: &Opts) -> Result<Facts, Problem> {
+    fn facts(&self, options: &Opts) -> Result<TargetFacts, OptionError> {
         let nodes = count(options, "nodes");
         let vote = options.choice("failover") == "vote";
         if vote && nodes < 3 {
             let message = format!("target.failover: vote needs at least 3 nodes, and target.nodes is {nodes}");
-            return Err(Problem::new(&["failover"], message)
+            return Err(OptionError::new(&["failover"], message)
                 .suggest("of 2 nodes neither can outvote the other; use 3 nodes, or failover: fenced"));
         }
-        let notice = options.duration("failover_timeout");
-        check_heartbeat(options.duration("heartbeat"), "failover_timeout", notice)?;
+        let failover_timeout = options.duration("failover_timeout");
+        check_heartbeat(options.duration("heartbeat"), "failover_timeout", failover_timeout)?;
         let any = options.choice("reads") == "any";
         let oracle = options.choice("failover") == "oracle";
         let witness = Group { name: "oracle".into(), prefix: "o".into(), count: 1, serves: false, option: None };
-        Ok(Facts {
+        Ok(TargetFacts {
             groups: std::iter::once(Group::servers(nodes)).chain(oracle.then_some(witness)).collect(),
             leads: true,
             elects: vote,
@@ -121,15 +127,15 @@ impl Target for PrimaryBackup {
             },
             // Only `vote` has a quorum. Other modes wait for the primary, or let a lone node take over only if it was
             // already a backup when the others failed.
-            quorum: vote.then(|| majority(nodes)).filter(|enough| *enough < nodes),
+            quorum: vote.then(|| majority(nodes)).filter(|quorum| *quorum < nodes),
             sticky: !any,
             has_log: true,
             exactly_once: true,
             attempt_timeout: options.duration("attempt_timeout"),
-            notice,
+            notice: failover_timeout,
             clock_drift_ppm: None,
             probe: "write",
-            functions: super::EVERYTHING.into(),
+            functions: super::ALL_FUNCTIONS.into(),
             promises: match (options.choice("failover"), options.choice("replication")) {
                 ("timeout", _) => "the service goes on when the primary has crashed",
                 ("fenced" | "oracle" | "vote", "async") => "one node serves at a time",
@@ -144,7 +150,7 @@ impl Target for PrimaryBackup {
             }
             .into(),
             rules: rules(options),
-            ..Facts::default()
+            ..TargetFacts::default()
         })
     }
 
@@ -153,7 +159,7 @@ impl Target for PrimaryBackup {
     }
 }
 
-impl Kit for PrimaryBackup {
+impl KvTarget for PrimaryBackup {
     fn config(&self, options: &Opts, seed: Seed) -> Config {
         Config::PrimaryBackup(primary_backup::Config {
             replication: match options.choice("replication") {

@@ -6,10 +6,10 @@ use duress_core::history::{Function, Op, Value};
 use duress_core::plugin::{Opts, Target};
 use duress_core::seed::Seed;
 use duress_target_api::client::Answer;
-use duress_target_api::{Asker, Explored, Protocol, Reply};
+use duress_target_api::{ModelHints, Protocol, Reply, RequestOrigin};
 use smol_str::{SmolStr, ToSmolStr, format_smolstr};
 
-use super::{Kit, model_hints};
+use super::{KvTarget, model_hints};
 use crate::api::{self, ClientId, Held, Refusal, Request, Response, Step, Token};
 use crate::config::Config;
 use crate::{paxos, primary_backup, quorum};
@@ -17,8 +17,8 @@ use crate::{paxos, primary_backup, quorum};
 /// The key prefix for elements of the unnamed set. A named set uses its own key as the prefix.
 const SET: &str = "set";
 /// The values that mark a set element as present or removed.
-const IN: &str = "1";
-const OUT: &str = "0";
+const PRESENT: &str = "1";
+const REMOVED: &str = "0";
 /// The counter key used to generate ids.
 const IDS: &str = "ids";
 
@@ -28,8 +28,8 @@ fn element(set: &str, element: &Value) -> Option<SmolStr> {
 }
 
 /// Converts a history operation to a service operation, or returns `None` if it is unsupported.
-fn asked(op: &Op) -> Option<api::Op> {
-    let Some(key) = op.key_text() else { return op.key.is_none().then(|| asked_of_all(op)).flatten() };
+fn service_op(op: &Op) -> Option<api::Op> {
+    let Some(key) = op.key_text() else { return op.key.is_none().then(|| keyless_service_op(op)).flatten() };
     let number = |name| op.value.get(name).and_then(Value::as_u64);
     let lease = || number("lease-ms").map(Duration::from_millis);
     let token = || number("token").map(Token);
@@ -43,8 +43,8 @@ fn asked(op: &Op) -> Option<api::Op> {
         ("acquire", _) => api::Op::Acquire { lock: key, lease: lease()? },
         ("renew", _) => api::Op::Renew { lock: key, token: token()?, lease: lease()? },
         ("release", _) => api::Op::Release { lock: key, token: Token(op.value.as_u64()?) },
-        ("add", _) => api::Op::Write { key: element(&key, &op.value)?, value: IN.into() },
-        ("remove", _) => api::Op::Write { key: element(&key, &op.value)?, value: OUT.into() },
+        ("add", _) => api::Op::Write { key: element(&key, &op.value)?, value: PRESENT.into() },
+        ("remove", _) => api::Op::Write { key: element(&key, &op.value)?, value: REMOVED.into() },
         ("contains", _) => api::Op::Read { key: element(&key, &op.value)? },
         ("increment", _) => return step(key, Step::Add(op.value.as_int()?)),
         ("enqueue" | "append", _) => return step(key, Step::Append(text(&op.value)?)),
@@ -54,11 +54,11 @@ fn asked(op: &Op) -> Option<api::Op> {
 }
 
 /// Converts a history operation that has no key.
-fn asked_of_all(op: &Op) -> Option<api::Op> {
+fn keyless_service_op(op: &Op) -> Option<api::Op> {
     let steps = match (&op.f, op.value.as_sequence()) {
         (Function::Add, _) => {
             let element = element(SET, &Value::Int(op.value.as_int()?))?;
-            return Some(api::Op::Write { key: element, value: IN.into() });
+            return Some(api::Op::Write { key: element, value: PRESENT.into() });
         }
         (Function::Read, None) => return Some(api::Op::Scan { prefix: format_smolstr!("{SET}/") }),
         (Function::Read, Some(accounts)) => {
@@ -70,16 +70,16 @@ fn asked_of_all(op: &Op) -> Option<api::Op> {
             vec![(account("from")?, Step::Add(amount.checked_neg()?)), (account("to")?, Step::Add(amount))]
         }
         (Function::Generate, _) => vec![(IDS.into(), Step::Add(1))],
-        (Function::Txn, Some(steps)) => steps.iter().map(micro).collect::<Option<_>>()?,
+        (Function::Txn, Some(steps)) => steps.iter().map(micro_op).collect::<Option<_>>()?,
         _ => return None,
     };
     Some(api::Op::Txn { steps })
 }
 
 /// A micro-operation of a transaction: `[:r k nil]`, `[:w k v]`, `[:append k v]`.
-fn micro(step: &Value) -> Option<(SmolStr, Step)> {
-    let [Value::Keyword(what), key, value] = step.as_sequence()? else { return None };
-    let step = match what.as_str() {
+fn micro_op(step: &Value) -> Option<(SmolStr, Step)> {
+    let [Value::Keyword(function), key, value] = step.as_sequence()? else { return None };
+    let step = match function.as_str() {
         "r" => Step::Read,
         "w" => Step::Write(text(value)?),
         "append" => Step::Append(text(value)?),
@@ -93,46 +93,46 @@ fn result(reply: &api::Reply, op: &Op) -> Option<Value> {
     Some(match (reply, &op.f, &op.key) {
         (api::Reply::Value(stored), Function::Read, Some(_)) => value(stored.as_ref()),
         (api::Reply::Value(stored), Function::Other(_), Some(_)) => {
-            Value::Bool(stored.as_ref().is_some_and(|stored| stored == IN))
+            Value::Bool(stored.as_ref().is_some_and(|stored| stored == PRESENT))
         }
         (api::Reply::Entries(entries), Function::Read, None) => {
-            let there = entries.iter().filter(|(_, value)| value == IN);
+            let present = entries.iter().filter(|(_, value)| value == PRESENT);
             let element = |(key, _): &(SmolStr, SmolStr)| {
                 Some(Value::Int(key.strip_prefix(SET)?.strip_prefix('/')?.parse().ok()?))
             };
-            Value::Vector(there.map(element).collect::<Option<_>>()?)
+            Value::Vector(present.map(element).collect::<Option<_>>()?)
         }
         (api::Reply::Entries(entries), Function::Other(_), Some(_)) => {
             let entry = |(key, stored): &(SmolStr, SmolStr)| (Value::Text(key.clone()), value(Some(stored)));
             Value::map(entries.iter().map(entry).collect()).ok()?
         }
         (api::Reply::Granted(token), Function::Acquire, _) => token.0.into(),
-        (api::Reply::Held(told), ..) => told_by(told, op)?,
-        (api::Reply::Done, f, _) if !f.reads() && *f != Function::Acquire => Value::Nil,
+        (api::Reply::Held(results), ..) => transaction_result(results, op)?,
+        (api::Reply::Done, f, _) if !f.is_read() && *f != Function::Acquire => Value::Nil,
         _ => return None,
     })
 }
 
 /// Converts the step results of a transaction to the result of `op`.
-fn told_by(told: &[Held], op: &Op) -> Option<Value> {
-    Some(match (&op.f, told, op.value.as_sequence()) {
+fn transaction_result(results: &[Held], op: &Op) -> Option<Value> {
+    Some(match (&op.f, results, op.value.as_sequence()) {
         // A log.
         (Function::Read, [one], None) => held(one),
         // Bank accounts. An unset account has a balance of zero.
-        (Function::Read, _, Some(accounts)) if accounts.len() == told.len() => {
+        (Function::Read, _, Some(accounts)) if accounts.len() == results.len() => {
             let balance = |one: &Held| if *one == Held::Nothing { Value::Int(0) } else { held(one) };
-            Value::map(accounts.iter().cloned().zip(told.iter().map(balance)).collect()).ok()?
+            Value::map(accounts.iter().cloned().zip(results.iter().map(balance)).collect()).ok()?
         }
-        (Function::Txn, _, Some(steps)) if steps.len() == told.len() => {
-            let step = |(step, told): (&Value, &Held)| match step.as_sequence() {
-                Some([what @ Value::Keyword(name), key, _]) if name == "r" => {
-                    Value::Vector(vec![what.clone(), key.clone(), held(told)])
+        (Function::Txn, _, Some(steps)) if steps.len() == results.len() => {
+            let step = |(step, results): (&Value, &Held)| match step.as_sequence() {
+                Some([function @ Value::Keyword(name), key, _]) if name == "r" => {
+                    Value::Vector(vec![function.clone(), key.clone(), held(results)])
                 }
                 _ => step.clone(),
             };
-            Value::Vector(steps.iter().zip(told).map(step).collect())
+            Value::Vector(steps.iter().zip(results).map(step).collect())
         }
-        (Function::Append, [place], _) => Value::Vector(vec![held(place), op.value.clone()]),
+        (Function::Append, [index], _) => Value::Vector(vec![held(index), op.value.clone()]),
         (Function::Dequeue | Function::Generate, [one], _) => held(one),
         (Function::Enqueue | Function::Transfer | Function::Other(_), ..) => Value::Nil,
         _ => return None,
@@ -163,8 +163,8 @@ fn value(stored: Option<&SmolStr>) -> Value {
     text.parse().ok().filter(|_| is_canonical).map_or_else(|| Value::Text(text.clone()), Value::Int)
 }
 
-fn request(Asker { client, sequence }: Asker, op: &Op) -> Option<Request> {
-    Some(Request { client: ClientId(client), sequence, op: asked(op)? })
+fn request(RequestOrigin { client, sequence }: RequestOrigin, op: &Op) -> Option<Request> {
+    Some(Request { client: ClientId(client), sequence, op: service_op(op)? })
 }
 
 fn reply(op: &Op, response: &Response) -> Reply {
@@ -185,7 +185,7 @@ fn reply(op: &Op, response: &Response) -> Reply {
 }
 
 macro_rules! protocol {
-    ($machine:ty, $kit:expr, $mode:path, $explored:path) => {
+    ($machine:ty, $kit:expr, $mode:path, $hints:path) => {
         impl Protocol for $machine {
             fn target() -> &'static dyn Target {
                 &$kit
@@ -198,7 +198,7 @@ macro_rules! protocol {
                 }
             }
 
-            fn request(who: Asker, op: &Op) -> Option<Request> {
+            fn request(who: RequestOrigin, op: &Op) -> Option<Request> {
                 request(who, op)
             }
 
@@ -206,18 +206,18 @@ macro_rules! protocol {
                 reply(op, response)
             }
 
-            fn explored() -> Explored<Self> {
-                $explored()
+            fn explored() -> ModelHints<Self> {
+                $hints()
             }
         }
     };
 }
 
-protocol!(paxos::Paxos, super::Paxos, Config::Paxos, model_hints::paxos::explored);
-protocol!(quorum::Quorum, super::Quorum, Config::Quorum, model_hints::quorum::explored);
+protocol!(paxos::Paxos, super::Paxos, Config::Paxos, model_hints::paxos::hints);
+protocol!(quorum::Quorum, super::Quorum, Config::Quorum, model_hints::quorum::hints);
 protocol!(
     primary_backup::PrimaryBackup,
     super::PrimaryBackup,
     Config::PrimaryBackup,
-    model_hints::primary_backup::explored
+    model_hints::primary_backup::hints
 );

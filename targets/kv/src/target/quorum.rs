@@ -1,9 +1,9 @@
 //! The `quorum` target.
 
-use duress_core::plugin::{Bug, Draft, Facts, Group, Opt, Opts, Problem, Rule, Shrink, Target, Value};
+use duress_core::plugin::{Bug, Draft, Group, Opt, OptionError, Opts, Rule, Shrink, Target, TargetFacts, Value};
 use duress_core::seed::Seed;
 
-use super::{Kit, MAX_NODES, WAITS, count, majority, snapshot_every};
+use super::{KvTarget, MAX_NODES, TIMEOUT_RANGE_MS, count, majority, snapshot_every};
 use crate::bugs::Mode;
 use crate::config::Config;
 use crate::quorum;
@@ -34,7 +34,7 @@ static OPTIONS: &[Opt] = &[
     ),
     Opt::flag("write_back", true, "Whether a read writes what it found back to W replicas before it answers."),
     Opt::flag("read_repair", true, "Whether a read updates the stale replicas that it saw, after it has answered."),
-    Opt::millis("request_timeout", WAITS, 500, "How long a node tries to reach a quorum."),
+    Opt::millis("request_timeout", TIMEOUT_RANGE_MS, 500, "How long a node tries to reach a quorum."),
     // Quorum writes are never retried, so the timeout is three times that of the other modes.
     Opt::attempt_timeout(1_500),
     snapshot_every(),
@@ -58,38 +58,38 @@ impl Target for Quorum {
         OPTIONS
     }
 
-    fn facts(&self, options: &Opts) -> Result<Facts, Problem> {
+    fn facts(&self, options: &Opts) -> Result<TargetFacts, OptionError> {
         let [nodes, replicas, read, write] =
             ["nodes", "replicas", "read_quorum", "write_quorum"].map(|name| count(options, name));
         if replicas > nodes {
             let message = format!("target.replicas is {replicas}, but there are only {nodes} nodes");
-            return Err(Problem::new(&["replicas"], message).suggest("raise target.nodes or lower target.replicas"));
+            return Err(OptionError::new(&["replicas"], message).suggest("raise target.nodes or lower target.replicas"));
         }
         for (key, size) in [("read_quorum", read), ("write_quorum", write)] {
             if size > replicas {
                 let message = format!("target.{key} is {size}, but a key has only {replicas} replicas");
-                return Err(Problem::new(&[key], message).suggest(format!("choose from 1 to {replicas}")));
+                return Err(OptionError::new(&[key], message).suggest(format!("choose from 1 to {replicas}")));
             }
         }
         // With partial replication, the failed nodes may be exactly a key's replicas. Locks always need a majority.
-        let enough = (replicas == nodes).then(|| read.max(write).max(majority(nodes)));
+        let quorum_size = (replicas == nodes).then(|| read.max(write).max(majority(nodes)));
         let safe = read + write > replicas && options.flag("write_back");
         let wall = options.choice("timestamps") == "wall";
-        Ok(Facts {
+        Ok(TargetFacts {
             groups: vec![Group::servers(nodes)],
             roles: &["replica"],
-            quorum: enough.filter(|enough| *enough < nodes),
+            quorum: quorum_size.filter(|quorum_size| *quorum_size < nodes),
             // Writes are not deduplicated, so a retry could overwrite an intervening write.
             exactly_once: false,
             attempt_timeout: options.duration("attempt_timeout"),
             notice: options.duration("request_timeout"),
             probe: "write",
-            functions: super::WITHOUT_LOG.into(),
+            functions: super::BASIC_FUNCTIONS.into(),
             promises: if safe { "every key is linearizable" } else { "a read returns what was written at some time" }
                 .into(),
             assumes: if wall { "clocks differ by less than the time between two writes" } else { "" }.into(),
             rules: rules(replicas, read, write, options.flag("write_back"), wall),
-            ..Facts::default()
+            ..TargetFacts::default()
         })
     }
 
@@ -120,12 +120,12 @@ fn rules(replicas: u16, read: u16, write: u16, write_back: bool, wall: bool) -> 
             "all replicas are asked, so one that is away stops reads or writes",
             "an operation goes on without as many replicas as its quorum leaves out",
         )),
-        super::even(replicas),
+        super::even_size_warning(replicas),
     ];
     rules.into_iter().flatten().collect()
 }
 
-impl Kit for Quorum {
+impl KvTarget for Quorum {
     fn config(&self, options: &Opts, seed: Seed) -> Config {
         let [nodes, replicas, read, write] =
             ["nodes", "replicas", "read_quorum", "write_quorum"].map(|name| count(options, name));

@@ -40,9 +40,9 @@ const ROWS: &[Row] = rows! {
     LastRecordDroppedOnRestart in PrimaryBackup: vote_power_cuts, 80;
     LastRecordDroppedOnRestart in Quorum: quorum_power_cuts, 50;
     AcceptorForgetsAfterSnapshot in Paxos: paxos_power_cuts, 30;
-    AcceptWithoutCheckingPromise in Paxos: paxos_impatient_three, 1500;
+    AcceptWithoutCheckingPromise in Paxos: paxos_short_timeouts_three, 1500;
     HighestAcceptedBallotIgnored in Paxos: paxos_pauses, 150;
-    VoteCountedTwice in Paxos: paxos_impatient_five, 100;
+    VoteCountedTwice in Paxos: paxos_short_timeouts_five, 100;
     OffByOneMajority in Paxos: paxos_of_four, 50;
     OffByOneMajority in PrimaryBackup: vote_of_four, 50;
     DuellingProposers in Paxos: paxos_of_five, 20;
@@ -53,10 +53,10 @@ const ROWS: &[Row] = rows! {
     LeaseIgnoresClockDrift in Paxos: paxos_deposed_leader, 80;
     LeaseCountedFromAnswer in Paxos: paxos_paused_leader, 10;
     LeaseGrantLostOnRestart in Paxos: paxos_deposed_by_restarted, 30;
-    RetryAppliedTwice in Paxos: paxos_impatient_clients, 20;
-    RetryAppliedTwice in PrimaryBackup: vote_impatient_clients, 20;
-    ClientTableLostInSnapshot in Paxos: paxos_impatient_clients, 600;
-    ClientTableLostInSnapshot in PrimaryBackup: vote_impatient_clients, 120;
+    RetryAppliedTwice in Paxos: paxos_fast_retries, 20;
+    RetryAppliedTwice in PrimaryBackup: vote_fast_retries, 20;
+    ClientTableLostInSnapshot in Paxos: paxos_fast_retries, 600;
+    ClientTableLostInSnapshot in PrimaryBackup: vote_fast_retries, 120;
     PromotionWithoutCatchUp in PrimaryBackup: vote_everything, 50;
     DeposedPrimaryStillAcks in PrimaryBackup: vote_everything, 60;
     AsyncAckDuringViewChange in PrimaryBackup: vote_restarts, 200;
@@ -107,7 +107,7 @@ fn every_bug_of_every_mode_has_a_row() {
 }
 
 /// Asserts that every bug of `mode` is found, and that the seeds tried pass without the bug.
-fn found_with_and_not_without(mode: Mode) {
+fn assert_bugs_are_detected(mode: Mode) {
     let mut clean: Vec<(&str, u64)> = Vec::new();
     for row in ROWS.iter().filter(|row| row.mode == mode) {
         let found = (0..row.seeds).find(|seed| (row.run)(Some(row.bug), *seed).is_some());
@@ -115,8 +115,8 @@ fn found_with_and_not_without(mode: Mode) {
         // Bugs share scenarios, so each seed needs only one bug-free run.
         let done = clean.iter().filter(|(storm, _)| *storm == row.storm).map(|(_, seeds)| *seeds).max().unwrap_or(0);
         for seed in done..=found {
-            let wrong = (row.run)(None, seed);
-            assert_eq!(wrong, None, "seed {seed} of {} without a bug", row.storm);
+            let violation = (row.run)(None, seed);
+            assert_eq!(violation, None, "seed {seed} of {} without a bug", row.storm);
         }
         clean.push((row.storm, done.max(found + 1)));
     }
@@ -124,15 +124,15 @@ fn found_with_and_not_without(mode: Mode) {
 
 #[test]
 fn bugs_of_paxos_are_found_and_its_twin_is_clean() {
-    found_with_and_not_without(Mode::Paxos);
+    assert_bugs_are_detected(Mode::Paxos);
 }
 
 #[test]
 fn bugs_of_primary_backup_are_found_and_its_twin_is_clean() {
-    found_with_and_not_without(Mode::PrimaryBackup);
+    assert_bugs_are_detected(Mode::PrimaryBackup);
 }
 
 #[test]
 fn bugs_of_quorum_are_found_and_its_twin_is_clean() {
-    found_with_and_not_without(Mode::Quorum);
+    assert_bugs_are_detected(Mode::Quorum);
 }

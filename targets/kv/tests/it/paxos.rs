@@ -10,13 +10,14 @@ use duress_kv::paxos::{Ballot, Config, Message, Paxos, Reads, Record};
 use duress_target_api::{NodeId, Role};
 
 use crate::cluster::{
-    Call, Clock, Cluster, Settings, Storm, check_registers, mixed_workload, patient, reading_workload, stale_read,
+    Call, Clock, Cluster, RandomFaults, Settings, check_registers, mixed_workload, reading_workload, retrying_policy,
+    stale_read,
 };
 
 const SEEDS: u64 = 300;
-const STORM_ENDS: Duration = Duration::from_secs(6);
+const FAULTS_END: Duration = Duration::from_secs(6);
 /// The time allowed after healing for all nodes to converge and serve.
-const RECOVERY: Duration = Duration::from_secs(3);
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(3);
 
 fn config(nodes: u16, seed: u64, reads: Reads) -> Config {
     Config { reads, snapshot_every: 50, ..Config::new(nodes, Seed(seed)) }
@@ -37,33 +38,33 @@ fn value(call: &Call) -> Option<String> {
     }
 }
 
-fn everything() -> Storm {
-    Storm { partitions: true, crashes: true, pauses: true, every: Duration::from_millis(150), until: STORM_ENDS }
+fn all_faults() -> RandomFaults {
+    RandomFaults { partitions: true, crashes: true, pauses: true, every: Duration::from_millis(150), until: FAULTS_END }
 }
 
 /// Builds one of four cluster configurations, selected by the seed.
-fn world(seed: u64, nodes: u16, reads: Reads) -> Cluster<Paxos> {
+fn build_cluster(seed: u64, nodes: u16, reads: Reads) -> Cluster<Paxos> {
     let milliseconds = Duration::from_millis;
     let (config, settings) = match seed % 4 {
-        0 => (config(nodes, seed, reads), Settings::calm(seed, nodes)),
-        1 => (config(nodes, seed, reads), Settings::rough(seed, nodes)),
+        0 => (config(nodes, seed, reads), Settings::reliable(seed, nodes)),
+        1 => (config(nodes, seed, reads), Settings::lossy(seed, nodes)),
         // A slow disk, so that crashes lose something.
         2 => {
             let sync = (milliseconds(1), milliseconds(80));
-            (config(nodes, seed, reads), Settings { sync, ..Settings::calm(seed, nodes) })
+            (config(nodes, seed, reads), Settings { sync, ..Settings::reliable(seed, nodes) })
         }
         // Short timeouts on a lossy network, to cause frequent elections.
         _ => {
             // The lease outlasts the election timeout, so that only the grants make it safe.
             let (heartbeat, election_timeout, lease) = (milliseconds(10), milliseconds(40), milliseconds(150));
-            let impatient = Config { heartbeat, election_timeout, lease, ..config(nodes, seed, reads) };
-            (impatient, Settings::rough(seed, nodes))
+            let short_timeouts = Config { heartbeat, election_timeout, lease, ..config(nodes, seed, reads) };
+            (short_timeouts, Settings::lossy(seed, nodes))
         }
     };
     let drift = f64::from(config.max_clock_drift_ppm) / 2e6;
     let mut cluster = Cluster::new(config, settings);
     for node in cluster.node_ids() {
-        let decide = |what: u64| Seed(seed).decide(&[u64::from(node.0), what]);
+        let decide = |key: u64| Seed(seed).decide(&[u64::from(node.0), key]);
         // Lease reads rely on the rates of clocks; log reads on nothing.
         let rate = match reads {
             Reads::Lease => 1.0 - drift + 2.0 * drift * decide(1).unit(),
@@ -79,7 +80,7 @@ fn world(seed: u64, nodes: u16, reads: Reads) -> Cluster<Paxos> {
 }
 
 /// Checks that a promise or acceptance is durable before it is sent.
-fn said_before_durable(cluster: &Cluster<Paxos>, from: NodeId, message: &Message) -> Option<String> {
+fn check_durable_before_send(cluster: &Cluster<Paxos>, from: NodeId, message: &Message) -> Option<String> {
     let mut promised = Ballot::default();
     let mut accepted = BTreeMap::new();
     for record in cluster.disk(from) {
@@ -99,18 +100,19 @@ fn said_before_durable(cluster: &Cluster<Paxos>, from: NodeId, message: &Message
         Message::Accepted { ballot, through, .. } => {
             let commit = cluster.status(from)?.commit_index;
             let lost = (commit + 1..=*through).find(|slot| accepted.get(slot) != Some(ballot));
-            let kept = promised >= *ballot;
-            (lost.is_some() || !kept).then(|| format!("{ballot:?} through {through}: {lost:?} is not on disk"))
+            let promise_is_durable = promised >= *ballot;
+            (lost.is_some() || !promise_is_durable)
+                .then(|| format!("{ballot:?} through {through}: {lost:?} is not on disk"))
         }
         _ => None,
     }
 }
 
 /// Runs one seed under random faults, heals the cluster, and asserts safety and recovery.
-fn survive(seed: u64, nodes: u16, reads: Reads) -> Cluster<Paxos> {
-    let mut cluster = world(seed, nodes, reads);
-    cluster.storm(everything());
-    cluster.watch = Some(said_before_durable);
+fn run_with_faults(seed: u64, nodes: u16, reads: Reads) -> Cluster<Paxos> {
+    let mut cluster = build_cluster(seed, nodes, reads);
+    cluster.storm(all_faults());
+    cluster.message_check = Some(check_durable_before_send);
     for client in 0..6 {
         let think = Duration::from_millis(15);
         // A client that only reads stays with a leader that can't write any more.
@@ -118,21 +120,21 @@ fn survive(seed: u64, nodes: u16, reads: Reads) -> Cluster<Paxos> {
             0..4 => mixed_workload(seed, client, 3, 300),
             _ => reading_workload(seed, client, 3, 300),
         };
-        cluster.add_client(NodeId(client as u16 % nodes), patient(), think, workload);
+        cluster.add_client(NodeId(client as u16 % nodes), retrying_policy(), think, workload);
     }
-    cluster.run_until(STORM_ENDS);
+    cluster.run_until(FAULTS_END);
     cluster.stop_clients();
     cluster.heal();
-    cluster.settings = Settings::calm(seed, nodes);
+    cluster.settings = Settings::reliable(seed, nodes);
     let healed = cluster.now;
     let agree = |cluster: &Cluster<Paxos>| {
         let statuses: Vec<_> = cluster.node_ids().into_iter().filter_map(|node| cluster.status(node)).collect();
         statuses.iter().filter(|status| status.role == Role::Leader).count() == 1
             && statuses.iter().all(|status| status.term == statuses[0].term && status.digest == statuses[0].digest)
     };
-    assert!(cluster.run_until_some(healed + RECOVERY, agree), "seed {seed}: no agreement after the heal");
+    assert!(cluster.run_until_condition(healed + RECOVERY_TIMEOUT, agree), "seed {seed}: no agreement after the heal");
     for node in cluster.node_ids() {
-        let written = cluster.call_and_wait(node, patient(), write("after", "the storm"));
+        let written = cluster.call_and_wait(node, retrying_policy(), write("after", "the storm"));
         assert!(written.ok().is_some(), "seed {seed}: {written:?}");
     }
     assert!(cluster.violations.is_empty(), "seed {seed}: {:?}", cluster.violations);
@@ -140,10 +142,10 @@ fn survive(seed: u64, nodes: u16, reads: Reads) -> Cluster<Paxos> {
 }
 
 #[test]
-fn storms_leave_log_reads_linearizable() {
+fn log_reads_are_linearizable_under_faults() {
     let mut answered = 0;
     for seed in 0..SEEDS {
-        let cluster = survive(seed, [3, 5][seed as usize % 2], Reads::Log);
+        let cluster = run_with_faults(seed, [3, 5][seed as usize % 2], Reads::Log);
         check_registers(&cluster.history).unwrap_or_else(|problem| panic!("seed {seed}: {problem}"));
         answered += cluster.history.iter().filter(|call| call.ok().is_some()).count();
     }
@@ -151,41 +153,41 @@ fn storms_leave_log_reads_linearizable() {
 }
 
 #[test]
-fn storms_leave_lease_reads_linearizable() {
+fn lease_reads_are_linearizable_under_faults() {
     for seed in 1000..1000 + SEEDS {
-        let cluster = survive(seed, [3, 5][seed as usize % 2], Reads::Lease);
+        let cluster = run_with_faults(seed, [3, 5][seed as usize % 2], Reads::Lease);
         check_registers(&cluster.history).unwrap_or_else(|problem| panic!("seed {seed}: {problem}"));
     }
 }
 
 #[test]
 fn local_reads_go_stale() {
-    let stale = (0..20).find_map(|seed| stale_read(&survive(seed, 3, Reads::Local).history));
+    let stale = (0..20).find_map(|seed| stale_read(&run_with_faults(seed, 3, Reads::Local).history));
     assert!(stale.is_some(), "twenty storms and no stale read");
 }
 
 #[test]
 fn a_fresh_cluster_serves_within_a_tenth_of_a_second() {
-    let mut cluster: Cluster<Paxos> = Cluster::started(Config::new(5, Seed(1)), Settings::calm(1, 5));
-    let call = cluster.call_and_wait(NodeId(0), patient(), write("k", "v"));
+    let mut cluster: Cluster<Paxos> = Cluster::started(Config::new(5, Seed(1)), Settings::reliable(1, 5));
+    let call = cluster.call_and_wait(NodeId(0), retrying_policy(), write("k", "v"));
     let (at, _) = call.completed.as_ref().expect("the call has ended");
     assert!(call.ok().is_some() && *at < Duration::from_millis(100), "{call:?}");
 }
 
 #[test]
-fn one_node_is_a_cluster() {
-    let mut cluster: Cluster<Paxos> = Cluster::started(config(1, 1, Reads::Log), Settings::calm(1, 1));
-    assert!(cluster.call_and_wait(NodeId(0), patient(), write("k", "v")).ok().is_some());
-    assert_eq!(value(&cluster.call_and_wait(NodeId(0), patient(), read("k"))).as_deref(), Some("v"));
+fn single_node_cluster_serves_and_recovers() {
+    let mut cluster: Cluster<Paxos> = Cluster::started(config(1, 1, Reads::Log), Settings::reliable(1, 1));
+    assert!(cluster.call_and_wait(NodeId(0), retrying_policy(), write("k", "v")).ok().is_some());
+    assert_eq!(value(&cluster.call_and_wait(NodeId(0), retrying_policy(), read("k"))).as_deref(), Some("v"));
     cluster.crash(NodeId(0));
     cluster.start(NodeId(0));
-    assert_eq!(value(&cluster.call_and_wait(NodeId(0), patient(), read("k"))).as_deref(), Some("v"));
+    assert_eq!(value(&cluster.call_and_wait(NodeId(0), retrying_policy(), read("k"))).as_deref(), Some("v"));
 }
 
 #[test]
 fn a_returning_node_does_not_disturb_the_leader() {
-    let mut cluster: Cluster<Paxos> = Cluster::started(Config::new(5, Seed(3)), Settings::calm(3, 5));
-    cluster.add_client(NodeId(0), patient(), Duration::from_millis(5), mixed_workload(3, 0, 2, 100_000));
+    let mut cluster: Cluster<Paxos> = Cluster::started(Config::new(5, Seed(3)), Settings::reliable(3, 5));
+    cluster.add_client(NodeId(0), retrying_policy(), Duration::from_millis(5), mixed_workload(3, 0, 2, 100_000));
     cluster.run_until(Duration::from_secs(1));
     let before = cluster.status(NodeId(0)).expect("n1 is up");
     assert_eq!(before.role, Role::Leader);
@@ -198,7 +200,7 @@ fn a_returning_node_does_not_disturb_the_leader() {
             cluster.node_ids().into_iter().filter_map(|node| Some(cluster.status(node)?.commit_index)).collect();
         commits.iter().min() >= Some(&(commits[0].saturating_sub(20)))
     };
-    assert!(cluster.run_until_some(cluster.now + Duration::from_millis(500), caught_up), "not caught up");
+    assert!(cluster.run_until_condition(cluster.now + Duration::from_millis(500), caught_up), "not caught up");
     cluster.run_for(Duration::from_secs(2));
     let after = cluster.status(NodeId(0)).expect("n1 is up");
     assert_eq!((after.role, after.term), (before.role, before.term));

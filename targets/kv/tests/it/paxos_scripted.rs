@@ -6,10 +6,10 @@ use duress_core::seed::Seed;
 use duress_kv::api::{ClientId, Op, Refusal, Reply, Request, Response};
 use duress_kv::paxos::{Ballot, Config, Message, Paxos, Reads, Record, Round, Timer};
 use duress_kv::store::Command;
-use duress_target_api::client::Policy;
-use duress_target_api::{Effect, Effects, Input, Machine, NodeId, Reading, RequestId, Role};
+use duress_target_api::client::RetryPolicy;
+use duress_target_api::{ClockReading, Effect, Effects, Input, Machine, NodeId, RequestId, Role};
 
-use crate::cluster::{Cluster, Settings, check_registers, patient, stale_read};
+use crate::cluster::{Cluster, Settings, check_registers, retrying_policy, stale_read};
 
 const N1: NodeId = NodeId(0);
 const N2: NodeId = NodeId(1);
@@ -24,15 +24,21 @@ fn read(key: &str) -> Op {
 }
 
 /// Asks one node once.
-fn stubborn() -> Policy {
-    Policy { max_attempts: 1, roam: false, exactly_once: false, attempt_timeout: Duration::from_secs(1), ..patient() }
+fn single_attempt() -> RetryPolicy {
+    RetryPolicy {
+        max_attempts: 1,
+        roam: false,
+        exactly_once: false,
+        attempt_timeout: Duration::from_secs(1),
+        ..retrying_policy()
+    }
 }
 
 /// Partitions the leader n1, sets its clock to `rate`, and reads from it continuously while the other nodes accept
 /// writes. With `restarts`, the other nodes restart when the partition begins. Returns a stale read, if any.
 fn read_at_a_deposed_leader(config: Config, rate: f64, restarts: bool) -> Option<String> {
-    let mut cluster: Cluster<Paxos> = Cluster::started(config, Settings::calm(7, 3));
-    assert!(cluster.call_and_wait(N1, patient(), write("k", "old")).ok().is_some());
+    let mut cluster: Cluster<Paxos> = Cluster::started(config, Settings::reliable(7, 3));
+    assert!(cluster.call_and_wait(N1, retrying_policy(), write("k", "old")).ok().is_some());
     cluster.run_for(Duration::from_secs(1));
     assert_eq!(cluster.leader(), Some(N1));
     cluster.partition(&[N1]);
@@ -44,12 +50,12 @@ fn read_at_a_deposed_leader(config: Config, rate: f64, restarts: bool) -> Option
         }
     }
     for _ in 0..4 {
-        cluster.add_client(N1, stubborn(), Duration::ZERO, Box::new(|n| (n < 5000).then(|| read("k"))));
+        cluster.add_client(N1, single_attempt(), Duration::ZERO, Box::new(|n| (n < 5000).then(|| read("k"))));
     }
     let mut writes = 0;
     cluster.add_client(
         N2,
-        Policy { attempt_timeout: Duration::from_millis(40), ..patient() },
+        RetryPolicy { attempt_timeout: Duration::from_millis(40), ..retrying_policy() },
         Duration::ZERO,
         Box::new(move |_| {
             writes += 1;
@@ -93,19 +99,19 @@ fn a_leader_with_a_slow_clock_gives_stale_lease_reads() {
 }
 
 #[test]
-fn a_node_that_was_away_for_long_gets_a_snapshot_in_pieces() {
+fn lagging_node_receives_chunked_snapshot() {
     let config = Config { snapshot_every: 40, ..Config::new(3, Seed(5)) };
-    let mut cluster: Cluster<Paxos> = Cluster::started(config, Settings::rough(5, 3));
-    assert!(cluster.call_and_wait(N1, patient(), write("k", "v")).ok().is_some());
+    let mut cluster: Cluster<Paxos> = Cluster::started(config, Settings::lossy(5, 3));
+    assert!(cluster.call_and_wait(N1, retrying_policy(), write("k", "v")).ok().is_some());
     cluster.crash(N3);
     let big = "x".repeat(30_000);
     for i in 0..200 {
-        assert!(cluster.call_and_wait(N1, patient(), write(&format!("k{i}"), &big)).ok().is_some());
+        assert!(cluster.call_and_wait(N1, retrying_policy(), write(&format!("k{i}"), &big)).ok().is_some());
     }
     let (index, digest) = cluster.status(N1).map(|status| (status.commit_index, status.digest)).expect("n1 is up");
     cluster.start(N3);
     let caught_up = |cluster: &Cluster<Paxos>| cluster.status(N3).is_some_and(|status| status.commit_index >= index);
-    assert!(cluster.run_until_some(cluster.now + Duration::from_secs(2), caught_up), "{:?}", cluster.status(N3));
+    assert!(cluster.run_until_condition(cluster.now + Duration::from_secs(2), caught_up), "{:?}", cluster.status(N3));
     assert_eq!(cluster.status(N3).map(|status| status.digest), Some(digest));
     // The installed snapshot is durable.
     cluster.run_for(Duration::from_secs(1));
@@ -118,7 +124,7 @@ fn a_node_that_was_away_for_long_gets_a_snapshot_in_pieces() {
 #[test]
 fn a_log_cut_after_any_record_gives_a_prefix_of_what_was_committed() {
     let config = Config { snapshot_every: 60, ..Config::new(3, Seed(6)) };
-    let mut cluster: Cluster<Paxos> = Cluster::started(config, Settings::calm(6, 3));
+    let mut cluster: Cluster<Paxos> = Cluster::started(config, Settings::reliable(6, 3));
     for i in 0..100 {
         if i % 20 == 19 {
             let leader = cluster.leader().unwrap_or(N1);
@@ -126,7 +132,9 @@ fn a_log_cut_after_any_record_gives_a_prefix_of_what_was_committed() {
             cluster.run_for(Duration::from_secs(2));
             cluster.start(leader);
         }
-        assert!(cluster.call_and_wait(N1, patient(), write(&format!("k{}", i % 7), &i.to_string())).ok().is_some());
+        assert!(
+            cluster.call_and_wait(N1, retrying_policy(), write(&format!("k{}", i % 7), &i.to_string())).ok().is_some()
+        );
     }
     cluster.run_for(Duration::from_secs(1));
     for node in cluster.node_ids() {
@@ -154,12 +162,12 @@ fn a_log_cut_after_any_record_gives_a_prefix_of_what_was_committed() {
 
 #[test]
 fn load_is_served_with_few_messages() {
-    let mut cluster: Cluster<Paxos> = Cluster::started(Config::new(5, Seed(8)), Settings::calm(8, 5));
+    let mut cluster: Cluster<Paxos> = Cluster::started(Config::new(5, Seed(8)), Settings::reliable(8, 5));
     cluster.run_until(Duration::from_secs(1));
     for client in 0..10u64 {
         let op =
             move |n: u64| if n.is_multiple_of(2) { write(&format!("k{client}"), &n.to_string()) } else { read("k") };
-        cluster.add_client(N1, patient(), Duration::ZERO, Box::new(move |n| Some(op(n))));
+        cluster.add_client(N1, retrying_policy(), Duration::ZERO, Box::new(move |n| Some(op(n))));
     }
     let before = cluster.messages;
     cluster.run_for(Duration::from_secs(2));
@@ -170,23 +178,23 @@ fn load_is_served_with_few_messages() {
 }
 
 #[test]
-fn a_deposed_leader_calls_what_it_proposed_unknown_and_the_rest_refused() {
-    let mut cluster: Cluster<Paxos> = Cluster::started(Config::new(3, Seed(9)), Settings::calm(9, 3));
+fn deposed_leader_fails_only_unproposed_requests() {
+    let mut cluster: Cluster<Paxos> = Cluster::started(Config::new(3, Seed(9)), Settings::reliable(9, 3));
     cluster.run_until(Duration::from_secs(1));
     cluster.partition(&[N1]);
-    let calls: Vec<usize> = (0..6).map(|i| cluster.call(N1, stubborn(), write("k", &i.to_string()))).collect();
-    let reads = cluster.call(N1, stubborn(), read("k"));
+    let calls: Vec<usize> = (0..6).map(|i| cluster.call(N1, single_attempt(), write("k", &i.to_string()))).collect();
+    let reads = cluster.call(N1, single_attempt(), read("k"));
     cluster.run_for(Duration::from_millis(900));
-    let unknown = calls.iter().filter(|call| cluster.history[**call].unknown()).count();
-    let failed = calls.iter().filter(|call| cluster.history[**call].failed()).count();
+    let unknown = calls.iter().filter(|call| cluster.history[**call].is_unknown()).count();
+    let failed = calls.iter().filter(|call| cluster.history[**call].is_failed()).count();
     // Two batches were proposed, of one request each.
     assert_eq!((unknown, failed), (2, 4));
-    assert!(cluster.history[reads].failed());
+    assert!(cluster.history[reads].is_failed());
     assert!(calls.iter().all(|call| cluster.history[*call].completed.is_some()), "a call is still pending");
 }
 
 /// A single, manually driven node with instant syncs.
-struct Alone {
+struct SingleNode {
     node: Paxos,
     now: Duration,
     written: u64,
@@ -194,20 +202,20 @@ struct Alone {
     sent: Vec<(NodeId, Message)>,
 }
 
-impl Alone {
+impl SingleNode {
     fn start(config: &Config, recovered: Vec<Record>) -> Self {
-        Alone::start_as(N1, config, recovered)
+        SingleNode::start_as(N1, config, recovered)
     }
 
     fn start_as(me: NodeId, config: &Config, recovered: Vec<Record>) -> Self {
         let (now, written, answers, sent) = (Duration::from_secs(1), 0, Vec::new(), Vec::new());
-        let mut alone = Alone { node: Paxos::new(config, me), now, written, answers, sent };
-        alone.step(Input::Started { recovered });
-        alone
+        let mut driver = SingleNode { node: Paxos::new(config, me), now, written, answers, sent };
+        driver.step(Input::Started { recovered });
+        driver
     }
 
     fn step(&mut self, input: Input<Paxos>) {
-        let reading = Reading { wall: self.now, monotonic: self.now };
+        let reading = ClockReading { wall: self.now, monotonic: self.now };
         let mut effects = Effects::default();
         self.node.step(input, reading, &mut effects);
         let mut sync = false;
@@ -225,14 +233,14 @@ impl Alone {
         }
     }
 
-    fn hear(&mut self, from: NodeId, message: Message) {
+    fn receive(&mut self, from: NodeId, message: Message) {
         self.step(Input::Message { from, message });
     }
 
     /// Whether the node promises n3 a ballot in `round`.
     fn promises(&mut self, round: u64) -> bool {
         let ballot = Ballot { round, node: N3 };
-        self.hear(N3, Message::Prepare { ballot, commit: 0 });
+        self.receive(N3, Message::Prepare { ballot, commit: 0 });
         matches!(self.sent.last(), Some((N3, Message::Promise { ballot: promised, .. })) if *promised == ballot)
     }
 }
@@ -242,9 +250,9 @@ fn no_message_makes_a_node_panic() {
     let extremes = [0, 1, 2, u64::MAX - 1, u64::MAX];
     let request = Request { client: ClientId(1), sequence: 1, op: write("k", "v") };
     let command = Command::Request { request, at: Duration::MAX };
-    let mut alone = Alone::start(&Config { reads: Reads::Lease, ..Config::new(3, Seed(1)) }, Vec::new());
+    let mut driver = SingleNode::start(&Config { reads: Reads::Lease, ..Config::new(3, Seed(1)) }, Vec::new());
     for step in 0..20_000u64 {
-        let pick = |what: u64| *Seed(4).decide(&[step, what]).pick(&extremes).expect("there are some");
+        let pick = |key: u64| *Seed(4).decide(&[step, key]).pick(&extremes).expect("there are some");
         let node = NodeId(Seed(4).decide(&[step, 10]).below(4) as u16);
         // Rounds at the very end leave no room for the node's own campaigns; keep them rare.
         let round = if Seed(4).decide(&[step, 11]).chance(0.01) { pick(0) } else { step / 50 };
@@ -266,52 +274,52 @@ fn no_message_makes_a_node_panic() {
             }
             _ => Message::SnapshotReceived { ballot, round: sent, index: a, received: b },
         };
-        alone.step(Input::Message { from: node, message });
+        driver.step(Input::Message { from: node, message });
         if step.is_multiple_of(7) {
-            alone.now += Duration::from_millis(50);
-            alone.step(Input::Timer(if step.is_multiple_of(2) { Timer::Election } else { Timer::Tick }));
+            driver.now += Duration::from_millis(50);
+            driver.step(Input::Timer(if step.is_multiple_of(2) { Timer::Election } else { Timer::Tick }));
         }
     }
 }
 
 #[test]
-fn a_log_that_makes_no_sense_keeps_the_node_out() {
+fn inconsistent_log_makes_node_unavailable() {
     let ballot = Ballot { round: 1, node: N2 };
     let commands = std::sync::Arc::new(vec![Command::Noop]);
     let gap = Record::Accept { ballot, commit: 0, first: u64::MAX, commands };
     let half = Record::Snapshot { bytes: vec![1, 2, 3], last: false };
-    let rubbish = Record::Snapshot { bytes: vec![255; 30], last: true };
-    for record in [gap, half, rubbish] {
-        let mut alone = Alone::start(&Config::new(1, Seed(1)), vec![record.clone()]);
-        alone.now += Duration::from_secs(60);
-        alone.step(Input::Timer(Timer::Election));
+    let garbage = Record::Snapshot { bytes: vec![255; 30], last: true };
+    for record in [gap, half, garbage] {
+        let mut driver = SingleNode::start(&Config::new(1, Seed(1)), vec![record.clone()]);
+        driver.now += Duration::from_secs(60);
+        driver.step(Input::Timer(Timer::Election));
         let request = Request { client: ClientId(1), sequence: 1, op: read("k") };
-        alone.step(Input::Request { id: RequestId(1), request });
-        assert_eq!(alone.node.status(Reading { wall: alone.now, monotonic: alone.now }).role, Role::Recovering);
-        assert_eq!(alone.answers[0].1.result, Err(Refusal::Unavailable), "{record:?}");
+        driver.step(Input::Request { id: RequestId(1), request });
+        assert_eq!(driver.node.status(ClockReading { wall: driver.now, monotonic: driver.now }).role, Role::Recovering);
+        assert_eq!(driver.answers[0].1.result, Err(Refusal::Unavailable), "{record:?}");
     }
 }
 
 #[test]
-fn a_repetition_of_what_is_under_way_takes_over_the_answer() {
-    let mut alone = Alone::start(&Config::new(1, Seed(1)), Vec::new());
+fn retry_of_pending_request_receives_the_result() {
+    let mut driver = SingleNode::start(&Config::new(1, Seed(1)), Vec::new());
     let request = Request { client: ClientId(1), sequence: 1, op: write("k", "v") };
     // Two identical requests before the disk has answered the first.
-    let reading = Reading { wall: alone.now, monotonic: alone.now };
+    let reading = ClockReading { wall: driver.now, monotonic: driver.now };
     let mut effects = Effects::default();
-    alone.node.step(Input::Request { id: RequestId(1), request: request.clone() }, reading, &mut effects);
-    alone.node.step(Input::Request { id: RequestId(2), request: request.clone() }, reading, &mut effects);
-    alone.written += effects.as_slice().iter().filter(|effect| matches!(effect, Effect::Append { .. })).count() as u64;
+    driver.node.step(Input::Request { id: RequestId(1), request: request.clone() }, reading, &mut effects);
+    driver.node.step(Input::Request { id: RequestId(2), request: request.clone() }, reading, &mut effects);
+    driver.written += effects.as_slice().iter().filter(|effect| matches!(effect, Effect::Append { .. })).count() as u64;
     let unknown = effects.drain().find_map(|effect| match effect {
         Effect::Respond { id, response } => Some((id, response.result)),
         _ => None,
     });
     assert_eq!(unknown, Some((RequestId(1), Err(Refusal::Unknown))));
-    alone.step(Input::Durable { through: alone.written });
-    alone.step(Input::Request { id: RequestId(3), request });
-    let results: Vec<_> = alone.answers.iter().map(|(id, response)| (*id, response.result.clone())).collect();
+    driver.step(Input::Durable { through: driver.written });
+    driver.step(Input::Request { id: RequestId(3), request });
+    let results: Vec<_> = driver.answers.iter().map(|(id, response)| (*id, response.result.clone())).collect();
     assert_eq!(results, [(RequestId(2), Ok(Reply::Done)), (RequestId(3), Ok(Reply::Done))]);
-    assert_eq!(alone.node.status(reading).commit_index, 1);
+    assert_eq!(driver.node.status(reading).commit_index, 1);
 }
 
 #[test]
@@ -326,14 +334,14 @@ fn a_follower_keeps_the_lease_it_granted_even_if_it_restarts() {
         first: 1,
         commands: Default::default(),
     };
-    let mut follower = Alone::start_as(N2, &config, Vec::new());
-    follower.hear(N1, heartbeat());
+    let mut follower = SingleNode::start_as(N2, &config, Vec::new());
+    follower.receive(N1, heartbeat());
     follower.now += milliseconds(899);
     assert!(!follower.promises(2), "promised another while its grant ran");
     follower.now += milliseconds(1);
     assert!(follower.promises(2));
 
-    let mut restarted = Alone::start_as(N2, &config, vec![Record::Promise { ballot }]);
+    let mut restarted = SingleNode::start_as(N2, &config, vec![Record::Promise { ballot }]);
     restarted.now += milliseconds(899);
     assert!(!restarted.promises(2), "forgot in a restart that it may have granted a lease");
     restarted.now += milliseconds(1);
@@ -341,7 +349,7 @@ fn a_follower_keeps_the_lease_it_granted_even_if_it_restarts() {
 }
 
 #[test]
-fn a_new_leader_is_not_told_of_its_predecessors_rounds() {
+fn follower_does_not_echo_previous_leaders_round() {
     let heartbeat = |ballot, number| Message::Accept {
         ballot,
         round: Round { number, sent: Duration::from_secs(number) },
@@ -349,26 +357,26 @@ fn a_new_leader_is_not_told_of_its_predecessors_rounds() {
         first: 1,
         commands: Default::default(),
     };
-    let mut follower = Alone::start_as(N2, &Config::new(3, Seed(1)), Vec::new());
-    let echoed = |follower: &Alone| match follower.sent.last() {
+    let mut follower = SingleNode::start_as(N2, &Config::new(3, Seed(1)), Vec::new());
+    let echoed = |follower: &SingleNode| match follower.sent.last() {
         Some((_, Message::Accepted { round, .. })) => round.number,
         other => panic!("no answer: {other:?}"),
     };
-    follower.hear(N1, heartbeat(Ballot { round: 1, node: N1 }, 400));
+    follower.receive(N1, heartbeat(Ballot { round: 1, node: N1 }, 400));
     assert_eq!(echoed(&follower), 400);
     assert!(follower.promises(2));
     // The promise of the ballot came before its leader's first message.
-    follower.hear(N3, heartbeat(Ballot { round: 2, node: N3 }, 5));
+    follower.receive(N3, heartbeat(Ballot { round: 2, node: N3 }, 5));
     assert_eq!(echoed(&follower), 5, "reads would be answered without a majority's confirmation");
 }
 
 #[test]
 fn a_leader_uses_its_lease_no_longer_than_its_clock_allows() {
     let config = Config { reads: Reads::Lease, max_clock_drift_ppm: 100_000, ..Config::new(3, Seed(1)) };
-    let mut leader = Alone::start(&config, Vec::new());
+    let mut leader = SingleNode::start(&config, Vec::new());
     let ballot = Ballot { round: 1, node: N1 };
-    leader.hear(N2, Message::PreVoted { ballot, highest_round: 0, granted: true });
-    leader.hear(N2, Message::Promise { ballot, first: 1, commit: 0, entries: Vec::new() });
+    leader.receive(N2, Message::PreVoted { ballot, highest_round: 0, granted: true });
+    leader.receive(N2, Message::Promise { ballot, first: 1, commit: 0, entries: Vec::new() });
     let sent = leader.now;
     let round = leader.sent.iter().rev().find_map(|(_, message)| match message {
         Message::Accept { round, .. } => Some(*round),
@@ -377,7 +385,7 @@ fn a_leader_uses_its_lease_no_longer_than_its_clock_allows() {
     // Delay the response. The lease starts when the request was sent.
     leader.now += Duration::from_millis(100);
     let round = round.expect("a new leader announces itself");
-    leader.hear(N2, Message::Accepted { ballot, round, through: 0, missing_from: None });
+    leader.receive(N2, Message::Accepted { ballot, round, through: 0, missing_from: None });
     let mut answered_after = |after: Duration| {
         leader.now = sent + after;
         let request = Request { client: ClientId(1), sequence: 1, op: read("k") };
@@ -395,17 +403,17 @@ fn a_leader_uses_its_lease_no_longer_than_its_clock_allows() {
 #[test]
 fn a_snapshot_is_not_sent_again_for_every_answer() {
     let config = Config { snapshot_every: 4, ..Config::new(3, Seed(1)) };
-    let mut leader = Alone::start(&config, Vec::new());
+    let mut leader = SingleNode::start(&config, Vec::new());
     let (ballot, round) = (Ballot { round: 1, node: N1 }, Round::default());
-    leader.hear(N2, Message::PreVoted { ballot, highest_round: 0, granted: true });
-    leader.hear(N2, Message::Promise { ballot, first: 1, commit: 0, entries: Vec::new() });
+    leader.receive(N2, Message::PreVoted { ballot, highest_round: 0, granted: true });
+    leader.receive(N2, Message::Promise { ballot, first: 1, commit: 0, entries: Vec::new() });
     for sequence in 1..=20 {
         let request = Request { client: ClientId(1), sequence, op: write("k", "v") };
         leader.step(Input::Request { id: RequestId(sequence), request });
-        leader.hear(N2, Message::Accepted { ballot, round, through: sequence, missing_from: None });
+        leader.receive(N2, Message::Accepted { ballot, round, through: sequence, missing_from: None });
     }
-    let snapshots_after = |leader: &mut Alone, missing_from| {
-        (0..100).for_each(|_| leader.hear(N3, Message::Accepted { ballot, round, through: 0, missing_from }));
+    let snapshots_after = |leader: &mut SingleNode, missing_from| {
+        (0..100).for_each(|_| leader.receive(N3, Message::Accepted { ballot, round, through: 0, missing_from }));
         leader.sent.iter().filter(|(_, message)| matches!(message, Message::Snapshot { .. })).count()
     };
     assert_eq!(snapshots_after(&mut leader, Some(0)), 1);

@@ -8,21 +8,21 @@ use duress_kv::primary_backup::{Config, Entry, Failover, Message, Position, Prim
 use duress_kv::store::{Command, Store};
 use duress_target_api::{Effect, Input, Machine, NodeId, RequestId, Role};
 
-use crate::stepper::{Hand, Numbers, answers, fences, sent};
+use crate::stepper::{FuzzNumbers, Stepper, answers, fences, sent};
 
 const LONG: Duration = Duration::from_secs(2);
 
-fn node(me: u16, failover: Failover) -> Hand<PrimaryBackup> {
-    Hand::new(Config { failover, ..Config::new(3, Seed(1)) }, me)
+fn node(me: u16, failover: Failover) -> Stepper<PrimaryBackup> {
+    Stepper::new(Config { failover, ..Config::new(3, Seed(1)) }, me)
 }
 
 fn noop(view: u64) -> Entry {
     Entry { view, command: Command::Noop }
 }
 
-fn append(view: u64, life: u64, active: bool, previous: Position, entries: Vec<Entry>, commit: u64) -> Message {
+fn append(view: u64, incarnation: u64, active: bool, previous: Position, entries: Vec<Entry>, commit: u64) -> Message {
     let last = previous.index + entries.len() as u64;
-    Message::Append { view, life, active, previous, entries, last, commit, probe: 0 }
+    Message::Append { view, life: incarnation, active, previous, entries, last, commit, probe: 0 }
 }
 
 fn start() -> Position {
@@ -30,7 +30,7 @@ fn start() -> Position {
 }
 
 /// n2 as an active, up-to-date backup of n1 in view 0.
-fn in_sync_backup() -> Hand<PrimaryBackup> {
+fn in_sync_backup() -> Stepper<PrimaryBackup> {
     let mut n2 = node(1, Failover::Fenced);
     n2.message(0, append(0, 1, true, start(), vec![noop(0)], 1));
     n2.durable();
@@ -41,15 +41,15 @@ fn write(sequence: u64) -> Request {
     Request { client: ClientId(1), sequence, op: Op::Write { key: "k".into(), value: "v".into() } }
 }
 
-fn request(hand: &mut Hand<PrimaryBackup>, sequence: u64) -> Vec<Effect<PrimaryBackup>> {
+fn request(stepper: &mut Stepper<PrimaryBackup>, sequence: u64) -> Vec<Effect<PrimaryBackup>> {
     let id = RequestId(sequence);
-    let mut effects = hand.input(Input::Request { id, request: write(sequence) });
-    effects.extend(hand.durable());
+    let mut effects = stepper.input(Input::Request { id, request: write(sequence) });
+    effects.extend(stepper.durable());
     effects
 }
 
-fn role(hand: &Hand<PrimaryBackup>) -> Role {
-    hand.machine.status(hand.reading()).role
+fn role(stepper: &Stepper<PrimaryBackup>) -> Role {
+    stepper.machine.status(stepper.reading()).role
 }
 
 fn promise(view: u64, firm: bool, in_sync: bool, index: u64) -> Message {
@@ -64,7 +64,7 @@ fn acknowledgements_and_promises_wait_for_the_disk() {
     };
     assert!(!acks(&n2.message(0, append(0, 1, false, start(), vec![noop(0)], 0))));
     assert!(acks(&n2.durable()));
-    n2.pass(LONG, Tick);
+    n2.advance(LONG, Tick);
     let promises =
         |effects: &[Effect<PrimaryBackup>]| sent(effects).iter().any(|(_, m)| matches!(m, Message::Promise { .. }));
     let position = Position { view: 0, index: 1 };
@@ -82,7 +82,7 @@ fn a_node_promises_nothing_to_a_shorter_log_or_while_it_hears_a_primary() {
     n2.durable();
     let ask = |index| Message::ViewChange { view: 2, firm: false, position: Position { view: 0, index } };
     assert!(!granted(&n2.message(2, ask(2))), "it has just heard n1");
-    n2.pass(Duration::from_millis(450), Tick);
+    n2.advance(Duration::from_millis(450), Tick);
     assert!(!granted(&n2.message(2, ask(1))), "n3's log is shorter");
     assert!(granted(&n2.message(2, ask(2))));
 }
@@ -92,7 +92,7 @@ fn entries_of_earlier_views_are_not_committed_by_counting() {
     let mut n1 = node(0, Failover::Vote);
     // n1's own first entry of view 0 is not committed. It restarts, and leads again.
     n1.restart();
-    n1.pass(LONG, Tick);
+    n1.advance(LONG, Tick);
     let view = 3;
     n1.message(1, promise(view, false, false, 0));
     n1.durable();
@@ -106,21 +106,21 @@ fn entries_of_earlier_views_are_not_committed_by_counting() {
 }
 
 #[test]
-fn a_restarted_backup_does_not_believe_what_its_last_life_was_told() {
+fn restarted_backup_ignores_active_flag_of_previous_incarnation() {
     let mut n2 = in_sync_backup();
-    assert_eq!(fences(&n2.pass(LONG, Tick))[..1], [0], "an in-sync backup fences an unresponsive primary");
+    assert_eq!(fences(&n2.advance(LONG, Tick))[..1], [0], "an in-sync backup fences an unresponsive primary");
     let mut n2 = in_sync_backup();
     n2.restart();
     n2.message(0, append(0, 1, true, Position { view: 0, index: 1 }, vec![], 1));
-    assert_eq!(fences(&n2.pass(LONG, Tick)), [0u16; 0], "n2 may have missed writes while fenced");
+    assert_eq!(fences(&n2.advance(LONG, Tick)), [0u16; 0], "n2 may have missed writes while fenced");
     n2.message(0, append(0, 2, true, Position { view: 0, index: 1 }, vec![], 1));
-    assert_eq!(fences(&n2.pass(LONG, Tick))[..1], [0]);
+    assert_eq!(fences(&n2.advance(LONG, Tick))[..1], [0]);
 }
 
 /// n2 after it has fenced n1.
-fn candidate_without_its_primary() -> Hand<PrimaryBackup> {
+fn candidate_without_its_primary() -> Stepper<PrimaryBackup> {
     let mut n2 = in_sync_backup();
-    n2.pass(Duration::from_millis(650), Tick);
+    n2.advance(Duration::from_millis(650), Tick);
     n2.input(Input::Fenced { node: NodeId(0) });
     n2
 }
@@ -142,7 +142,7 @@ fn fencing_the_primary_is_not_enough_while_another_node_may_follow_another() {
 }
 
 #[test]
-fn a_new_primary_waits_for_those_that_rely_on_being_waited_for() {
+fn new_primary_waits_for_in_sync_backups() {
     for n3_in_sync in [true, false] {
         let mut n2 = candidate_without_its_primary();
         n2.message(2, promise(1, false, n3_in_sync, 1));
@@ -164,24 +164,24 @@ fn a_backup_is_admitted_once_it_has_what_was_acknowledged() {
     for sequence in 1..=5 {
         assert_eq!(answers(&request(&mut n1, sequence)).len(), 1, "no backup has been admitted yet");
     }
-    let told = |n1: &mut Hand<PrimaryBackup>, matched| {
+    let is_marked_active = |n1: &mut Stepper<PrimaryBackup>, matched| {
         n1.message(1, Message::Ack { view: 0, life: 1, matched, probe: 0 });
-        let effects = n1.pass(Duration::from_millis(50), Tick);
+        let effects = n1.advance(Duration::from_millis(50), Tick);
         let to_n2 = sent(&effects).into_iter().filter(|(to, _)| *to == 1);
         to_n2.map(|(_, m)| matches!(m, Message::Append { active: true, .. })).next_back()
     };
-    assert_eq!(told(&mut n1, 3), Some(false));
-    assert_eq!(told(&mut n1, 6), Some(true));
+    assert_eq!(is_marked_active(&mut n1, 3), Some(false));
+    assert_eq!(is_marked_active(&mut n1, 6), Some(true));
     assert_eq!(answers(&request(&mut n1, 6)).len(), 0, "from now on n2 is waited for");
-    assert_eq!(fences(&n1.pass(LONG, Tick))[..1], [1], "n2 is fenced if unresponsive");
+    assert_eq!(fences(&n1.advance(LONG, Tick))[..1], [1], "n2 is fenced if unresponsive");
     assert_eq!(answers(&n1.input(Input::Fenced { node: NodeId(1) })).len(), 1);
 }
 
 #[test]
-fn without_anybody_in_sync_all_logs_are_needed() {
+fn failover_needs_all_logs_when_no_node_is_in_sync() {
     let mut n2 = in_sync_backup();
     n2.restart();
-    n2.pass(Duration::from_millis(1100), Tick);
+    n2.advance(Duration::from_millis(1100), Tick);
     let view = 1;
     n2.message(0, promise(view, false, false, 1));
     n2.input(Input::Fenced { node: NodeId(2) });
@@ -194,11 +194,11 @@ fn without_anybody_in_sync_all_logs_are_needed() {
 }
 
 #[test]
-fn what_was_applied_and_is_not_the_primarys_is_forgotten_through_a_snapshot() {
+fn snapshot_resets_diverged_applied_state() {
     let mut n1 = node(0, Failover::Timeout);
     request(&mut n1, 1);
-    n1.pass(LONG, Tick);
-    let status = |n1: &Hand<PrimaryBackup>| n1.machine.status(n1.reading());
+    n1.advance(LONG, Tick);
+    let status = |n1: &Stepper<PrimaryBackup>| n1.machine.status(n1.reading());
     assert_eq!(status(&n1).commit_index, 2, "n1 commits without backups");
     // n2 leads in view 1, and its log diverges from n1's after the first entry.
     let effects = n1.message(1, append(1, 1, false, start(), vec![noop(0), noop(1)], 2));
@@ -219,28 +219,28 @@ fn what_was_applied_and_is_not_the_primarys_is_forgotten_through_a_snapshot() {
 }
 
 #[test]
-fn hostile_messages_do_no_harm_to_the_process() {
+fn arbitrary_messages_never_panic() {
     for seed in 0..400 {
-        let mut numbers = Numbers::new(seed);
+        let mut numbers = FuzzNumbers::new(seed);
         let failovers = [Failover::None, Failover::Timeout, Failover::Fenced, Failover::Vote];
-        let mut hand = node((seed % 3) as u16, failovers[seed as usize / 3 % 4]);
+        let mut stepper = node((seed % 3) as u16, failovers[seed as usize / 3 % 4]);
         for _ in 0..60 {
             let from = NodeId(numbers.below(4) as u16);
-            let message = hostile(&mut numbers);
+            let message = arbitrary_message(&mut numbers);
             match numbers.below(8) {
-                0 => drop(hand.pass(Duration::from_millis(500), Tick)),
-                1 => drop(request(&mut hand, seed)),
-                2 => drop(hand.input(Input::Fenced { node: from })),
-                3 => drop(hand.restart()),
-                4 => drop(hand.durable()),
-                _ => drop(hand.input(Input::Message { from, message })),
+                0 => drop(stepper.advance(Duration::from_millis(500), Tick)),
+                1 => drop(request(&mut stepper, seed)),
+                2 => drop(stepper.input(Input::Fenced { node: from })),
+                3 => drop(stepper.restart()),
+                4 => drop(stepper.durable()),
+                _ => drop(stepper.input(Input::Message { from, message })),
             }
         }
     }
 }
 
-fn hostile(n: &mut Numbers) -> Message {
-    let position = |n: &mut Numbers| Position { view: n.any(), index: n.any() };
+fn arbitrary_message(n: &mut FuzzNumbers) -> Message {
+    let position = |n: &mut FuzzNumbers| Position { view: n.any(), index: n.any() };
     match n.below(8) {
         0 | 1 => Message::Append {
             view: n.any(),

@@ -7,20 +7,21 @@ use duress_core::seed::Seed;
 use duress_kv::api::{LockName, Op, Refusal, Reply, Token, Value};
 use duress_kv::quorum::{Config, Quorum, Timestamps};
 use duress_target_api::NodeId;
-use duress_target_api::client::{Outcome, Policy};
+use duress_target_api::client::{Outcome, RetryPolicy};
 
 use crate::cluster::{
-    Call, Clock, Cluster, Settings, Storm, Workload, check_registers, mixed_workload, patient, stale_read,
+    Call, Clock, Cluster, RandomFaults, Settings, Workload, check_registers, mixed_workload, retrying_policy,
+    stale_read,
 };
 
 /// Repeating a write that may have taken effect could write it twice.
-fn once() -> Policy {
-    Policy { exactly_once: false, ..patient() }
+fn at_most_once_policy() -> RetryPolicy {
+    RetryPolicy { exactly_once: false, ..retrying_policy() }
 }
 
 /// Makes one attempt on one node.
-fn stubborn() -> Policy {
-    Policy { roam: false, max_attempts: 1, attempt_timeout: Duration::from_secs(2), ..once() }
+fn single_attempt() -> RetryPolicy {
+    RetryPolicy { roam: false, max_attempts: 1, attempt_timeout: Duration::from_secs(2), ..at_most_once_policy() }
 }
 
 fn millis(n: u64) -> Duration {
@@ -28,24 +29,25 @@ fn millis(n: u64) -> Duration {
 }
 
 /// Runs four clients under random faults, then heals the cluster and lets them finish.
-fn stormy_run(config: Config, settings: Settings) -> Cluster<Quorum> {
+fn run_with_faults(config: Config, settings: Settings) -> Cluster<Quorum> {
     let seed = settings.seed;
     let nodes = u64::from(settings.nodes);
     let mut cluster = Cluster::<Quorum>::started(config, settings);
     for client in 0..4 {
         let node = NodeId((client % nodes) as u16);
-        cluster.add_client(node, once(), millis(5), mixed_workload(seed, client, 3, 40));
+        cluster.add_client(node, at_most_once_policy(), millis(5), mixed_workload(seed, client, 3, 40));
     }
-    let storm = Storm { partitions: true, crashes: true, pauses: true, every: millis(150), until: millis(4000) };
-    cluster.storm(storm);
+    let faults =
+        RandomFaults { partitions: true, crashes: true, pauses: true, every: millis(150), until: millis(4000) };
+    cluster.storm(faults);
     cluster.run_until(millis(4000));
     cluster.heal();
-    assert!(cluster.run_until_some(millis(30_000), |c| c.clients_done()), "seed {seed}: clients hang");
+    assert!(cluster.run_until_condition(millis(30_000), |c| c.clients_done()), "seed {seed}: clients hang");
     cluster
 }
 
 fn read(cluster: &mut Cluster<Quorum>, node: u16, key: &str) -> Result<Option<Value>, Option<Refusal>> {
-    let call = cluster.call_and_wait(NodeId(node), stubborn(), Op::Read { key: key.into() });
+    let call = cluster.call_and_wait(NodeId(node), single_attempt(), Op::Read { key: key.into() });
     match call.completed.expect("the call was waited for").1 {
         Outcome::Ok { answer, .. } => match answer.result {
             Ok(Reply::Value(value)) => Ok(value),
@@ -57,7 +59,7 @@ fn read(cluster: &mut Cluster<Quorum>, node: u16, key: &str) -> Result<Option<Va
 
 fn write(cluster: &mut Cluster<Quorum>, node: u16, key: &str, value: &str) -> Outcome<duress_kv::api::Response> {
     let op = Op::Write { key: key.into(), value: value.into() };
-    cluster.call_and_wait(NodeId(node), stubborn(), op).completed.expect("the call was waited for").1
+    cluster.call_and_wait(NodeId(node), single_attempt(), op).completed.expect("the call was waited for").1
 }
 
 fn is_ok(outcome: &Outcome<duress_kv::api::Response>) -> bool {
@@ -70,9 +72,9 @@ fn intersecting_quorums_with_write_back_are_linearizable() {
     for seed in 0..400 {
         let (nodes, r, w) = [(3, 2, 2), (5, 3, 3), (5, 2, 4), (5, 4, 2), (3, 3, 1), (3, 1, 3)][seed as usize % 6];
         let config = Config { read_repair: seed % 4 != 0, snapshot_every: 64, ..Config::new(nodes, r, w, Seed(seed)) };
-        let cluster = stormy_run(config, Settings::rough(seed, nodes));
-        if let Err(why) = check_registers(&cluster.history) {
-            panic!("seed {seed}, R = {r}, W = {w}: {why}");
+        let cluster = run_with_faults(config, Settings::lossy(seed, nodes));
+        if let Err(error) = check_registers(&cluster.history) {
+            panic!("seed {seed}, R = {r}, W = {w}: {error}");
         }
         ok += cluster.history.iter().filter(|call| call.ok().is_some()).count();
     }
@@ -80,12 +82,12 @@ fn intersecting_quorums_with_write_back_are_linearizable() {
 }
 
 #[test]
-fn keys_kept_on_some_nodes_are_linearizable() {
+fn partially_replicated_keys_are_linearizable() {
     for seed in 0..100 {
         let config = Config { replicas: Some(3), ..Config::new(5, 2, 2, Seed(seed)) };
-        let cluster = stormy_run(config, Settings::rough(seed, 5));
-        if let Err(why) = check_registers(&cluster.history) {
-            panic!("seed {seed}: {why}");
+        let cluster = run_with_faults(config, Settings::lossy(seed, 5));
+        if let Err(error) = check_registers(&cluster.history) {
+            panic!("seed {seed}: {error}");
         }
     }
 }
@@ -94,7 +96,7 @@ fn keys_kept_on_some_nodes_are_linearizable() {
 fn quorums_that_do_not_intersect_give_stale_reads() {
     let seeds = 0..40;
     let stale = seeds.clone().filter(|seed| {
-        let cluster = stormy_run(Config::new(3, 1, 1, Seed(*seed)), Settings::rough(*seed, 3));
+        let cluster = run_with_faults(Config::new(3, 1, 1, Seed(*seed)), Settings::lossy(*seed, 3));
         let found = stale_read(&cluster.history).is_some();
         assert!(!found || check_registers(&cluster.history).is_err(), "the two checkers disagree");
         found
@@ -106,15 +108,15 @@ fn quorums_that_do_not_intersect_give_stale_reads() {
 /// Stores a write on one replica only, then reads with a quorum that includes the replica and with one that does not.
 fn read_twice_around_half_a_write(write_back: bool) -> [Option<Value>; 2] {
     let config = Config { write_back, read_repair: false, ..Config::new(3, 2, 2, Seed(1)) };
-    let mut cluster = Cluster::<Quorum>::started(config, Settings::calm(1, 3));
+    let mut cluster = Cluster::<Quorum>::started(config, Settings::reliable(1, 3));
     cluster.run_for(millis(50));
     assert!(is_ok(&write(&mut cluster, 0, "k", "old")));
     cluster.run_for(millis(50));
     // Let n1's tag query succeed, but partition n1 as soon as it has stored the write locally.
-    cluster.call(NodeId(0), stubborn(), Op::Write { key: "k".into(), value: "new".into() });
+    cluster.call(NodeId(0), single_attempt(), Op::Write { key: "k".into(), value: "new".into() });
     let digest = cluster.status(NodeId(0)).map(|s| s.digest);
     let limit = cluster.now + millis(100);
-    let began = cluster.run_until_some(limit, |c| c.status(NodeId(0)).map(|s| s.digest) != digest);
+    let began = cluster.run_until_condition(limit, |c| c.status(NodeId(0)).map(|s| s.digest) != digest);
     assert!(began, "the write never began");
     // Messages that are on their way arrive, so crash the receivers before they do.
     cluster.crash(NodeId(1));
@@ -142,7 +144,7 @@ fn without_write_back_reads_go_backwards() {
 /// n1's clock runs ten seconds ahead.
 fn write_after_write_with_skew(timestamps: Timestamps) -> Option<Value> {
     let config = Config { timestamps, ..Config::new(3, 2, 2, Seed(2)) };
-    let mut cluster = Cluster::<Quorum>::new(config, Settings::calm(2, 3));
+    let mut cluster = Cluster::<Quorum>::new(config, Settings::reliable(2, 3));
     let true_clock = Clock::default();
     cluster.set_clock(NodeId(0), Clock { wall: true_clock.wall + millis(10_000), ..true_clock });
     cluster.heal();
@@ -162,11 +164,11 @@ fn wall_clock_tags_lose_writes_of_slow_clocks() {
 
 #[test]
 fn refusals_are_definite_only_where_nothing_can_happen() {
-    let mut cluster = Cluster::<Quorum>::started(Config::new(3, 2, 2, Seed(3)), Settings::calm(3, 3));
+    let mut cluster = Cluster::<Quorum>::started(Config::new(3, 2, 2, Seed(3)), Settings::reliable(3, 3));
     cluster.run_for(millis(50));
     let cas = Op::Cas { key: "k".into(), from: None, to: "v".into() };
-    let call = cluster.call_and_wait(NodeId(0), stubborn(), cas);
-    assert!(call.failed(), "{call:?}");
+    let call = cluster.call_and_wait(NodeId(0), single_attempt(), cas);
+    assert!(call.is_failed(), "{call:?}");
     // An isolated node cannot complete the tag query, so nothing is stored.
     cluster.partition(&[NodeId(0)]);
     assert_eq!(read(&mut cluster, 0, "k"), Err(Some(Refusal::Unavailable)));
@@ -175,7 +177,7 @@ fn refusals_are_definite_only_where_nothing_can_happen() {
     };
     assert_eq!(answer.result, Err(Refusal::Unavailable));
     // With R = 1 the tag query succeeds and the store begins, so the outcome is unknown.
-    let mut cluster = Cluster::<Quorum>::started(Config::new(3, 1, 3, Seed(3)), Settings::calm(3, 3));
+    let mut cluster = Cluster::<Quorum>::started(Config::new(3, 1, 3, Seed(3)), Settings::reliable(3, 3));
     cluster.run_for(millis(50));
     cluster.partition(&[NodeId(0)]);
     assert!(matches!(write(&mut cluster, 0, "k", "v"), Outcome::Unknown { .. }));
@@ -184,14 +186,14 @@ fn refusals_are_definite_only_where_nothing_can_happen() {
 #[test]
 fn a_scan_merges_replicas_and_pages() {
     let config = Config { read_repair: false, ..Config::new(3, 2, 2, Seed(4)) };
-    let mut cluster = Cluster::<Quorum>::started(config, Settings::calm(4, 3));
+    let mut cluster = Cluster::<Quorum>::started(config, Settings::reliable(4, 3));
     let count = 5000;
     let writes: Workload =
         Box::new(move |n| (n < count).then(|| Op::Write { key: format!("s/{n:05}").into(), value: "1".into() }));
-    cluster.add_client(NodeId(0), once(), Duration::ZERO, writes);
-    assert!(cluster.run_until_some(Duration::from_secs(600), |c| c.clients_done()));
-    cluster.call_and_wait(NodeId(1), once(), Op::Write { key: "t/other".into(), value: "1".into() });
-    let call = cluster.call_and_wait(NodeId(2), once(), Op::Scan { prefix: "s/".into() });
+    cluster.add_client(NodeId(0), at_most_once_policy(), Duration::ZERO, writes);
+    assert!(cluster.run_until_condition(Duration::from_secs(600), |c| c.clients_done()));
+    cluster.call_and_wait(NodeId(1), at_most_once_policy(), Op::Write { key: "t/other".into(), value: "1".into() });
+    let call = cluster.call_and_wait(NodeId(2), at_most_once_policy(), Op::Scan { prefix: "s/".into() });
     let Some(Reply::Entries(entries)) = call.ok() else { panic!("the scan ended with {:?}", call.completed) };
     assert_eq!(entries.len() as u64, count);
     assert!(entries.is_sorted_by(|a, b| a.0 < b.0) && entries.iter().all(|(key, _)| key.starts_with("s/")));
@@ -206,7 +208,7 @@ fn lock_calls(cluster: &mut Cluster<Quorum>, clients: u64, rounds: u64, lease: D
             left = left.checked_sub(1)?;
             Some(acquire())
         });
-        cluster.add_client(NodeId((client % 3) as u16), once(), millis(30 + client * 7), workload);
+        cluster.add_client(NodeId((client % 3) as u16), at_most_once_policy(), millis(30 + client * 7), workload);
     }
 }
 
@@ -244,16 +246,17 @@ fn leases_never_overlap_and_tokens_grow() {
     for seed in 0..300 {
         let nodes = [3, 5][seed as usize % 2];
         let config = Config { snapshot_every: 64, ..Config::new(nodes, 2, 2, Seed(seed)) };
-        let mut cluster = Cluster::<Quorum>::started(config, Settings::rough(seed, nodes));
+        let mut cluster = Cluster::<Quorum>::started(config, Settings::lossy(seed, nodes));
         lock_calls(&mut cluster, 4, 40, millis(120));
-        let storm = Storm { partitions: true, crashes: true, pauses: true, every: millis(150), until: millis(3000) };
-        cluster.storm(storm);
+        let faults =
+            RandomFaults { partitions: true, crashes: true, pauses: true, every: millis(150), until: millis(3000) };
+        cluster.storm(faults);
         cluster.run_until(millis(3000));
         cluster.heal();
-        assert!(cluster.run_until_some(millis(60_000), |c| c.clients_done()), "seed {seed}: clients hang");
+        assert!(cluster.run_until_condition(millis(60_000), |c| c.clients_done()), "seed {seed}: clients hang");
         match check_leases(&cluster.history) {
             Ok(count) => granted += count,
-            Err(why) => panic!("seed {seed}: {why}"),
+            Err(error) => panic!("seed {seed}: {error}"),
         }
     }
     assert!(granted > 1000, "only {granted} leases were granted: the test shows little");
@@ -261,7 +264,7 @@ fn leases_never_overlap_and_tokens_grow() {
 
 #[test]
 fn a_lock_is_renewed_and_released() {
-    let mut cluster = Cluster::<Quorum>::started(Config::new(3, 2, 2, Seed(5)), Settings::rough(5, 3));
+    let mut cluster = Cluster::<Quorum>::started(Config::new(3, 2, 2, Seed(5)), Settings::lossy(5, 3));
     cluster.run_for(millis(100));
     let lock = || LockName::from("l");
     // Locks belong to a client, so one client must make all the calls.
@@ -276,8 +279,8 @@ fn a_lock_is_renewed_and_released() {
             _ => return None,
         })
     });
-    cluster.add_client(NodeId(0), stubborn(), millis(60), script);
-    assert!(cluster.run_until_some(millis(10_000), |c| c.clients_done()));
+    cluster.add_client(NodeId(0), single_attempt(), millis(60), script);
+    assert!(cluster.run_until_condition(millis(10_000), |c| c.clients_done()));
     let results: Vec<_> = cluster
         .history
         .iter()
@@ -297,12 +300,12 @@ fn a_lock_is_renewed_and_released() {
 #[test]
 fn the_log_is_bounded_and_the_state_survives_restarts() {
     let config = Config { snapshot_every: 100, ..Config::new(3, 2, 2, Seed(6)) };
-    let mut cluster = Cluster::<Quorum>::started(config, Settings::calm(6, 3));
+    let mut cluster = Cluster::<Quorum>::started(config, Settings::reliable(6, 3));
     let workload: Workload = Box::new(|n| {
         (n < 2000).then(|| Op::Write { key: format!("k{}", n % 10).into(), value: format!("{n}").into() })
     });
-    cluster.add_client(NodeId(0), once(), Duration::ZERO, workload);
-    assert!(cluster.run_until_some(Duration::from_secs(120), |c| c.clients_done()));
+    cluster.add_client(NodeId(0), at_most_once_policy(), Duration::ZERO, workload);
+    assert!(cluster.run_until_condition(Duration::from_secs(120), |c| c.clients_done()));
     cluster.run_for(millis(200));
     let digests = |c: &Cluster<Quorum>| c.node_ids().iter().map(|n| c.status(*n).map(|s| s.digest)).collect::<Vec<_>>();
     let before = digests(&cluster);

@@ -7,32 +7,32 @@ use duress_kv::api::{ClientId, Op, Request};
 use duress_kv::quorum::{Answer, Ask, Config, Message, Quorum, Record, RoundId, Tag, Tick};
 use duress_target_api::{Effect, Input, NodeId, RequestId};
 
-use crate::stepper::{Hand, Numbers, sent};
+use crate::stepper::{FuzzNumbers, Stepper, sent};
 
 const LEASE: Duration = Duration::from_millis(500);
 
-fn replica() -> Hand<Quorum> {
-    Hand::new(Config::new(3, 2, 2, Seed(1)), 0)
+fn replica() -> Stepper<Quorum> {
+    Stepper::new(Config::new(3, 2, 2, Seed(1)), 0)
 }
 
 fn round(number: u64) -> RoundId {
     RoundId { node: NodeId(1), life: 1, number }
 }
 
-fn put(hand: &mut Hand<Quorum>, number: u64, ask: Ask) -> Vec<Answer> {
-    let effects = hand.message(1, Message::Ask { round: round(number), ask });
-    said(&effects)
+fn send_request(stepper: &mut Stepper<Quorum>, number: u64, ask: Ask) -> Vec<Answer> {
+    let effects = stepper.message(1, Message::Ask { round: round(number), ask });
+    responses(&effects)
 }
 
-fn said(effects: &[Effect<Quorum>]) -> Vec<Answer> {
+fn responses(effects: &[Effect<Quorum>]) -> Vec<Answer> {
     let answer = |(_, message)| if let Message::Answer { answer, .. } = message { Some(answer) } else { None };
     sent(effects).into_iter().filter_map(answer).collect()
 }
 
 /// Sends a request, completes the sync and returns the response.
-fn ask(hand: &mut Hand<Quorum>, number: u64, ask: Ask) -> Answer {
-    let mut answers = put(hand, number, ask);
-    answers.extend(said(&hand.durable()));
+fn ask(stepper: &mut Stepper<Quorum>, number: u64, ask: Ask) -> Answer {
+    let mut answers = send_request(stepper, number, ask);
+    answers.extend(responses(&stepper.durable()));
     assert_eq!(answers.len(), 1);
     answers.remove(0)
 }
@@ -45,27 +45,27 @@ const GRANTED: Answer = Answer::Lease { granted: true };
 const REFUSED: Answer = Answer::Lease { granted: false };
 
 #[test]
-fn nothing_is_said_of_a_value_before_it_is_durable() {
-    let mut hand = replica();
+fn value_is_not_exposed_before_it_is_durable() {
+    let mut stepper = replica();
     let tag = Tag { time: 1, round: round(1) };
     let store = Ask::Store { key: "k".into(), tag, value: "v".into() };
-    assert_eq!(put(&mut hand, 1, store.clone()), []);
-    assert_eq!(put(&mut hand, 2, Ask::Query { key: "k".into() }), [], "a crash could lose the value");
-    assert_eq!(put(&mut hand, 3, Ask::Query { key: "other".into() }), [Answer::Value(None)]);
-    assert_eq!(put(&mut hand, 4, store), [], "known, but not durable either");
+    assert_eq!(send_request(&mut stepper, 1, store.clone()), []);
+    assert_eq!(send_request(&mut stepper, 2, Ask::Query { key: "k".into() }), [], "a crash could lose the value");
+    assert_eq!(send_request(&mut stepper, 3, Ask::Query { key: "other".into() }), [Answer::Value(None)]);
+    assert_eq!(send_request(&mut stepper, 4, store), [], "known, but not durable either");
     let value = Answer::Value(Some((tag, "v".into())));
-    assert_eq!(said(&hand.durable()), [Answer::Stored, value, Answer::Stored]);
+    assert_eq!(responses(&stepper.durable()), [Answer::Stored, value, Answer::Stored]);
 }
 
 #[test]
 fn the_greatest_tag_stays() {
-    let mut hand = replica();
+    let mut stepper = replica();
     let store =
         |time, value: &str| Ask::Store { key: "k".into(), tag: Tag { time, round: round(time) }, value: value.into() };
-    assert_eq!(ask(&mut hand, 1, store(2, "new")), Answer::Stored);
-    assert_eq!(ask(&mut hand, 2, store(1, "old")), Answer::Stored);
-    hand.restart();
-    let Answer::Value(Some((tag, value))) = ask(&mut hand, 3, Ask::Query { key: "k".into() }) else {
+    assert_eq!(ask(&mut stepper, 1, store(2, "new")), Answer::Stored);
+    assert_eq!(ask(&mut stepper, 2, store(1, "old")), Answer::Stored);
+    stepper.restart();
+    let Answer::Value(Some((tag, value))) = ask(&mut stepper, 3, Ask::Query { key: "k".into() }) else {
         panic!("the value is lost")
     };
     assert_eq!((tag.time, value.as_str()), (2, "new"));
@@ -73,91 +73,91 @@ fn the_greatest_tag_stays() {
 
 #[test]
 fn a_token_is_used_once() {
-    let mut hand = replica();
-    assert_eq!(ask(&mut hand, 1, grant(1, 1)), GRANTED);
-    assert_eq!(ask(&mut hand, 1, grant(1, 1)), GRANTED, "a duplicate request");
-    assert_eq!(ask(&mut hand, 2, grant(2, 2)), REFUSED, "it is held");
-    hand.pass(LEASE, Tick);
-    assert_eq!(ask(&mut hand, 2, grant(2, 2)), REFUSED, "a late copy of what was refused");
-    assert_eq!(ask(&mut hand, 3, grant(1, 3)), REFUSED, "an old token");
-    assert_eq!(ask(&mut hand, 1, grant(1, 1)), REFUSED, "its lease is over");
-    assert_eq!(ask(&mut hand, 4, grant(3, 3)), GRANTED);
-    hand.restart();
+    let mut stepper = replica();
+    assert_eq!(ask(&mut stepper, 1, grant(1, 1)), GRANTED);
+    assert_eq!(ask(&mut stepper, 1, grant(1, 1)), GRANTED, "a duplicate request");
+    assert_eq!(ask(&mut stepper, 2, grant(2, 2)), REFUSED, "it is held");
+    stepper.advance(LEASE, Tick);
+    assert_eq!(ask(&mut stepper, 2, grant(2, 2)), REFUSED, "a late copy of what was refused");
+    assert_eq!(ask(&mut stepper, 3, grant(1, 3)), REFUSED, "an old token");
+    assert_eq!(ask(&mut stepper, 1, grant(1, 1)), REFUSED, "its lease is over");
+    assert_eq!(ask(&mut stepper, 4, grant(3, 3)), GRANTED);
+    stepper.restart();
     let token = Ask::Token { lock: "l".into() };
-    assert_eq!(ask(&mut hand, 5, token), Answer::Token { highest: 3, held: true });
+    assert_eq!(ask(&mut stepper, 5, token), Answer::Token { highest: 3, held: true });
 }
 
 #[test]
 fn only_the_holder_extends_and_ends_a_lease() {
-    let mut hand = replica();
+    let mut stepper = replica();
     let extend = |token, client| Ask::Extend { lock: "l".into(), token, client: ClientId(client), lease: LEASE };
     let free = |token, client| Ask::Free { lock: "l".into(), token, client: ClientId(client) };
-    assert_eq!(ask(&mut hand, 1, grant(7, 1)), GRANTED);
-    assert_eq!(ask(&mut hand, 2, extend(7, 2)), REFUSED);
-    assert_eq!(ask(&mut hand, 3, extend(6, 1)), REFUSED);
-    assert_eq!(ask(&mut hand, 4, free(7, 2)), REFUSED);
-    hand.pass(Duration::from_millis(300), Tick);
-    assert_eq!(ask(&mut hand, 5, extend(7, 1)), GRANTED);
-    hand.pass(Duration::from_millis(300), Tick);
-    assert_eq!(ask(&mut hand, 6, grant(8, 2)), REFUSED, "extended");
-    assert_eq!(ask(&mut hand, 7, free(7, 1)), GRANTED);
-    assert_eq!(ask(&mut hand, 7, free(7, 1)), GRANTED, "a duplicate request");
-    assert_eq!(ask(&mut hand, 8, free(7, 1)), REFUSED, "a different request");
-    assert_eq!(ask(&mut hand, 9, extend(7, 1)), REFUSED);
-    assert_eq!(ask(&mut hand, 10, grant(9, 2)), GRANTED);
+    assert_eq!(ask(&mut stepper, 1, grant(7, 1)), GRANTED);
+    assert_eq!(ask(&mut stepper, 2, extend(7, 2)), REFUSED);
+    assert_eq!(ask(&mut stepper, 3, extend(6, 1)), REFUSED);
+    assert_eq!(ask(&mut stepper, 4, free(7, 2)), REFUSED);
+    stepper.advance(Duration::from_millis(300), Tick);
+    assert_eq!(ask(&mut stepper, 5, extend(7, 1)), GRANTED);
+    stepper.advance(Duration::from_millis(300), Tick);
+    assert_eq!(ask(&mut stepper, 6, grant(8, 2)), REFUSED, "extended");
+    assert_eq!(ask(&mut stepper, 7, free(7, 1)), GRANTED);
+    assert_eq!(ask(&mut stepper, 7, free(7, 1)), GRANTED, "a duplicate request");
+    assert_eq!(ask(&mut stepper, 8, free(7, 1)), REFUSED, "a different request");
+    assert_eq!(ask(&mut stepper, 9, extend(7, 1)), REFUSED);
+    assert_eq!(ask(&mut stepper, 10, grant(9, 2)), GRANTED);
     let abandon = |granted| Ask::Abandon { lock: "l".into(), granted };
-    assert_eq!(ask(&mut hand, 11, abandon(round(1))), REFUSED, "another's grant");
-    assert_eq!(ask(&mut hand, 12, abandon(round(10))), GRANTED);
-    assert_eq!(ask(&mut hand, 13, grant(10, 3)), GRANTED);
+    assert_eq!(ask(&mut stepper, 11, abandon(round(1))), REFUSED, "another's grant");
+    assert_eq!(ask(&mut stepper, 12, abandon(round(10))), GRANTED);
+    assert_eq!(ask(&mut stepper, 13, grant(10, 3)), GRANTED);
 }
 
 #[test]
-fn a_restarted_coordinator_takes_no_answers_to_its_last_life() {
-    let mut hand = replica();
-    let read = |hand: &mut Hand<Quorum>| {
+fn restarted_coordinator_ignores_stale_responses() {
+    let mut stepper = replica();
+    let read = |stepper: &mut Stepper<Quorum>| {
         let request = Request { client: ClientId(1), sequence: 1, op: Op::Read { key: "k".into() } };
-        let effects = hand.input(Input::Request { id: RequestId(1), request });
+        let effects = stepper.input(Input::Request { id: RequestId(1), request });
         sent(&effects)
             .into_iter()
             .find_map(|(_, m)| if let Message::Ask { round, .. } = m { Some(round) } else { None })
             .expect("a read asks others")
     };
-    let before = read(&mut hand);
-    hand.restart();
-    let after = read(&mut hand);
+    let before = read(&mut stepper);
+    stepper.restart();
+    let after = read(&mut stepper);
     assert_ne!(before, after);
-    let late = hand.message(1, Message::Answer { round: before, answer: Answer::Value(None) });
+    let late = stepper.message(1, Message::Answer { round: before, answer: Answer::Value(None) });
     assert!(!late.iter().any(|effect| matches!(effect, Effect::Respond { .. })));
-    let fresh = hand.message(1, Message::Answer { round: after, answer: Answer::Value(None) });
+    let fresh = stepper.message(1, Message::Answer { round: after, answer: Answer::Value(None) });
     assert!(fresh.iter().any(|effect| matches!(effect, Effect::Respond { .. })));
 }
 
 #[test]
-fn hostile_messages_do_no_harm_to_the_process() {
+fn arbitrary_messages_never_panic() {
     for seed in 0..400 {
-        let n = &mut Numbers::new(seed);
+        let n = &mut FuzzNumbers::new(seed);
         let config = Config { request_timeout: Duration::from_millis(100), ..Config::new(3, 2, 2, Seed(seed)) };
-        let mut hand = Hand::<Quorum>::new(config, 0);
+        let mut stepper = Stepper::<Quorum>::new(config, 0);
         for _ in 0..60 {
             let from = n.below(4) as u16;
             match n.below(8) {
-                0 => drop(hand.pass(Duration::from_millis(50), Tick)),
-                1 => drop(hand.durable()),
-                2 => drop(hand.restart()),
+                0 => drop(stepper.advance(Duration::from_millis(50), Tick)),
+                1 => drop(stepper.durable()),
+                2 => drop(stepper.restart()),
                 3 => {
-                    let request = Request { client: ClientId(1), sequence: n.any(), op: hostile_op(n) };
-                    drop(hand.input(Input::Request { id: RequestId(seed), request }));
+                    let request = Request { client: ClientId(1), sequence: n.any(), op: arbitrary_op(n) };
+                    drop(stepper.input(Input::Request { id: RequestId(seed), request }));
                 }
                 _ => {
-                    let message = hostile(n);
-                    drop(hand.message(from, message));
+                    let message = arbitrary_message(n);
+                    drop(stepper.message(from, message));
                 }
             }
         }
     }
 }
 
-fn hostile_op(n: &mut Numbers) -> Op {
+fn arbitrary_op(n: &mut FuzzNumbers) -> Op {
     let (lock, token, lease) = ("l".into(), duress_kv::api::Token(n.any()), Duration::from_nanos(n.any()));
     match n.below(6) {
         0 => Op::Read { key: "k".into() },
@@ -169,9 +169,9 @@ fn hostile_op(n: &mut Numbers) -> Op {
     }
 }
 
-fn hostile(n: &mut Numbers) -> Message {
-    let round = |n: &mut Numbers| RoundId { node: NodeId(n.below(4) as u16), life: n.any(), number: n.any() };
-    let tag = |n: &mut Numbers| Tag { time: n.any(), round: round(n) };
+fn arbitrary_message(n: &mut FuzzNumbers) -> Message {
+    let round = |n: &mut FuzzNumbers| RoundId { node: NodeId(n.below(4) as u16), life: n.any(), number: n.any() };
+    let tag = |n: &mut FuzzNumbers| Tag { time: n.any(), round: round(n) };
     let (lock, token, client) = ("l".into(), n.any(), ClientId(n.below(3)));
     let lease = if n.flag() { Duration::MAX } else { Duration::from_millis(n.below(100)) };
     let ask = match n.below(8) {
@@ -200,13 +200,13 @@ fn hostile(n: &mut Numbers) -> Message {
 }
 
 #[test]
-fn a_log_in_any_order_is_taken_in() {
-    let mut hand = replica();
+fn recovers_records_in_any_order() {
+    let mut stepper = replica();
     let tag = |time| Tag { time, round: round(time) };
     let records =
         [2, 1].map(|time| Record::Register { key: "k".into(), tag: tag(time), value: format!("{time}").into() });
-    hand.input(Input::Started { recovered: records.to_vec() });
-    let Answer::Value(Some((found, _))) = ask(&mut hand, 1, Ask::Query { key: "k".into() }) else {
+    stepper.input(Input::Started { recovered: records.to_vec() });
+    let Answer::Value(Some((found, _))) = ask(&mut stepper, 1, Ask::Query { key: "k".into() }) else {
         panic!("the value is lost")
     };
     assert_eq!(found, tag(2));

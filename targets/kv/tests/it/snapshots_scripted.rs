@@ -10,31 +10,32 @@ use duress_kv::primary_backup::{self, Entry, Failover, Message, Position, Primar
 use duress_kv::store::{Command, Store};
 use duress_target_api::{Effect, Machine, NodeId};
 
-use crate::stepper::{Hand, sent};
+use crate::stepper::{Stepper, sent};
 
 const LONG: Duration = Duration::from_secs(2);
 
 /// The fault, if any, that follows receipt of the snapshot.
 #[derive(Clone, Copy, Debug)]
-enum Then {
+enum AfterSnapshot {
     /// No fault.
-    Lives,
+    KeepsRunning,
     /// Power loss and restart before the snapshot is durable.
     LosesPowerBefore,
     /// Power loss and restart as soon as the snapshot is durable.
     LosesPowerAfter,
 }
 
-const THEN: [Then; 3] = [Then::Lives, Then::LosesPowerBefore, Then::LosesPowerAfter];
+const CASES: [AfterSnapshot; 3] =
+    [AfterSnapshot::KeepsRunning, AfterSnapshot::LosesPowerBefore, AfterSnapshot::LosesPowerAfter];
 
-impl Then {
-    fn happens<M: Machine>(self, hand: &mut Hand<M>) {
+impl AfterSnapshot {
+    fn apply<M: Machine>(self, stepper: &mut Stepper<M>) {
         match self {
-            Then::Lives => drop(hand.durable()),
-            Then::LosesPowerBefore => drop(hand.power_loss()),
-            Then::LosesPowerAfter => {
-                hand.durable();
-                hand.power_loss();
+            AfterSnapshot::KeepsRunning => drop(stepper.durable()),
+            AfterSnapshot::LosesPowerBefore => drop(stepper.power_loss()),
+            AfterSnapshot::LosesPowerAfter => {
+                stepper.durable();
+                stepper.power_loss();
             }
         }
     }
@@ -48,9 +49,9 @@ fn state(index: u64) -> Store {
 }
 
 /// n2 with acknowledged but uncommitted entries from `views`, after it receives a snapshot from the primary of `view`.
-fn backup(failover: Failover, views: &[u64], view: u64, position: Position) -> Hand<PrimaryBackup> {
+fn backup(failover: Failover, views: &[u64], view: u64, position: Position) -> Stepper<PrimaryBackup> {
     let config = primary_backup::Config { failover, ..primary_backup::Config::new(3, Seed(1)) };
-    let mut n2 = Hand::new(config, 1);
+    let mut n2 = Stepper::new(config, 1);
     let mut previous = Position::default();
     for (index, made_in) in (1..).zip(views) {
         let entries = vec![Entry { view: *made_in, command: Command::Noop }];
@@ -86,9 +87,9 @@ fn matched(effects: &[Effect<PrimaryBackup>]) -> Option<u64> {
 }
 
 /// Returns the end of n2's log, and whether n2 would vote for n3 with a log ending at `candidate`.
-fn asked(n2: &mut Hand<PrimaryBackup>, theirs: Position) -> (Position, bool) {
-    n2.pass(LONG, Tick);
-    let effects = n2.message(2, Message::ViewChange { view: 302, firm: false, position: theirs });
+fn pre_vote(n2: &mut Stepper<PrimaryBackup>, candidate: Position) -> (Position, bool) {
+    n2.advance(LONG, Tick);
+    let effects = n2.message(2, Message::ViewChange { view: 302, firm: false, position: candidate });
     let answer = sent(&effects).into_iter().find_map(|(_, message)| match message {
         Message::Promise { position, granted, .. } => Some((position, granted)),
         _ => None,
@@ -97,22 +98,22 @@ fn asked(n2: &mut Hand<PrimaryBackup>, theirs: Position) -> (Position, bool) {
 }
 
 #[test]
-fn a_backup_keeps_what_it_acknowledged_behind_a_snapshot_that_joins_its_log() {
-    for then in THEN {
+fn backup_keeps_entries_after_matching_snapshot() {
+    for case in CASES {
         // Five entries of view 0, of which n1 may have committed all with n2's help. n3 leads in
         // view 2, and has applied only three.
         let snapshot = Position { view: 0, index: 3 };
         let mut n2 = backup(Failover::Vote, &[0; 5], 2, snapshot);
         assert_eq!(n2.machine.status(n2.reading()).digest, state(3).digest());
-        then.happens(&mut n2);
+        case.apply(&mut n2);
         let whole = Position { view: 0, index: 5 };
-        assert_eq!(asked(&mut n2, Position { view: 0, index: 4 }), (whole, false), "{then:?}");
-        assert_eq!(asked(&mut n2, whole), (whole, true), "{then:?}");
+        assert_eq!(pre_vote(&mut n2, Position { view: 0, index: 4 }), (whole, false), "{case:?}");
+        assert_eq!(pre_vote(&mut n2, whole), (whole, true), "{case:?}");
     }
 }
 
 #[test]
-fn what_stands_behind_a_snapshot_is_compared_before_it_is_acknowledged_again() {
+fn entries_after_snapshot_are_verified_before_ack() {
     let snapshot = Position { view: 0, index: 3 };
     let append = |view, previous, entries: Vec<Entry>| {
         let last = previous + entries.len() as u64;
@@ -127,46 +128,46 @@ fn what_stands_behind_a_snapshot_is_compared_before_it_is_acknowledged_again() {
     let mut n2 = backup(Failover::Vote, &[0; 5], 2, snapshot);
     n2.message(2, append(0, 3, vec![Entry { view: 2, command: Command::Noop }]));
     assert_eq!(matched(&n2.durable()), Some(4), "n3 has a different fourth entry");
-    let theirs = Position { view: 2, index: 4 };
-    assert_eq!(asked(&mut n2, theirs), (theirs, true));
+    let candidate = Position { view: 2, index: 4 };
+    assert_eq!(pre_vote(&mut n2, candidate), (candidate, true));
 }
 
 #[test]
-fn a_backup_forgets_what_stands_behind_a_snapshot_that_does_not_join_its_log() {
+fn backup_discards_entries_after_conflicting_snapshot() {
     // The cluster's log diverges from the third entry, or is longer than n2's.
     for (views, snapshot) in [
         ([0, 0, 0, 0, 0], Position { view: 2, index: 3 }),
         ([0, 0, 3, 3, 3], Position { view: 5, index: 3 }),
         ([0, 0, 0, 0, 0], Position { view: 2, index: 9 }),
     ] {
-        for then in [Then::Lives, Then::LosesPowerAfter] {
+        for case in [AfterSnapshot::KeepsRunning, AfterSnapshot::LosesPowerAfter] {
             let mut n2 = backup(Failover::Vote, &views, 5, snapshot);
-            then.happens(&mut n2);
-            assert_eq!(asked(&mut n2, snapshot), (snapshot, true), "{views:?}, {then:?}");
+            case.apply(&mut n2);
+            assert_eq!(pre_vote(&mut n2, snapshot), (snapshot, true), "{views:?}, {case:?}");
         }
         // The log is unchanged until the snapshot is durable.
         let mut n2 = backup(Failover::Vote, &views, 5, snapshot);
         n2.power_loss();
         let whole = Position { view: views[4], index: 5 };
-        assert_eq!(asked(&mut n2, whole), (whole, true), "{views:?}");
+        assert_eq!(pre_vote(&mut n2, whole), (whole, true), "{views:?}");
     }
 }
 
 #[test]
-fn a_fenced_backup_keeps_it_too() {
-    for then in THEN {
+fn fenced_mode_keeps_entries_after_snapshot() {
+    for case in CASES {
         let mut n2 = backup(Failover::Fenced, &[0; 5], 2, Position { view: 0, index: 3 });
-        then.happens(&mut n2);
+        case.apply(&mut n2);
         // Where all nodes restarted, the longest log leads.
-        assert_eq!(asked(&mut n2, Position::default()).0, Position { view: 0, index: 5 }, "{then:?}");
+        assert_eq!(pre_vote(&mut n2, Position::default()).0, Position { view: 0, index: 5 }, "{case:?}");
     }
 }
 
 #[test]
-fn an_acceptor_forgets_nothing_that_it_accepted_behind_a_snapshot() {
+fn acceptor_keeps_entries_after_snapshot() {
     let ballot = |round, node| Ballot { round, node: NodeId(node) };
-    for then in THEN {
-        let mut n2: Hand<Paxos> = Hand::new(paxos::Config::new(3, Seed(1)), 1);
+    for case in CASES {
+        let mut n2: Stepper<Paxos> = Stepper::new(paxos::Config::new(3, Seed(1)), 1);
         let round = Round { number: 1, sent: Duration::ZERO };
         let commands = Arc::new(vec![Command::Noop; 5]);
         n2.message(0, paxos::Message::Accept { ballot: ballot(1, 0), round, commit: 0, first: 1, commands });
@@ -177,7 +178,7 @@ fn an_acceptor_forgets_nothing_that_it_accepted_behind_a_snapshot() {
         let bytes = Arc::new(bytes);
         let snapshot = paxos::Message::Snapshot { ballot: ballot(2, 2), round, index: 3, offset: 0, total, bytes };
         n2.message(2, snapshot);
-        then.happens(&mut n2);
+        case.apply(&mut n2);
         let mut effects = n2.message(0, paxos::Message::Prepare { ballot: ballot(3, 0), commit: 3 });
         effects.extend(n2.durable());
         let accepted = sent(&effects).into_iter().find_map(|(_, message)| match message {
@@ -185,7 +186,7 @@ fn an_acceptor_forgets_nothing_that_it_accepted_behind_a_snapshot() {
             _ => None,
         });
         let fourth_and_fifth = vec![(ballot(1, 0), Command::Noop); 2];
-        assert_eq!(accepted, Some((4, fourth_and_fifth)), "{then:?}");
+        assert_eq!(accepted, Some((4, fourth_and_fifth)), "{case:?}");
         // The durable promise also survives the snapshot.
         let late = paxos::Message::Prepare { ballot: ballot(1, 2), commit: 3 };
         let effects = n2.message(2, late);

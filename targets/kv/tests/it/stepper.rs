@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use duress_core::seed::{Seed, Stream};
-use duress_target_api::{Effect, Effects, Input, Machine, NodeId, Reading};
+use duress_target_api::{ClockReading, Effect, Effects, Input, Machine, NodeId};
 use rand::RngExt as _;
 
 /// A machine whose syncs complete under the test's control.
-pub(crate) struct Hand<M: Machine> {
+pub(crate) struct Stepper<M: Machine> {
     pub machine: M,
     config: M::Config,
     me: NodeId,
@@ -19,16 +19,16 @@ pub(crate) struct Hand<M: Machine> {
     synced: Vec<M::Record>,
 }
 
-impl<M: Machine> Hand<M> {
+impl<M: Machine> Stepper<M> {
     /// A started node with an empty disk.
     pub(crate) fn new(config: M::Config, me: u16) -> Self {
         let me = NodeId(me);
         let machine = M::new(&config, me);
         let now = Duration::from_secs(1000);
-        let mut hand = Hand { machine, config, me, now, writes: 0, records: Vec::new(), synced: Vec::new() };
-        hand.input(Input::Started { recovered: Vec::new() });
-        hand.durable();
-        hand
+        let mut stepper = Stepper { machine, config, me, now, writes: 0, records: Vec::new(), synced: Vec::new() };
+        stepper.input(Input::Started { recovered: Vec::new() });
+        stepper.durable();
+        stepper
     }
 
     /// Restarts the node, keeping all writes.
@@ -75,7 +75,7 @@ impl<M: Machine> Hand<M> {
     }
 
     /// Advances time in small steps, firing `timer` at each.
-    pub(crate) fn pass(&mut self, time: Duration, timer: M::Timer) -> Vec<Effect<M>> {
+    pub(crate) fn advance(&mut self, time: Duration, timer: M::Timer) -> Vec<Effect<M>> {
         let mut all = Vec::new();
         let end = self.now + time;
         while self.now < end {
@@ -85,8 +85,8 @@ impl<M: Machine> Hand<M> {
         all
     }
 
-    pub(crate) fn reading(&self) -> Reading {
-        Reading { wall: Duration::from_secs(1_700_000_000) + self.now, monotonic: self.now }
+    pub(crate) fn reading(&self) -> ClockReading {
+        ClockReading { wall: Duration::from_secs(1_700_000_000) + self.now, monotonic: self.now }
     }
 }
 
@@ -118,11 +118,11 @@ pub(crate) fn answers<M: Machine>(effects: &[Effect<M>]) -> Vec<M::Response> {
 }
 
 /// Random numbers for fuzzing messages, biased towards small and boundary values.
-pub(crate) struct Numbers(Stream);
+pub(crate) struct FuzzNumbers(Stream);
 
-impl Numbers {
+impl FuzzNumbers {
     pub(crate) fn new(seed: u64) -> Self {
-        Numbers(Seed(seed).decide(&[]).stream())
+        FuzzNumbers(Seed(seed).decide(&[]).stream())
     }
 
     pub(crate) fn below(&mut self, bound: u64) -> u64 {

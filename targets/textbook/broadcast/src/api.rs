@@ -1,7 +1,7 @@
 //! Client requests and responses.
 
 use duress_target_api::client::{Answer, Disposition};
-use duress_target_api::{Asker, NodeId};
+use duress_target_api::{NodeId, RequestOrigin};
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
@@ -9,7 +9,7 @@ use smol_str::SmolStr;
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Request {
     /// The client and sequence number.
-    pub who: Asker,
+    pub who: RequestOrigin,
     /// The list's name, or `None` for a ping.
     pub list: Option<SmolStr>,
     /// The element to append, or `None` for a read.

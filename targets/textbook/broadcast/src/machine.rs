@@ -12,7 +12,8 @@ use std::time::Duration;
 
 use duress_core::seed::Seed;
 use duress_target_api::{
-    Asker, Effect, Effects, Input, Journal, Machine, NodeId, Observation, Reading, RequestId, Role, RoleName, Status,
+    ClockReading, Effect, Effects, Input, Journal, Machine, NodeId, Observation, RequestId, RequestOrigin, Role,
+    RoleName, Status,
 };
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
@@ -20,10 +21,10 @@ use smol_str::SmolStr;
 use crate::{Request, Response};
 
 /// The number of applied entries between digest reports.
-const TOLD_EVERY: u64 = 32;
+const CHECKPOINT_INTERVAL: u64 = 32;
 
 /// The maximum number of entries in a retransmission.
-const AT_ONCE: usize = 256;
+const MAX_BATCH_ENTRIES: usize = 256;
 
 /// The configuration of all nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -73,11 +74,11 @@ pub enum Message {
 pub struct Tick;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Waiting {
+struct PendingRequest {
     id: RequestId,
     entry: Entry,
-    again: Duration,
-    until: Duration,
+    retry_at: Duration,
+    deadline: Duration,
 }
 
 /// A node.
@@ -87,15 +88,15 @@ pub struct Broadcast {
     me: NodeId,
     journal: Journal<Self>,
     /// This node's own stream. `sequenced` indexes its requests.
-    own: Vec<Entry>,
-    numbered: BTreeSet<Asker>,
+    own_stream: Vec<Entry>,
+    sequenced: BTreeSet<RequestOrigin>,
     /// For each node's stream, the number of entries applied and the highest known length.
-    seen: Vec<(u64, u64)>,
-    waiting: Vec<Waiting>,
+    progress: Vec<(u64, u64)>,
+    waiting: Vec<PendingRequest>,
     lists: BTreeMap<SmolStr, Vec<i64>>,
-    done: u64,
+    applied: u64,
     digest: u64,
-    asked: Duration,
+    last_poll: Duration,
 }
 
 impl Machine for Broadcast {
@@ -111,40 +112,40 @@ impl Machine for Broadcast {
             config: config.clone(),
             me,
             journal: Journal::default(),
-            own: Vec::new(),
-            numbered: BTreeSet::new(),
-            seen: vec![(0, 0); config.nodes.into()],
+            own_stream: Vec::new(),
+            sequenced: BTreeSet::new(),
+            progress: vec![(0, 0); config.nodes.into()],
             waiting: Vec::new(),
             lists: BTreeMap::new(),
-            done: 0,
+            applied: 0,
             digest: 0,
-            asked: Duration::ZERO,
+            last_poll: Duration::ZERO,
         }
     }
 
-    fn step(&mut self, input: Input<Self>, now: Reading, effects: &mut Effects<Self>) {
+    fn step(&mut self, input: Input<Self>, now: ClockReading, effects: &mut Effects<Self>) {
         let at = now.monotonic;
         match input {
             Input::Started { recovered } => {
                 for entry in recovered {
-                    self.numbered.insert(entry.request.who);
-                    self.own.push(entry.clone());
-                    self.carry_out(self.me, entry, effects);
+                    self.sequenced.insert(entry.request.who);
+                    self.own_stream.push(entry.clone());
+                    self.apply(self.me, entry, effects);
                 }
-                self.ask_for_all(at, effects);
+                self.poll_streams(at, effects);
                 effects.observe(Observation::Status(self.status(now)));
-                effects.set_timer(Tick, self.tick_after());
+                effects.set_timer(Tick, self.tick_interval());
             }
             Input::Message { from, message } => self.receive(from, message, effects),
             Input::Timer(Tick) => {
                 self.tick(at, effects);
-                effects.set_timer(Tick, self.tick_after());
+                effects.set_timer(Tick, self.tick_interval());
             }
             Input::Request { id, request } if request.list.is_none() => self.respond(id, Some(Vec::new()), effects),
             Input::Request { id, request } => {
                 let entry = Entry { by: self.me, request };
-                let (again, until) = (at + self.config.retry_after, at + self.config.wait);
-                self.waiting.push(Waiting { id, entry: entry.clone(), again, until });
+                let (retry_at, deadline) = (at + self.config.retry_after, at + self.config.wait);
+                self.waiting.push(PendingRequest { id, entry: entry.clone(), retry_at, deadline });
                 self.order(entry, effects);
             }
             Input::Durable { through } => self.journal.durable(through, effects),
@@ -152,19 +153,19 @@ impl Machine for Broadcast {
         }
     }
 
-    fn status(&self, _: Reading) -> Status {
+    fn status(&self, _: ClockReading) -> Status {
         let role = match (self.config.total, self.me == self.owner()) {
             (true, true) => "sequencer",
             (true, false) => "replica",
             (false, _) => "peer",
         };
-        let Broadcast { done: commit_index, digest, .. } = *self;
+        let Broadcast { applied: commit_index, digest, .. } = *self;
         Status { role: Role::Own(RoleName(role)), term: 0, leader: None, commit_index, digest }
     }
 }
 
 impl Broadcast {
-    fn tick_after(&self) -> Duration {
+    fn tick_interval(&self) -> Duration {
         (self.config.retry_after / 4).min(Duration::from_millis(25))
     }
 
@@ -189,24 +190,24 @@ impl Broadcast {
             return effects.send(owner, Message::Order(entry));
         }
         // Ignore duplicate requests.
-        if !self.numbered.insert(entry.request.who) {
+        if !self.sequenced.insert(entry.request.who) {
             return;
         }
-        self.own.push(entry.clone());
+        self.own_stream.push(entry.clone());
         self.journal.append(entry.clone(), effects);
-        let length = self.own.len() as u64;
+        let length = self.own_stream.len() as u64;
         let from = length - 1;
         for to in self.peers() {
             let message = Message::Stream { from, entries: vec![entry.clone()], length };
             self.journal.when_durable(Effect::Send { to, message }, effects);
         }
-        self.carry_out(self.me, entry, effects);
+        self.apply(self.me, entry, effects);
     }
 
     /// Applies the next entry of `owner`'s stream.
-    fn carry_out(&mut self, owner: NodeId, Entry { by, request }: Entry, effects: &mut Effects<Self>) {
-        self.seen[usize::from(owner.0)].0 += 1;
-        let Request { who, list: Some(name), element } = request else { return };
+    fn apply(&mut self, owner: NodeId, Entry { by, request }: Entry, effects: &mut Effects<Self>) {
+        self.progress[usize::from(owner.0)].0 += 1;
+        let Request { who: origin, list: Some(name), element } = request else { return };
         let list = self.lists.entry(name.clone()).or_default();
         let read = match element {
             Some(element) => {
@@ -215,16 +216,16 @@ impl Broadcast {
             }
             None => list.clone(),
         };
-        self.done += 1;
+        self.applied += 1;
         // Nodes that applied the same sequence have the same digest.
-        self.digest = Seed(self.digest).derive(&name).decide(&[who.client, who.sequence]).bits();
-        if self.done.is_multiple_of(TOLD_EVERY) {
-            effects.observe(Observation::Committed { index: self.done, digest: self.digest });
+        self.digest = Seed(self.digest).derive(&name).decide(&[origin.client, origin.sequence]).bits();
+        if self.applied.is_multiple_of(CHECKPOINT_INTERVAL) {
+            effects.observe(Observation::Committed { index: self.applied, digest: self.digest });
         }
         if by == self.me
-            && let Some(place) = self.waiting.iter().position(|waiting| waiting.entry.request.who == who)
+            && let Some(index) = self.waiting.iter().position(|waiting| waiting.entry.request.who == origin)
         {
-            let id = self.waiting.remove(place).id;
+            let id = self.waiting.remove(index).id;
             self.respond(id, Some(read), effects);
         }
     }
@@ -234,24 +235,24 @@ impl Broadcast {
             Message::Order(entry) => self.order(entry, effects),
             Message::Stream { from: first, entries, length } => {
                 let owner = usize::from(from.0);
-                let (done, known) = self.seen[owner];
-                self.seen[owner].1 = known.max(length);
-                if first > done {
-                    return effects.send(from, Message::Missing { from: done });
+                let (applied, known) = self.progress[owner];
+                self.progress[owner].1 = known.max(length);
+                if first > applied {
+                    return effects.send(from, Message::Missing { from: applied });
                 }
-                for entry in entries.into_iter().skip((done - first) as usize) {
-                    self.carry_out(from, entry, effects);
+                for entry in entries.into_iter().skip((applied - first) as usize) {
+                    self.apply(from, entry, effects);
                 }
-                let (done, known) = self.seen[owner];
-                if done < known {
-                    effects.send(from, Message::Missing { from: done });
+                let (applied, known) = self.progress[owner];
+                if applied < known {
+                    effects.send(from, Message::Missing { from: applied });
                 }
             }
             Message::Missing { from: first } => {
-                let rest = self.own.get(first as usize..).unwrap_or_default();
-                let entries: Vec<Entry> = rest.iter().take(AT_ONCE).cloned().collect();
+                let rest = self.own_stream.get(first as usize..).unwrap_or_default();
+                let entries: Vec<Entry> = rest.iter().take(MAX_BATCH_ENTRIES).cloned().collect();
                 if !entries.is_empty() {
-                    let message = Message::Stream { from: first, entries, length: self.own.len() as u64 };
+                    let message = Message::Stream { from: first, entries, length: self.own_stream.len() as u64 };
                     self.journal.when_durable(Effect::Send { to: from, message }, effects);
                 }
             }
@@ -259,29 +260,30 @@ impl Broadcast {
     }
 
     /// Polls each stream's owner for new entries.
-    fn ask_for_all(&mut self, at: Duration, effects: &mut Effects<Self>) {
-        self.asked = at;
+    fn poll_streams(&mut self, at: Duration, effects: &mut Effects<Self>) {
+        self.last_poll = at;
         for to in self.peers().filter(|node| !self.config.total || *node == self.owner()) {
-            effects.send(to, Message::Missing { from: self.seen[usize::from(to.0)].0 });
+            effects.send(to, Message::Missing { from: self.progress[usize::from(to.0)].0 });
         }
     }
 
     fn tick(&mut self, at: Duration, effects: &mut Effects<Self>) {
-        let (over, waiting) = std::mem::take(&mut self.waiting).into_iter().partition(|one: &Waiting| one.until <= at);
+        let (expired, waiting) =
+            std::mem::take(&mut self.waiting).into_iter().partition(|one: &PendingRequest| one.deadline <= at);
         self.waiting = waiting;
-        let over: Vec<Waiting> = over;
-        over.into_iter().for_each(|waiting| self.respond(waiting.id, None, effects));
+        let expired: Vec<PendingRequest> = expired;
+        expired.into_iter().for_each(|waiting| self.respond(waiting.id, None, effects));
         let retry = self.config.retry_after;
-        let late = self.waiting.iter_mut().filter(|waiting| waiting.again <= at);
+        let late = self.waiting.iter_mut().filter(|waiting| waiting.retry_at <= at);
         let late = late.map(|waiting| {
-            waiting.again = at + retry;
+            waiting.retry_at = at + retry;
             waiting.entry.clone()
         });
         for entry in late.collect::<Vec<_>>() {
             self.order(entry, effects);
         }
-        if at >= self.asked + retry {
-            self.ask_for_all(at, effects);
+        if at >= self.last_poll + retry {
+            self.poll_streams(at, effects);
         }
     }
 }

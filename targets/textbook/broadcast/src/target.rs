@@ -1,14 +1,14 @@
 //! The `broadcast` target: options, guarantees and client protocol.
 
 use duress_core::history::{Function, Op, Value};
-use duress_core::plugin::{Facts, Group, Opt, Opts, Problem, Rule, Target};
+use duress_core::plugin::{Group, Opt, OptionError, Opts, Rule, Target, TargetFacts};
 use duress_target_api::client::Answer;
-use duress_target_api::{Asker, Protocol, Reply};
+use duress_target_api::{Protocol, Reply, RequestOrigin};
 
 use crate::{Broadcast, Config, Request, Response};
 
 /// The target.
-struct Kit;
+struct BroadcastTarget;
 
 /// The operation used as an availability probe.
 const PING: &str = "ping";
@@ -24,7 +24,7 @@ static OPTIONS: &[Opt] = &[
     Opt::attempt_timeout(1_000),
 ];
 
-impl Target for Kit {
+impl Target for BroadcastTarget {
     fn name(&self) -> &'static str {
         "broadcast"
     }
@@ -41,7 +41,7 @@ impl Target for Kit {
         OPTIONS
     }
 
-    fn facts(&self, options: &Opts) -> Result<Facts, Problem> {
+    fn facts(&self, options: &Opts) -> Result<TargetFacts, OptionError> {
         let total = options.choice("order") == "total";
         let rule = match total {
             true => {
@@ -52,7 +52,7 @@ impl Target for Kit {
                 "two nodes carry out what two others have sent in different orders",
             ),
         };
-        Ok(Facts {
+        Ok(TargetFacts {
             groups: vec![Group::servers(options.integer("nodes") as u16)],
             roles: &["sequencer", "replica", "peer"],
             has_log: total,
@@ -63,14 +63,14 @@ impl Target for Kit {
             promises: "all nodes carry out the same operations in the same order, each before it is answered".into(),
             assumes: if total { "n1 comes back" } else { "" }.into(),
             rules: vec![rule],
-            ..Facts::default()
+            ..TargetFacts::default()
         })
     }
 }
 
 impl Protocol for Broadcast {
     fn target() -> &'static dyn Target {
-        &Kit
+        &BroadcastTarget
     }
 
     fn config(options: &Opts, _seed: u64) -> Config {
@@ -82,12 +82,12 @@ impl Protocol for Broadcast {
         }
     }
 
-    fn request(who: Asker, op: &Op) -> Option<Request> {
+    fn request(origin: RequestOrigin, op: &Op) -> Option<Request> {
         let list = || op.key_text().cloned();
         Some(match op.f {
-            Function::Append => Request { who, list: Some(list()?), element: Some(op.value.as_int()?) },
-            Function::Read => Request { who, list: Some(list()?), element: None },
-            _ if op.name() == PING => Request { who, list: None, element: None },
+            Function::Append => Request { who: origin, list: Some(list()?), element: Some(op.value.as_int()?) },
+            Function::Read => Request { who: origin, list: Some(list()?), element: None },
+            _ if op.name() == PING => Request { who: origin, list: None, element: None },
             _ => return None,
         })
     }

@@ -25,13 +25,13 @@ pub struct Step {
 
 /// The wait-die decision for a transaction's lock request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Way {
+pub(crate) enum LockDecision {
     /// All accounts are unlocked.
     Free,
     /// An account is locked, and the transaction may wait.
     Wait,
     /// An account is locked, and the transaction must abort.
-    Never,
+    Die,
 }
 
 /// The accounts.
@@ -44,11 +44,11 @@ pub(crate) struct Accounts {
 impl Accounts {
     /// A transaction may wait only if it precedes all lock holders, which prevents deadlock (wait-die: Rosenkrantz,
     /// Stearns and Lewis, 1978).
-    pub(crate) fn way(&self, steps: &[Step], transaction: Transaction) -> Way {
+    pub(crate) fn lock_decision(&self, steps: &[Step], transaction: Transaction) -> LockDecision {
         match steps.iter().filter_map(|step| self.locked.get(&step.account)).min() {
-            None => Way::Free,
-            Some(first) if transaction > *first => Way::Never,
-            Some(_) => Way::Wait,
+            None => LockDecision::Free,
+            Some(first) if transaction > *first => LockDecision::Die,
+            Some(_) => LockDecision::Wait,
         }
     }
 

@@ -15,19 +15,21 @@ pub(crate) const PING: &str = "ping";
 
 /// One request.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Request(pub Ask);
+pub struct Request(pub RequestKind);
 
 impl Request {
     /// Converts an operation to a request, or returns `None` if it is unsupported.
-    pub fn of(op: &Op) -> Option<Request> {
+    pub fn from_op(op: &Op) -> Option<Request> {
         let number = |name| op.value.get(name).and_then(Value::as_u64);
         Some(Request(match (&op.f, op.value.as_sequence()) {
-            (Function::Read, Some(accounts)) => Ask::Read(accounts.iter().map(Value::as_u64).collect::<Option<_>>()?),
+            (Function::Read, Some(accounts)) => {
+                RequestKind::Read(accounts.iter().map(Value::as_u64).collect::<Option<_>>()?)
+            }
             (Function::Transfer, _) => {
                 let amount = i64::try_from(number("amount")?).ok()?;
-                Ask::Transfer { from: number("from")?, to: number("to")?, amount }
+                RequestKind::Transfer { from: number("from")?, to: number("to")?, amount }
             }
-            _ if op.name() == PING => Ask::Ping,
+            _ if op.name() == PING => RequestKind::Ping,
             _ => return None,
         }))
     }
@@ -35,7 +37,7 @@ impl Request {
 
 /// The supported operations.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum Ask {
+pub enum RequestKind {
     /// Reads the balances of these accounts atomically.
     Read(Vec<u64>),
     /// Transfers money between accounts.
@@ -51,13 +53,13 @@ pub enum Ask {
     Ping,
 }
 
-impl Ask {
+impl RequestKind {
     /// Groups the steps by participant. An account resides on node `account % nodes`. Returns `None` for a ping.
     pub(crate) fn parts(self, nodes: u16) -> Option<BTreeMap<NodeId, Vec<Step>>> {
         let steps = match self {
-            Ask::Ping => return None,
-            Ask::Read(accounts) => accounts.into_iter().map(|account| Step { account, add: 0 }).collect(),
-            Ask::Transfer { from, to, amount } => {
+            RequestKind::Ping => return None,
+            RequestKind::Read(accounts) => accounts.into_iter().map(|account| Step { account, add: 0 }).collect(),
+            RequestKind::Transfer { from, to, amount } => {
                 vec![Step { account: from, add: amount.saturating_neg() }, Step { account: to, add: amount }]
             }
         };
@@ -82,9 +84,9 @@ impl Response {
     /// Converts the response to a reply to `op`.
     pub fn reply(&self, op: &Op) -> Reply {
         let reply = match (&self.result, &op.f) {
-            (Ok(held), Function::Read) => {
-                let held = held.iter().map(|(account, balance)| (Value::from(*account), Value::from(*balance)));
-                Value::map(held.collect()).map_or_else(|_| Reply::wrong(), Reply::ok)
+            (Ok(balances), Function::Read) => {
+                let balances = balances.iter().map(|(account, balance)| (Value::from(*account), Value::from(*balance)));
+                Value::map(balances.collect()).map_or_else(|_| Reply::wrong(), Reply::ok)
             }
             (Ok(_), _) => Reply::ok(Value::Nil),
             (Err(refusal), _) => Reply::refused(self.disposition(), SmolStr::new_static(refusal.name())),

@@ -19,6 +19,6 @@ pub mod paxos;
 mod target;
 
 pub use accounts::{Step, Transaction};
-pub use api::{Ask, Refusal, Request, Response};
+pub use api::{Refusal, Request, RequestKind, Response};
 pub use machine::{Commitment, Config, Tick};
 pub use message::{Known, Message, Record};

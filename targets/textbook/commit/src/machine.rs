@@ -18,13 +18,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use duress_target_api::{
-    Effect, Effects, Input, Machine, NodeId, Observation, Reading, RequestId, Role, RoleName, ShortJournal, Status,
+    ClockReading, CompactingJournal, Effect, Effects, Input, Machine, NodeId, Observation, RequestId, Role, RoleName,
+    Status,
 };
 use serde::{Deserialize, Serialize};
 
-use crate::accounts::{Accounts, Step, Transaction, Way};
+use crate::accounts::{Accounts, LockDecision, Step, Transaction};
 use crate::message::{Known, Message, Record};
-use crate::{Ask, Refusal, Request, Response};
+use crate::{Refusal, Request, RequestKind, Response};
 
 /// The configuration of all nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -47,36 +48,36 @@ pub struct Tick;
 
 /// A transaction for which this node has voted yes and awaits the decision.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Promise {
+struct PreparedTransaction {
     steps: Vec<Step>,
     since: Duration,
-    asked: Duration,
-    parts: Vec<NodeId>,
+    last_sent: Duration,
+    participants: Vec<NodeId>,
     ready: bool,
     /// Whether the vote predates a restart, in which case the others may have terminated without this node.
-    old: bool,
+    recovered: bool,
     /// The states reported by other participants.
-    heard: BTreeMap<NodeId, Known>,
+    peer_states: BTreeMap<NodeId, Known>,
 }
 
 /// A transaction that this node coordinates, until it is decided.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Vote {
+struct CoordinatedTransaction {
     id: RequestId,
-    parts: BTreeMap<NodeId, Vec<Step>>,
+    participants: BTreeMap<NodeId, Vec<Step>>,
     /// The participants that voted yes, with their balances.
     yes: BTreeMap<NodeId, Vec<(u64, i64)>>,
     /// The participants that acknowledged the pre-commit, once that phase has started.
     ready: Option<BTreeSet<NodeId>>,
-    asked: Duration,
+    last_sent: Duration,
     until: Duration,
 }
 
 /// A decision that some participants have not acknowledged.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Decision {
+struct PendingDecision {
     missing: BTreeSet<NodeId>,
-    told: Duration,
+    last_sent: Duration,
 }
 
 /// A node.
@@ -84,22 +85,22 @@ struct Decision {
 pub struct Commitment {
     config: Config,
     me: NodeId,
-    journal: ShortJournal<Self>,
-    life: u32,
+    journal: CompactingJournal<Self>,
+    incarnation: u32,
     number: u32,
     accounts: Accounts,
-    promises: BTreeMap<Transaction, Promise>,
+    promises: BTreeMap<Transaction, PreparedTransaction>,
     /// The outcomes of finished transactions, retained while duplicates may arrive.
-    over: BTreeMap<Transaction, bool>,
+    outcomes: BTreeMap<Transaction, bool>,
     /// For each coordinator, the watermark below which all transactions are settled.
     settled: BTreeMap<NodeId, Transaction>,
     /// `Prepare` messages waiting for locks, with their senders.
     parked: BTreeMap<Transaction, (NodeId, Message)>,
-    votes: BTreeMap<Transaction, Vote>,
-    committed: BTreeMap<Transaction, Decision>,
+    votes: BTreeMap<Transaction, CoordinatedTransaction>,
+    committed: BTreeMap<Transaction, PendingDecision>,
     /// Transactions that were in pre-commit before a restart, with the participants that may not know the outcome.
-    deciding: BTreeMap<Transaction, Decision>,
-    said: Option<Role>,
+    deciding: BTreeMap<Transaction, PendingDecision>,
+    reported_role: Option<Role>,
 }
 
 impl Machine for Commitment {
@@ -114,29 +115,29 @@ impl Machine for Commitment {
         Commitment {
             config: config.clone(),
             me,
-            journal: ShortJournal::default(),
-            life: 0,
+            journal: CompactingJournal::default(),
+            incarnation: 0,
             number: 0,
             accounts: Accounts::default(),
             promises: BTreeMap::new(),
-            over: BTreeMap::new(),
+            outcomes: BTreeMap::new(),
             settled: BTreeMap::new(),
             parked: BTreeMap::new(),
             votes: BTreeMap::new(),
             committed: BTreeMap::new(),
             deciding: BTreeMap::new(),
-            said: None,
+            reported_role: None,
         }
     }
 
-    fn step(&mut self, input: Input<Self>, now: Reading, effects: &mut Effects<Self>) {
+    fn step(&mut self, input: Input<Self>, now: ClockReading, effects: &mut Effects<Self>) {
         let at = now.monotonic;
         match input {
             Input::Started { recovered } => {
                 self.journal.recovered(recovered.len());
                 recovered.into_iter().for_each(|record| self.recover(record, at));
-                self.life += 1;
-                self.note(Record::Began(self.life), effects);
+                self.incarnation += 1;
+                self.append_record(Record::Began(self.incarnation), effects);
                 effects.set_timer(Tick, self.config.retry_after / 4);
             }
             Input::Message { from, message } => self.receive(from, message, at, effects),
@@ -148,13 +149,13 @@ impl Machine for Commitment {
             Input::Durable { through } => self.journal.durable(through, effects),
             Input::Fenced { .. } => {}
         }
-        let said = self.role();
-        if self.said.replace(said) != Some(said) {
+        let role = self.role();
+        if self.reported_role.replace(role) != Some(role) {
             effects.observe(Observation::Status(self.status(now)));
         }
     }
 
-    fn status(&self, _: Reading) -> Status {
+    fn status(&self, _: ClockReading) -> Status {
         Status { role: self.role(), term: 0, leader: None, commit_index: 0, digest: 0 }
     }
 }
@@ -162,31 +163,33 @@ impl Machine for Commitment {
 impl Commitment {
     /// A participant is in doubt once it has had to poll for a decision.
     fn role(&self) -> Role {
-        let doubts = self.promises.values().any(|promise| promise.asked > promise.since);
+        let doubts = self.promises.values().any(|promise| promise.last_sent > promise.since);
         Role::Own(RoleName(if doubts { "in-doubt" } else { "participant" }))
     }
 
     fn recover(&mut self, record: Record, at: Duration) {
         match record {
-            Record::Began(life) => self.life = life,
+            Record::Began(incarnation) => self.incarnation = incarnation,
             Record::Balances(balances) => self.accounts.set(balances),
-            Record::Voted(transaction, steps, parts) => {
-                self.promise(transaction, steps, parts, at);
-                self.promises.entry(transaction).and_modify(|promise| promise.old = true);
+            Record::Voted(transaction, steps, participants) => {
+                self.promise(transaction, steps, participants, at);
+                self.promises.entry(transaction).and_modify(|promise| promise.recovered = true);
             }
             Record::Ready(transaction) => {
                 self.promises.entry(transaction).and_modify(|promise| promise.ready = true);
             }
-            Record::Deciding(transaction, parts) => {
-                let decision = Decision { missing: parts.into_iter().collect(), told: Duration::ZERO };
+            Record::Deciding(transaction, participants) => {
+                let decision =
+                    PendingDecision { missing: participants.into_iter().collect(), last_sent: Duration::ZERO };
                 self.deciding.insert(transaction, decision);
             }
-            Record::Over(transaction, commit) => self.carry_out(transaction, commit),
+            Record::Over(transaction, commit) => self.apply_decision(transaction, commit),
             Record::Settled(transaction) => {
                 self.settled.insert(transaction.by, transaction);
             }
-            Record::Committed(transaction, parts) => {
-                let decision = Decision { missing: parts.into_iter().collect(), told: Duration::ZERO };
+            Record::Committed(transaction, participants) => {
+                let decision =
+                    PendingDecision { missing: participants.into_iter().collect(), last_sent: Duration::ZERO };
                 self.deciding.remove(&transaction);
                 self.committed.insert(transaction, decision);
             }
@@ -197,24 +200,24 @@ impl Commitment {
         }
     }
 
-    fn note(&mut self, record: Record, effects: &mut Effects<Self>) {
+    fn append_record(&mut self, record: Record, effects: &mut Effects<Self>) {
         let state = || {
             let balances = self.accounts.balances();
-            let settled = self.settled.values().map(|name| Record::Settled(*name));
-            let over = self.over.iter().map(|(name, commit)| Record::Over(*name, *commit));
-            let promises = self.promises.iter().flat_map(|(name, promise)| {
-                let voted = Record::Voted(*name, promise.steps.clone(), promise.parts.clone());
-                [Some(voted), promise.ready.then_some(Record::Ready(*name))].into_iter().flatten()
+            let settled = self.settled.values().map(|txn| Record::Settled(*txn));
+            let outcomes = self.outcomes.iter().map(|(txn, commit)| Record::Over(*txn, *commit));
+            let promises = self.promises.iter().flat_map(|(txn, promise)| {
+                let voted = Record::Voted(*txn, promise.steps.clone(), promise.participants.clone());
+                [Some(voted), promise.ready.then_some(Record::Ready(*txn))].into_iter().flatten()
             });
-            let missing = |decision: &Decision| decision.missing.iter().copied().collect();
-            let committed = self.committed.iter().map(|(name, one)| Record::Committed(*name, missing(one)));
-            let deciding = self.deciding.iter().map(|(name, one)| Record::Deciding(*name, missing(one)));
+            let missing = |decision: &PendingDecision| decision.missing.iter().copied().collect();
+            let committed = self.committed.iter().map(|(txn, one)| Record::Committed(*txn, missing(one)));
+            let deciding = self.deciding.iter().map(|(txn, one)| Record::Deciding(*txn, missing(one)));
             let ready = self.votes.iter().filter(|(_, vote)| vote.ready.is_some());
-            let ready = ready.map(|(name, vote)| Record::Deciding(*name, vote.parts.keys().copied().collect()));
-            let first = [Record::Began(self.life), Record::Balances(balances)].into_iter();
-            first.chain(settled).chain(over).chain(promises).chain(deciding).chain(ready).chain(committed).collect()
+            let ready = ready.map(|(txn, vote)| Record::Deciding(*txn, vote.participants.keys().copied().collect()));
+            let first = [Record::Began(self.incarnation), Record::Balances(balances)].into_iter();
+            first.chain(settled).chain(outcomes).chain(promises).chain(deciding).chain(ready).chain(committed).collect()
         };
-        self.journal.note(record, state, effects);
+        self.journal.append_or_compact(record, state, effects);
     }
 
     fn respond(&mut self, id: RequestId, result: Result<Vec<(u64, i64)>, Refusal>, effects: &mut Effects<Self>) {
@@ -223,95 +226,103 @@ impl Commitment {
     }
 
     /// Sends a message once the log is durable. Messages to this node are handled directly.
-    fn tell(&mut self, to: NodeId, message: Message, at: Duration, effects: &mut Effects<Self>) {
+    fn send(&mut self, to: NodeId, message: Message, at: Duration, effects: &mut Effects<Self>) {
         if to == self.me {
             return self.receive(to, message, at, effects);
         }
         self.journal.when_durable(Effect::Send { to, message }, effects);
     }
 
-    fn promise(&mut self, transaction: Transaction, steps: Vec<Step>, parts: Vec<NodeId>, at: Duration) {
+    fn promise(&mut self, transaction: Transaction, steps: Vec<Step>, participants: Vec<NodeId>, at: Duration) {
         self.accounts.lock(&steps, transaction);
-        let (ready, old, heard) = (false, false, BTreeMap::new());
-        self.promises.insert(transaction, Promise { steps, since: at, asked: at, parts, ready, old, heard });
+        let (ready, recovered, peer_states) = (false, false, BTreeMap::new());
+        self.promises.insert(
+            transaction,
+            PreparedTransaction { steps, since: at, last_sent: at, participants, ready, recovered, peer_states },
+        );
     }
 
     /// The oldest transaction coordinated here whose outcome a participant may not know.
     fn unsettled(&self) -> Transaction {
-        let next = Transaction { by: self.me, life: self.life, number: self.number };
+        let next = Transaction { by: self.me, life: self.incarnation, number: self.number };
         let open = self.votes.keys().chain(self.committed.keys()).chain(self.deciding.keys()).min();
         open.copied().unwrap_or(next).min(next)
     }
 
     /// Advances the settled watermark, and returns whether `transaction` is settled or finished locally.
-    fn is_over(&mut self, transaction: Transaction, settled: Transaction) -> bool {
+    fn is_finished(&mut self, transaction: Transaction, settled: Transaction) -> bool {
         let known = self.settled.entry(settled.by).or_insert(settled);
         *known = settled.max(*known);
         let known = *known;
-        self.over.retain(|name, _| name.by != known.by || *name >= known);
-        transaction < known || self.over.contains_key(&transaction)
+        self.outcomes.retain(|txn, _| txn.by != known.by || *txn >= known);
+        transaction < known || self.outcomes.contains_key(&transaction)
     }
 
     /// Applies the decision and releases the locks.
-    fn carry_out(&mut self, transaction: Transaction, commit: bool) {
-        self.over.insert(transaction, commit);
+    fn apply_decision(&mut self, transaction: Transaction, commit: bool) {
+        self.outcomes.insert(transaction, commit);
         let Some(promise) = self.promises.remove(&transaction) else { return };
         self.accounts.unlock(&promise.steps, commit);
     }
 
     fn receive(&mut self, from: NodeId, message: Message, at: Duration, effects: &mut Effects<Self>) {
         match message {
-            Message::Prepare { transaction, settled, .. } if self.is_over(transaction, settled) => {}
-            Message::Prepare { transaction, steps, settled, parts } => {
+            Message::Prepare { transaction, settled, .. } if self.is_finished(transaction, settled) => {}
+            Message::Prepare { transaction, steps, settled, parts: participants } => {
                 if !self.promises.contains_key(&transaction) {
-                    match self.accounts.way(&steps, transaction) {
-                        Way::Free => {}
-                        Way::Wait => {
-                            let prepare = Message::Prepare { transaction, steps, settled, parts };
+                    match self.accounts.lock_decision(&steps, transaction) {
+                        LockDecision::Free => {}
+                        LockDecision::Wait => {
+                            let prepare = Message::Prepare { transaction, steps, settled, parts: participants };
                             return drop(self.parked.insert(transaction, (from, prepare)));
                         }
-                        Way::Never => return self.tell(from, Message::No { transaction }, at, effects),
+                        LockDecision::Die => return self.send(from, Message::No { transaction }, at, effects),
                     }
-                    self.promise(transaction, steps.clone(), parts.clone(), at);
-                    self.note(Record::Voted(transaction, steps.clone(), parts), effects);
+                    self.promise(transaction, steps.clone(), participants.clone(), at);
+                    self.append_record(Record::Voted(transaction, steps.clone(), participants), effects);
                 }
                 let held = self.accounts.held(&steps);
-                self.tell(from, Message::Yes { transaction, held }, at, effects);
+                self.send(from, Message::Yes { transaction, held }, at, effects);
             }
             Message::Yes { transaction, held } => {
                 let Some(vote) = self.votes.get_mut(&transaction) else { return };
                 vote.yes.insert(from, held);
-                if vote.yes.len() < vote.parts.len() || vote.ready.is_some() {
+                if vote.yes.len() < vote.participants.len() || vote.ready.is_some() {
                     return;
                 }
                 if !self.config.three_phases {
                     return self.decide(transaction, Ok(()), at, effects);
                 }
                 // A participant that does not acknowledge is presumed crashed, and will poll after it restarts.
-                (vote.ready, vote.asked, vote.until) = (Some(BTreeSet::new()), at, at + self.config.retry_after * 3);
-                let parts: Vec<NodeId> = vote.parts.keys().copied().collect();
-                self.note(Record::Deciding(transaction, parts.clone()), effects);
-                parts.into_iter().for_each(|to| self.tell(to, Message::Ready { transaction }, at, effects));
+                (vote.ready, vote.last_sent, vote.until) =
+                    (Some(BTreeSet::new()), at, at + self.config.retry_after * 3);
+                let participants: Vec<NodeId> = vote.participants.keys().copied().collect();
+                self.append_record(Record::Deciding(transaction, participants.clone()), effects);
+                participants.into_iter().for_each(|to| self.send(to, Message::Ready { transaction }, at, effects));
             }
             Message::Ready { transaction } => {
                 if let Some(promise) = self.promises.get_mut(&transaction) {
                     promise.ready = true;
-                    self.note(Record::Ready(transaction), effects);
-                    self.tell(from, Message::IsReady { transaction }, at, effects);
-                } else if let Some(commit) = self.over.get(&transaction) {
+                    self.append_record(Record::Ready(transaction), effects);
+                    self.send(from, Message::IsReady { transaction }, at, effects);
+                } else if let Some(commit) = self.outcomes.get(&transaction) {
                     let known = Known::Over(*commit);
-                    self.tell(from, Message::Stands { transaction, known }, at, effects);
+                    self.send(from, Message::Stands { transaction, known }, at, effects);
                 }
             }
             Message::IsReady { transaction } => {
-                let Some(Vote { ready: Some(ready), parts, .. }) = self.votes.get_mut(&transaction) else { return };
+                let Some(CoordinatedTransaction { ready: Some(ready), participants, .. }) =
+                    self.votes.get_mut(&transaction)
+                else {
+                    return;
+                };
                 ready.insert(from);
-                if ready.len() == parts.len() {
+                if ready.len() == participants.len() {
                     self.decide(transaction, Ok(()), at, effects);
                 }
             }
             Message::State { transaction } => {
-                let known = match (self.over.get(&transaction), self.promises.get(&transaction)) {
+                let known = match (self.outcomes.get(&transaction), self.promises.get(&transaction)) {
                     (Some(commit), _) => Known::Over(*commit),
                     (None, Some(promise)) if promise.ready => Known::Ready,
                     (None, Some(_)) => Known::Promised,
@@ -321,12 +332,12 @@ impl Commitment {
                     (None, None) => {
                         // The sender may abort based on this response, so this node must never vote yes afterwards.
                         self.parked.remove(&transaction);
-                        self.over.insert(transaction, false);
-                        self.note(Record::Over(transaction, false), effects);
+                        self.outcomes.insert(transaction, false);
+                        self.append_record(Record::Over(transaction, false), effects);
                         Known::Over(false)
                     }
                 };
-                self.tell(from, Message::Stands { transaction, known }, at, effects);
+                self.send(from, Message::Stands { transaction, known }, at, effects);
             }
             Message::Stands { transaction, known } => {
                 if let (Known::Over(commit), true) = (known, self.votes.contains_key(&transaction)) {
@@ -337,12 +348,12 @@ impl Commitment {
                     decision.missing.remove(&from);
                     if decision.missing.is_empty() {
                         self.deciding.remove(&transaction);
-                        self.note(Record::Known(transaction), effects);
+                        self.append_record(Record::Known(transaction), effects);
                     }
                 }
                 // This node's own state does not count as a peer's report.
                 let Some(promise) = self.promises.get_mut(&transaction).filter(|_| from != self.me) else { return };
-                promise.heard.insert(from, known);
+                promise.peer_states.insert(from, known);
                 if let Known::Over(commit) = known {
                     self.end(transaction, commit, at, effects);
                 }
@@ -350,11 +361,11 @@ impl Commitment {
             Message::No { transaction } => self.decide(transaction, Err(Refusal::Locked), at, effects),
             Message::Decide { transaction, commit } => {
                 if self.promises.contains_key(&transaction) {
-                    self.carry_out(transaction, commit);
-                    self.note(Record::Over(transaction, commit), effects);
+                    self.apply_decision(transaction, commit);
+                    self.append_record(Record::Over(transaction, commit), effects);
                 }
-                self.over.entry(transaction).or_insert(commit);
-                self.tell(from, Message::Done { transaction }, at, effects);
+                self.outcomes.entry(transaction).or_insert(commit);
+                self.send(from, Message::Done { transaction }, at, effects);
                 self.unpark(at, effects);
             }
             Message::Done { transaction } => {
@@ -362,7 +373,7 @@ impl Commitment {
                     decision.missing.remove(&from);
                     if decision.missing.is_empty() {
                         self.committed.remove(&transaction);
-                        self.note(Record::Known(transaction), effects);
+                        self.append_record(Record::Known(transaction), effects);
                     }
                 }
             }
@@ -372,23 +383,23 @@ impl Commitment {
                 if self.votes.contains_key(&transaction) || self.deciding.contains_key(&transaction) => {}
             Message::Outcome { transaction } => {
                 let commit = self.committed.contains_key(&transaction);
-                self.tell(from, Message::Decide { transaction, commit }, at, effects);
+                self.send(from, Message::Decide { transaction, commit }, at, effects);
             }
         }
     }
 
     /// Applies and logs an outcome, then retries the transactions waiting for locks.
     fn end(&mut self, transaction: Transaction, commit: bool, at: Duration, effects: &mut Effects<Self>) {
-        self.carry_out(transaction, commit);
-        self.note(Record::Over(transaction, commit), effects);
+        self.apply_decision(transaction, commit);
+        self.append_record(Record::Over(transaction, commit), effects);
         self.unpark(at, effects);
     }
 
     /// The three-phase termination rule: decides from the surviving participants' states.
-    fn without_coordinator(&self, promise: &Promise) -> Option<bool> {
-        let all = promise.heard.len() + 1 >= promise.parts.len();
-        let ready = promise.ready || promise.heard.values().any(|known| *known == Known::Ready);
-        (all || !promise.old).then_some(ready)
+    fn termination_decision(&self, promise: &PreparedTransaction) -> Option<bool> {
+        let all = promise.peer_states.len() + 1 >= promise.participants.len();
+        let ready = promise.ready || promise.peer_states.values().any(|known| *known == Known::Ready);
+        (all || !promise.recovered).then_some(ready)
     }
 
     /// Retries the `Prepare` messages that are waiting for locks.
@@ -407,34 +418,44 @@ impl Commitment {
         effects: &mut Effects<Self>,
     ) {
         let Some(vote) = self.votes.remove(&transaction) else { return };
-        let parts: Vec<NodeId> = vote.parts.keys().copied().collect();
+        let participants: Vec<NodeId> = vote.participants.keys().copied().collect();
         if result.is_err() && vote.ready.is_some() {
-            self.note(Record::Known(transaction), effects);
+            self.append_record(Record::Known(transaction), effects);
         }
         if result.is_ok() {
-            self.committed.insert(transaction, Decision { missing: parts.iter().copied().collect(), told: at });
-            self.note(Record::Committed(transaction, parts.clone()), effects);
+            self.committed.insert(
+                transaction,
+                PendingDecision { missing: participants.iter().copied().collect(), last_sent: at },
+            );
+            self.append_record(Record::Committed(transaction, participants.clone()), effects);
         }
         let held = vote.yes.into_values().flatten().collect();
         self.respond(vote.id, result.map(|()| held), effects);
-        for to in parts {
-            self.tell(to, Message::Decide { transaction, commit: result.is_ok() }, at, effects);
+        for to in participants {
+            self.send(to, Message::Decide { transaction, commit: result.is_ok() }, at, effects);
         }
     }
 
-    fn request(&mut self, id: RequestId, ask: Ask, at: Duration, effects: &mut Effects<Self>) {
-        let Some(parts) = ask.parts(self.config.nodes) else { return self.respond(id, Ok(Vec::new()), effects) };
+    fn request(&mut self, id: RequestId, ask: RequestKind, at: Duration, effects: &mut Effects<Self>) {
+        let Some(participants) = ask.parts(self.config.nodes) else { return self.respond(id, Ok(Vec::new()), effects) };
         self.number += 1;
-        let transaction = Transaction { by: self.me, life: self.life, number: self.number };
+        let transaction = Transaction { by: self.me, life: self.incarnation, number: self.number };
         let until = at + self.config.wait;
-        let vote = Vote { id, parts: parts.clone(), yes: BTreeMap::new(), ready: None, asked: at, until };
+        let vote = CoordinatedTransaction {
+            id,
+            participants: participants.clone(),
+            yes: BTreeMap::new(),
+            ready: None,
+            last_sent: at,
+            until,
+        };
         self.votes.insert(transaction, vote);
-        let all: Vec<NodeId> = parts.keys().copied().collect();
-        for (to, steps) in parts {
+        let all: Vec<NodeId> = participants.keys().copied().collect();
+        for (to, steps) in participants {
             // This node's own no vote may already have aborted the transaction.
             if self.votes.contains_key(&transaction) {
                 let settled = self.unsettled();
-                self.tell(to, Message::Prepare { transaction, steps, settled, parts: all.clone() }, at, effects);
+                self.send(to, Message::Prepare { transaction, steps, settled, parts: all.clone() }, at, effects);
             }
         }
     }
@@ -442,62 +463,62 @@ impl Commitment {
     fn tick(&mut self, at: Duration, effects: &mut Effects<Self>) {
         let retry = self.config.retry_after;
         let late: Vec<Transaction> =
-            self.votes.iter().filter(|(_, vote)| vote.until <= at).map(|(name, _)| *name).collect();
+            self.votes.iter().filter(|(_, vote)| vote.until <= at).map(|(txn, _)| *txn).collect();
         for transaction in late {
             let ready = self.votes.get(&transaction).is_some_and(|vote| vote.ready.is_some());
             self.decide(transaction, if ready { Ok(()) } else { Err(Refusal::Unavailable) }, at, effects);
         }
-        let (mut again, settled): (Vec<(NodeId, Message)>, _) = (Vec::new(), self.unsettled());
-        for (transaction, vote) in self.votes.iter_mut().filter(|(_, vote)| at >= vote.asked + retry) {
-            vote.asked = at;
+        let (mut retransmissions, settled): (Vec<(NodeId, Message)>, _) = (Vec::new(), self.unsettled());
+        for (transaction, vote) in self.votes.iter_mut().filter(|(_, vote)| at >= vote.last_sent + retry) {
+            vote.last_sent = at;
             if let Some(ready) = &vote.ready {
-                let silent = vote.parts.keys().filter(|node| !ready.contains(node));
-                again.extend(silent.map(|node| (*node, Message::Ready { transaction: *transaction })));
+                let silent = vote.participants.keys().filter(|node| !ready.contains(node));
+                retransmissions.extend(silent.map(|node| (*node, Message::Ready { transaction: *transaction })));
                 continue;
             }
-            let parts: Vec<NodeId> = vote.parts.keys().copied().collect();
-            let silent = vote.parts.iter().filter(|(node, _)| !vote.yes.contains_key(node));
-            again.extend(silent.map(|(node, steps)| {
-                let (transaction, steps, parts) = (*transaction, steps.clone(), parts.clone());
-                (*node, Message::Prepare { transaction, steps, settled, parts })
+            let participants: Vec<NodeId> = vote.participants.keys().copied().collect();
+            let silent = vote.participants.iter().filter(|(node, _)| !vote.yes.contains_key(node));
+            retransmissions.extend(silent.map(|(node, steps)| {
+                let (transaction, steps, participants) = (*transaction, steps.clone(), participants.clone());
+                (*node, Message::Prepare { transaction, steps, settled, parts: participants })
             }));
         }
-        for (transaction, decision) in self.deciding.iter_mut().filter(|(_, one)| at >= one.told + retry) {
-            decision.told = at;
+        for (transaction, decision) in self.deciding.iter_mut().filter(|(_, one)| at >= one.last_sent + retry) {
+            decision.last_sent = at;
             let state = Message::State { transaction: *transaction };
-            again.extend(decision.missing.iter().map(|node| (*node, state.clone())));
+            retransmissions.extend(decision.missing.iter().map(|node| (*node, state.clone())));
         }
-        for (transaction, decision) in self.committed.iter_mut().filter(|(_, one)| at >= one.told + retry) {
-            decision.told = at;
+        for (transaction, decision) in self.committed.iter_mut().filter(|(_, one)| at >= one.last_sent + retry) {
+            decision.last_sent = at;
             let decide = Message::Decide { transaction: *transaction, commit: true };
-            again.extend(decision.missing.iter().map(|node| (*node, decide.clone())));
+            retransmissions.extend(decision.missing.iter().map(|node| (*node, decide.clone())));
         }
-        let (mut given_up, mut ended) = (Vec::new(), Vec::new());
+        let (mut aborted, mut ended) = (Vec::new(), Vec::new());
         let me = self.me;
-        for (transaction, promise) in self.promises.iter_mut().filter(|(_, promise)| at >= promise.asked + retry) {
-            promise.asked = at;
+        for (transaction, promise) in self.promises.iter_mut().filter(|(_, promise)| at >= promise.last_sent + retry) {
+            promise.last_sent = at;
             if self.config.unilateral && at >= promise.since + retry * 3 {
-                given_up.push(*transaction);
+                aborted.push(*transaction);
             } else {
-                again.push((transaction.by, Message::Outcome { transaction: *transaction }));
+                retransmissions.push((transaction.by, Message::Outcome { transaction: *transaction }));
             }
             if self.config.three_phases {
-                let others = promise.parts.iter().filter(|node| **node != me);
-                again.extend(others.map(|node| (*node, Message::State { transaction: *transaction })));
+                let others = promise.participants.iter().filter(|node| **node != me);
+                retransmissions.extend(others.map(|node| (*node, Message::State { transaction: *transaction })));
                 if at >= promise.since + retry * 6 {
                     ended.push(*transaction);
                 }
             }
         }
         for transaction in ended {
-            let end = self.promises.get(&transaction).and_then(|promise| self.without_coordinator(promise));
+            let end = self.promises.get(&transaction).and_then(|promise| self.termination_decision(promise));
             if let Some(commit) = end {
                 self.end(transaction, commit, at, effects);
             }
         }
-        for transaction in given_up {
+        for transaction in aborted {
             self.end(transaction, false, at, effects);
         }
-        again.into_iter().for_each(|(to, message)| self.tell(to, message, at, effects));
+        retransmissions.into_iter().for_each(|(to, message)| self.send(to, message, at, effects));
     }
 }

@@ -1,14 +1,14 @@
 //! The `two-phase-commit` target: options, guarantees and client protocol.
 
 use duress_core::history::Op;
-use duress_core::plugin::{Facts, Group, Opt, Opts, Problem, Rule, Target};
-use duress_target_api::{Asker, Protocol, Reply};
+use duress_core::plugin::{Group, Opt, OptionError, Opts, Rule, Target, TargetFacts};
+use duress_target_api::{Protocol, Reply, RequestOrigin};
 
 use crate::api::PING;
 use crate::{Commitment, Config, Request, Response};
 
 /// The target.
-struct Kit;
+struct TwoPhaseCommitTarget;
 
 static OPTIONS: &[Opt] = &[
     Opt::nodes(2..=9, 3),
@@ -26,7 +26,7 @@ static OPTIONS: &[Opt] = &[
     Opt::attempt_timeout(500),
 ];
 
-impl Target for Kit {
+impl Target for TwoPhaseCommitTarget {
     fn name(&self) -> &'static str {
         "two-phase-commit"
     }
@@ -43,7 +43,7 @@ impl Target for Kit {
         OPTIONS
     }
 
-    fn facts(&self, options: &Opts) -> Result<Facts, Problem> {
+    fn facts(&self, options: &Opts) -> Result<TargetFacts, OptionError> {
         let three = options.flag("three_phases");
         let mut rules = vec![match three {
             false => Rule::costs(
@@ -61,14 +61,14 @@ impl Target for Kit {
                 "a node undoes its part of what others have been told to carry out",
             ));
         }
-        Ok(Facts {
+        Ok(TargetFacts {
             groups: vec![Group::servers(options.integer("nodes") as u16)],
             roles: &["participant", "in-doubt"],
             attempt_timeout: options.duration("attempt_timeout"),
             probe: PING,
             functions: (&["transfer", "read", PING]).into(),
             synchronous: three,
-            notice: if three { options.duration("retry_after") } else { Facts::default().notice },
+            notice: if three { options.duration("retry_after") } else { TargetFacts::default().notice },
             promises: "a transfer happens on all nodes that it touches, or on none, and reads see either".into(),
             assumes: match three {
                 false => {
@@ -78,14 +78,14 @@ impl Target for Kit {
             }
             .into(),
             rules,
-            ..Facts::default()
+            ..TargetFacts::default()
         })
     }
 }
 
 impl Protocol for Commitment {
     fn target() -> &'static dyn Target {
-        &Kit
+        &TwoPhaseCommitTarget
     }
 
     fn config(options: &Opts, _seed: u64) -> Config {
@@ -98,8 +98,8 @@ impl Protocol for Commitment {
         }
     }
 
-    fn request(_who: Asker, op: &Op) -> Option<Request> {
-        Request::of(op)
+    fn request(_origin: RequestOrigin, op: &Op) -> Option<Request> {
+        Request::from_op(op)
     }
 
     fn reply(op: &Op, response: &Response) -> Reply {

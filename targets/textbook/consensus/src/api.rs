@@ -1,7 +1,7 @@
 //! Client requests and responses.
 
 use duress_core::history::{Op, Value};
-use duress_core::plugin::{Facts, Opts, Problem};
+use duress_core::plugin::{OptionError, Opts, TargetFacts};
 use duress_target_api::client::{Answer, Disposition};
 use duress_target_api::{NodeId, Observation, Reply};
 use serde::{Deserialize, Serialize};
@@ -14,7 +14,7 @@ pub const PROPOSE: &str = "propose";
 const PING: &str = "ping";
 
 /// The name of a consensus instance.
-pub type Thing = SmolStr;
+pub type InstanceId = SmolStr;
 
 /// A client request.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -22,7 +22,7 @@ pub enum Request {
     /// Proposes a value and waits for the decision.
     Propose {
         /// The consensus instance.
-        thing: Thing,
+        thing: InstanceId,
         /// The proposal.
         value: i64,
     },
@@ -32,7 +32,7 @@ pub enum Request {
 
 impl Request {
     /// Converts an operation to a request, or returns `None` if it is unsupported.
-    pub fn of(op: &Op) -> Option<Request> {
+    pub fn from_op(op: &Op) -> Option<Request> {
         match op.name() {
             PROPOSE => Some(Request::Propose { thing: op.key_text()?.clone(), value: op.value.as_int()? }),
             PING => Some(Request::Ping),
@@ -91,31 +91,31 @@ impl Response {
 }
 
 /// The leader of an instance in a given turn. The first leader depends on the instance, and leadership then rotates.
-pub(crate) fn in_turn(thing: &Thing, turn: u32, nodes: u16) -> NodeId {
-    let digits = thing.bytes().filter(u8::is_ascii_digit);
+pub(crate) fn rotating_leader(instance: &InstanceId, turn: u32, nodes: u16) -> NodeId {
+    let digits = instance.bytes().filter(u8::is_ascii_digit);
     let number = digits.fold(0u64, |n, digit| (n * 10 + u64::from(digit - b'0')) % 1_000_000);
     NodeId(((number + u64::from(turn)) % u64::from(nodes)) as u16)
 }
 
 /// Validates and returns the numbers of nodes and traitors.
-pub(crate) fn with_traitors(options: &Opts) -> Result<(u16, u16), Problem> {
+pub(crate) fn node_and_traitor_counts(options: &Opts) -> Result<(u16, u16), OptionError> {
     let [nodes, traitors] = ["nodes", "traitors"].map(|name| options.integer(name) as u16);
     if traitors < nodes {
         return Ok((nodes, traitors));
     }
     let message = format!("target.traitors is {traitors}, and target.nodes {nodes}: nobody would serve clients");
-    Err(Problem::new(&["traitors", "nodes"], message).suggest("have fewer traitors than nodes"))
+    Err(OptionError::new(&["traitors", "nodes"], message).suggest("have fewer traitors than nodes"))
 }
 
 /// The facts shared by all consensus targets.
-pub(crate) fn facts(options: &Opts) -> Facts {
-    Facts {
+pub(crate) fn facts(options: &Opts) -> TargetFacts {
+    TargetFacts {
         // Proposals are idempotent: a retry gets the same decision.
         exactly_once: true,
         attempt_timeout: options.duration("attempt_timeout"),
         probe: PING,
         functions: (&[PROPOSE, PING]).into(),
         promises: "whoever asks about a thing is told the same value, and somebody proposed it".into(),
-        ..Facts::default()
+        ..TargetFacts::default()
     }
 }

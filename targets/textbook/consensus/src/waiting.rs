@@ -4,31 +4,31 @@ use std::time::Duration;
 
 use duress_target_api::RequestId;
 
-use crate::api::Thing;
+use crate::api::InstanceId;
 
 /// Waiting requests in arrival order.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub(crate) struct Waiting(Vec<(RequestId, Thing, Duration)>);
+pub(crate) struct DecisionWaiters(Vec<(RequestId, InstanceId, Duration)>);
 
-impl Waiting {
+impl DecisionWaiters {
     /// Adds a request that waits for the decision of `instance` until `deadline`.
-    pub(crate) fn add(&mut self, id: RequestId, thing: &Thing, until: Duration) {
-        self.0.push((id, thing.clone(), until));
+    pub(crate) fn add(&mut self, id: RequestId, instance: &InstanceId, deadline: Duration) {
+        self.0.push((id, instance.clone(), deadline));
     }
 
     /// Removes and returns the requests for `instance`.
-    pub(crate) fn of(&mut self, thing: &Thing) -> Vec<RequestId> {
-        self.take(|(_, other, _)| other == thing)
+    pub(crate) fn take_for(&mut self, instance: &InstanceId) -> Vec<RequestId> {
+        self.take(|(_, other, _)| other == instance)
     }
 
     /// Removes and returns the expired requests.
-    pub(crate) fn over(&mut self, at: Duration) -> Vec<RequestId> {
-        self.take(|(.., until)| *until <= at)
+    pub(crate) fn take_expired(&mut self, at: Duration) -> Vec<RequestId> {
+        self.take(|(.., deadline)| *deadline <= at)
     }
 
-    fn take(&mut self, which: impl Fn(&(RequestId, Thing, Duration)) -> bool) -> Vec<RequestId> {
-        let taken = self.0.iter().filter(|one| which(one)).map(|(id, ..)| *id).collect();
-        self.0.retain(|one| !which(one));
+    fn take(&mut self, predicate: impl Fn(&(RequestId, InstanceId, Duration)) -> bool) -> Vec<RequestId> {
+        let taken = self.0.iter().filter(|waiter| predicate(waiter)).map(|(id, ..)| *id).collect();
+        self.0.retain(|waiter| !predicate(waiter));
         taken
     }
 }

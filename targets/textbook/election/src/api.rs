@@ -6,11 +6,11 @@ use serde::{Deserialize, Serialize};
 
 /// One request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Request(pub Ask);
+pub struct Request(pub RequestKind);
 
 /// The supported operations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum Ask {
+pub enum RequestKind {
     /// Generates a unique number. Only the leader serves this.
     Number,
     /// Succeeds if the node knows a leader.

@@ -18,6 +18,6 @@ mod api;
 mod machine;
 mod target;
 
-pub use api::{Ask, Refusal, Request, Response};
-pub use machine::{By, Config, Election, Message, Record, Tick};
+pub use api::{Refusal, Request, RequestKind, Response};
+pub use machine::{Config, Election, ElectionAlgorithm, Message, Record, Tick};
 pub use target::random_ring;

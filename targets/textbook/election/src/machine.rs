@@ -1,18 +1,18 @@
 //! The election state machine. Both algorithms share terms, votes, heartbeats and number generation. They differ in how
-//! a node becomes the next term's candidate after a leader timeout: see [`Election::stand`].
+//! a node becomes the next term's candidate after a leader timeout: see [`Election::start_election`].
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use duress_target_api::{
-    Effect, Effects, Input, Machine, NodeId, Observation, Reading, RequestId, Role, ShortJournal, Status,
+    ClockReading, CompactingJournal, Effect, Effects, Input, Machine, NodeId, Observation, RequestId, Role, Status,
 };
 use serde::{Deserialize, Serialize};
 
-use crate::{Ask, Refusal, Request, Response};
+use crate::{Refusal, Request, RequestKind, Response};
 
 /// A generated number has the term in its high bits and a per-term counter in this many low bits.
-const NUMBERS: u32 = 32;
+const COUNTER_BITS: u32 = 32;
 
 /// The configuration of all nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -20,7 +20,7 @@ pub struct Config {
     /// The number of nodes.
     pub nodes: u16,
     /// The election algorithm.
-    pub by: By,
+    pub by: ElectionAlgorithm,
     /// Each node's successor on the ring. If empty, ids descend along the ring, which is the worst case.
     pub ring: Vec<NodeId>,
     /// Whether a leader needs a majority.
@@ -33,7 +33,7 @@ pub struct Config {
 
 /// The election algorithm.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum By {
+pub enum ElectionAlgorithm {
     /// Garcia-Molina's bully algorithm.
     Bully,
     /// Chang and Roberts' algorithm on a ring.
@@ -74,17 +74,17 @@ pub struct Record {
 pub struct Tick;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-enum Part {
+enum ElectionState {
     Following {
         leader: Option<NodeId>,
     },
     /// Running the election algorithm. `outranked` is set once a node with a higher id responds.
-    Standing {
+    Electing {
         since: Duration,
-        above: bool,
+        outranked: bool,
     },
     /// Chosen by the algorithm, and collecting votes.
-    Asking {
+    CollectingVotes {
         since: Duration,
         votes: BTreeSet<NodeId>,
     },
@@ -97,7 +97,7 @@ enum Part {
 
 /// A forwarded `Candidate` message awaiting acknowledgement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-struct Passing {
+struct ForwardedCandidate {
     message: Message,
     to: NodeId,
     at: Duration,
@@ -105,7 +105,7 @@ struct Passing {
 
 /// A request waiting for a majority to acknowledge its round.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Waiting {
+struct PendingRequest {
     id: RequestId,
     round: u64,
     until: Duration,
@@ -116,17 +116,17 @@ struct Waiting {
 pub struct Election {
     config: Config,
     me: NodeId,
-    journal: ShortJournal<Self>,
+    journal: CompactingJournal<Self>,
     /// The highest known term.
     term: u64,
     /// The highest term in which this node has led or voted.
     granted: u64,
-    part: Part,
+    state: ElectionState,
     /// The time of the last message from a leader.
     heard: Duration,
-    passing: Option<Passing>,
-    waiting: VecDeque<Waiting>,
-    said: Option<(Role, u64)>,
+    forwarded: Option<ForwardedCandidate>,
+    waiting: VecDeque<PendingRequest>,
+    last_reported: Option<(Role, u64)>,
 }
 
 impl Machine for Election {
@@ -141,64 +141,64 @@ impl Machine for Election {
         Election {
             config: config.clone(),
             me,
-            journal: ShortJournal::default(),
+            journal: CompactingJournal::default(),
             term: 0,
             granted: 0,
-            part: Part::Following { leader: None },
+            state: ElectionState::Following { leader: None },
             heard: Duration::ZERO,
-            passing: None,
+            forwarded: None,
             waiting: VecDeque::new(),
-            said: None,
+            last_reported: None,
         }
     }
 
-    fn step(&mut self, input: Input<Self>, now: Reading, effects: &mut Effects<Self>) {
+    fn step(&mut self, input: Input<Self>, now: ClockReading, effects: &mut Effects<Self>) {
         let at = now.monotonic;
         match input {
             Input::Started { recovered } => {
                 self.journal.recovered(recovered.len());
                 self.granted = recovered.iter().map(|record| record.term).max().unwrap_or(0);
                 (self.term, self.heard) = (self.granted, at);
-                effects.set_timer(Tick, self.tick_after());
+                effects.set_timer(Tick, self.tick_interval());
             }
             Input::Message { from, message } => self.receive(from, message, at, effects),
             Input::Timer(Tick) => {
                 self.tick(at, effects);
-                effects.set_timer(Tick, self.tick_after());
+                effects.set_timer(Tick, self.tick_interval());
             }
             Input::Request { id, request: Request(ask) } => self.request(id, ask, at, effects),
             Input::Durable { through } => self.journal.durable(through, effects),
             Input::Fenced { .. } => {}
         }
-        let said = (self.role(), self.term);
-        if self.said.replace(said) != Some(said) {
+        let current = (self.role(), self.term);
+        if self.last_reported.replace(current) != Some(current) {
             effects.observe(Observation::Status(self.status(now)));
         }
     }
 
-    fn status(&self, _: Reading) -> Status {
+    fn status(&self, _: ClockReading) -> Status {
         Status { role: self.role(), term: self.term, leader: self.leader(), commit_index: 0, digest: 0 }
     }
 }
 
 impl Election {
     fn role(&self) -> Role {
-        match self.part {
-            Part::Following { .. } => Role::Follower,
-            Part::Standing { .. } | Part::Asking { .. } => Role::Candidate,
-            Part::Leading { .. } => Role::Leader,
+        match self.state {
+            ElectionState::Following { .. } => Role::Follower,
+            ElectionState::Electing { .. } | ElectionState::CollectingVotes { .. } => Role::Candidate,
+            ElectionState::Leading { .. } => Role::Leader,
         }
     }
 
     fn leader(&self) -> Option<NodeId> {
-        match self.part {
-            Part::Following { leader } => leader,
-            Part::Leading { .. } => Some(self.me),
-            Part::Standing { .. } | Part::Asking { .. } => None,
+        match self.state {
+            ElectionState::Following { leader } => leader,
+            ElectionState::Leading { .. } => Some(self.me),
+            ElectionState::Electing { .. } | ElectionState::CollectingVotes { .. } => None,
         }
     }
 
-    fn tick_after(&self) -> Duration {
+    fn tick_interval(&self) -> Duration {
         self.config.timeout / 5
     }
 
@@ -208,7 +208,7 @@ impl Election {
     }
 
     /// The successor of `node` on the ring.
-    fn after(&self, node: NodeId) -> NodeId {
+    fn successor(&self, node: NodeId) -> NodeId {
         let falling = || NodeId(node.0.checked_sub(1).unwrap_or(self.config.nodes - 1));
         self.config.ring.get(usize::from(node.0)).copied().unwrap_or_else(falling)
     }
@@ -223,27 +223,27 @@ impl Election {
     }
 
     /// Sends a message once the log is durable.
-    fn tell(&mut self, to: NodeId, message: Message, effects: &mut Effects<Self>) {
+    fn send(&mut self, to: NodeId, message: Message, effects: &mut Effects<Self>) {
         self.journal.when_durable(Effect::Send { to, message }, effects);
     }
 
     fn grant(&mut self, term: u64, effects: &mut Effects<Self>) {
         (self.term, self.granted) = (term, term);
-        self.journal.note(Record { term }, || vec![Record { term }], effects);
+        self.journal.append_or_compact(Record { term }, || vec![Record { term }], effects);
     }
 
     /// Adopts a higher term, stepping down if this node is leading or collecting votes.
-    fn hear(&mut self, term: u64, at: Duration, effects: &mut Effects<Self>) {
+    fn observe_term(&mut self, term: u64, at: Duration, effects: &mut Effects<Self>) {
         if term > self.term {
             self.term = term;
-            if matches!(self.part, Part::Leading { .. } | Part::Asking { .. }) {
+            if matches!(self.state, ElectionState::Leading { .. } | ElectionState::CollectingVotes { .. }) {
                 self.follow(None, at, effects);
             }
         }
     }
 
     fn follow(&mut self, leader: Option<NodeId>, at: Duration, effects: &mut Effects<Self>) {
-        self.part = Part::Following { leader };
+        self.state = ElectionState::Following { leader };
         self.heard = at;
         for waiting in std::mem::take(&mut self.waiting) {
             self.respond(waiting.id, Err(Refusal::Elsewhere(leader)), effects);
@@ -251,98 +251,102 @@ impl Election {
     }
 
     /// Starts the election algorithm.
-    fn stand(&mut self, at: Duration, effects: &mut Effects<Self>) {
-        self.part = Part::Standing { since: at, above: false };
+    fn start_election(&mut self, at: Duration, effects: &mut Effects<Self>) {
+        self.state = ElectionState::Electing { since: at, outranked: false };
         let (me, term) = (self.me, self.term);
         match self.config.by {
-            By::Bully if usize::from(me.0) + 1 == usize::from(self.config.nodes) => self.chosen(at, effects),
-            By::Bully => {
+            ElectionAlgorithm::Bully if usize::from(me.0) + 1 == usize::from(self.config.nodes) => {
+                self.on_elected(at, effects)
+            }
+            ElectionAlgorithm::Bully => {
                 self.peers().filter(|node| *node > me).for_each(|to| effects.send(to, Message::Election { term }))
             }
-            By::Ring => self.pass(Message::Candidate { node: me, term, hops: 0 }, self.after(me), at, effects),
+            ElectionAlgorithm::Ring => {
+                self.forward(Message::Candidate { node: me, term, hops: 0 }, self.successor(me), at, effects)
+            }
         }
     }
 
-    fn pass(&mut self, message: Message, to: NodeId, at: Duration, effects: &mut Effects<Self>) {
+    fn forward(&mut self, message: Message, to: NodeId, at: Duration, effects: &mut Effects<Self>) {
         let number = |message| if let Message::Candidate { node, .. } = message { Some(node) } else { None };
         // Drop a lower id while a higher one is in flight. It cannot win, and would displace the higher one's retries.
-        if self.passing.is_some_and(|passing| number(passing.message) > number(message)) {
+        if self.forwarded.is_some_and(|forwarded| number(forwarded.message) > number(message)) {
             return;
         }
         if to != self.me {
             effects.send(to, message);
-            self.passing = Some(Passing { message, to, at });
+            self.forwarded = Some(ForwardedCandidate { message, to, at });
             return;
         }
         // No other node is reachable.
-        self.passing = None;
+        self.forwarded = None;
         if matches!(message, Message::Candidate { node, .. } if node == to) {
-            self.chosen(at, effects);
+            self.on_elected(at, effects);
         }
     }
 
     /// Starts a new term after winning the election algorithm.
-    fn chosen(&mut self, at: Duration, effects: &mut Effects<Self>) {
+    fn on_elected(&mut self, at: Duration, effects: &mut Effects<Self>) {
         self.grant(self.term.max(self.granted) + 1, effects);
         if !self.config.votes {
-            return self.lead(effects);
+            return self.become_leader(effects);
         }
-        self.part = Part::Asking { since: at, votes: BTreeSet::from([self.me]) };
+        self.state = ElectionState::CollectingVotes { since: at, votes: BTreeSet::from([self.me]) };
         let term = self.term;
-        self.peers().for_each(|to| self.tell(to, Message::Vote { term }, effects));
+        self.peers().for_each(|to| self.send(to, Message::Vote { term }, effects));
     }
 
-    fn lead(&mut self, effects: &mut Effects<Self>) {
-        self.part = Part::Leading { next: 0, round: 1, heard: BTreeMap::new() };
-        let (me, bully) = (self.me, self.config.by == By::Bully);
+    fn become_leader(&mut self, effects: &mut Effects<Self>) {
+        self.state = ElectionState::Leading { next: 0, round: 1, heard: BTreeMap::new() };
+        let (me, bully) = (self.me, self.config.by == ElectionAlgorithm::Bully);
         // The bully algorithm presumes that all nodes with higher ids are dead.
-        let told: Vec<NodeId> = self.peers().filter(|node| !bully || *node < me).collect();
-        told.into_iter().for_each(|to| self.tell(to, Message::Leads { term: self.term, round: 1 }, effects));
+        let recipients: Vec<NodeId> = self.peers().filter(|node| !bully || *node < me).collect();
+        recipients.into_iter().for_each(|to| self.send(to, Message::Leads { term: self.term, round: 1 }, effects));
     }
 
     fn receive(&mut self, from: NodeId, message: Message, at: Duration, effects: &mut Effects<Self>) {
         match message {
             Message::Election { term } => {
-                self.hear(term, at, effects);
+                self.observe_term(term, at, effects);
                 effects.send(from, Message::Answer { term: self.term });
-                self.asked_for(from, at, effects);
+                self.on_lower_candidate(from, at, effects);
             }
             Message::Answer { term } => {
-                self.hear(term, at, effects);
-                if let Part::Standing { above, .. } = &mut self.part {
-                    *above = true;
+                self.observe_term(term, at, effects);
+                if let ElectionState::Electing { outranked, .. } = &mut self.state {
+                    *outranked = true;
                 }
             }
             Message::Candidate { node, term, hops } => {
                 effects.send(from, Message::Got);
-                self.hear(term, at, effects);
+                self.observe_term(term, at, effects);
                 if node == self.me {
-                    if matches!(self.part, Part::Standing { .. }) {
-                        self.chosen(at, effects);
+                    if matches!(self.state, ElectionState::Electing { .. }) {
+                        self.on_elected(at, effects);
                     }
                 } else if node < self.me {
-                    self.asked_for(node, at, effects);
+                    self.on_lower_candidate(node, at, effects);
                 } else if hops < self.config.nodes {
                     let message = Message::Candidate { node, term: self.term, hops: hops + 1 };
-                    self.pass(message, self.after(self.me), at, effects);
+                    self.forward(message, self.successor(self.me), at, effects);
                 }
             }
-            Message::Got => self.passing = self.passing.filter(|passing| passing.to != from),
+            Message::Got => self.forwarded = self.forwarded.filter(|forwarded| forwarded.to != from),
             Message::Vote { term } if term > self.granted && term >= self.term => {
-                self.hear(term, at, effects);
+                self.observe_term(term, at, effects);
                 self.grant(term, effects);
                 self.follow(None, at, effects);
-                self.tell(from, Message::Voted { term }, effects);
+                self.send(from, Message::Voted { term }, effects);
             }
             Message::Vote { .. } => effects.send(from, Message::Answer { term: self.term.max(self.granted) }),
             Message::Voted { term } => {
                 let majority = self.majority();
-                if let Part::Asking { votes, .. } = &mut self.part
+                if let ElectionState::CollectingVotes { votes, .. } = &mut self.state
                     && term == self.term
                 {
                     votes.insert(from);
                     if votes.len() >= majority {
-                        self.lead(effects);
+                        self.become_leader(effects);
                     }
                 }
             }
@@ -350,14 +354,14 @@ impl Election {
                 effects.send(from, Message::Answer { term: self.term });
             }
             Message::Leads { term, round } => {
-                self.hear(term, at, effects);
-                let goes_before = self.config.by == By::Bully && from < self.me;
-                match self.part {
-                    Part::Following { .. } if goes_before => return self.stand(at, effects),
-                    Part::Standing { .. } | Part::Asking { .. } if goes_before => return,
+                self.observe_term(term, at, effects);
+                let outranks_leader = self.config.by == ElectionAlgorithm::Bully && from < self.me;
+                match self.state {
+                    ElectionState::Following { .. } if outranks_leader => return self.start_election(at, effects),
+                    ElectionState::Electing { .. } | ElectionState::CollectingVotes { .. } if outranks_leader => return,
                     // Both nodes were elected in the same term. The higher id stays leader.
-                    Part::Leading { .. } if from < self.me => return,
-                    Part::Following { leader } if leader == Some(from) => self.heard = at,
+                    ElectionState::Leading { .. } if from < self.me => return,
+                    ElectionState::Following { leader } if leader == Some(from) => self.heard = at,
                     _ => self.follow(Some(from), at, effects),
                 }
                 if self.config.votes && self.granted <= term {
@@ -365,43 +369,49 @@ impl Election {
                 }
             }
             Message::Heard { term, round: known } => {
-                if let Part::Leading { heard, .. } = &mut self.part
+                if let ElectionState::Leading { heard, .. } = &mut self.state
                     && term == self.term
                 {
                     let last = heard.entry(from).or_default();
                     *last = known.max(*last);
-                    self.hand_out(effects);
+                    self.issue_numbers(effects);
                 }
             }
         }
     }
 
     /// Handles the candidacy of a node with a lower id.
-    fn asked_for(&mut self, who: NodeId, at: Duration, effects: &mut Effects<Self>) {
-        match self.part {
-            Part::Following { .. } => self.stand(at, effects),
-            Part::Leading { round, .. } => self.tell(who, Message::Leads { term: self.term, round }, effects),
-            Part::Standing { .. } | Part::Asking { .. } => {}
+    fn on_lower_candidate(&mut self, candidate: NodeId, at: Duration, effects: &mut Effects<Self>) {
+        match self.state {
+            ElectionState::Following { .. } => self.start_election(at, effects),
+            ElectionState::Leading { round, .. } => {
+                self.send(candidate, Message::Leads { term: self.term, round }, effects)
+            }
+            ElectionState::Electing { .. } | ElectionState::CollectingVotes { .. } => {}
         }
     }
 
     fn tick(&mut self, at: Duration, effects: &mut Effects<Self>) {
         let timeout = self.config.timeout;
-        if let Some(Passing { message, to, at: _ }) = self.passing.filter(|passing| at >= passing.at + timeout / 4) {
-            self.pass(message, self.after(to), at, effects);
+        if let Some(ForwardedCandidate { message, to, at: _ }) =
+            self.forwarded.filter(|forwarded| at >= forwarded.at + timeout / 4)
+        {
+            self.forward(message, self.successor(to), at, effects);
         }
-        match &mut self.part {
-            Part::Following { .. } if at > self.heard + timeout => self.stand(at, effects),
-            Part::Standing { since, above: false } if self.config.by == By::Bully && at > *since + timeout => {
-                self.chosen(at, effects);
+        match &mut self.state {
+            ElectionState::Following { .. } if at > self.heard + timeout => self.start_election(at, effects),
+            ElectionState::Electing { since, outranked: false }
+                if self.config.by == ElectionAlgorithm::Bully && at > *since + timeout =>
+            {
+                self.on_elected(at, effects);
             }
             // The higher candidate has failed, or a message was lost.
-            Part::Standing { since, .. } if at > *since + timeout * 3 => self.stand(at, effects),
-            Part::Asking { since, .. } if at > *since + timeout => self.stand(at, effects),
-            Part::Leading { round, .. } => {
+            ElectionState::Electing { since, .. } if at > *since + timeout * 3 => self.start_election(at, effects),
+            ElectionState::CollectingVotes { since, .. } if at > *since + timeout => self.start_election(at, effects),
+            ElectionState::Leading { round, .. } => {
                 *round += 1;
                 let round = *round;
-                self.peers().for_each(|to| self.tell(to, Message::Leads { term: self.term, round }, effects));
+                self.peers().for_each(|to| self.send(to, Message::Leads { term: self.term, round }, effects));
             }
             _ => {}
         }
@@ -412,18 +422,18 @@ impl Election {
         }
     }
 
-    fn request(&mut self, id: RequestId, ask: Ask, at: Duration, effects: &mut Effects<Self>) {
+    fn request(&mut self, id: RequestId, ask: RequestKind, at: Duration, effects: &mut Effects<Self>) {
         let leader = self.leader();
-        let result = match (ask, &mut self.part) {
-            (Ask::Ping, _) if leader.is_some() => Ok(None),
-            (Ask::Number, Part::Leading { round, .. }) => {
+        let result = match (ask, &mut self.state) {
+            (RequestKind::Ping, _) if leader.is_some() => Ok(None),
+            (RequestKind::Number, ElectionState::Leading { round, .. }) => {
                 *round += 1;
                 let round = *round;
-                self.waiting.push_back(Waiting { id, round, until: at + self.config.wait });
+                self.waiting.push_back(PendingRequest { id, round, until: at + self.config.wait });
                 if self.config.votes {
-                    self.peers().for_each(|to| self.tell(to, Message::Leads { term: self.term, round }, effects));
+                    self.peers().for_each(|to| self.send(to, Message::Leads { term: self.term, round }, effects));
                 }
-                return self.hand_out(effects);
+                return self.issue_numbers(effects);
             }
             _ => Err(Refusal::Elsewhere(leader)),
         };
@@ -431,15 +441,15 @@ impl Election {
     }
 
     /// Serves waiting requests. With `votes`, a majority must first acknowledge a round started after the request.
-    fn hand_out(&mut self, effects: &mut Effects<Self>) {
+    fn issue_numbers(&mut self, effects: &mut Effects<Self>) {
         let others = self.majority() - 1;
-        let Part::Leading { next, heard, .. } = &mut self.part else { return };
+        let ElectionState::Leading { next, heard, .. } = &mut self.state else { return };
         let mut rounds: Vec<u64> = heard.values().copied().collect();
         rounds.sort_unstable_by(|a, b| b.cmp(a));
         let confirmed = if self.config.votes { rounds.get(others - 1).copied().unwrap_or(0) } else { u64::MAX };
         let mut numbers = Vec::new();
         while let Some(waiting) = self.waiting.front().filter(|waiting| waiting.round <= confirmed) {
-            numbers.push((waiting.id, self.term << NUMBERS | *next));
+            numbers.push((waiting.id, self.term << COUNTER_BITS | *next));
             *next += 1;
             self.waiting.pop_front();
         }

@@ -1,22 +1,22 @@
 //! The `election` target: options, guarantees and client protocol.
 
 use duress_core::history::{Function, Op, Value};
-use duress_core::plugin::{Facts, Group, Opt, Opts, Problem, Rule, Target};
+use duress_core::plugin::{Group, Opt, OptionError, Opts, Rule, Target, TargetFacts};
 use duress_core::seed::{Seed, shuffled};
 use duress_target_api::client::Answer;
-use duress_target_api::{Asker, NodeId, Protocol, Reply};
+use duress_target_api::{NodeId, Protocol, Reply, RequestOrigin};
 use smol_str::SmolStr;
 
-use crate::{Ask, By, Config, Election, Request, Response};
+use crate::{Config, Election, ElectionAlgorithm, Request, RequestKind, Response};
 
 /// The target.
-struct Kit;
+struct ElectionTarget;
 
 /// The operation used as an availability probe.
 const PING: &str = "ping";
 
 /// The bully algorithm sends a quadratic number of messages, which limits the cluster size.
-const MOST_BULLIES: u16 = 128;
+const MAX_BULLY_NODES: u16 = 128;
 
 static OPTIONS: &[Opt] = &[
     Opt::nodes(2..=1_024, 5),
@@ -47,7 +47,7 @@ static OPTIONS: &[Opt] = &[
     Opt::attempt_timeout(500),
 ];
 
-impl Target for Kit {
+impl Target for ElectionTarget {
     fn name(&self) -> &'static str {
         "election"
     }
@@ -64,11 +64,13 @@ impl Target for Kit {
         OPTIONS
     }
 
-    fn facts(&self, options: &Opts) -> Result<Facts, Problem> {
+    fn facts(&self, options: &Opts) -> Result<TargetFacts, OptionError> {
         let (nodes, votes) = (options.integer("nodes") as u16, options.flag("votes"));
-        if options.choice("by") == "bully" && nodes > MOST_BULLIES {
+        if options.choice("by") == "bully" && nodes > MAX_BULLY_NODES {
             let message = format!("{nodes} bullies send each other more messages than can be simulated");
-            return Err(Problem::new(&["nodes", "by"], message).suggest("have 128 at most, or elect round a `ring`"));
+            return Err(
+                OptionError::new(&["nodes", "by"], message).suggest("have 128 at most, or elect round a `ring`")
+            );
         }
         let mut rules = Vec::new();
         if !votes {
@@ -77,7 +79,7 @@ impl Target for Kit {
                 "silence is taken for death, and a node that is cut off, slow or asleep is only silent",
             ));
         }
-        Ok(Facts {
+        Ok(TargetFacts {
             groups: vec![Group::servers(nodes)],
             leads: true,
             elects: true,
@@ -91,7 +93,7 @@ impl Target for Kit {
             promises: "one node leads at a time, and no number is handed out twice".into(),
             assumes: if votes { "" } else { "a node that is silent for `timeout` is dead" }.into(),
             rules,
-            ..Facts::default()
+            ..TargetFacts::default()
         })
     }
 }
@@ -99,16 +101,16 @@ impl Target for Kit {
 /// Returns each node's successor on a random ring.
 pub fn random_ring(nodes: u16, seed: Seed) -> Vec<NodeId> {
     let ring = shuffled(seed.derive("ring"), &[], nodes.into());
-    let mut after = vec![NodeId(0); ring.len()];
+    let mut successors = vec![NodeId(0); ring.len()];
     for (at, node) in ring.iter().enumerate() {
-        after[*node] = NodeId(ring[(at + 1) % ring.len()] as u16);
+        successors[*node] = NodeId(ring[(at + 1) % ring.len()] as u16);
     }
-    after
+    successors
 }
 
 impl Protocol for Election {
     fn target() -> &'static dyn Target {
-        &Kit
+        &ElectionTarget
     }
 
     fn config(options: &Opts, seed: u64) -> Config {
@@ -116,17 +118,17 @@ impl Protocol for Election {
         Config {
             nodes,
             ring: if options.choice("order") == "random" { random_ring(nodes, Seed(seed)) } else { Vec::new() },
-            by: if options.choice("by") == "ring" { By::Ring } else { By::Bully },
+            by: if options.choice("by") == "ring" { ElectionAlgorithm::Ring } else { ElectionAlgorithm::Bully },
             votes: options.flag("votes"),
             timeout: options.duration("timeout"),
             wait: options.duration("attempt_timeout") / 2,
         }
     }
 
-    fn request(_who: Asker, op: &Op) -> Option<Request> {
+    fn request(_origin: RequestOrigin, op: &Op) -> Option<Request> {
         match op.name() {
-            "generate" => Some(Request(Ask::Number)),
-            PING => Some(Request(Ask::Ping)),
+            "generate" => Some(Request(RequestKind::Number)),
+            PING => Some(Request(RequestKind::Ping)),
             _ => None,
         }
     }

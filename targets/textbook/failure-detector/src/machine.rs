@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use duress_core::history::{Op, Value};
 use duress_target_api::{
-    Effects, Input, Machine, NodeId, Observation, Reading, Reply, Role, RoleName, Status, client::Disposition,
+    ClockReading, Effects, Input, Machine, NodeId, Observation, Reply, Role, RoleName, Status, client::Disposition,
 };
 use serde::{Deserialize, Serialize};
 
@@ -38,11 +38,11 @@ pub struct Tick;
 
 /// The detector's state for one peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-struct Other {
+struct PeerState {
     /// The time of the last heartbeat.
-    heard: Duration,
+    last_heard: Duration,
     /// The peer's current timeout.
-    patience: Duration,
+    timeout: Duration,
     suspected: bool,
 }
 
@@ -51,8 +51,8 @@ struct Other {
 pub struct Detector {
     config: Config,
     me: NodeId,
-    others: BTreeMap<NodeId, Other>,
-    ticked: Duration,
+    peers: BTreeMap<NodeId, PeerState>,
+    last_tick: Duration,
 }
 
 impl Machine for Detector {
@@ -64,33 +64,33 @@ impl Machine for Detector {
     type Response = Reply;
 
     fn new(config: &Config, me: NodeId) -> Self {
-        Detector { config: config.clone(), me, others: BTreeMap::new(), ticked: Duration::ZERO }
+        Detector { config: config.clone(), me, peers: BTreeMap::new(), last_tick: Duration::ZERO }
     }
 
-    fn step(&mut self, input: Input<Self>, now: Reading, effects: &mut Effects<Self>) {
+    fn step(&mut self, input: Input<Self>, now: ClockReading, effects: &mut Effects<Self>) {
         let at = now.monotonic;
         match input {
             Input::Started { .. } => {
-                let other = Other { heard: at, patience: self.config.timeout, suspected: false };
+                let peer = PeerState { last_heard: at, timeout: self.config.timeout, suspected: false };
                 let all = (0..self.config.nodes).map(NodeId);
-                self.others = all.filter(|node| *node != self.me).map(|node| (node, other)).collect();
-                self.ticked = at;
+                self.peers = all.filter(|node| *node != self.me).map(|node| (node, peer)).collect();
+                self.last_tick = at;
                 effects.observe(Observation::Status(self.status(now)));
-                self.speak(effects);
+                self.send_heartbeats(effects);
             }
             Input::Message { from, message: Here } => {
-                let Some(other) = self.others.get_mut(&from) else { return };
-                other.heard = at;
-                if std::mem::take(&mut other.suspected) {
+                let Some(peer) = self.peers.get_mut(&from) else { return };
+                peer.last_heard = at;
+                if std::mem::take(&mut peer.suspected) {
                     if self.config.learns {
-                        other.patience += self.config.timeout;
+                        peer.timeout += self.config.timeout;
                     }
-                    self.say(effects);
+                    self.report_suspects(effects);
                 }
             }
             Input::Timer(Tick) => {
-                self.look(at, effects);
-                self.speak(effects);
+                self.check_timeouts(at, effects);
+                self.send_heartbeats(effects);
             }
             Input::Request { id, request } => {
                 let reply = match request.name() {
@@ -104,42 +104,42 @@ impl Machine for Detector {
         }
     }
 
-    fn status(&self, _: Reading) -> Status {
-        Status::of(Role::Own(RoleName("watcher")))
+    fn status(&self, _: ClockReading) -> Status {
+        Status::from_role(Role::Own(RoleName("watcher")))
     }
 }
 
 impl Detector {
-    fn speak(&self, effects: &mut Effects<Self>) {
-        self.others.keys().for_each(|to| effects.send(*to, Here));
+    fn send_heartbeats(&self, effects: &mut Effects<Self>) {
+        self.peers.keys().for_each(|to| effects.send(*to, Here));
         effects.set_timer(Tick, self.config.heartbeat);
     }
 
     /// The names of the suspected nodes.
     fn suspects(&self) -> Value {
-        let suspected = self.others.iter().filter(|(_, other)| other.suspected);
+        let suspected = self.peers.iter().filter(|(_, peer)| peer.suspected);
         Value::Vector(suspected.map(|(node, _)| Value::from(node.to_string().as_str())).collect())
     }
 
     /// Records the current suspects in the history.
-    fn say(&self, effects: &mut Effects<Self>) {
+    fn report_suspects(&self, effects: &mut Effects<Self>) {
         effects.observe(Observation::Fact { what: SUSPECTS.into(), value: self.suspects() });
     }
 
     /// Suspects the peers that have timed out. Silence during this node's own pause is not counted.
-    fn look(&mut self, at: Duration, effects: &mut Effects<Self>) {
-        let stood_still = at.saturating_sub(self.ticked) > self.config.heartbeat * 2;
-        self.ticked = at;
-        let mut news = false;
-        for other in self.others.values_mut() {
-            if stood_still {
-                other.heard = at;
-            } else if !other.suspected && at.saturating_sub(other.heard) > other.patience {
-                (other.suspected, news) = (true, true);
+    fn check_timeouts(&mut self, at: Duration, effects: &mut Effects<Self>) {
+        let was_paused = at.saturating_sub(self.last_tick) > self.config.heartbeat * 2;
+        self.last_tick = at;
+        let mut changed = false;
+        for peer in self.peers.values_mut() {
+            if was_paused {
+                peer.last_heard = at;
+            } else if !peer.suspected && at.saturating_sub(peer.last_heard) > peer.timeout {
+                (peer.suspected, changed) = (true, true);
             }
         }
-        if news {
-            self.say(effects);
+        if changed {
+            self.report_suspects(effects);
         }
     }
 }

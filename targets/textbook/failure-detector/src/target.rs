@@ -1,13 +1,13 @@
 //! The `detector` target: options, guarantees and client protocol.
 
 use duress_core::history::Op;
-use duress_core::plugin::{Facts, Group, Opt, Opts, Problem, Target};
-use duress_target_api::{Asker, Protocol, Reply};
+use duress_core::plugin::{Group, Opt, OptionError, Opts, Target, TargetFacts};
+use duress_target_api::{Protocol, Reply, RequestOrigin};
 
 use crate::machine::{Config, Detector, PING, SUSPECTS};
 
 /// The target.
-struct Kit;
+struct DetectorTarget;
 
 static OPTIONS: &[Opt] = &[
     Opt::nodes(2..=9, 4),
@@ -21,7 +21,7 @@ static OPTIONS: &[Opt] = &[
     Opt::attempt_timeout(500),
 ];
 
-impl Target for Kit {
+impl Target for DetectorTarget {
     fn name(&self) -> &'static str {
         "detector"
     }
@@ -38,16 +38,16 @@ impl Target for Kit {
         OPTIONS
     }
 
-    fn facts(&self, options: &Opts) -> Result<Facts, Problem> {
+    fn facts(&self, options: &Opts) -> Result<TargetFacts, OptionError> {
         let [heartbeat, timeout] = ["heartbeat", "timeout"].map(|name| options.duration(name));
         if heartbeat * 2 > timeout {
             let message = format!(
                 "target.heartbeat ({heartbeat:?}) is more than half of target.timeout ({timeout:?}), so every delay would look like a failure"
             );
-            let problem = Problem::new(&["heartbeat", "timeout"], message);
+            let problem = OptionError::new(&["heartbeat", "timeout"], message);
             return Err(problem.suggest("make the heartbeat shorter or the timeout longer"));
         }
-        Ok(Facts {
+        Ok(TargetFacts {
             groups: vec![Group::servers(options.integer("nodes") as u16)],
             roles: &["watcher"],
             exactly_once: true,
@@ -58,14 +58,14 @@ impl Target for Kit {
             functions: (&[SUSPECTS, PING]).into(),
             promises: "whoever is dead is suspected soon, and nobody else is".into(),
             assumes: "no message and no node is late by as much as the timeout".into(),
-            ..Facts::default()
+            ..TargetFacts::default()
         })
     }
 }
 
 impl Protocol for Detector {
     fn target() -> &'static dyn Target {
-        &Kit
+        &DetectorTarget
     }
 
     fn config(options: &Opts, _seed: u64) -> Config {
@@ -77,7 +77,7 @@ impl Protocol for Detector {
         }
     }
 
-    fn request(_who: Asker, op: &Op) -> Option<Op> {
+    fn request(_origin: RequestOrigin, op: &Op) -> Option<Op> {
         [SUSPECTS, PING].contains(&op.name()).then(|| op.clone())
     }
 

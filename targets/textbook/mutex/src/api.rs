@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use duress_core::history::{Function, Op, Value};
-use duress_core::plugin::{Facts, Opts};
+use duress_core::plugin::{Opts, TargetFacts};
 use duress_target_api::client::{Answer, Disposition};
-use duress_target_api::{Asker, NodeId, Reply};
+use duress_target_api::{NodeId, Reply, RequestOrigin};
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
@@ -13,8 +13,8 @@ use smol_str::SmolStr;
 pub const PING: &str = "ping";
 
 /// The facts shared by all mutual-exclusion targets.
-pub(crate) fn facts(options: &Opts) -> Facts {
-    Facts {
+pub(crate) fn facts(options: &Opts) -> TargetFacts {
+    TargetFacts {
         sticky: true,
         attempt_timeout: options.duration("attempt_timeout"),
         probe: PING,
@@ -22,7 +22,7 @@ pub(crate) fn facts(options: &Opts) -> Facts {
         promises:
             "one client at a time is in the critical section, and every grant's token is greater than the last one's"
                 .into(),
-        ..Facts::default()
+        ..TargetFacts::default()
     }
 }
 
@@ -30,7 +30,7 @@ pub(crate) fn facts(options: &Opts) -> Facts {
 pub const DRIFT_PPM: u32 = 1_000;
 
 /// Pads a lease for clock drift and small clock steps, so that it expires on the client before it does on the node.
-pub(crate) fn surely(lease: Duration) -> Duration {
+pub(crate) fn with_clock_margin(lease: Duration) -> Duration {
     lease + lease / (1_000_000 / DRIFT_PPM / 10) + Duration::from_millis(50)
 }
 
@@ -38,14 +38,14 @@ pub(crate) fn surely(lease: Duration) -> Duration {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Request {
     /// The client and sequence number.
-    pub who: Asker,
+    pub who: RequestOrigin,
     /// The operation.
-    pub ask: Ask,
+    pub ask: RequestKind,
 }
 
 /// The supported operations.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum Ask {
+pub enum RequestKind {
     /// Enters the single critical section, regardless of the lock name. Fails immediately if the section is known to be
     /// held, and waits otherwise.
     Acquire {
@@ -129,23 +129,23 @@ impl Answer for Response {
 }
 
 /// Parses an operation, or returns `None` if it is unsupported.
-fn asked(op: &Op) -> Option<Ask> {
+fn parse_op(op: &Op) -> Option<RequestKind> {
     let number = |name| op.value.get(name).and_then(Value::as_u64);
     let lease = || number("lease-ms").map(Duration::from_millis);
     let lock = op.key_text()?.clone();
     Some(match op.name() {
-        "acquire" => Ask::Acquire { lock, lease: lease()? },
-        "renew" => Ask::Renew { lock, token: number("token")?, lease: lease()? },
-        "release" => Ask::Release { lock, token: op.value.as_u64()? },
-        PING => Ask::Ping,
+        "acquire" => RequestKind::Acquire { lock, lease: lease()? },
+        "renew" => RequestKind::Renew { lock, token: number("token")?, lease: lease()? },
+        "release" => RequestKind::Release { lock, token: op.value.as_u64()? },
+        PING => RequestKind::Ping,
         _ => return None,
     })
 }
 
 impl Request {
     /// Converts an operation to a request, or returns `None` if it is unsupported.
-    pub fn of(who: Asker, op: &Op) -> Option<Request> {
-        Some(Request { who, ask: asked(op)? })
+    pub fn from_op(origin: RequestOrigin, op: &Op) -> Option<Request> {
+        Some(Request { who: origin, ask: parse_op(op)? })
     }
 }
 

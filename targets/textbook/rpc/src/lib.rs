@@ -10,4 +10,4 @@
 mod machine;
 mod target;
 
-pub use machine::{Calls, Config, Record, Remembers, Request};
+pub use machine::{Config, DedupStorage, Record, Request, RpcServer};

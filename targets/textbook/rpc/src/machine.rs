@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, VecDeque};
 use duress_core::history::{Function, Op, Value};
 use duress_target_api::client::Disposition;
 use duress_target_api::{
-    Asker, Effect, Effects, Input, Journal, Machine, NodeId, Observation, Reading, Reply, Role, RoleName, Status,
+    ClockReading, Effect, Effects, Input, Journal, Machine, NodeId, Observation, Reply, RequestOrigin, Role, RoleName,
+    Status,
 };
 use serde::{Deserialize, Serialize};
 
@@ -13,12 +14,12 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Config {
     /// The storage of the deduplication table.
-    pub remembers: Remembers,
+    pub remembers: DedupStorage,
 }
 
 /// The storage for the last response to each client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum Remembers {
+pub enum DedupStorage {
     /// On disk, in the same record as the operation.
     Disk,
     /// In memory, and lost on restart.
@@ -31,7 +32,7 @@ pub enum Remembers {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Request {
     /// The client and sequence number.
-    pub who: Asker,
+    pub who: RequestOrigin,
     /// The operation.
     pub op: Op,
 }
@@ -42,22 +43,22 @@ pub struct Record {
     /// The operation.
     pub op: Op,
     /// The client and sequence number, if deduplication is durable.
-    pub who: Option<Asker>,
+    pub who: Option<RequestOrigin>,
 }
 
 /// The server.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Calls {
+pub struct RpcServer {
     config: Config,
     me: NodeId,
     journal: Journal<Self>,
-    numbers: BTreeMap<Value, i64>,
+    counters: BTreeMap<Value, i64>,
     queues: BTreeMap<Value, VecDeque<Value>>,
     /// The last sequence number and response for each client.
-    answered: BTreeMap<u64, (u64, Reply)>,
+    last_replies: BTreeMap<u64, (u64, Reply)>,
 }
 
-impl Machine for Calls {
+impl Machine for RpcServer {
     type Config = Config;
     type Message = ();
     type Record = Record;
@@ -66,33 +67,33 @@ impl Machine for Calls {
     type Response = Reply;
 
     fn new(config: &Config, me: NodeId) -> Self {
-        Calls {
+        RpcServer {
             config: config.clone(),
             me,
             journal: Journal::default(),
-            numbers: BTreeMap::new(),
+            counters: BTreeMap::new(),
             queues: BTreeMap::new(),
-            answered: BTreeMap::new(),
+            last_replies: BTreeMap::new(),
         }
     }
 
-    fn step(&mut self, input: Input<Self>, now: Reading, effects: &mut Effects<Self>) {
+    fn step(&mut self, input: Input<Self>, now: ClockReading, effects: &mut Effects<Self>) {
         match input {
             Input::Started { recovered } => {
-                for Record { op, who } in recovered {
-                    let reply = self.carry_out(&op);
-                    if let Some(who) = who {
-                        self.answered.insert(who.client, (who.sequence, reply));
+                for Record { op, who: origin } in recovered {
+                    let reply = self.execute(&op);
+                    if let Some(origin) = origin {
+                        self.last_replies.insert(origin.client, (origin.sequence, reply));
                     }
                 }
                 effects.observe(Observation::Status(self.status(now)));
             }
-            Input::Request { id, request: Request { who, op } } => {
-                let response = match self.answered.get(&who.client) {
-                    Some((last, reply)) if *last == who.sequence => reply.clone(),
+            Input::Request { id, request: Request { who: origin, op } } => {
+                let response = match self.last_replies.get(&origin.client) {
+                    Some((last, reply)) if *last == origin.sequence => reply.clone(),
                     // The call was delayed, and its client has since made a later one.
-                    Some((last, _)) if *last > who.sequence => Reply::refused(Disposition::Unknown, "superseded"),
-                    _ => self.call(who, op, effects),
+                    Some((last, _)) if *last > origin.sequence => Reply::refused(Disposition::Unknown, "superseded"),
+                    _ => self.call(origin, op, effects),
                 };
                 self.journal.when_durable(Effect::Respond { id, response }, effects);
             }
@@ -101,26 +102,26 @@ impl Machine for Calls {
         }
     }
 
-    fn status(&self, _: Reading) -> Status {
-        Status::of(Role::Own(RoleName("server")))
+    fn status(&self, _: ClockReading) -> Status {
+        Status::from_role(Role::Own(RoleName("server")))
     }
 }
 
-impl Calls {
-    fn call(&mut self, who: Asker, op: Op, effects: &mut Effects<Self>) -> Reply {
-        let reply = self.carry_out(&op);
-        if self.config.remembers != Remembers::Nothing {
-            self.answered.insert(who.client, (who.sequence, reply.clone()));
+impl RpcServer {
+    fn call(&mut self, origin: RequestOrigin, op: Op, effects: &mut Effects<Self>) -> Reply {
+        let reply = self.execute(&op);
+        if self.config.remembers != DedupStorage::Nothing {
+            self.last_replies.insert(origin.client, (origin.sequence, reply.clone()));
         }
-        if !op.f.reads() {
-            let who = (self.config.remembers == Remembers::Disk).then_some(who);
-            self.journal.append(Record { op, who }, effects);
+        if !op.f.is_read() {
+            let origin = (self.config.remembers == DedupStorage::Disk).then_some(origin);
+            self.journal.append(Record { op, who: origin }, effects);
         }
         reply
     }
 
     /// Executes an operation without deduplication.
-    fn carry_out(&mut self, op: &Op) -> Reply {
+    fn execute(&mut self, op: &Op) -> Reply {
         let key = op.key.clone().unwrap_or_default();
         let result = match op.f {
             Function::Enqueue => {
@@ -128,10 +129,10 @@ impl Calls {
                 Value::Nil
             }
             Function::Dequeue => self.queues.get_mut(&key).and_then(VecDeque::pop_front).unwrap_or_default(),
-            Function::Read => Value::Int(self.numbers.get(&key).copied().unwrap_or(0)),
+            Function::Read => Value::Int(self.counters.get(&key).copied().unwrap_or(0)),
             _ => match op.value.as_int().filter(|_| op.name() == "increment") {
                 Some(by) => {
-                    *self.numbers.entry(key).or_default() += by;
+                    *self.counters.entry(key).or_default() += by;
                     Value::Nil
                 }
                 None => return Reply::refused(Disposition::Fail, "not-supported"),

@@ -1,13 +1,13 @@
 //! The `calls` target: options, guarantees and client protocol.
 
 use duress_core::history::{Function, Op};
-use duress_core::plugin::{Facts, Group, Opt, Opts, Problem, Rule, Target};
-use duress_target_api::{Asker, Protocol, Reply};
+use duress_core::plugin::{Group, Opt, OptionError, Opts, Rule, Target, TargetFacts};
+use duress_target_api::{Protocol, Reply, RequestOrigin};
 
-use crate::{Calls, Config, Remembers, Request};
+use crate::{Config, DedupStorage, Request, RpcServer};
 
 /// The target.
-struct Kit;
+struct RpcTarget;
 
 static OPTIONS: &[Opt] = &[
     Opt::nodes(1..=1, 1),
@@ -24,7 +24,7 @@ static OPTIONS: &[Opt] = &[
     Opt::millis("attempt_timeout", 1..=60_000, 200, "How long clients wait for an answer before they call again."),
 ];
 
-impl Target for Kit {
+impl Target for RpcTarget {
     fn name(&self) -> &'static str {
         "calls"
     }
@@ -41,7 +41,7 @@ impl Target for Kit {
         OPTIONS
     }
 
-    fn facts(&self, options: &Opts) -> Result<Facts, Problem> {
+    fn facts(&self, options: &Opts) -> Result<TargetFacts, OptionError> {
         let repeats = options.flag("repeats");
         let mut rules = Vec::new();
         if repeats && options.choice("remembers") != "disk" {
@@ -56,7 +56,7 @@ impl Target for Kit {
                 "a call whose answer is lost is not repeated",
             ));
         }
-        Ok(Facts {
+        Ok(TargetFacts {
             groups: vec![Group::servers(1)],
             roles: &["server"],
             exactly_once: repeats,
@@ -65,28 +65,28 @@ impl Target for Kit {
             functions: (&["increment", "read", "enqueue", "dequeue"]).into(),
             promises: "what was answered was done once, and what was not answered once at most".into(),
             rules,
-            ..Facts::default()
+            ..TargetFacts::default()
         })
     }
 }
 
-impl Protocol for Calls {
+impl Protocol for RpcServer {
     fn target() -> &'static dyn Target {
-        &Kit
+        &RpcTarget
     }
 
     fn config(options: &Opts, _seed: u64) -> Config {
         let remembers = match options.choice("remembers") {
-            "memory" => Remembers::Memory,
-            "nothing" => Remembers::Nothing,
-            _ => Remembers::Disk,
+            "memory" => DedupStorage::Memory,
+            "nothing" => DedupStorage::Nothing,
+            _ => DedupStorage::Disk,
         };
         Config { remembers }
     }
 
-    fn request(who: Asker, op: &Op) -> Option<Request> {
+    fn request(origin: RequestOrigin, op: &Op) -> Option<Request> {
         let known = matches!(op.f, Function::Read | Function::Enqueue | Function::Dequeue) || op.name() == "increment";
-        known.then(|| Request { who, op: op.clone() })
+        known.then(|| Request { who: origin, op: op.clone() })
     }
 
     fn reply(_op: &Op, response: &Reply) -> Reply {

@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use duress_checker_api::{Judge, Report, Run, Settings, Verdict};
+use duress_checker_api::{Checker, Report, Run, Settings, Verdict};
 use duress_core::history::{
     Completion, Event, EventKind, FaultEvent, Function, Header, Invocation, Op, Outcome, Process, Stage, Time, Value,
 };
 use duress_failure_detection::Detection;
 
 /// Checks n1's replies, each given as its time in milliseconds and whether it suspects n2.
-fn said(kind: &str, answers: &[(u64, bool)]) -> Report {
+fn check(kind: &str, answers: &[(u64, bool)]) -> Report {
     let at = |ms: u64, kind| Event { time: Time(ms * 1_000_000), kind };
     let (nodes, clients) = (vec!["n1".into(), "n2".into()], Vec::new());
     let (scenario, version) = ("test".into(), Header::VERSION);
@@ -34,16 +34,16 @@ fn said(kind: &str, answers: &[(u64, bool)]) -> Report {
 }
 
 #[test]
-fn who_is_dead_has_to_be_named_in_time_and_nobody_else() {
+fn requires_completeness_and_accuracy() {
     let fine =
-        said("crash", &[(500, false), (1_400, false), (1_600, true), (2_500, true), (3_500, true), (4_500, false)]);
+        check("crash", &[(500, false), (1_400, false), (1_600, true), (2_500, true), (3_500, true), (4_500, false)]);
     assert_eq!((fine.verdict, fine.figures["detections"], fine.figures["detection-ms"]), (Verdict::Valid, 1.0, 600.0));
-    for (answers, figure) in
+    for (answers, metric) in
         [(&[(500, true)][..], "mistakes"), (&[(2_500, false)], "misses"), (&[(1_500, true), (4_500, true)], "mistakes")]
     {
-        let report = said("crash", answers);
+        let report = check("crash", answers);
         assert_eq!(
-            (report.verdict, report.figures[figure]),
+            (report.verdict, report.figures[metric]),
             (Verdict::Invalid, 1.0),
             "{answers:?}: {}",
             report.summary
@@ -52,26 +52,26 @@ fn who_is_dead_has_to_be_named_in_time_and_nobody_else() {
 }
 
 #[test]
-fn it_is_all_one_how_a_node_came_to_be_dead() {
+fn every_kind_of_shutdown_counts_as_down() {
     for kind in ["shutdown", "power-loss", "new-address", "halt"] {
-        assert_eq!(said(kind, &[(2_500, true)]).verdict, Verdict::Valid, "{kind}");
-        assert_eq!(said(kind, &[(2_500, false)]).verdict, Verdict::Invalid, "{kind}");
+        assert_eq!(check(kind, &[(2_500, true)]).verdict, Verdict::Valid, "{kind}");
+        assert_eq!(check(kind, &[(2_500, false)]).verdict, Verdict::Invalid, "{kind}");
     }
 }
 
 #[test]
-fn who_dies_again_and_again_may_be_taken_for_either() {
-    assert_eq!(said("crash-loop", &[(2_400, true), (2_500, false)]).verdict, Verdict::Valid);
+fn a_crash_loop_allows_either_reply() {
+    assert_eq!(check("crash-loop", &[(2_400, true), (2_500, false)]).verdict, Verdict::Valid);
 }
 
 #[test]
-fn who_only_stands_still_is_not_dead() {
+fn suspecting_a_paused_node_is_a_mistake() {
     // A correct reply separates two mistakes.
-    let report = said("pause", &[(1_500, true), (1_600, true), (1_700, false), (1_800, true)]);
+    let report = check("pause", &[(1_500, true), (1_600, true), (1_700, false), (1_800, true)]);
     assert_eq!((report.verdict, report.figures["mistakes"]), (Verdict::Invalid, 2.0), "{}", report.summary);
 }
 
 #[test]
-fn who_is_not_asked_has_said_nothing() {
-    assert_eq!(said("crash", &[]).verdict, Verdict::Unknown);
+fn no_replies_is_unknown() {
+    assert_eq!(check("crash", &[]).verdict, Verdict::Unknown);
 }

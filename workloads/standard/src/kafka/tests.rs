@@ -45,7 +45,8 @@ fn next(kafka: &mut dyn Generator, process: u64) -> Op {
 /// A generator and a broker after 600 operations of one process.
 fn after_main_phase() -> (Box<dyn Generator>, Broker) {
     let options = Opts::with(OPTIONS, &[("keys", Integer(2)), ("writes_per_key", Integer(7))]);
-    let mut kafka = Plug.generator(&options, &Size { nodes: 1, concurrency: 1, time: Duration::MAX }, Seed(1));
+    let mut kafka =
+        KafkaWorkload.generator(&options, &WorkloadSize { nodes: 1, concurrency: 1, time: Duration::MAX }, Seed(1));
     let mut broker = Broker::default();
     for _ in 0..600 {
         let completion = broker.serve(next(&mut kafka, 0));

@@ -9,12 +9,12 @@ use duress_core::history::{
 };
 use duress_core::seed::Seed;
 use duress_standard_workloads::{ALL, lock, set};
-use duress_workload_api::client::work;
-use duress_workload_api::{Chosen, Next, Size, Slot};
+use duress_workload_api::client::work_duration;
+use duress_workload_api::{ConfiguredWorkload, Next, Slot, WorkloadSize};
 use smol_str::SmolStr;
 
-use crate::fake_service::Things;
-use crate::requests::{Asked, asked};
+use crate::fake_service::Objects;
+use crate::requests::{Request, decode};
 
 /// An in-memory service that can be made to return wrong results.
 #[derive(Default)]
@@ -23,7 +23,7 @@ struct Service {
     elements: Vec<i64>,
     held: BTreeMap<SmolStr, (u64, u64)>,
     tokens: u64,
-    things: Things,
+    objects: Objects,
     answered: u64,
     lie: bool,
 }
@@ -32,31 +32,31 @@ impl Service {
     fn answer(&mut self, op: &Op, now_ms: u64) -> (Outcome, Value) {
         self.answered += 1;
         let lie = self.lie && self.answered > 500;
-        let before = (lie && self.answered.is_multiple_of(7)).then(|| self.things.clone());
-        if let Some(result) = self.things.answer(op) {
+        let before = (lie && self.answered.is_multiple_of(7)).then(|| self.objects.clone());
+        if let Some(result) = self.objects.answer(op) {
             // Some changes are forgotten.
-            self.things = before.unwrap_or_else(|| std::mem::take(&mut self.things));
+            self.objects = before.unwrap_or_else(|| std::mem::take(&mut self.objects));
             let result = if lie && op.name() == "echo" { Value::Nil } else { result };
             return (Outcome::Ok, result);
         }
-        match &asked(op) {
-            Asked::Read { key } => {
+        match &decode(op) {
+            Request::Read { key } => {
                 let (value, before) = self.registers.get(key).cloned().unwrap_or((Value::Nil, Value::Nil));
                 (Outcome::Ok, if lie { before } else { value })
             }
-            Asked::Write { key, value } => {
+            Request::Write { key, value } => {
                 let old = self.registers.get(key).map_or(Value::Nil, |(value, _)| value.clone());
                 self.registers.insert(key.clone(), (value.clone(), old));
                 (Outcome::Ok, Value::Nil)
             }
-            Asked::Add { element } => {
+            Request::Add { element } => {
                 if !(lie && element % 7 == 0) {
                     self.elements.push(*element);
                 }
                 (Outcome::Ok, Value::Nil)
             }
-            Asked::Elements => (Outcome::Ok, Value::Vector(self.elements.iter().copied().map(Value::Int).collect())),
-            Asked::Acquire { lock, lease_ms } => {
+            Request::Elements => (Outcome::Ok, Value::Vector(self.elements.iter().copied().map(Value::Int).collect())),
+            Request::Acquire { lock, lease_ms } => {
                 if self.held.get(lock).is_some_and(|(_, until)| *until > now_ms) && !lie {
                     return (Outcome::Fail, Value::Nil);
                 }
@@ -64,33 +64,33 @@ impl Service {
                 self.held.insert(lock.clone(), (self.tokens, now_ms + lease_ms));
                 (Outcome::Ok, self.tokens.into())
             }
-            Asked::Renew { lock, token, lease_ms } => match self.held.get_mut(lock) {
+            Request::Renew { lock, token, lease_ms } => match self.held.get_mut(lock) {
                 Some((holder, until)) if holder == token => {
                     *until = now_ms + lease_ms;
                     (Outcome::Ok, Value::Nil)
                 }
                 _ => (Outcome::Fail, Value::Nil),
             },
-            Asked::Release { lock, token } => match self.held.get(lock) {
+            Request::Release { lock, token } => match self.held.get(lock) {
                 Some((holder, _)) if holder == token => {
                     self.held.remove(lock);
                     (Outcome::Ok, Value::Nil)
                 }
                 _ => (Outcome::Fail, Value::Nil),
             },
-            Asked::Access { .. } => (Outcome::Ok, Value::Nil),
-            Asked::Cas { .. } => (Outcome::Fail, Value::Nil),
+            Request::Access { .. } => (Outcome::Ok, Value::Nil),
+            Request::Cas { .. } => (Outcome::Fail, Value::Nil),
         }
     }
 }
 
 /// Runs a workload against the service and checks the history.
-fn verdict(chosen: &Chosen, lie: bool) -> Verdict {
-    let checkers = duress_catalog::of_a_run(chosen.judges(), false, 10);
-    let size = Size { nodes: 3, concurrency: 4, time: Duration::from_secs(8) };
+fn verdict(chosen: &ConfiguredWorkload, lie: bool) -> Verdict {
+    let checkers = duress_catalog::for_run(chosen.checkers(), false, 10);
+    let size = WorkloadSize { nodes: 3, concurrency: 4, time: Duration::from_secs(8) };
     let mut generator = chosen.generator(&size, Seed(1));
     let mut service = Service { lie, ..Service::default() };
-    service.things.sums = chosen.workload.name() == "pn-counter";
+    service.objects.sums = chosen.workload.name() == "pn-counter";
     let hosts = |prefix: &str, n| (1..=n).map(|i| Host::from(format!("{prefix}{i}"))).collect();
     let header = Header {
         version: Header::VERSION,
@@ -123,7 +123,7 @@ fn verdict(chosen: &Chosen, lie: bool) -> Verdict {
                 let invocation = Invocation { process: slot.process, client: None, op: op.clone() };
                 events.push(Event { time: now.into(), kind: EventKind::Invoke(invocation) });
                 let (outcome, result) = service.answer(&op, now.as_millis() as u64);
-                let takes = work(&op).unwrap_or(Duration::from_millis(1 + index as u64));
+                let takes = work_duration(&op).unwrap_or(Duration::from_millis(1 + index as u64));
                 let process = slot.process;
                 let completion = Completion { process, outcome, op, result, error: None, node: None, term: None };
                 agenda.insert((now + takes, index), Some(completion));
@@ -168,9 +168,9 @@ fn truth_is_valid_and_lies_are_found() {
     };
     for workload in ALL.iter().filter(|workload| !isolated(workload) && workload.name() != "idle") {
         let chosen = match workload.name() {
-            "set" => Chosen::new(&set::Plug, &[("rate", duress_core::plugin::Value::Nothing)]),
-            "lock" => Chosen::new(&lock::Plug, &[("fencing", false.into()), ("hold", hold.into())]),
-            _ => Chosen::new(*workload, &[]),
+            "set" => ConfiguredWorkload::new(&set::SetWorkload, &[("rate", duress_core::plugin::Value::Nothing)]),
+            "lock" => ConfiguredWorkload::new(&lock::LockWorkload, &[("fencing", false.into()), ("hold", hold.into())]),
+            _ => ConfiguredWorkload::new(*workload, &[]),
         };
         assert_eq!(verdict(&chosen, false), Verdict::Valid, "{}", chosen.workload.name());
         assert_eq!(verdict(&chosen, true), Verdict::Invalid, "{}", chosen.workload.name());

@@ -6,7 +6,7 @@ use duress_core::history::{Op, Value};
 
 /// The service's objects, by key.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Things {
+pub(crate) struct Objects {
     numbers: BTreeMap<Value, i64>,
     lists: BTreeMap<Value, VecDeque<Value>>,
     members: BTreeSet<(Value, Value)>,
@@ -15,7 +15,7 @@ pub(crate) struct Things {
     pub(crate) sums: bool,
 }
 
-impl Things {
+impl Objects {
     /// The result of an operation, or `None` if it is unsupported.
     pub(crate) fn answer(&mut self, op: &Op) -> Option<Value> {
         let key = op.key.clone().unwrap_or_default();
@@ -71,13 +71,13 @@ impl Things {
 
     /// Sends a message to a log, or polls logs from offsets on.
     fn log(&mut self, step: &Value) -> Value {
-        let told = match step.as_sequence() {
-            Some([what, key, message]) => {
+        let result = match step.as_sequence() {
+            Some([function, key, message]) => {
                 let log = self.lists.entry(key.clone()).or_default();
                 log.push_back(message.clone());
-                vec![what.clone(), key.clone(), vec![Value::Int(log.len() as i64 - 1), message.clone()].into()]
+                vec![function.clone(), key.clone(), vec![Value::Int(log.len() as i64 - 1), message.clone()].into()]
             }
-            Some([what, Value::Map(offsets)]) => {
+            Some([function, Value::Map(offsets)]) => {
                 let message =
                     |(offset, message): (usize, &Value)| vec![Value::Int(offset as i64), message.clone()].into();
                 let polled = |(key, from): &(Value, Value)| {
@@ -85,17 +85,17 @@ impl Things {
                     let from = from.as_int().expect("an offset") as usize;
                     (key.clone(), Value::Vector(log.skip(from).map(message).collect()))
                 };
-                vec![what.clone(), Value::map(offsets.iter().map(polled).collect()).expect("each log once")]
+                vec![function.clone(), Value::map(offsets.iter().map(polled).collect()).expect("each log once")]
             }
             _ => panic!("{step} is no step"),
         };
-        Value::Vector(told)
+        Value::Vector(result)
     }
 
     fn step(&mut self, step: &Value) -> Value {
-        let Some([what, key, value]) = step.as_sequence() else { panic!("{step} is no step") };
+        let Some([function, key, value]) = step.as_sequence() else { panic!("{step} is no step") };
         let value = match value {
-            appended if *what == Value::keyword("append") => {
+            appended if *function == Value::keyword("append") => {
                 let list = self.registers.entry(key.clone()).or_insert_with(|| Value::Vector(Vec::new()));
                 let Value::Vector(list) = list else { panic!("{step}: {list} is no list") };
                 list.push(appended.clone());
@@ -107,6 +107,6 @@ impl Things {
                 written.clone()
             }
         };
-        Value::Vector(vec![what.clone(), key.clone(), value])
+        Value::Vector(vec![function.clone(), key.clone(), value])
     }
 }

@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::requests::{Asked, asked};
+use crate::requests::{Request, decode};
 use duress_core::history::{Completion, Op, Outcome, Process, Value};
 use duress_core::seed::Seed;
 use duress_standard_workloads::{lock, register, set};
-use duress_workload_api::{Chosen, FinalOp, Generator, Next, Size, Slot};
+use duress_workload_api::{ConfiguredWorkload, FinalOp, Generator, Next, Slot, WorkloadSize};
 use proptest::prelude::*;
 
 /// One operation as a run saw it.
@@ -25,14 +25,14 @@ fn ms(ms: u64) -> Duration {
 }
 
 /// A workload and the size of what it works on.
-type Config = (Chosen, Size);
+type Config = (ConfiguredWorkload, WorkloadSize);
 
-fn config(chosen: Chosen) -> Config {
-    (chosen, Size { nodes: 3, concurrency: 5, time: Duration::from_secs(10) })
+fn config(chosen: ConfiguredWorkload) -> Config {
+    (chosen, WorkloadSize { nodes: 3, concurrency: 5, time: Duration::from_secs(10) })
 }
 
-fn registers_by_default() -> Chosen {
-    Chosen::new(&register::Plug, &[])
+fn registers_by_default() -> ConfiguredWorkload {
+    ConfiguredWorkload::new(&register::RegisterWorkload, &[])
 }
 
 /// No test adds more elements.
@@ -86,13 +86,13 @@ fn registers() -> impl FnMut(&Op, Duration) -> (Outcome, Value, Duration) {
     move |op, _| {
         count += 1;
         let takes = ms(1 + count % 4);
-        match &asked(op) {
-            Asked::Read { key } => (Outcome::Ok, store.get(key).cloned().unwrap_or(Value::Nil), takes),
-            Asked::Write { key, value } => {
+        match &decode(op) {
+            Request::Read { key } => (Outcome::Ok, store.get(key).cloned().unwrap_or(Value::Nil), takes),
+            Request::Write { key, value } => {
                 store.insert(key.clone(), value.clone());
                 (Outcome::Ok, Value::Nil, takes)
             }
-            Asked::Cas { key, from, to } if store.get(key).unwrap_or(&Value::Nil) == from => {
+            Request::Cas { key, from, to } if store.get(key).unwrap_or(&Value::Nil) == from => {
                 store.insert(key.clone(), to.clone());
                 (Outcome::Ok, Value::Nil, takes)
             }
@@ -111,8 +111,8 @@ fn locks() -> impl FnMut(&Op, Duration) -> (Outcome, Value, Duration) {
     let mut tokens = 0;
     move |op, now| {
         let done = |good: bool| (if good { Outcome::Ok } else { Outcome::Fail }, Value::Nil, ms(1));
-        match &asked(op) {
-            Asked::Acquire { lock, lease_ms } => {
+        match &decode(op) {
+            Request::Acquire { lock, lease_ms } => {
                 if held.get(lock).is_some_and(|(_, expires)| *expires > now) {
                     return done(false);
                 }
@@ -120,21 +120,21 @@ fn locks() -> impl FnMut(&Op, Duration) -> (Outcome, Value, Duration) {
                 held.insert(lock.clone(), (tokens, now + ms(*lease_ms)));
                 (Outcome::Ok, tokens.into(), ms(1))
             }
-            Asked::Renew { lock, token, lease_ms } => match held.get_mut(lock) {
+            Request::Renew { lock, token, lease_ms } => match held.get_mut(lock) {
                 Some((holder, expires)) if holder == token && *expires > now => {
                     *expires = now + ms(*lease_ms);
                     done(true)
                 }
                 _ => done(false),
             },
-            Asked::Release { lock, token } => {
+            Request::Release { lock, token } => {
                 let good = held.get(lock).is_some_and(|(holder, expires)| holder == token && *expires > now);
                 if good {
                     held.remove(lock);
                 }
                 done(good)
             }
-            Asked::Access { lock, token, work_ms } => {
+            Request::Access { lock, token, work_ms } => {
                 let good =
                     held.get(lock).is_some_and(|(holder, expires)| holder == token && *expires > now + ms(*work_ms));
                 (if good { Outcome::Ok } else { Outcome::Fail }, Value::Nil, ms(*work_ms))
@@ -147,7 +147,7 @@ fn locks() -> impl FnMut(&Op, Duration) -> (Outcome, Value, Duration) {
 #[test]
 fn a_seed_fixes_the_operations() {
     for workload in duress_standard_workloads::ALL.iter().filter(|workload| workload.name() != "idle") {
-        let options = Chosen::new(*workload, &[]);
+        let options = ConfiguredWorkload::new(*workload, &[]);
         let go = |seed| match workload.name() {
             "lock" => run(config(options.clone()), seed, locks()),
             "register" => run(config(options.clone()), seed, registers()),
@@ -178,7 +178,7 @@ fn no_value_is_written_twice_to_a_key() {
     let (seen, _) = run(config(registers_by_default()), 1, registers());
     let mut written = BTreeSet::new();
     for one in &seen {
-        if let Asked::Write { key, value } | Asked::Cas { key, to: value, .. } = &asked(&one.op) {
+        if let Request::Write { key, value } | Request::Cas { key, to: value, .. } = &decode(&one.op) {
             assert!(written.insert((key.clone(), value.clone())), "{} is repeated", one.op);
         }
     }
@@ -186,7 +186,8 @@ fn no_value_is_written_twice_to_a_key() {
 
 #[test]
 fn keys_are_retired_after_their_operations() {
-    let options = Chosen::new(&register::Plug, &[("keys", 3.into()), ("ops_per_key", 40.into())]);
+    let options =
+        ConfiguredWorkload::new(&register::RegisterWorkload, &[("keys", 3.into()), ("ops_per_key", 40.into())]);
     let (seen, finale) = run(config(options), 1, registers());
     let mut used: BTreeMap<_, usize> = BTreeMap::new();
     for one in &seen {
@@ -203,7 +204,8 @@ fn keys_are_retired_after_their_operations() {
 
 #[test]
 fn a_key_with_many_indeterminate_operations_is_retired_early() {
-    let options = Chosen::new(&register::Plug, &[("keys", 1.into()), ("ops_per_key", 300.into())]);
+    let options =
+        ConfiguredWorkload::new(&register::RegisterWorkload, &[("keys", 1.into()), ("ops_per_key", 300.into())]);
     let (seen, _) = run(config(options), 1, always(Outcome::Info));
     let mut unknown: BTreeMap<_, usize> = BTreeMap::new();
     for one in seen.iter().filter(|s| s.op.name() != "read") {
@@ -222,7 +224,10 @@ fn processes_are_never_used_after_an_indeterminate_operation() {
 
 #[test]
 fn set_elements_are_unique_and_read_everywhere_at_the_end() {
-    let options = Chosen::new(&set::Plug, &[("rate", duress_core::plugin::Value::Nothing), ("ops", 1_003.into())]);
+    let options = ConfiguredWorkload::new(
+        &set::SetWorkload,
+        &[("rate", duress_core::plugin::Value::Nothing), ("ops", 1_003.into())],
+    );
     let (seen, finale) = run(config(options), 1, always(Outcome::Ok));
     let elements: BTreeSet<_> = seen.iter().map(|s| s.op.clone().to_string()).collect();
     assert_eq!((elements.len(), seen.len()), (1_003, 1_003));
@@ -234,7 +239,7 @@ fn set_elements_are_unique_and_read_everywhere_at_the_end() {
 fn leaving_out_one_slot_leaves_the_choices_of_the_others() {
     let kinds = |missing: usize| {
         let seed = Seed(5);
-        let size = Size { nodes: 3, concurrency: 4, time: ms(1_000) };
+        let size = WorkloadSize { nodes: 3, concurrency: 4, time: ms(1_000) };
         let mut generator = registers_by_default().generator(&size, seed);
         let mut kinds = Vec::new();
         for _ in 0..50 {
@@ -254,11 +259,12 @@ fn leaving_out_one_slot_leaves_the_choices_of_the_others() {
 
 #[test]
 fn a_lock_is_used_renewed_and_given_back() {
-    let (seen, finale) = run(config(Chosen::new(&lock::Plug, &[])), 1, locks());
+    let (seen, finale) = run(config(ConfiguredWorkload::new(&lock::LockWorkload, &[])), 1, locks());
     assert!(finale.is_empty());
     let mut tokens: BTreeMap<u64, Vec<&Seen>> = BTreeMap::new();
     for one in &seen {
-        if let Asked::Access { token, .. } | Asked::Renew { token, .. } | Asked::Release { token, .. } = &asked(&one.op)
+        if let Request::Access { token, .. } | Request::Renew { token, .. } | Request::Release { token, .. } =
+            &decode(&one.op)
         {
             tokens.entry(*token).or_default().push(one);
         }
@@ -266,12 +272,12 @@ fn a_lock_is_used_renewed_and_given_back() {
     assert!(tokens.len() >= 4, "{}", tokens.len());
     // The time limit may truncate the last grant.
     tokens.pop_last();
-    for (token, life) in tokens {
-        let count = |name: &str| life.iter().filter(|s| s.op.name() == name).count();
+    for (token, operations) in tokens {
+        let count = |name: &str| operations.iter().filter(|s| s.op.name() == name).count();
         assert!(count("access") >= 20 && count("renew") >= 2, "token {token}");
-        assert_eq!((count("release"), life.last().unwrap().op.name()), (1, "release"), "token {token}");
-        assert_eq!(life.iter().map(|s| s.slot).collect::<BTreeSet<_>>().len(), 1);
-        assert!(life.iter().all(|s| s.outcome == Outcome::Ok), "without faults nothing overruns its lease");
+        assert_eq!((count("release"), operations.last().unwrap().op.name()), (1, "release"), "token {token}");
+        assert_eq!(operations.iter().map(|s| s.slot).collect::<BTreeSet<_>>().len(), 1);
+        assert!(operations.iter().all(|s| s.outcome == Outcome::Ok), "without faults nothing overruns its lease");
     }
     // Refused clients back off.
     let acquires = seen.iter().filter(|s| s.op.name() == "acquire").count();
@@ -284,12 +290,12 @@ fn a_lost_lock_is_not_used_again() {
     for bad in [Outcome::Fail, Outcome::Info] {
         let mut tokens = 0;
         let mut accesses: BTreeMap<u64, usize> = BTreeMap::new();
-        let (seen, _) = run(config(Chosen::new(&lock::Plug, &[])), 1, |op, _| match &asked(op) {
-            Asked::Acquire { .. } => {
+        let (seen, _) = run(config(ConfiguredWorkload::new(&lock::LockWorkload, &[])), 1, |op, _| match &decode(op) {
+            Request::Acquire { .. } => {
                 tokens += 1;
                 (Outcome::Ok, tokens.into(), ms(1))
             }
-            Asked::Access { token, .. } => {
+            Request::Access { token, .. } => {
                 let n = accesses.entry(*token).or_default();
                 *n += 1;
                 (if *n == 3 { bad } else { Outcome::Ok }, Value::Nil, ms(50))
@@ -306,8 +312,8 @@ proptest! {
 
     #[test]
     fn rates_are_kept(rate in 20.0f64..400.0, concurrency in 1usize..30, seed in any::<u64>()) {
-        let (chosen, size) = config(Chosen::new(&set::Plug, &[("rate", rate.into()), ("ops", MANY)]));
-        let size = Size { concurrency, ..size };
+        let (chosen, size) = config(ConfiguredWorkload::new(&set::SetWorkload, &[("rate", rate.into()), ("ops", MANY)]));
+        let size = WorkloadSize { concurrency, ..size };
         let seconds = size.time.as_secs_f64();
         let (seen, _) = run((chosen, size), seed, |_, _| (Outcome::Ok, Value::Nil, Duration::from_micros(100)));
         let wanted = rate * seconds;
@@ -320,7 +326,7 @@ proptest! {
     #[test]
     fn missed_periods_are_not_made_up_for(seed in any::<u64>()) {
         // Every operation takes half a second, so five slots make ten per second of the hundred asked for.
-        let options = Chosen::new(&set::Plug, &[("rate", 100.0.into()), ("ops", MANY)]);
+        let options = ConfiguredWorkload::new(&set::SetWorkload, &[("rate", 100.0.into()), ("ops", MANY)]);
         let mut calls = 0;
         let (seen, _) = run(config(options), seed, |_, now| {
             calls += 1;
@@ -336,7 +342,7 @@ fn every_key_that_was_used_is_read_back() {
     let options =
         [("ops_per_key", duress_core::plugin::Value::Integer(2)), ("ops", duress_core::plugin::Value::Integer(2_000))];
     for name in ["register", "counter", "queue", "append-log", "set-removes", "consensus"] {
-        let chosen = Chosen::new(duress_standard_workloads::named(name).unwrap(), &options);
+        let chosen = ConfiguredWorkload::new(duress_standard_workloads::named(name).unwrap(), &options);
         let (seen, finale) = run(config(chosen), 1, |_, _| (Outcome::Ok, Value::Nil, ms(1)));
         let used: BTreeSet<_> = seen.iter().map(|seen| &seen.op.key).collect();
         let read: BTreeSet<_> = finale.iter().map(|last| &last.op.key).collect();
@@ -347,14 +353,14 @@ fn every_key_that_was_used_is_read_back() {
 
 #[test]
 fn a_set_workload_lasts_for_its_time_at_any_rate() {
-    let chosen = Chosen::new(&set::Plug, &[("rate", duress_core::plugin::Value::Number(4_000.0))]);
+    let chosen = ConfiguredWorkload::new(&set::SetWorkload, &[("rate", duress_core::plugin::Value::Number(4_000.0))]);
     let (seen, _) = run(config(chosen), 1, |_, _| (Outcome::Ok, Value::Nil, Duration::from_micros(100)));
     assert!(seen.last().unwrap().at > ms(9_990), "{} adds", seen.len());
 }
 
 #[test]
 fn a_queue_is_drained_until_it_is_empty_within_a_bound() {
-    let (chosen, size) = config(Chosen::new(duress_standard_workloads::named("queue").unwrap(), &[]));
+    let (chosen, size) = config(ConfiguredWorkload::new(duress_standard_workloads::named("queue").unwrap(), &[]));
     let mut generator = chosen.workload.generator(&chosen.options, &size, Seed(1));
     for _ in 0..10 {
         generator.next(Slot { index: 0, process: Process(0) }, Duration::ZERO);

@@ -6,7 +6,7 @@ use smol_str::SmolStr;
 
 /// An operation of one of the workloads.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Asked {
+pub(crate) enum Request {
     Read { key: SmolStr },
     Write { key: SmolStr, value: Value },
     Cas { key: SmolStr, from: Value, to: Value },
@@ -19,22 +19,22 @@ pub(crate) enum Asked {
 }
 
 /// Decodes an operation.
-pub(crate) fn asked(op: &Op) -> Asked {
+pub(crate) fn decode(op: &Op) -> Request {
     let Some(key) = op.key_text().cloned() else {
         return match op.name() {
-            "add" => Asked::Add { element: op.value.as_int().expect("a whole number") },
-            "read" => Asked::Elements,
+            "add" => Request::Add { element: op.value.as_int().expect("a whole number") },
+            "read" => Request::Elements,
             other => panic!("unexpected {other} without a key"),
         };
     };
-    match (RegisterOp::of(op), LockOp::of(op)) {
-        (Some(RegisterOp::Read), _) => Asked::Read { key },
-        (Some(RegisterOp::Write(value)), _) => Asked::Write { key, value: value.clone() },
-        (Some(RegisterOp::Cas { from, to }), _) => Asked::Cas { key, from: from.clone(), to: to.clone() },
-        (None, Some(LockOp::Acquire { lease_ms })) => Asked::Acquire { lock: key, lease_ms },
-        (None, Some(LockOp::Renew { token, lease_ms })) => Asked::Renew { lock: key, token, lease_ms },
-        (None, Some(LockOp::Release { token })) => Asked::Release { lock: key, token },
-        (None, Some(LockOp::Access { token, work_ms })) => Asked::Access { lock: key, token, work_ms },
+    match (RegisterOp::from_op(op), LockOp::from_op(op)) {
+        (Some(RegisterOp::Read), _) => Request::Read { key },
+        (Some(RegisterOp::Write(value)), _) => Request::Write { key, value: value.clone() },
+        (Some(RegisterOp::Cas { from, to }), _) => Request::Cas { key, from: from.clone(), to: to.clone() },
+        (None, Some(LockOp::Acquire { lease_ms })) => Request::Acquire { lock: key, lease_ms },
+        (None, Some(LockOp::Renew { token, lease_ms })) => Request::Renew { lock: key, token, lease_ms },
+        (None, Some(LockOp::Release { token })) => Request::Release { lock: key, token },
+        (None, Some(LockOp::Access { token, work_ms })) => Request::Access { lock: key, token, work_ms },
         (None, None) => panic!("unexpected {op}"),
     }
 }

@@ -18,7 +18,8 @@ use duress_deploy_api::clocks::Clocks;
 use duress_deploy_api::disks::Disks;
 use duress_deploy_api::links::Links;
 use duress_deploy_api::{
-    Backend, Error, Family, HostSpec, Inside, Lacking, Options, Places, Process, ProcessSpec, Site,
+    Backend, DeployOptions, Deployment, Error, FaultFamily, HostSpec, Placement, Process, ProcessSpec, SandboxHandle,
+    UnsupportedFamily,
 };
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
@@ -29,9 +30,9 @@ pub static BACKENDS: &[&dyn Backend] = &[&TemplateBackend];
 struct TemplateBackend;
 
 /// The error for a fault family that this backend does not support.
-fn unsupported(family: Family) -> Lacking {
+fn unsupported(family: FaultFamily) -> UnsupportedFamily {
     let why = "template-backend does not support them yet; use --faults crash, or another --world".into();
-    Lacking { family, needs: "a backend that supports them".into(), why }
+    UnsupportedFamily { family, needs: "a backend that supports them".into(), why }
 }
 
 impl Backend for TemplateBackend {
@@ -43,13 +44,13 @@ impl Backend for TemplateBackend {
         "plain processes of this machine"
     }
 
-    fn lacks(&self, family: Family, _: &Places) -> Option<Lacking> {
+    fn lacks(&self, family: FaultFamily, _: &Placement) -> Option<UnsupportedFamily> {
         Some(unsupported(family))
     }
 
     /// Starts the controller in a new process group, so that Ctrl-C reaches it and its children only
-    /// through [`Inside::interrupt`].
-    fn enter(&self, args: &[OsString]) -> Result<Box<dyn Inside>, Error> {
+    /// through [`SandboxHandle::interrupt`].
+    fn enter(&self, args: &[OsString]) -> Result<Box<dyn SandboxHandle>, Error> {
         let program = std::env::current_exe().map_err(Error::failed)?;
         let child = Command::new(program).args(args).process_group(0).spawn().map_err(Error::failed)?;
         Ok(Box::new(ControllerProcess { group: Pid::from_raw(child.id() as i32), child: Mutex::new(child) }))
@@ -63,7 +64,7 @@ impl Backend for TemplateBackend {
         false
     }
 
-    fn up(&self, hosts: &[HostSpec], _options: &Options) -> Result<Box<dyn Site>, Error> {
+    fn up(&self, hosts: &[HostSpec], _options: &DeployOptions) -> Result<Box<dyn Deployment>, Error> {
         // Each run gets its own subnet, so that concurrent runs do not collide.
         let [.., high, low] = (std::process::id() % 65_000 + 256).to_be_bytes();
         let address = |(number, host): (u8, &HostSpec)| (host.name.clone(), Ipv4Addr::new(127, high, low, number));
@@ -80,7 +81,7 @@ struct ControllerProcess {
     child: Mutex<Child>,
 }
 
-impl Inside for ControllerProcess {
+impl SandboxHandle for ControllerProcess {
     fn interrupt(&self) -> Result<(), Error> {
         nix::sys::signal::kill(self.group, Signal::SIGINT).map_err(Error::failed)
     }
@@ -104,13 +105,13 @@ struct LoopbackHosts {
     hosts: BTreeMap<String, Ipv4Addr>,
 }
 
-impl Site for LoopbackHosts {
+impl Deployment for LoopbackHosts {
     fn address(&self, host: &str) -> Option<Ipv4Addr> {
         self.hosts.get(host).copied()
     }
 
     fn renumber(&self, _host: &str) -> Result<Ipv4Addr, Error> {
-        Err(unsupported(Family::Links).into())
+        Err(unsupported(FaultFamily::Links).into())
     }
 
     fn answers(&self, _from: &str, address: Ipv4Addr, _within: Duration) -> Result<bool, Error> {
@@ -124,16 +125,16 @@ impl Site for LoopbackHosts {
         }
     }
 
-    fn links(&self) -> Result<&dyn Links, Lacking> {
-        Err(unsupported(Family::Links))
+    fn links(&self) -> Result<&dyn Links, UnsupportedFamily> {
+        Err(unsupported(FaultFamily::Links))
     }
 
-    fn clocks(&self) -> Result<&dyn Clocks, Lacking> {
-        Err(unsupported(Family::Clocks))
+    fn clocks(&self) -> Result<&dyn Clocks, UnsupportedFamily> {
+        Err(unsupported(FaultFamily::Clocks))
     }
 
-    fn disks(&self) -> Result<&dyn Disks, Lacking> {
-        Err(unsupported(Family::Disks))
+    fn disks(&self) -> Result<&dyn Disks, UnsupportedFamily> {
+        Err(unsupported(FaultFamily::Disks))
     }
 
     fn cpu_time(&self) -> Duration {

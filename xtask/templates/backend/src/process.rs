@@ -8,7 +8,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use duress_deploy_api::{
-    Error, Exit, Family, Knocked, Process, ProcessId, ProcessSpec, ProcessState, Resource, Slowness, Watched,
+    AcceptProbe, DutyCycle, Error, Exit, FaultFamily, Process, ProcessActivity, ProcessId, ProcessSpec, ProcessState,
+    Resource,
 };
 
 use crate::unsupported;
@@ -67,7 +68,7 @@ pub(crate) fn cpu_time(id: u32) -> Duration {
 }
 
 fn refused<T>() -> Result<T, Error> {
-    Err(unsupported(Family::Processes).into())
+    Err(unsupported(FaultFamily::Processes).into())
 }
 
 impl Process for ChildProcess {
@@ -123,12 +124,12 @@ impl Process for ChildProcess {
         refused()
     }
 
-    fn slow(&self, _slowness: Option<Slowness>) -> Result<(), Error> {
+    fn slow(&self, _slowness: Option<DutyCycle>) -> Result<(), Error> {
         refused()
     }
 
-    fn watch(&self, _duration: Duration) -> Watched {
-        Watched { stopped: 0.0, used: 0.0 }
+    fn watch(&self, _duration: Duration) -> ProcessActivity {
+        ProcessActivity { stopped: 0.0, used: 0.0 }
     }
 
     fn used(&self, _resource: Resource) -> Result<u64, Error> {
@@ -147,7 +148,7 @@ impl Process for ChildProcess {
         refused()
     }
 
-    fn knock(&self, _count: u32) -> Result<Knocked, Error> {
+    fn knock(&self, _count: u32) -> Result<AcceptProbe, Error> {
         refused()
     }
 }

@@ -5,15 +5,15 @@
 
 use std::collections::BTreeSet;
 
-use duress_checker_api::{Class, Judge, Report, Run, Settings};
+use duress_checker_api::{Checker, Class, Report, Run, Settings};
 use duress_core::history::{Function, Outcome, Value};
 
 /// The checkers of this crate.
-pub static CHECKERS: &[&'static dyn Judge] = &[&TemplateChecker];
+pub static CHECKERS: &[&'static dyn Checker] = &[&TemplateChecker];
 
 struct TemplateChecker;
 
-impl Judge for TemplateChecker {
+impl Checker for TemplateChecker {
     fn name(&self) -> &'static str {
         "template-checker"
     }
@@ -38,7 +38,7 @@ impl Judge for TemplateChecker {
                 }
             }
         }
-        for operation in run.operations.iter().filter(|o| o.outcome == Outcome::Ok && o.op.f.reads()) {
+        for operation in run.operations.iter().filter(|o| o.outcome == Outcome::Ok && o.op.f.is_read()) {
             let Some(value) = operation.result.as_ref().filter(|value| !value.is_nil()) else { continue };
             if !written.contains(&(operation.op.key.as_ref(), value)) && !operation.op.is_probe() {
                 let summary = format!("{} returned {value}, which was never written.", operation.op);

@@ -6,8 +6,8 @@
 mod node;
 
 use duress_core::history::Op;
-use duress_core::plugin::{Facts, Group, Opt, Opts, Problem, Target};
-use duress_target_api::{Asker, Protocol, Reply};
+use duress_core::plugin::{Group, Opt, OptionError, Opts, Target, TargetFacts};
+use duress_target_api::{Protocol, Reply, RequestOrigin};
 
 pub use node::{Config, Node, Set};
 
@@ -29,13 +29,13 @@ impl Target for TemplateTarget {
         OPTIONS
     }
 
-    fn facts(&self, options: &Opts) -> Result<Facts, Problem> {
-        Ok(Facts {
+    fn facts(&self, options: &Opts) -> Result<TargetFacts, OptionError> {
+        Ok(TargetFacts {
             groups: vec![Group::servers(options.integer("nodes") as u16)],
             sticky: true,
             functions: (&["read", "write"]).into(),
             promises: "every register is linearizable".into(),
-            ..Facts::default()
+            ..TargetFacts::default()
         })
     }
 }
@@ -49,7 +49,7 @@ impl Protocol for Node {
         Config { nodes: options.integer("nodes") as u16 }
     }
 
-    fn request(_client: Asker, op: &Op) -> Option<Op> {
+    fn request(_client: RequestOrigin, op: &Op) -> Option<Op> {
         ["read", "write"].contains(&op.name()).then(|| op.clone())
     }
 

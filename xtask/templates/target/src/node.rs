@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use duress_core::history::{Op, Value};
 use duress_target_api::client::Disposition;
-use duress_target_api::{Effect, Effects, Input, Journal, Machine, NodeId, Reading, Reply};
+use duress_target_api::{ClockReading, Effect, Effects, Input, Journal, Machine, NodeId, Reply};
 use serde::{Deserialize, Serialize};
 
 /// The node that serves all requests.
@@ -45,7 +45,7 @@ impl Machine for Node {
         Node { me, nodes: config.nodes, registers: BTreeMap::new(), journal: Journal::default() }
     }
 
-    fn step(&mut self, input: Input<Node>, _now: Reading, effects: &mut Effects<Node>) {
+    fn step(&mut self, input: Input<Node>, _now: ClockReading, effects: &mut Effects<Node>) {
         match input {
             Input::Started { recovered } => {
                 self.registers = recovered.into_iter().map(|set| (set.key, set.value)).collect();
@@ -57,7 +57,7 @@ impl Machine for Node {
                 effects.respond(id, Reply::refused(Disposition::Redirect(PRIMARY), "not-the-primary"));
             }
             Input::Request { id, request: op } => {
-                let response = if op.f.reads() {
+                let response = if op.f.is_read() {
                     Reply::ok(self.registers.get(&op.key).cloned().unwrap_or_default())
                 } else {
                     self.set(Set { key: op.key, value: op.value }, effects);

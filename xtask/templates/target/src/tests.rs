@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use duress_core::history::{Function, Op};
-use duress_target_api::{Effect, Effects, Input, Machine, NodeId, Reading, RequestId};
+use duress_target_api::{ClockReading, Effect, Effects, Input, Machine, NodeId, RequestId};
 
 use crate::{Config, Node};
 
 #[test]
 fn a_write_is_answered_when_it_is_durable() {
     let mut primary = Node::new(&Config { nodes: 2 }, NodeId(0));
-    let now = Reading { wall: Duration::ZERO, monotonic: Duration::ZERO };
+    let now = ClockReading { wall: Duration::ZERO, monotonic: Duration::ZERO };
     let mut effects = Effects::default();
     let answers = |effects: &mut Effects<Node>| effects.drain().any(|one| matches!(one, Effect::Respond { .. }));
     let request = Op::on(Function::Write, "x", 1);

@@ -5,12 +5,12 @@
 
 use std::time::Duration;
 
-use duress_checker_api::{Judge, RegisterOp};
+use duress_checker_api::{Checker, RegisterOp};
 use duress_core::history::{Completion, Value};
 use duress_core::plugin::{Opt, Opts};
 use duress_core::seed::Seed;
 use duress_linearizability::registers::Linearizable;
-use duress_workload_api::{Generator, Next, Size, Slot, Workload};
+use duress_workload_api::{Generator, Next, Slot, Workload, WorkloadSize};
 
 /// The workloads of this crate.
 pub static WORKLOADS: &[&'static dyn Workload] = &[&TemplateWorkload];
@@ -40,11 +40,11 @@ impl duress_core::plugin::Workload for TemplateWorkload {
 }
 
 impl Workload for TemplateWorkload {
-    fn generator(&self, options: &Opts, size: &Size, _seed: Seed) -> Box<dyn Generator> {
+    fn generator(&self, options: &Opts, size: &WorkloadSize, _seed: Seed) -> Box<dyn Generator> {
         Box::new(WriteThenRead { writes: options.integer("writes"), invoked: vec![0; size.concurrency] })
     }
 
-    fn judges(&self, _options: &Opts) -> Vec<Box<dyn Judge>> {
+    fn judges(&self, _options: &Opts) -> Vec<Box<dyn Checker>> {
         vec![Box::new(Linearizable::default())]
     }
 }

@@ -11,7 +11,7 @@ use super::granted;
 
 /// The reason that a hold ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum End {
+pub(super) enum HoldEnd {
     /// Its release was invoked.
     Released,
     /// The process tried to acquire the lock again.
@@ -26,7 +26,7 @@ pub(super) enum End {
 
 /// The interval in which one grant was held.
 #[derive(Clone, Debug)]
-pub(super) struct Holding {
+pub(super) struct LeaseHold {
     pub(super) lock: SmolStr,
     pub(super) token: u64,
     /// The acquire or, where that isn't known, the access.
@@ -35,31 +35,31 @@ pub(super) struct Holding {
     pub(super) to: Time,
     /// The lease expiry that the client could rely on.
     pub(super) lease_end: Time,
-    end: End,
+    end: HoldEnd,
 }
 
-impl Holding {
+impl LeaseHold {
     /// The hold as a timeline bar.
     pub(super) fn bar(&self, run: &Run<'_>) -> Bar {
-        let what = format!("{}, token {}, {}", self.lock, self.token, self.how());
-        Bar { who: text::who(&run.operations[self.by]), what, from: self.from, to: self.to }
+        let label = format!("{}, token {}, {}", self.lock, self.token, self.describe_end());
+        Bar { who: text::invoker(&run.operations[self.by]), what: label, from: self.from, to: self.to }
     }
 
-    pub(super) fn story(&self, run: &Run<'_>) -> String {
+    pub(super) fn describe(&self, run: &Run<'_>) -> String {
         let operation = &run.operations[self.by];
         let node = operation.node.as_ref().map_or(String::new(), |node| format!(", granted by {node},"));
-        let (who, token, how) = (text::who(operation), self.token, self.how());
-        format!("  {who} held it under token {token}{node} from {} to {}, {how}.", self.from, self.to)
+        let (client, token, ending) = (text::invoker(operation), self.token, self.describe_end());
+        format!("  {client} held it under token {token}{node} from {} to {}, {ending}.", self.from, self.to)
     }
 
     /// Describes how the hold ended.
-    fn how(&self) -> String {
+    fn describe_end(&self) -> String {
         match self.end {
-            End::Released => "until it asked to release it".to_string(),
-            End::GivenUp => "until it asked for it again".to_string(),
-            End::Refused => "until a renewal was refused".to_string(),
-            End::Lease => "until its lease ran out".to_string(),
-            End::Access => {
+            HoldEnd::Released => "until it asked to release it".to_string(),
+            HoldEnd::GivenUp => "until it asked for it again".to_string(),
+            HoldEnd::Refused => "until a renewal was refused".to_string(),
+            HoldEnd::Lease => "until its lease ran out".to_string(),
+            HoldEnd::Access => {
                 let past = text::span(text::between(self.lease_end, self.to));
                 format!("when an access was accepted, {past} after its lease had run out at {}", self.lease_end)
             }
@@ -69,13 +69,13 @@ impl Holding {
 
 /// A hold whose end is still being determined.
 struct Grant {
-    holding: Holding,
+    holding: LeaseHold,
     /// The time and cause of closing. A closed grant cannot be extended.
-    closed: Option<(Time, End)>,
+    closed: Option<(Time, HoldEnd)>,
 }
 
 /// Every holding of one lock, from its operations in the order of their invocations.
-pub(super) fn holdings(run: &Run<'_>, operations: &[usize]) -> Vec<Holding> {
+pub(super) fn holdings(run: &Run<'_>, operations: &[usize]) -> Vec<LeaseHold> {
     let mut grants: Vec<Grant> = Vec::new();
     // Prefer the same process's grant when matching a token: a faulty target may issue one token twice.
     let mut by_token: BTreeMap<u64, Vec<(Process, usize)>> = BTreeMap::new();
@@ -88,26 +88,26 @@ pub(super) fn holdings(run: &Run<'_>, operations: &[usize]) -> Vec<Holding> {
             let own = owners.iter().rev().find(|(process, _)| *process == operation.process);
             own.or(owners.last()).map(|(_, grant)| *grant)
         };
-        let completed = operation.ended().unwrap_or(run.end);
-        let (Some(lock), Some(op)) = (operation.key(), LockOp::of(&operation.op)) else { continue };
+        let completed = operation.completed_at().unwrap_or(run.end);
+        let (Some(lock), Some(op)) = (operation.key(), LockOp::from_op(&operation.op)) else { continue };
         match op {
             LockOp::Acquire { lease_ms } => {
                 if let Some(last) = current.remove(&operation.process) {
-                    grants[last].close(operation.began(), End::GivenUp);
+                    grants[last].close(operation.invoked_at(), HoldEnd::GivenUp);
                 }
                 let Some(token) = granted(run, at) else { continue };
-                let lease_end = after(operation.began(), lease_ms);
+                let lease_end = after(operation.invoked_at(), lease_ms);
                 by_token.entry(token).or_default().push((operation.process, grants.len()));
                 current.insert(operation.process, grants.len());
                 grants.push(Grant {
-                    holding: Holding {
+                    holding: LeaseHold {
                         lock: lock.clone(),
                         token,
                         by: at,
                         from: completed,
                         to: completed.max(lease_end),
                         lease_end,
-                        end: End::Lease,
+                        end: HoldEnd::Lease,
                     },
                     closed: None,
                 });
@@ -115,24 +115,31 @@ pub(super) fn holdings(run: &Run<'_>, operations: &[usize]) -> Vec<Holding> {
             LockOp::Renew { token, lease_ms } => {
                 let Some(grant) = find(token).map(|g| &mut grants[g]) else { continue };
                 match operation.outcome {
-                    Outcome::Ok => grant.extend(after(operation.began(), lease_ms), End::Lease),
+                    Outcome::Ok => grant.extend(after(operation.invoked_at(), lease_ms), HoldEnd::Lease),
                     Outcome::Fail if operation.error_name() == Some("not-holder") => {
-                        grant.close(completed, End::Refused);
+                        grant.close(completed, HoldEnd::Refused);
                     }
                     Outcome::Fail | Outcome::Info => {}
                 }
             }
             LockOp::Release { token } => {
                 if let Some(grant) = find(token) {
-                    grants[grant].close(operation.began(), End::Released);
+                    grants[grant].close(operation.invoked_at(), HoldEnd::Released);
                 }
             }
             LockOp::Access { token, .. } if operation.outcome == Outcome::Ok => match find(token) {
-                Some(grant) => grants[grant].extend(completed, End::Access),
+                Some(grant) => grants[grant].extend(completed, HoldEnd::Access),
                 None => {
-                    let (from, to) = (operation.began(), completed);
-                    let holding =
-                        Holding { lock: lock.clone(), token, by: at, from, to, lease_end: from, end: End::Access };
+                    let (from, to) = (operation.invoked_at(), completed);
+                    let holding = LeaseHold {
+                        lock: lock.clone(),
+                        token,
+                        by: at,
+                        from,
+                        to,
+                        lease_end: from,
+                        end: HoldEnd::Access,
+                    };
                     by_token.entry(token).or_default().push((operation.process, grants.len()));
                     grants.push(Grant { holding, closed: None });
                 }
@@ -148,30 +155,30 @@ fn after(time: Time, millis: u64) -> Time {
 }
 
 impl Grant {
-    fn extend(&mut self, to: Time, why: End) {
+    fn extend(&mut self, to: Time, cause: HoldEnd) {
         if self.closed.is_some() {
             return;
         }
-        if why == End::Lease {
+        if cause == HoldEnd::Lease {
             self.holding.lease_end = self.holding.lease_end.max(to);
         }
         if to > self.holding.to {
             self.holding.to = to;
-            self.holding.end = why;
+            self.holding.end = cause;
         }
     }
 
-    fn close(&mut self, at: Time, why: End) {
-        self.closed.get_or_insert((at, why));
+    fn close(&mut self, at: Time, cause: HoldEnd) {
+        self.closed.get_or_insert((at, cause));
     }
 
-    fn finish(self) -> Holding {
+    fn finish(self) -> LeaseHold {
         let mut holding = self.holding;
-        if let Some((at, why)) = self.closed
+        if let Some((at, cause)) = self.closed
             && at < holding.to
         {
             holding.to = at.max(holding.from);
-            holding.end = why;
+            holding.end = cause;
         }
         holding
     }

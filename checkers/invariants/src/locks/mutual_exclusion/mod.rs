@@ -28,18 +28,18 @@ mod idle;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use duress_checker_api::{Class, Judge, LockOp, Report, Run, Settings, text};
+use duress_checker_api::{Checker, Class, LockOp, Report, Run, Settings, text};
 use duress_core::history::{Function, Outcome};
 use duress_core::plugin::{Opt, Opts};
 use smol_str::SmolStr;
 
-use self::holdings::{Holding, holdings};
+use self::holdings::{LeaseHold, holdings};
 
 /// Tolerated skew between the node clocks that expire leases.
-const APART: Duration = Duration::from_millis(20);
+const MAX_CLOCK_SKEW: Duration = Duration::from_millis(20);
 
 /// Maximum number of violations listed per kind.
-const SHOWN: usize = 5;
+const MAX_LISTED: usize = 5;
 
 /// Checks mutual exclusion and fencing tokens.
 #[derive(Clone, Copy, Debug)]
@@ -54,7 +54,7 @@ pub struct MutualExclusion {
 const FENCING: Opt =
     Opt::flag("fencing", false, "Whether what the locks protect refuses old tokens, so that two holders do no harm.");
 
-impl Judge for MutualExclusion {
+impl Checker for MutualExclusion {
     fn name(&self) -> &'static str {
         "mutual-exclusion"
     }
@@ -67,7 +67,7 @@ impl Judge for MutualExclusion {
         &[FENCING]
     }
 
-    fn with(&self, options: &Opts) -> Option<Box<dyn Judge>> {
+    fn with(&self, options: &Opts) -> Option<Box<dyn Checker>> {
         Some(Box::new(MutualExclusion { fencing: options.flag(FENCING.name), regrants: false }))
     }
 
@@ -78,15 +78,15 @@ impl Judge for MutualExclusion {
         let mut late = Vec::new();
         let mut grants = 0;
         let mut longest_idle = Duration::ZERO;
-        let mut in_vain = Vec::new();
+        let mut ungranted = Vec::new();
         for (lock, operations) in &locks {
             grants += operations.iter().filter(|at| granted(run, **at).is_some()).count();
             let holdings = holdings(run, operations);
             let idle = idle::idle(run, operations, &holdings);
             longest_idle = longest_idle.max(idle.longest);
-            if idle.in_vain > 0 {
-                let requests = text::count(idle.in_vain, "request");
-                in_vain
+            if idle.ungranted > 0 {
+                let requests = text::count(idle.ungranted, "request");
+                ungranted
                     .push(format!("Remark: {requests} for {lock} were in vain after the heal, though nobody held it."));
             }
             overlaps.extend(overlapping(holdings));
@@ -94,26 +94,32 @@ impl Judge for MutualExclusion {
             late.extend(late_accesses(run, lock, operations));
         }
         overlaps.sort_by_key(|overlap| overlap.later.from);
-        let unfit: Vec<_> = run
+        let unsupported: Vec<_> = run
             .operations
             .iter()
-            .filter(|o| (o.key().is_none() || LockOp::of(&o.op).is_none()) && !o.op.is_probe())
+            .filter(|o| (o.key().is_none() || LockOp::from_op(&o.op).is_none()) && !o.op.is_probe())
             .collect();
-        let asked = locks.values().flatten().any(|at| run.operations[*at].op.f == Function::Acquire);
+        let requested = locks.values().flatten().any(|at| run.operations[*at].op.f == Function::Acquire);
 
-        let mut wrong = Vec::new();
+        let mut violations = Vec::new();
         // Fencing makes an expired holder safe, but overlapping leases are a bug unless clock faults were injected.
         let clocks = run.faults.iter().any(|fault| fault.kind.starts_with("clock-"));
-        let harmful = |overlap: &&Overlap| !self.fencing || (!clocks && !self.regrants && overlap.of_leases() > APART);
-        wrong.extend(overlaps.iter().find(harmful).map(|overlap| overlap.sentence(run)));
-        wrong.extend(tokens.first().cloned());
-        wrong.extend(late.first().cloned());
-        let mut report = if let Some(first) = wrong.first() {
+        let is_violation = |overlap: &&HoldOverlap| {
+            !self.fencing || (!clocks && !self.regrants && overlap.lease_overlap() > MAX_CLOCK_SKEW)
+        };
+        violations.extend(overlaps.iter().find(is_violation).map(|overlap| overlap.summary(run)));
+        violations.extend(tokens.first().cloned());
+        violations.extend(late.first().cloned());
+        let mut report = if let Some(first) = violations.first() {
             Report::invalid(self.name(), first.clone())
-        } else if let Some(first) = unfit.first() {
-            Report::unknown(self.name(), Class::Inconclusive, text::unfit("locks with leases", unfit.len(), first))
+        } else if let Some(first) = unsupported.first() {
+            Report::unknown(
+                self.name(),
+                Class::Inconclusive,
+                text::unsupported("locks with leases", unsupported.len(), first),
+            )
         } else if grants == 0 {
-            let class = if asked { Class::Unavailable } else { Class::Inconclusive };
+            let class = if requested { Class::Unavailable } else { Class::Inconclusive };
             Report::unknown(self.name(), class, "No lock was ever granted: nothing to judge.")
         } else if overlaps.is_empty() {
             let (grants, locks) = (text::count(grants, "grant"), text::count(locks.len(), "lock"));
@@ -123,40 +129,40 @@ impl Judge for MutualExclusion {
             Report::valid(self.name(), format!("Two held a lock at once {overlaps}, and fencing made it harmless."))
         };
         // Show the first violating overlap, or else the first benign one.
-        if let Some(overlap) = overlaps.iter().find(harmful).or(overlaps.first()) {
+        if let Some(overlap) = overlaps.iter().find(is_violation).or(overlaps.first()) {
             let holdings = [&overlap.earlier, &overlap.later];
             report.bars = holdings.map(|holding| holding.bar(run)).into();
             report.core = holdings.map(|holding| holding.by).into();
             report.core.sort_unstable();
         }
-        for overlap in overlaps.iter().take(SHOWN) {
-            report.explanation.push(overlap.sentence(run));
-            report.explanation.extend(overlap.story(run));
+        for overlap in overlaps.iter().take(MAX_LISTED) {
+            report.explanation.push(overlap.summary(run));
+            report.explanation.extend(overlap.explain(run));
         }
-        if overlaps.len() > SHOWN {
-            report.explanation.push(format!("{} more.", text::count(overlaps.len() - SHOWN, "overlap")));
+        if overlaps.len() > MAX_LISTED {
+            report.explanation.push(format!("{} more.", text::count(overlaps.len() - MAX_LISTED, "overlap")));
         }
         for kind in [&tokens, &late] {
-            report.explanation.extend(kind.iter().take(SHOWN).cloned());
-            if kind.len() > SHOWN {
-                report.explanation.push(format!("{} more of this kind.", kind.len() - SHOWN));
+            report.explanation.extend(kind.iter().take(MAX_LISTED).cloned());
+            if kind.len() > MAX_LISTED {
+                report.explanation.push(format!("{} more of this kind.", kind.len() - MAX_LISTED));
             }
         }
-        report.explanation.extend(in_vain.iter().take(SHOWN).cloned());
+        report.explanation.extend(ungranted.iter().take(MAX_LISTED).cloned());
         // Do not repeat the summary.
         if report.explanation.first() == Some(&report.summary) {
             report.explanation.remove(0);
         }
-        let longest = overlaps.iter().map(Overlap::length).max().unwrap_or_default();
+        let longest = overlaps.iter().map(HoldOverlap::length).max().unwrap_or_default();
         report.cover("grants checked", grants, grants);
-        report.figure("locks", locks.len() as f64);
-        report.figure("grants", grants as f64);
-        report.figure("overlaps", overlaps.len() as f64);
-        report.figure("longest_overlap_ms", longest.as_secs_f64() * 1e3);
-        report.figure("longest_idle_ms", longest_idle.as_secs_f64() * 1e3);
-        report.figure("locks_asked_for_in_vain", in_vain.len() as f64);
-        report.figure("token_violations", (tokens.len() + late.len()) as f64);
-        report.figure("fenced", run.operations.iter().filter(|o| o.error_name() == Some("fenced")).count() as f64);
+        report.set_metric("locks", locks.len() as f64);
+        report.set_metric("grants", grants as f64);
+        report.set_metric("overlaps", overlaps.len() as f64);
+        report.set_metric("longest_overlap_ms", longest.as_secs_f64() * 1e3);
+        report.set_metric("longest_idle_ms", longest_idle.as_secs_f64() * 1e3);
+        report.set_metric("locks_asked_for_in_vain", ungranted.len() as f64);
+        report.set_metric("token_violations", (tokens.len() + late.len()) as f64);
+        report.set_metric("fenced", run.operations.iter().filter(|o| o.error_name() == Some("fenced")).count() as f64);
         report
     }
 }
@@ -165,7 +171,7 @@ impl Judge for MutualExclusion {
 fn locks<'r>(run: &'r Run<'_>) -> BTreeMap<&'r SmolStr, Vec<usize>> {
     let mut locks: BTreeMap<&SmolStr, Vec<usize>> = BTreeMap::new();
     for (at, operation) in run.operations.iter().enumerate() {
-        if let (Some(lock), Some(_)) = (operation.key(), LockOp::of(&operation.op)) {
+        if let (Some(lock), Some(_)) = (operation.key(), LockOp::from_op(&operation.op)) {
             locks.entry(lock).or_default().push(at);
         }
     }
@@ -182,24 +188,25 @@ fn granted(run: &Run<'_>, at: usize) -> Option<u64> {
 }
 
 /// Two holdings that overlap; `later` began later.
-struct Overlap {
-    earlier: Holding,
-    later: Holding,
+struct HoldOverlap {
+    earlier: LeaseHold,
+    later: LeaseHold,
 }
 
-impl Overlap {
+impl HoldOverlap {
     fn length(&self) -> Duration {
         text::between(self.later.from, self.earlier.to.min(self.later.to))
     }
 
     /// The duration for which both leases were valid.
-    fn of_leases(&self) -> Duration {
-        let lease = |holding: &Holding| holding.to.min(holding.lease_end);
+    fn lease_overlap(&self) -> Duration {
+        let lease = |holding: &LeaseHold| holding.to.min(holding.lease_end);
         text::between(self.later.from, lease(&self.earlier).min(lease(&self.later)))
     }
 
-    fn sentence(&self, run: &Run<'_>) -> String {
-        let name = |holding: &Holding| format!("{} (token {})", text::who(&run.operations[holding.by]), holding.token);
+    fn summary(&self, run: &Run<'_>) -> String {
+        let name =
+            |holding: &LeaseHold| format!("{} (token {})", text::invoker(&run.operations[holding.by]), holding.token);
         format!(
             "Two held {} at once: {} and {}, for {} from {}.",
             self.later.lock,
@@ -210,8 +217,8 @@ impl Overlap {
         )
     }
 
-    fn story(&self, run: &Run<'_>) -> Vec<String> {
-        let mut lines: Vec<String> = [&self.earlier, &self.later].map(|holding| holding.story(run)).into();
+    fn explain(&self, run: &Run<'_>) -> Vec<String> {
+        let mut lines: Vec<String> = [&self.earlier, &self.later].map(|holding| holding.describe(run)).into();
         lines
             .extend(text::faults(run, self.earlier.from, self.earlier.to.min(self.later.to)).map(|l| format!("  {l}")));
         lines
@@ -219,16 +226,16 @@ impl Overlap {
 }
 
 /// Pairs each hold that began during earlier ones with the one that ended last.
-fn overlapping(mut holdings: Vec<Holding>) -> Vec<Overlap> {
+fn overlapping(mut holdings: Vec<LeaseHold>) -> Vec<HoldOverlap> {
     holdings.sort_by_key(|holding| (holding.from, holding.to, holding.by));
     let mut found = Vec::new();
-    let mut longest: Option<Holding> = None;
+    let mut longest: Option<LeaseHold> = None;
     for holding in holdings {
         if let Some(earlier) = &longest
             && holding.from < earlier.to
             && holding.from < holding.to
         {
-            found.push(Overlap { earlier: earlier.clone(), later: holding.clone() });
+            found.push(HoldOverlap { earlier: earlier.clone(), later: holding.clone() });
         }
         if longest.as_ref().is_none_or(|earlier| holding.to > earlier.to) {
             longest = Some(holding);
@@ -239,17 +246,21 @@ fn overlapping(mut holdings: Vec<Holding>) -> Vec<Overlap> {
 
 /// Grants whose tokens are equal, or in the wrong order.
 fn token_order(run: &Run<'_>, lock: &str, operations: &[usize]) -> Vec<String> {
-    let mut wrong = Vec::new();
+    let mut violations = Vec::new();
     let mut owners: BTreeMap<u64, usize> = BTreeMap::new();
     let grant = |token: u64, at: usize| {
         let operation = &run.operations[at];
-        let completed = operation.ended().unwrap_or_default();
-        format!("token {token} to {} (asked at {}, granted at {completed})", text::who(operation), operation.began())
+        let completed = operation.completed_at().unwrap_or_default();
+        format!(
+            "token {token} to {} (asked at {}, granted at {completed})",
+            text::invoker(operation),
+            operation.invoked_at()
+        )
     };
     for &at in operations {
         let Some(token) = granted(run, at) else { continue };
         if let Some(other) = owners.insert(token, at) {
-            wrong.push(format!(
+            violations.push(format!(
                 "Two grants of {lock} have the same token: {}, and {}.",
                 grant(token, other),
                 grant(token, at)
@@ -260,27 +271,28 @@ fn token_order(run: &Run<'_>, lock: &str, operations: &[usize]) -> Vec<String> {
     for (earlier, later) in older_after_newer(run, grants) {
         // Equal tokens were reported above.
         if earlier.1 > later.1 {
-            wrong.push(format!(
+            violations.push(format!(
                 "Tokens of {lock} went backwards: {}, and after that {}.",
                 grant(earlier.1, earlier.0),
                 grant(later.1, later.0)
             ));
         }
     }
-    wrong
+    violations
 }
 
 /// Accesses that the resource accepted though it had accepted one with a newer token before.
 fn late_accesses(run: &Run<'_>, lock: &str, operations: &[usize]) -> Vec<String> {
-    let accepted =
-        operations.iter().filter_map(|at| match (LockOp::of(&run.operations[*at].op), run.operations[*at].outcome) {
+    let accepted = operations.iter().filter_map(|at| {
+        match (LockOp::from_op(&run.operations[*at].op), run.operations[*at].outcome) {
             (Some(LockOp::Access { token, .. }), Outcome::Ok) => Some((*at, token)),
             _ => None,
-        });
+        }
+    });
     let access = |(at, token): (usize, u64)| {
         let operation = &run.operations[at];
-        let completed = operation.ended().unwrap_or_default();
-        format!("token {token} from {} ({} to {completed})", text::who(operation), operation.began())
+        let completed = operation.completed_at().unwrap_or_default();
+        format!("token {token} from {} ({} to {completed})", text::invoker(operation), operation.invoked_at())
     };
     older_after_newer(run, accepted)
         .into_iter()

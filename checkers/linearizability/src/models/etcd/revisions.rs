@@ -11,10 +11,10 @@ use smol_str::SmolStr;
 
 use super::messages::{Condition, Content, Request, Response, Step};
 use crate::search::Entry;
-use crate::search::entry::Found;
+use crate::search::entry::MonitorVerdict;
 
 /// One version of a key, as responses showed it.
-struct Sighting {
+struct ObservedVersion {
     /// `None` if only the revision was seen.
     content: Option<Content>,
     /// The highest revision at which this was still the key's current version.
@@ -26,7 +26,7 @@ struct Sighting {
 
 /// A completed call with a revision.
 #[derive(Clone, Copy)]
-struct Stamped {
+struct RevisionedCall {
     call: usize,
     revision: i64,
     /// The call certainly created its revision.
@@ -35,11 +35,11 @@ struct Stamped {
 
 #[derive(Default)]
 pub(crate) struct Revisions {
-    stamped: Vec<Stamped>,
+    stamped: Vec<RevisionedCall>,
     /// The completed call that created each revision, its request, and whether its conditions failed.
     writers: BTreeMap<i64, (usize, Arc<Request>, bool)>,
     /// Versions by their mod revision and key.
-    sightings: BTreeMap<i64, BTreeMap<SmolStr, Sighting>>,
+    versions: BTreeMap<i64, BTreeMap<SmolStr, ObservedVersion>>,
     /// The highest revision in any response.
     last: i64,
     /// The largest key count of any range.
@@ -47,7 +47,7 @@ pub(crate) struct Revisions {
 }
 
 impl Revisions {
-    pub(crate) fn of(entries: &[Entry<Arc<Request>, Arc<Response>>]) -> Revisions {
+    pub(crate) fn from_entries(entries: &[Entry<Arc<Request>, Arc<Response>>]) -> Revisions {
         let mut known = Revisions::default();
         for (call, entry) in entries.iter().enumerate() {
             if let Some((_, response)) = &entry.returned {
@@ -61,7 +61,7 @@ impl Revisions {
         let Response::Done { revision, failed, results } = response else { return };
         let steps = request.steps(*failed);
         let writes = steps.iter().any(|step| matches!(step, Step::Put(..))) || results.iter().any(|r| r.deleted > 0);
-        self.stamped.push(Stamped { call, revision: *revision, writes });
+        self.stamped.push(RevisionedCall { call, revision: *revision, writes });
         self.last = self.last.max(*revision);
         if writes {
             self.writers.entry(*revision).or_insert((call, request.clone(), *failed));
@@ -78,26 +78,26 @@ impl Revisions {
             };
             // A transaction may read a value that it then overwrites.
             for pair in result.pairs.iter().filter(|pair| !writes || pair.mod_revision != *revision) {
-                self.see(call, &pair.key, pair.mod_revision, has_values.then_some(&pair.content), read_at);
+                self.observe(call, &pair.key, pair.mod_revision, has_values.then_some(&pair.content), read_at);
             }
         }
         if let (Request::Txn { conditions, .. }, false) = (&**request, *failed) {
             for condition in conditions {
                 if let Condition::ModRevision(key, written @ 1..) = condition {
-                    self.see(call, key, *written, None, read_at);
+                    self.observe(call, key, *written, None, read_at);
                 }
             }
         }
     }
 
-    fn see(&mut self, call: usize, key: &SmolStr, written: i64, content: Option<&Content>, until: i64) {
-        let first = Sighting { content: None, until, content_call: call, until_call: call };
-        let sighting = self.sightings.entry(written).or_default().entry(key.clone()).or_insert(first);
-        if sighting.content.is_none() && content.is_some() {
-            (sighting.content, sighting.content_call) = (content.cloned(), call);
+    fn observe(&mut self, call: usize, key: &SmolStr, written: i64, content: Option<&Content>, until: i64) {
+        let first = ObservedVersion { content: None, until, content_call: call, until_call: call };
+        let version = self.versions.entry(written).or_default().entry(key.clone()).or_insert(first);
+        if version.content.is_none() && content.is_some() {
+            (version.content, version.content_call) = (content.cloned(), call);
         }
-        if until > sighting.until {
-            (sighting.until, sighting.until_call) = (until, call);
+        if until > version.until {
+            (version.until, version.until_call) = (until, call);
         }
     }
 
@@ -110,8 +110,8 @@ impl Revisions {
         current: &dyn Fn(&SmolStr) -> Option<i64>,
     ) -> bool {
         let is_still_read = |key: &SmolStr| {
-            let sighting = current(key).and_then(|written| self.sightings.get(&written)?.get(key));
-            sighting.is_some_and(|sighting| sighting.until >= revision)
+            let version = current(key).and_then(|written| self.versions.get(&written)?.get(key));
+            version.is_some_and(|version| version.until >= revision)
         };
         self.writers.get(&revision).is_none_or(|(_, writer, _)| Arc::ptr_eq(writer, request))
             && revision <= self.last
@@ -121,19 +121,16 @@ impl Revisions {
 
     /// A call that saw a version of `revision` that `steps` don't write.
     fn unexplained(&self, revision: i64, steps: &[Step]) -> Option<usize> {
-        let explains = |key: &SmolStr, seen: &Sighting| match steps.iter().rfind(|s| s.changed_key() == Some(key)) {
-            Some(Step::Put(_, content, _)) => seen.content.as_ref().is_none_or(|seen| seen == content),
-            _ => false,
-        };
-        self.sightings
-            .get(&revision)?
-            .iter()
-            .find(|(key, seen)| !explains(key, seen))
-            .map(|(_, seen)| seen.content_call)
+        let explains =
+            |key: &SmolStr, seen: &ObservedVersion| match steps.iter().rfind(|s| s.changed_key() == Some(key)) {
+                Some(Step::Put(_, content, _)) => seen.content.as_ref().is_none_or(|seen| seen == content),
+                _ => false,
+            };
+        self.versions.get(&revision)?.iter().find(|(key, seen)| !explains(key, seen)).map(|(_, seen)| seen.content_call)
     }
 
     /// Two calls that contradict each other, whatever the others did.
-    pub(crate) fn contradiction(&self, entries: &[Entry<Arc<Request>, Arc<Response>>]) -> Option<Found> {
+    pub(crate) fn contradiction(&self, entries: &[Entry<Arc<Request>, Arc<Response>>]) -> Option<MonitorVerdict> {
         let found = [
             (self.shared_revision(), "two writes got the same revision"),
             (self.regression(entries), "the revision went back, or a write did not raise it"),
@@ -144,7 +141,7 @@ impl Revisions {
             let mut calls = pair?.to_vec();
             calls.sort_unstable();
             calls.dedup();
-            Some(Found::Contradiction { calls, rule })
+            Some(MonitorVerdict::Contradiction { calls, rule })
         })
     }
 
@@ -155,12 +152,12 @@ impl Revisions {
 
     /// A call with a lower revision than one that returned before it was invoked.
     fn regression(&self, entries: &[Entry<Arc<Request>, Arc<Response>>]) -> Option<[usize; 2]> {
-        let end = |stamped: &Stamped| entries[stamped.call].returned.as_ref().map_or(u64::MAX, |(end, _)| *end);
+        let end = |stamped: &RevisionedCall| entries[stamped.call].returned.as_ref().map_or(u64::MAX, |(end, _)| *end);
         let (mut by_start, mut by_end) = (self.stamped.clone(), self.stamped.clone());
         by_start.sort_by_key(|stamped| entries[stamped.call].invoked);
         by_end.sort_by_key(end);
         let mut ended = by_end.into_iter().peekable();
-        let mut highest: Option<Stamped> = None;
+        let mut highest: Option<RevisionedCall> = None;
         by_start.into_iter().find_map(|next| {
             while let Some(earlier) = ended.next_if(|earlier| end(earlier) < entries[next.call].invoked) {
                 highest = highest.filter(|highest| highest.revision > earlier.revision).or(Some(earlier));
@@ -176,7 +173,7 @@ impl Revisions {
             let keys = request.steps(*failed).iter().filter_map(Step::changed_key);
             puts.extend(keys.map(|key| ((key, *revision), *call)));
         }
-        self.sightings.iter().find_map(|(written, keys)| {
+        self.versions.iter().find_map(|(written, keys)| {
             keys.iter().filter(|(_, seen)| seen.until > *written).find_map(|(key, seen)| {
                 let (_, writer) = puts.range((key, written + 1)..=(key, seen.until)).next()?;
                 Some([*writer, seen.until_call])

@@ -11,22 +11,22 @@ use super::revisions::Revisions;
 use crate::search::SequentialSpec;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Stored {
+struct StoredValue {
     content: Content,
     mod_revision: i64,
     version: i64,
     lease: i64,
 }
 
-type Keys = BTreeMap<SmolStr, Stored>;
+type Keys = BTreeMap<SmolStr, StoredValue>;
 
 /// The keys at an earlier revision, and the revisions before it.
-struct Past {
+struct PastRevision {
     keys: Arc<Keys>,
-    earlier: Option<Arc<Past>>,
+    earlier: Option<Arc<PastRevision>>,
 }
 
-impl Drop for Past {
+impl Drop for PastRevision {
     /// Unlinks in a loop: a recursive drop would overflow the stack.
     fn drop(&mut self) {
         let mut next = self.earlier.take();
@@ -42,7 +42,7 @@ pub(crate) struct Store {
     compacted: i64,
     keys: Arc<Keys>,
     leases: BTreeSet<i64>,
-    past: Option<Arc<Past>>,
+    past: Option<Arc<PastRevision>>,
     /// A hash of `past`, which stands for it in comparisons. `None` if the past is not kept.
     digest: Option<u64>,
     /// Prunes a search. Without it, the store is the plain specification.
@@ -82,7 +82,7 @@ impl Store {
             let mut hasher = DefaultHasher::new();
             (*digest, &old).hash(&mut hasher);
             *digest = hasher.finish();
-            self.past = Some(Arc::new(Past { keys: old, earlier: self.past.take() }));
+            self.past = Some(Arc::new(PastRevision { keys: old, earlier: self.past.take() }));
         }
     }
 
@@ -106,8 +106,8 @@ impl Store {
 
     fn holds(&self, condition: &Condition) -> bool {
         match condition {
-            Condition::ModRevision(key, wanted) => self.keys.get(key).map_or(0, |key| key.mod_revision) == *wanted,
-            Condition::Version(key, wanted) => self.keys.get(key).map_or(0, |key| key.version) == *wanted,
+            Condition::ModRevision(key, expected) => self.keys.get(key).map_or(0, |key| key.mod_revision) == *expected,
+            Condition::Version(key, expected) => self.keys.get(key).map_or(0, |key| key.version) == *expected,
         }
     }
 
@@ -134,8 +134,12 @@ impl Store {
                 }
                 Step::Put(key, content, lease) => {
                     let version = keys.get(key).map_or(0, |old| old.version) + 1;
-                    let stored =
-                        Stored { content: content.clone(), mod_revision: self.revision + 1, version, lease: *lease };
+                    let stored = StoredValue {
+                        content: content.clone(),
+                        mod_revision: self.revision + 1,
+                        version,
+                        lease: *lease,
+                    };
                     Arc::make_mut(&mut keys).insert(key.clone(), stored);
                     StepResult::default()
                 }
@@ -158,7 +162,7 @@ fn read(keys: &Keys, range: &Range) -> StepResult {
         "\0" => true,
         end => key.as_str() < end,
     });
-    let pair = |(key, stored): (&SmolStr, &Stored)| Pair {
+    let pair = |(key, stored): (&SmolStr, &StoredValue)| Pair {
         key: key.clone(),
         content: if range.keys_only { Content::default() } else { stored.content.clone() },
         mod_revision: stored.mod_revision,

@@ -4,13 +4,13 @@ pub(crate) mod packed;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use duress_checker_api::values::Values;
-use duress_core::history::{Function, Known, Operation, Value};
+use duress_checker_api::values::ValueInterner;
+use duress_core::history::{Function, KnownEffect, Operation, Value};
 
-use super::cannot;
+use super::unsupported;
 use crate::models::containers::{Container, ContainerOp, ContainerRet, Discipline};
-use crate::object::{Call, Object};
-use crate::search::entry::{Entries, Found};
+use crate::object::{DecodedCall, Object};
+use crate::search::entry::{Entries, MonitorVerdict};
 use crate::{monitor, search};
 
 /// One initially empty container per key.
@@ -19,7 +19,7 @@ pub(crate) struct Containers(pub Discipline);
 
 impl Containers {
     /// Maps a function name to an operation. Insertions get a placeholder element.
-    fn does(&self, function: &Function) -> Option<ContainerOp> {
+    fn decode_function(&self, function: &Function) -> Option<ContainerOp> {
         let [insert, front] = [ContainerOp::Insert(0), ContainerOp::InsertFront(0)];
         let name = function.name().replace('_', "-");
         Some(match (self.0, name.as_str()) {
@@ -49,14 +49,14 @@ impl Containers {
         })
     }
 
-    fn item(&self, value: &Value, values: &mut Values) -> Result<i64, String> {
+    fn item(&self, value: &Value, values: &mut ValueInterner) -> Result<i64, String> {
         match (self.0, value) {
             (_, Value::Nil) => Err("nil is no element".into()),
             (Discipline::Priority | Discipline::Greatest, value) => {
                 let priority = value.as_int().ok_or_else(|| format!("{value} is no whole number, so no priority"))?;
                 Ok(if self.0 == Discipline::Greatest { !priority } else { priority })
             }
-            (_, value) => Ok(values.number(value).into()),
+            (_, value) => Ok(values.intern(value).into()),
         }
     }
 }
@@ -75,7 +75,7 @@ impl Object for Containers {
         }
     }
 
-    fn about(&self) -> &'static str {
+    fn description(&self) -> &'static str {
         match self.0 {
             Discipline::Queue => {
                 "linearizable FIFO queues: enqueue v, dequeue -> v or nil (empty), peek, drain -> [v ...]"
@@ -97,7 +97,7 @@ impl Object for Containers {
     }
 
     /// The state lists the elements in removal order, or bottom to top for a stack.
-    fn begin(&self, state: &Value, values: &mut Values) -> Result<Vec<ContainerOp>, String> {
+    fn setup_ops(&self, state: &Value, values: &mut ValueInterner) -> Result<Vec<ContainerOp>, String> {
         let elements = state.as_elements().ok_or_else(|| format!("{state} is no collection"))?;
         elements.iter().map(|element| Ok(ContainerOp::Insert(self.item(element, values)?))).collect()
     }
@@ -105,7 +105,7 @@ impl Object for Containers {
     /// With unique insertions, an element seen before or without its insertion was present initially, in the order
     /// seen. Other initial elements could only add constraints. Returns `None` for deques and for repeated insertions
     /// or removals.
-    fn pasts(&self, entries: &Entries<Container>) -> Option<Vec<Vec<ContainerOp>>> {
+    fn candidate_prefixes(&self, entries: &Entries<Container>) -> Option<Vec<Vec<ContainerOp>>> {
         let mut inserted: BTreeMap<i64, u64> = BTreeMap::new();
         for entry in entries {
             match entry.op {
@@ -121,11 +121,11 @@ impl Object for Containers {
         for entry in entries {
             let Some((end, ContainerRet::Taken(Some(item)))) = &entry.returned else { continue };
             // An element seen after its removal must be a duplicate.
-            let again = match entry.op {
+            let repeated = match entry.op {
                 ContainerOp::Peek | ContainerOp::PeekBack => taken.get(item).is_some_and(|out| entry.invoked > *out),
                 _ => taken.insert(*item, *end).is_some(),
             };
-            if again {
+            if repeated {
                 return None;
             }
         }
@@ -149,50 +149,57 @@ impl Object for Containers {
     fn calls(
         &self,
         operation: &Operation,
-        known: Known<'_>,
-        values: &mut Values,
-        calls: &mut Vec<Call<Container>>,
+        known: KnownEffect<'_>,
+        values: &mut ValueInterner,
+        calls: &mut Vec<DecodedCall<Container>>,
     ) -> Result<(), String> {
         let function = &operation.op.f;
-        match (self.does(function), known) {
+        match (self.decode_function(function), known) {
             (Some(op @ (ContainerOp::Insert(_) | ContainerOp::InsertFront(_))), known) => {
                 let item = self.item(&operation.op.value, values)?;
                 let front = matches!(op, ContainerOp::InsertFront(_));
                 let op = if front { ContainerOp::InsertFront(item) } else { ContainerOp::Insert(item) };
-                calls.push(Call::new(op, matches!(known, Known::Happened(_)).then_some(ContainerRet::Done)));
+                calls.push(DecodedCall::new(
+                    op,
+                    matches!(known, KnownEffect::Happened(_)).then_some(ContainerRet::Done),
+                ));
                 Ok(())
             }
-            (Some(op), Known::Happened(Value::Nil)) => {
-                calls.push(Call { op, ret: Some(ContainerRet::Taken(None)), passive: self.0 != Discipline::Bag });
+            (Some(op), KnownEffect::Happened(Value::Nil)) => {
+                calls.push(DecodedCall {
+                    op,
+                    ret: Some(ContainerRet::Taken(None)),
+                    passive: self.0 != Discipline::Bag,
+                });
                 Ok(())
             }
-            (Some(op), Known::Happened(value)) => {
+            (Some(op), KnownEffect::Happened(value)) => {
                 let taken = ContainerRet::Taken(Some(self.item(value, values)?));
-                let looks = matches!(op, ContainerOp::Peek | ContainerOp::PeekBack);
-                calls.push(if looks { Call::look(op, taken) } else { Call::new(op, Some(taken)) });
+                let is_peek = matches!(op, ContainerOp::Peek | ContainerOp::PeekBack);
+                calls.push(if is_peek { DecodedCall::read_only(op, taken) } else { DecodedCall::new(op, Some(taken)) });
                 Ok(())
             }
             (Some(ContainerOp::Peek | ContainerOp::PeekBack), _) => Ok(()),
             (Some(op), _) => {
-                calls.push(Call::new(op, None));
+                calls.push(DecodedCall::new(op, None));
                 Ok(())
             }
-            (None, Known::Happened(drained)) if *function == Function::Drain && self.0 == Discipline::Queue => {
+            (None, KnownEffect::Happened(drained)) if *function == Function::Drain && self.0 == Discipline::Queue => {
                 let Some(drained) = drained.as_elements() else {
                     return Err(format!("a drain gave {drained}, which is no list"));
                 };
                 for value in drained {
                     let taken = ContainerRet::Taken(Some(self.item(value, values)?));
-                    calls.push(Call::new(ContainerOp::Remove, Some(taken)));
+                    calls.push(DecodedCall::new(ContainerOp::Remove, Some(taken)));
                 }
                 // A drain ends with an empty result.
-                calls.push(Call::look(ContainerOp::Remove, ContainerRet::Taken(None)));
+                calls.push(DecodedCall::read_only(ContainerOp::Remove, ContainerRet::Taken(None)));
                 Ok(())
             }
             (None, _) if *function == Function::Drain && self.0 == Discipline::Queue => {
                 Err("a drain of which nobody knows what it took".into())
             }
-            (None, _) => cannot(
+            (None, _) => unsupported(
                 operation,
                 match self.0 {
                     Discipline::Queue => "enqueue, dequeue, peek and drain",
@@ -206,8 +213,8 @@ impl Object for Containers {
         }
     }
 
-    fn monitor(&self, entries: &Entries<Container>) -> Option<Found> {
-        monitor::judge(self.0, entries)
+    fn monitor(&self, entries: &Entries<Container>) -> Option<MonitorVerdict> {
+        monitor::check(self.0, entries)
     }
 
     /// All calls on one element form a class, even if it is only peeked. Each empty result is its own class.

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use duress_checker_api::packed::{self, check_part};
 use duress_checker_api::{Report, Settings, Verdict, coverage, text};
 use duress_core::history::Outcome;
-use duress_core::history::packed::{Compact, Row};
+use duress_core::history::packed::{CompactHistory, Row};
 use duress_core::history::transactions::NIL;
 
 use super::Containers;
@@ -17,31 +17,33 @@ use crate::models::containers::{ContainerOp, ContainerRet, Discipline};
 use crate::monitor;
 use crate::object::Object;
 use crate::search::Entry;
-use crate::search::entry::Found;
+use crate::search::entry::MonitorVerdict;
 
 /// Returns the report of the model `name` without expanding the history. `None` if the model, the history or the
 /// settings need the ordinary checker.
-pub fn check_packed(name: &str, history: &Compact, settings: &Settings) -> Option<Report> {
+pub fn check_packed(name: &str, history: &CompactHistory, settings: &Settings) -> Option<Report> {
     let table = packed::table(history, settings)?;
     let disciplines = [Discipline::Queue, Discipline::Stack, Discipline::Priority, Discipline::Bag];
     let model = disciplines.into_iter().map(Containers).find(|model| model.name() == name)?;
     let examples = &history.sample().operations;
-    if !examples.iter().all(|example| model.does(&example.op.f).is_some()) {
+    if !examples.iter().all(|example| model.decode_function(&example.op.f).is_some()) {
         return None;
     }
     linearizable(&model, history, table.rows(), settings)
 }
 
-fn linearizable(model: &Containers, history: &Compact, rows: &[Row], settings: &Settings) -> Option<Report> {
+fn linearizable(model: &Containers, history: &CompactHistory, rows: &[Row], settings: &Settings) -> Option<Report> {
     let counts = history.counts();
     // The ordinary checker explains why a history without results proves nothing.
     rows.iter().find(|row| row.outcome == Outcome::Ok && row.verb.returns_value()).filter(|_| counts.ok > 1)?;
     let calls =
         rows.iter().enumerate().filter(|(_, row)| row.outcome != Outcome::Fail).map(|(at, row)| (at, call(row)));
     let name = model.name();
-    let mut report = match monitor::judge_calls(model.0, rows.len(), calls)? {
-        Found::Order => Report::valid(name, format!("{} are linearizable.", text::count(counts.ok, "operation"))),
-        Found::Contradiction { mut calls, .. } => {
+    let mut report = match monitor::check_calls(model.0, rows.len(), calls)? {
+        MonitorVerdict::Linearizable => {
+            Report::valid(name, format!("{} are linearizable.", text::count(counts.ok, "operation")))
+        }
+        MonitorVerdict::Contradiction { mut calls, .. } => {
             // The explanation mentions failed insertions of the elements.
             let values: BTreeSet<u32> = calls.iter().map(|at| rows[*at].value).filter(|value| *value != NIL).collect();
             calls.extend(
@@ -53,11 +55,11 @@ fn linearizable(model: &Containers, history: &Compact, rows: &[Row], settings: &
         }
     };
     report.cover(coverage::OPERATIONS, counts.ok, counts.ok);
-    report.figure("parts", 1.0);
-    report.figure("parts_monitored", 1.0);
-    report.figure("operations", counts.ok as f64);
-    report.figure("indeterminate", (counts.operations - counts.ok - counts.failed) as f64);
-    report.figure("without_information", counts.failed as f64);
+    report.set_metric("parts", 1.0);
+    report.set_metric("parts_monitored", 1.0);
+    report.set_metric("operations", counts.ok as f64);
+    report.set_metric("indeterminate", (counts.operations - counts.ok - counts.failed) as f64);
+    report.set_metric("without_information", counts.failed as f64);
     Some(report)
 }
 

@@ -9,20 +9,20 @@ mod wire;
 
 use std::sync::Arc;
 
-use duress_checker_api::values::Values;
-use duress_checker_api::{Class, Deadline, Judge, Report, Run, Settings, Verdict, text};
-use duress_core::history::{Known, Operation, Outcome};
+use duress_checker_api::values::ValueInterner;
+use duress_checker_api::{Checker, Class, Deadline, Report, Run, Settings, Verdict, text};
+use duress_core::history::{KnownEffect, Operation, Outcome};
 
 use crate::checker::Linearizable;
 use crate::models::etcd::messages::{Request, Response, Step};
 use crate::models::etcd::revisions::Revisions;
 use crate::models::etcd::store::Store;
-use crate::object::{Call, Object};
-use crate::search::entry::{Entries, Found};
+use crate::object::{DecodedCall, Object};
+use crate::search::entry::{Entries, MonitorVerdict};
 use crate::search::{self, wgl};
 
 const NAME: &str = "etcd";
-const ABOUT: &str =
+const DESCRIPTION: &str =
     "etcd's key-value API as its robustness reports record it: ranges, transactions, leases, compaction";
 
 /// How many operations of a counterexample are listed, counted from its end.
@@ -32,13 +32,13 @@ const MAX_LISTED: usize = 12;
 #[derive(Clone, Copy)]
 pub(crate) struct Etcd;
 
-impl Judge for Etcd {
+impl Checker for Etcd {
     fn name(&self) -> &'static str {
         NAME
     }
 
     fn about(&self) -> &'static str {
-        ABOUT
+        DESCRIPTION
     }
 
     fn judge(&self, history: &Run<'_>, settings: &Settings) -> Report {
@@ -73,7 +73,7 @@ fn missing_writes(operations: &[Operation]) -> Option<String> {
     let may_write = |operation: &&Operation| {
         let Ok(Some(request)) = wire::request(&operation.op.value) else { return false };
         let response = operation.result.as_ref().and_then(|output| wire::response(&request, output).ok());
-        !only_reads(&request, response.as_ref()) && !matches!(request, Request::LeaseGrant(_) | Request::Compact(_))
+        !is_read_only(&request, response.as_ref()) && !matches!(request, Request::LeaseGrant(_) | Request::Compact(_))
     };
     let writes = operations.iter().filter(may_write).count();
     // A client takes a new id after each error.
@@ -90,7 +90,7 @@ fn missing_writes(operations: &[Operation]) -> Option<String> {
 }
 
 /// Whether a request changes nothing, given its response if that is known.
-fn only_reads(request: &Request, response: Option<&Response>) -> bool {
+fn is_read_only(request: &Request, response: Option<&Response>) -> bool {
     let reads = |steps: &[Step]| steps.iter().all(|step| matches!(step, Step::Range(_)));
     match (request, response) {
         (Request::Range(..), _) => true,
@@ -107,8 +107,8 @@ impl Object for Etcd {
         NAME
     }
 
-    fn about(&self) -> &'static str {
-        ABOUT
+    fn description(&self) -> &'static str {
+        DESCRIPTION
     }
 
     fn initial(&self) -> Store {
@@ -118,24 +118,24 @@ impl Object for Etcd {
     fn calls(
         &self,
         operation: &Operation,
-        known: Known<'_>,
-        _: &mut Values,
-        calls: &mut Vec<Call<Store>>,
+        known: KnownEffect<'_>,
+        _: &mut ValueInterner,
+        calls: &mut Vec<DecodedCall<Store>>,
     ) -> Result<(), String> {
         let Some(request) = wire::request(&operation.op.value)? else { return Ok(()) };
         let response = match known {
-            Known::Happened(output) => Some(wire::response(&request, output)?),
+            KnownEffect::Happened(output) => Some(wire::response(&request, output)?),
             // A grant without an answer has no lease id that a client could use.
-            _ if only_reads(&request, None) || request == Request::LeaseGrant(0) => return Ok(()),
+            _ if is_read_only(&request, None) || request == Request::LeaseGrant(0) => return Ok(()),
             _ => None,
         };
-        let passive = only_reads(&request, response.as_ref());
-        calls.push(Call { op: Arc::new(request), ret: response.map(Arc::new), passive });
+        let passive = is_read_only(&request, response.as_ref());
+        calls.push(DecodedCall { op: Arc::new(request), ret: response.map(Arc::new), passive });
         Ok(())
     }
 
-    fn monitor(&self, entries: &Entries<Store>) -> Option<Found> {
-        Revisions::of(entries).contradiction(entries)
+    fn monitor(&self, entries: &Entries<Store>) -> Option<MonitorVerdict> {
+        Revisions::from_entries(entries).contradiction(entries)
     }
 
     fn looks_ahead(&self) -> bool {
@@ -144,7 +144,7 @@ impl Object for Etcd {
 
     fn search(&self, entries: &Entries<Store>, deadline: Deadline, memory_bytes: usize, _: bool) -> search::Outcome {
         let reads_past = entries.iter().any(|entry| matches!(*entry.op, Request::Range(_, 1..)));
-        let known = Revisions::of(entries);
+        let known = Revisions::from_entries(entries);
         // The search counts a state as a few hundred bytes. A store adds about 100 for each key.
         let memory_bytes = memory_bytes / (known.largest_range.clamp(16, 1024) as usize / 4);
         wgl::search_until(Store::new(reads_past, Some(Arc::new(known))), entries, deadline, memory_bytes)

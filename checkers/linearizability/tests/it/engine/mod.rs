@@ -10,7 +10,7 @@ use duress_linearizability::engine::verify::{Flaw, verify};
 use duress_linearizability::engine::{self, KeySearch, Method};
 use duress_linearizability::models::register::{Register, RegisterRet};
 use duress_linearizability::search::{Entry, Outcome, wgl};
-use duress_synth::{Anomaly, Label, Options, registers};
+use duress_synth::{Label, RegisterAnomaly, RegisterOptions, registers};
 
 /// Generates a tiny history. Two thirds have random results. The rest come from a real register, and a third of those
 /// have one corrupted result.
@@ -31,14 +31,14 @@ fn tiny(seed: Seed) -> History {
         moments.push(((start + draw(&[12, n], spread)) * 100 + 100 + draw(&[13, n], 100), i, true));
     }
     moments.sort_unstable();
-    let mut places = vec![(0, 0); count];
-    for (place, (_, i, end)) in moments.iter().enumerate() {
-        *(if *end { &mut places[*i].1 } else { &mut places[*i].0 }) = place as u32;
+    let mut positions = vec![(0, 0); count];
+    for (position, (_, i, end)) in moments.iter().enumerate() {
+        *(if *end { &mut positions[*i].1 } else { &mut positions[*i].0 }) = position as u32;
     }
     let mut operations: Vec<Operation> = Vec::new();
-    for (i, (invoked, returned)) in places.iter().enumerate() {
+    for (i, (invoked, returned)) in positions.iter().enumerate() {
         let n = i as u64;
-        let value = |what| draw(&[what, n], values) as u32;
+        let value = |field| draw(&[field, n], values) as u32;
         let action = match draw(&[20, n], 10) {
             x if x < reads => Action::Read(if unique { draw(&[21, n], count as u64) as u32 } else { value(21) }),
             x if x < writes || unique => Action::Write(if unique { n as u32 + 1 } else { value(22) }),
@@ -74,16 +74,16 @@ fn answer(seed: Seed, operations: &mut [Operation]) {
         order.push((moment, i));
     }
     order.sort_unstable();
-    let mut held = 0;
+    let mut current = 0;
     for (_, i) in order {
         match &mut operations[i].action {
-            Action::Read(value) => *value = held,
-            Action::Write(value) => held = *value,
+            Action::Read(value) => *value = current,
+            Action::Write(value) => current = *value,
             Action::Cas { from, to } => {
-                *from = held;
-                held = *to;
+                *from = current;
+                current = *to;
             }
-            Action::Differs(value) if *value == held => *value += 1,
+            Action::Differs(value) if *value == current => *value += 1,
             Action::Differs(_) => {}
         }
     }
@@ -91,36 +91,36 @@ fn answer(seed: Seed, operations: &mut [Operation]) {
 
 /// Tries every order of every subset that has all operations that returned. Remembers nothing but
 /// dead ends (the operations left and the value).
-fn naive(operations: &[Operation], held: u32, left: u32, dead: &mut Vec<(u32, u32)>) -> bool {
+fn naive(operations: &[Operation], current: u32, left: u32, dead: &mut Vec<(u32, u32)>) -> bool {
     let all = || (0..operations.len()).filter(move |i| left & (1 << i) != 0);
     let Some(first_return) = all().map(|i| operations[i].returned).filter(|at| *at != PENDING).min() else {
         return true;
     };
-    if dead.contains(&(held, left)) {
+    if dead.contains(&(current, left)) {
         return false;
     }
     for i in all().filter(|i| operations[*i].invoked < first_return) {
         let after = match operations[i].action {
-            Action::Read(value) if value == held => held,
-            Action::Differs(value) if value != held => held,
+            Action::Read(value) if value == current => current,
+            Action::Differs(value) if value != current => current,
             Action::Write(value) => value,
-            Action::Cas { from, to } if from == held => to,
+            Action::Cas { from, to } if from == current => to,
             _ => continue,
         };
         if naive(operations, after, left & !(1 << i), dead) {
             return true;
         }
     }
-    dead.push((held, left));
+    dead.push((current, left));
     false
 }
 
-fn is_possible(operations: &[Operation]) -> bool {
+fn is_linearizable(operations: &[Operation]) -> bool {
     naive(operations, 0, (1 << operations.len()) - 1, &mut Vec::new())
 }
 
 /// The prefix up to a return, with in-flight operations marked pending.
-fn until(history: &History, last: u32) -> Vec<Operation> {
+fn prefix(history: &History, last: u32) -> Vec<Operation> {
     let before = history.operations.iter().filter(|op| op.invoked < last);
     let cut = before.map(|op| Operation { returned: if op.returned > last { PENDING } else { op.returned }, ..*op });
     cut.filter(|op| op.returned != PENDING || matches!(op.action, Action::Write(_) | Action::Cas { .. })).collect()
@@ -145,7 +145,7 @@ fn the_engine_agrees_with_the_naive_search() {
     let first = std::env::var("DURESS_FUZZ_FROM").ok().and_then(|n| n.parse().ok()).unwrap_or(0);
     for seed in first..first + histories() {
         let history = tiny(Seed(seed));
-        let expected = is_possible(&history.operations);
+        let expected = is_linearizable(&history.operations);
         let answer = &engine::check(&history, &Budget::default(), true)[0];
         *by_method.entry((answer.method, expected)).or_insert(0u64) += 1;
         match &answer.outcome {
@@ -156,9 +156,9 @@ fn the_engine_agrees_with_the_naive_search() {
             Outcome::NotLinearizable { stuck } => {
                 assert!(!expected, "seed {seed}: there is an order: {answer:?} {history:#?}");
                 let end = history.operations[*stuck].returned;
-                assert!(!is_possible(&until(&history, end)), "seed {seed}: {answer:?} {history:#?}");
+                assert!(!is_linearizable(&prefix(&history, end)), "seed {seed}: {answer:?} {history:#?}");
                 if answer.method != Method::Refutation {
-                    assert!(is_possible(&until(&history, end - 1)), "seed {seed}: {answer:?} {history:#?}");
+                    assert!(is_linearizable(&prefix(&history, end - 1)), "seed {seed}: {answer:?} {history:#?}");
                 }
             }
             Outcome::Unknown { .. } => panic!("seed {seed}: {answer:?} {history:#?}"),
@@ -180,7 +180,7 @@ type RegisterEntry = Entry<RegisterOp<u32>, RegisterRet<u32>>;
 
 fn entries(history: &History) -> Vec<RegisterEntry> {
     let entry = |op: &Operation| {
-        let (what, ret) = match op.action {
+        let (register_op, ret) = match op.action {
             Action::Read(value) => (RegisterOp::Read, RegisterRet::Value(value)),
             Action::Write(value) => (RegisterOp::Write(value), RegisterRet::Done),
             Action::Cas { from, to } => (RegisterOp::Cas { from, to }, RegisterRet::Done),
@@ -188,7 +188,7 @@ fn entries(history: &History) -> Vec<RegisterEntry> {
         };
         let passive = matches!(op.action, Action::Read(_) | Action::Differs(_));
         let returned = (op.returned != PENDING).then_some((u64::from(op.returned), ret));
-        Entry { op: what, invoked: op.invoked.into(), returned, passive }
+        Entry { op: register_op, invoked: op.invoked.into(), returned, passive }
     };
     let known = |op: &&Operation| op.returned != PENDING || !matches!(op.action, Action::Differs(_));
     history.operations.iter().filter(known).map(entry).collect()
@@ -213,11 +213,11 @@ fn the_engine_agrees_with_the_general_search() {
 }
 
 #[test]
-fn generated_histories_are_judged_as_labelled() {
+fn verdicts_match_generated_labels() {
     let mut labels = std::collections::BTreeMap::new();
     for seed in 0..600 {
-        let draw = |what, below| Seed(seed).decide(&[what]).below(below);
-        let options = Options {
+        let draw = |field, below| Seed(seed).decide(&[field]).below(below);
+        let options = RegisterOptions {
             operations: 20 + draw(0, 300) as u32,
             clients: 1 + draw(1, 8) as u32,
             keys: 1 + draw(2, 4) as u32,
@@ -225,8 +225,12 @@ fn generated_histories_are_judged_as_labelled() {
             cas: [0.0, 0.3][draw(4, 2) as usize],
             indeterminate: [0.0, 0.02, 0.1][draw(5, 3) as usize],
             failed: [0.0, 0.1][draw(6, 2) as usize],
-            anomaly: [None, Some(Anomaly::StaleRead), Some(Anomaly::LostWrite), Some(Anomaly::Phantom)]
-                [draw(7, 4) as usize],
+            anomaly: [
+                None,
+                Some(RegisterAnomaly::StaleRead),
+                Some(RegisterAnomaly::LostWrite),
+                Some(RegisterAnomaly::Phantom),
+            ][draw(7, 4) as usize],
         };
         let generated = registers(Seed(seed), &options);
         assert_eq!(generated, registers(Seed(seed), &options), "a history is a function of the seed");
@@ -245,13 +249,13 @@ fn generated_histories_are_judged_as_labelled() {
         }
         *labels.entry((format!("{:?}", options.anomaly), valid)).or_insert(0) += 1;
     }
-    for anomaly in [Anomaly::StaleRead, Anomaly::LostWrite, Anomaly::Phantom] {
+    for anomaly in [RegisterAnomaly::StaleRead, RegisterAnomaly::LostWrite, RegisterAnomaly::Phantom] {
         assert!(labels.get(&(format!("{:?}", Some(anomaly)), false)).is_some_and(|n| *n > 20), "{labels:?}");
     }
 }
 
 /// Writes in progress all at once, then reads that see some of them, one after the other.
-fn crowd(writes: u32, reads: &[u32]) -> History {
+fn concurrent_writes(writes: u32, reads: &[u32]) -> History {
     let mut operations: Vec<Operation> = (0..writes)
         .map(|i| Operation { key: 0, action: Action::Write(i + 1), invoked: i, returned: 100_000 + i })
         .collect();
@@ -265,7 +269,7 @@ fn crowd(writes: u32, reads: &[u32]) -> History {
 }
 
 #[test]
-fn more_operations_at_once_than_a_word_has_bits() {
+fn handles_concurrency_beyond_one_mask_word() {
     for (writes, method) in [
         (60, Method::Configurations),
         (100, Method::Configurations),
@@ -275,13 +279,13 @@ fn more_operations_at_once_than_a_word_has_bits() {
     ] {
         // The general search takes too long for more.
         let reads: &[u32] = if method == Method::WingGongLowe { &[1] } else { &[writes, 3, 50] };
-        let history = crowd(writes, reads);
+        let history = concurrent_writes(writes, reads);
         let answer = &engine::check(&history, &Budget::default(), true)[0];
         assert_eq!(answer.method, method, "{writes}");
         let Outcome::Linearizable { order } = &answer.outcome else { panic!("{writes}: {answer:?}") };
         assert_eq!(verify(&history, 0, order), Ok(()), "{writes}");
         if method == Method::Configurations {
-            let history = crowd(writes, &[writes, 3, writes]);
+            let history = concurrent_writes(writes, &[writes, 3, writes]);
             let outcome = &engine::check(&history, &Budget::default(), true)[0].outcome;
             assert_eq!(*outcome, Outcome::NotLinearizable { stuck: writes as usize + 2 }, "{writes}");
         }
@@ -314,11 +318,11 @@ fn a_budget_that_runs_out_is_unknown() {
 }
 
 #[test]
-fn a_search_goes_on_where_a_budget_ended_it() {
-    let options = Options { operations: 400, clients: 12, indeterminate: 0.05, ..Options::default() };
+fn resumes_after_budget_exhaustion() {
+    let options = RegisterOptions { operations: 400, clients: 12, indeterminate: 0.05, ..RegisterOptions::default() };
     for seed in 0..20 {
-        let anomaly = [None, Some(Anomaly::StaleRead)][seed as usize % 2];
-        let history = registers(Seed(seed), &Options { anomaly, ..options.clone() }).history;
+        let anomaly = [None, Some(RegisterAnomaly::StaleRead)][seed as usize % 2];
+        let history = registers(Seed(seed), &RegisterOptions { anomaly, ..options.clone() }).history;
         let whole = &engine::check(&history, &Budget::default(), true)[0];
         let mut search = KeySearch::new(&history, 0, true);
         let (mut memory_bytes, mut rounds, mut furthest) = (1, 0, 0);
@@ -339,31 +343,37 @@ fn a_search_goes_on_where_a_budget_ended_it() {
 
 /// Certification forces the forward search, which serves as the reference.
 #[test]
-fn diving_changes_no_verdict_where_much_is_in_progress_and_pending() {
-    let mut dived = 0;
+fn depth_first_agrees_under_high_concurrency() {
+    let mut depth_first = 0;
     for seed in 0..60 {
-        let anomaly = [None, Some(Anomaly::StaleRead)][seed as usize % 2];
+        let anomaly = [None, Some(RegisterAnomaly::StaleRead)][seed as usize % 2];
         let indeterminate = [0.03, 0.06, 0.1][seed as usize % 3];
-        let options =
-            Options { operations: 200, clients: 24, values: Some(5), indeterminate, anomaly, ..Options::default() };
+        let options = RegisterOptions {
+            operations: 200,
+            clients: 24,
+            values: Some(5),
+            indeterminate,
+            anomaly,
+            ..RegisterOptions::default()
+        };
         let history = registers(Seed(seed), &options).history;
         let [forward, either] =
             [true, false].map(|certify| engine::check(&history, &Budget::default(), certify).remove(0));
         assert_eq!(stuck(&forward), stuck(&either), "seed {seed}");
-        dived += u32::from(either.method == Method::Dive);
+        depth_first += u32::from(either.method == Method::Dive);
     }
-    assert!(dived > 30, "{dived}");
+    assert!(depth_first > 30, "{depth_first}");
 }
 
 /// The histories are long enough to discard choice points and to start windows among in-flight operations.
 #[test]
-fn dives_and_windows_change_no_answer() {
-    let (mut dived, mut invalid) = (0, 0);
+fn heuristics_agree_with_forward_search() {
+    let (mut depth_first, mut invalid) = (0, 0);
     for seed in 0..histories() / 20 {
         let draw = |key, below: usize| Seed(seed).decide(&[key]).below(below as u64) as usize;
         let (clients, values) = (2 + draw(0, 6) as u32, [Some(3), Some(8), Some(40), None][draw(1, 4)]);
         let indeterminate = [0.0, 0.0, 0.02][draw(2, 3)];
-        let options = Options { operations: 300, clients, values, indeterminate, ..Options::default() };
+        let options = RegisterOptions { operations: 300, clients, values, indeterminate, ..RegisterOptions::default() };
         let mut history = registers(Seed(seed), &options).history;
         for damage in 1..=draw(3, 4) as u64 {
             let victim = 150 + draw(10 * damage, 150);
@@ -375,16 +385,16 @@ fn dives_and_windows_change_no_answer() {
         let [exact, quick] =
             [true, false].map(|certify| engine::check(&history, &Budget::default(), certify).remove(0));
         assert_eq!(stuck(&quick), stuck(&exact), "seed {seed}");
-        dived += u64::from(quick.method == Method::Dive);
+        depth_first += u64::from(quick.method == Method::Dive);
         invalid += u64::from(quick.method == Method::Window);
     }
-    assert!(dived.min(invalid) > histories() / 100, "{dived} dived, {invalid} invalid");
+    assert!(depth_first.min(invalid) > histories() / 100, "{depth_first} dived, {invalid} invalid");
 }
 
 /// With twenty clients, the forward search takes a hundred times as long.
 #[test]
-fn a_crowded_register_needs_no_search_of_all_configurations() {
-    let options = Options { operations: 20_000, clients: 20, values: Some(5), ..Options::default() };
+fn contended_register_avoids_full_search() {
+    let options = RegisterOptions { operations: 20_000, clients: 20, values: Some(5), ..RegisterOptions::default() };
     let mut history = registers(Seed(1), &options).history;
     assert_eq!(engine::check(&history, &Budget::default(), false)[0].method, Method::Dive);
     // A violation long after the concurrent section needs no full search either.
@@ -396,8 +406,13 @@ fn a_crowded_register_needs_no_search_of_all_configurations() {
 }
 
 #[test]
-fn the_number_of_threads_changes_nothing() {
-    let options = Options { operations: 5_000, keys: 20, anomaly: Some(Anomaly::StaleRead), ..Options::default() };
+fn result_is_independent_of_thread_count() {
+    let options = RegisterOptions {
+        operations: 5_000,
+        keys: 20,
+        anomaly: Some(RegisterAnomaly::StaleRead),
+        ..RegisterOptions::default()
+    };
     let history = registers(Seed(1), &options).history;
     let with = |threads| {
         let pool = rayon::ThreadPoolBuilder::new().num_threads(threads).build().expect("threads can be made");
@@ -407,7 +422,7 @@ fn the_number_of_threads_changes_nothing() {
 }
 
 #[test]
-fn the_verifier_refuses_what_is_no_order() {
+fn verifier_rejects_invalid_orders() {
     let op = |action, invoked, returned| Operation { key: 0, action, invoked, returned };
     let operations = vec![op(Action::Write(1), 0, 1), op(Action::Read(1), 2, 3), op(Action::Write(2), 4, PENDING)];
     let history = History { operations, keys: 1, initial: 0 };
@@ -423,7 +438,7 @@ fn the_verifier_refuses_what_is_no_order() {
 /// Tracking every combination of the timed-out operations would exceed the budget.
 #[test]
 fn a_long_history_with_many_timeouts_needs_little_memory() {
-    let options = Options { operations: 30_000, clients: 10, indeterminate: 0.1, ..Options::default() };
+    let options = RegisterOptions { operations: 30_000, clients: 10, indeterminate: 0.1, ..RegisterOptions::default() };
     let budget = Budget { memory_bytes: 4 << 20, ..Budget::default() };
     let answer = engine::check(&registers(Seed(1), &options).history, &budget, false).remove(0);
     assert_eq!(answer.outcome, Outcome::Linearizable { order: Vec::new() });

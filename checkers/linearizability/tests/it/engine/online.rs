@@ -4,7 +4,7 @@ use duress_checker_api::{Budget, RegisterOp};
 use duress_core::history::registers::{Action, History, Operation, PENDING};
 use duress_core::seed::Seed;
 use duress_linearizability::engine::online::{Online, State, Violation};
-use duress_synth::{Anomaly, Options, registers};
+use duress_synth::{RegisterAnomaly, RegisterOptions, registers};
 
 /// How an operation without a return ends.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -17,7 +17,7 @@ enum End {
     Fail(u32),
 }
 
-fn asked(action: Action) -> Option<RegisterOp<u32>> {
+fn invocation(action: Action) -> Option<RegisterOp<u32>> {
     match action {
         Action::Read(_) => Some(RegisterOp::Read),
         Action::Write(to) => Some(RegisterOp::Write(to)),
@@ -26,7 +26,7 @@ fn asked(action: Action) -> Option<RegisterOp<u32>> {
     }
 }
 
-fn seen(action: Action) -> Option<u32> {
+fn read_result(action: Action) -> Option<u32> {
     match action {
         Action::Read(value) => Some(value),
         _ => None,
@@ -34,19 +34,19 @@ fn seen(action: Action) -> Option<u32> {
 }
 
 /// Whether the prefix up to an event is linearizable.
-fn is_possible_until(history: &History, ends: &[End], now: u32) -> bool {
+fn is_prefix_linearizable(history: &History, ends: &[End], now: u32) -> bool {
     let alive = history.operations.iter().zip(ends).filter(|(_, end)| !matches!(end, End::Fail(at) if *at <= now));
     let operations = alive.map(|(operation, _)| *operation).collect();
-    super::is_possible(&super::until(&History { operations, ..*history }, now))
+    super::is_linearizable(&super::prefix(&History { operations, ..*history }, now))
 }
 
 #[test]
-fn every_prefix_is_judged_as_the_naive_search_does() {
+fn every_prefix_agrees_with_naive_search() {
     let mut violations = 0;
     for seed in 0..super::histories() / 4 {
         let mut history = super::tiny(Seed(seed));
         history.operations.retain(|operation| !matches!(operation.action, Action::Differs(_)));
-        let draw = |what, n: usize, below| Seed(seed).decide(&[what, n as u64]).below(below) as u32;
+        let draw = |field, n: usize, below| Seed(seed).decide(&[field, n as u64]).below(below) as u32;
         let mut ends = Vec::new();
         // (position, operation, is completion)
         let mut events: Vec<(u32, usize, bool)> = Vec::new();
@@ -71,11 +71,11 @@ fn every_prefix_is_judged_as_the_naive_search_does() {
         events.sort_unstable();
         let mut online = Online::new(0, Budget::default());
         let mut violated = None;
-        for (place, n, is_end) in events {
+        for (position, n, is_end) in events {
             let Operation { action, returned, .. } = history.operations[n];
             let found = match (is_end, ends[n]) {
                 (false, _) => {
-                    online.invoke(n as u64, 0, asked(action).expect("mismatches were filtered out"));
+                    online.invoke(n as u64, 0, invocation(action).expect("mismatches were filtered out"));
                     None
                 }
                 (true, End::Info(_)) => {
@@ -85,14 +85,14 @@ fn every_prefix_is_judged_as_the_naive_search_does() {
                 (true, End::Fail(_)) => online.fail(n as u64),
                 (true, End::Never) => {
                     assert_ne!(returned, PENDING);
-                    online.ok(n as u64, seen(action))
+                    online.ok(n as u64, read_result(action))
                 }
             };
             violated = violated.or(found);
-            let expected = is_possible_until(&history, &ends, place);
-            assert_eq!(violated.is_none(), expected, "seed {seed} at {place}: {ends:?} {history:#?}");
+            let expected = is_prefix_linearizable(&history, &ends, position);
+            assert_eq!(violated.is_none(), expected, "seed {seed} at {position}: {ends:?} {history:#?}");
             let state = violated.map_or(State::Valid, State::Invalid);
-            assert_eq!(online.state(0), state, "seed {seed} at {place}: {ends:?} {history:#?}");
+            assert_eq!(online.state(0), state, "seed {seed} at {position}: {ends:?} {history:#?}");
         }
         violations += u64::from(violated.is_some());
     }
@@ -108,42 +108,49 @@ fn feed(history: &History) -> (Option<Violation>, usize, Online) {
     }
     events.sort_unstable();
     let mut online = Online::new(0, Budget::default());
-    let (mut violation, mut most) = (None, 0);
-    for (at, (place, n)) in events.into_iter().enumerate() {
+    let (mut violation, mut peak) = (None, 0);
+    for (at, (position, n)) in events.into_iter().enumerate() {
         let Operation { key, action, invoked, returned } = history.operations[n];
-        if place == invoked {
-            online.invoke(n as u64, key, asked(action).expect("the generator produces no mismatches"));
+        if position == invoked {
+            online.invoke(n as u64, key, invocation(action).expect("the generator produces no mismatches"));
             if returned == PENDING {
                 online.info(n as u64);
             }
         } else {
-            violation = violation.or(online.ok(n as u64, seen(action)));
+            violation = violation.or(online.ok(n as u64, read_result(action)));
         }
         if at % 1000 == 0 {
-            most = most.max(online.bytes());
+            peak = peak.max(online.bytes());
         }
     }
-    (violation, most, online)
+    (violation, peak, online)
 }
 
 #[test]
-fn memory_depends_on_what_is_in_progress() {
+fn memory_is_independent_of_history_length() {
     for values in [None, Some(5)] {
-        let most = [20_000, 200_000].map(|operations| {
-            let options = Options { operations, values, keys: 3, clients: 8, ..Options::default() };
-            let (violation, most, online) = feed(&registers(Seed(7), &options).history);
-            assert_eq!((violation, online.undecided().count(), online.unjudged()), (None, 0, 0), "{values:?}");
-            most
+        let peak = [20_000, 200_000].map(|operations| {
+            let options = RegisterOptions { operations, values, keys: 3, clients: 8, ..RegisterOptions::default() };
+            let (violation, peak, online) = feed(&registers(Seed(7), &options).history);
+            assert_eq!((violation, online.undecided().count(), online.unchecked()), (None, 0, 0), "{values:?}");
+            peak
         });
-        assert!(most[1] < 1 << 20 && most[1] < most[0] * 2, "{values:?}: {most:?} bytes");
+        assert!(peak[1] < 1 << 20 && peak[1] < peak[0] * 2, "{values:?}: {peak:?} bytes");
     }
 }
 
 #[test]
-fn the_first_violation_is_told_when_it_happens() {
+fn reports_first_violation_immediately() {
     for seed in 0..50 {
-        let anomaly = Some(Anomaly::StaleRead);
-        let options = Options { values: None, cas: 0.0, keys: 4, operations: 2_000, anomaly, ..Options::default() };
+        let anomaly = Some(RegisterAnomaly::StaleRead);
+        let options = RegisterOptions {
+            values: None,
+            cas: 0.0,
+            keys: 4,
+            operations: 2_000,
+            anomaly,
+            ..RegisterOptions::default()
+        };
         let generated = registers(Seed(seed), &options);
         let Some(planted) = generated.planted else { continue };
         let (violation, _, online) = feed(&generated.history);
@@ -154,7 +161,7 @@ fn the_first_violation_is_told_when_it_happens() {
 }
 
 #[test]
-fn what_is_too_wide_is_undecided_and_what_is_retired_forgotten() {
+fn excess_concurrency_is_undecided_until_key_is_retired() {
     let mut online = Online::new(0, Budget { memory_bytes: 100_000, ..Budget::default() });
     for process in 0..300 {
         online.invoke(process, 1, RegisterOp::Write(process as u32 % 4));
@@ -166,7 +173,7 @@ fn what_is_too_wide_is_undecided_and_what_is_retired_forgotten() {
 }
 
 #[test]
-fn a_read_that_goes_on_while_very_much_happens_is_not_judged() {
+fn read_spanning_too_many_events_is_unchecked() {
     let mut online = Online::new(0, Budget::default());
     online.invoke(1_000, 2, RegisterOp::Read);
     for n in 0..20_000 {
@@ -174,5 +181,5 @@ fn a_read_that_goes_on_while_very_much_happens_is_not_judged() {
         assert_eq!(online.ok(1_001, None), None);
     }
     assert_eq!(online.ok(1_000, Some(u32::MAX)), None);
-    assert_eq!(online.unjudged(), 1);
+    assert_eq!(online.unchecked(), 1);
 }

@@ -10,7 +10,7 @@ use super::oracle;
 use super::tiny::{self, Draws};
 
 /// Parses the suffix that starts at `entry` as a standalone excerpt.
-fn from(history: &Imported, entry: usize) -> Imported {
+fn excerpt_from(history: &Imported, entry: usize) -> Imported {
     let mut text = Vec::new();
     write(history, Format::Edn, &mut text).expect("memory can be written to");
     let text = String::from_utf8(text).expect("EDN is UTF-8");
@@ -23,7 +23,7 @@ fn from(history: &Imported, entry: usize) -> Imported {
 #[test]
 fn no_part_of_a_valid_history_is_invalid() {
     for model in models() {
-        let judge = super::named(model).expect("it is one of the models");
+        let checker = super::named(model).expect("it is one of the models");
         let mut valid = 0;
         let mut parts = 0;
         // Even seeds are uncorrupted. Corrupted histories may fail to parse.
@@ -32,9 +32,9 @@ fn no_part_of_a_valid_history_is_invalid() {
             if !oracle::is_linearizable(model, &history, &None) {
                 continue;
             }
-            let part = from(&history, 1 + Draws(Seed(seed)).below(&[60], history.entries) as usize);
+            let part = excerpt_from(&history, 1 + Draws(Seed(seed)).below(&[60], history.entries) as usize);
             let settings = Settings { initial: Initial::Any, ..Settings::default() };
-            let report = judge.judge(&Run::imported(&part), &settings);
+            let report = checker.judge(&Run::imported(&part), &settings);
             assert_ne!(report.verdict, Verdict::Invalid, "{model} seed {seed}: {report:#?} {part:#?}");
             valid += u32::from(report.verdict == Verdict::Valid);
             parts += 1;

@@ -23,7 +23,7 @@ fn core(history: &Imported, report: &Report) -> Imported {
     Imported { operations, ..history.clone() }
 }
 
-pub(crate) fn judge(model: &str, history: &Imported, certify: bool) -> Report {
+pub(crate) fn check_model(model: &str, history: &Imported, certify: bool) -> Report {
     let model = super::named(model).expect("it is one of the models");
     model.judge(&Run::imported(history), &Settings { certify, ..Settings::default() })
 }
@@ -34,7 +34,7 @@ fn compare(model: &str, seeds: std::ops::Range<u64>) -> [u64; 4] {
     for seed in seeds {
         let history = tiny::history(model, Seed(seed));
         let expected = oracle::is_linearizable(model, &history, &None);
-        let report = judge(model, &history, seed % 4 == 3);
+        let report = check_model(model, &history, seed % 4 == 3);
         let monitored = report.figures.get("parts_monitored").is_some_and(|n| *n > 0.0);
         match report.verdict {
             Verdict::Valid => assert!(expected, "{model} seed {seed}: there is no order: {history:#?}"),

@@ -6,13 +6,13 @@ use duress_checker_api::Verdict;
 use duress_core::history::Outcome;
 use duress_core::seed::Seed;
 use duress_formats::Imported;
-use duress_synth::{Label, Request, Unfit, anomalies, imported, models};
+use duress_synth::{GenerateError, HistoryRequest, Label, anomalies, imported, models};
 
-use super::fuzz::judge;
+use super::fuzz::check_model;
 
-fn request(seed: u64, anomaly: Option<&str>) -> Request {
-    let draw = |what, below| Seed(seed).decide(&[what]).below(below);
-    Request {
+fn request(seed: u64, anomaly: Option<&str>) -> HistoryRequest {
+    let draw = |field, below| Seed(seed).decide(&[field]).below(below);
+    HistoryRequest {
         operations: 30 + draw(0, 150) as u32,
         clients: 1 + draw(1, 6) as u32,
         keys: 1 + draw(2, 3) as u32,
@@ -20,7 +20,7 @@ fn request(seed: u64, anomaly: Option<&str>) -> Request {
         indeterminate: [0.0, 0.0, 0.03][draw(4, 3) as usize],
         failed: [0.0, 0.1][draw(5, 2) as usize],
         anomaly: anomaly.map(str::to_owned),
-        ..Request::default()
+        ..HistoryRequest::default()
     }
 }
 
@@ -33,21 +33,25 @@ fn labels_hold_for_every_model_and_anomaly() {
         for anomaly in kinds {
             for seed in 0..24 {
                 let request = request(seed, anomaly);
-                let made = imported(model, Seed(seed), &request).expect("the model and the anomaly are known");
-                assert_eq!(made.history.operations.len(), request.operations as usize, "{model} {anomaly:?} {seed}");
-                let report = judge(model, &made.history, seed % 3 == 0);
-                let at = format!("{model} {anomaly:?} seed {seed} planted at {:?}: {report:#?}", made.planted);
-                match made.label {
+                let generated = imported(model, Seed(seed), &request).expect("the model and the anomaly are known");
+                assert_eq!(
+                    generated.history.operations.len(),
+                    request.operations as usize,
+                    "{model} {anomaly:?} {seed}"
+                );
+                let report = check_model(model, &generated.history, seed % 3 == 0);
+                let at = format!("{model} {anomaly:?} seed {seed} planted at {:?}: {report:#?}", generated.planted);
+                match generated.label {
                     Label::Valid => assert_eq!(report.verdict, Verdict::Valid, "{at}"),
                     Label::Invalid => assert_eq!(report.verdict, Verdict::Invalid, "{at}"),
                     Label::Perhaps => assert_ne!(report.verdict, Verdict::Unknown, "{at}"),
                 }
-                *labels.entry((anomaly.unwrap_or("none"), made.label == Label::Invalid)).or_default() += 1;
+                *labels.entry((anomaly.unwrap_or("none"), generated.label == Label::Invalid)).or_default() += 1;
             }
         }
         for (name, _) in names {
-            let proven = labels.get(&(name, true)).copied().unwrap_or_default();
-            assert!(proven >= 4, "{model}: {name} was proven {proven} times of 24: {labels:?}");
+            let verified = labels.get(&(name, true)).copied().unwrap_or_default();
+            assert!(verified >= 4, "{model}: {name} was proven {verified} times of 24: {labels:?}");
         }
     }
 }
@@ -59,12 +63,12 @@ fn few_operations_show_a_stale_read_where_values_repeat() {
         ["register", "cas-register"].into_iter().flat_map(|model| (0..24).map(move |seed| (model, seed)))
     {
         let anomaly = Some("stale-read".into());
-        let request = Request { operations: 300, clients: 5, values: Some(5), anomaly, ..request(seed, None) };
+        let request = HistoryRequest { operations: 300, clients: 5, values: Some(5), anomaly, ..request(seed, None) };
         let history = imported(model, Seed(seed), &request).expect("the model and the anomaly are known").history;
-        let report = judge(model, &history, false);
+        let report = check_model(model, &history, false);
         if report.verdict == Verdict::Invalid {
             let operations = report.core.iter().map(|at| history.operations[*at].clone()).collect();
-            let core = judge(model, &Imported { operations, ..history }, false);
+            let core = check_model(model, &Imported { operations, ..history }, false);
             assert_eq!(core.verdict, Verdict::Invalid, "{model} seed {seed}: the core has an order: {report:#?}");
             sizes.push(report.core.len());
         }
@@ -75,46 +79,52 @@ fn few_operations_show_a_stale_read_where_values_repeat() {
 
 /// These histories are valid without the planted read, so every counterexample must include it.
 #[test]
-fn the_read_that_is_wrong_is_blamed() {
+fn counterexample_contains_planted_read() {
     for model in models() {
         let names = anomalies(model).expect("the model is one that can be generated");
         let stale = names.iter().map(|(name, _)| *name).find(|name| name.starts_with("stale"));
         for seed in (0..200).filter(|_| stale.is_some() && !["list-append", "rw-register"].contains(&model)) {
-            let made = imported(model, Seed(seed), &request(seed, stale)).expect("the model and the anomaly are known");
-            let report = judge(model, &made.history, false);
-            let blamed = made.planted.is_some_and(|planted| report.core.contains(&planted));
+            let generated =
+                imported(model, Seed(seed), &request(seed, stale)).expect("the model and the anomaly are known");
+            let report = check_model(model, &generated.history, false);
+            let blamed = generated.planted.is_some_and(|planted| report.core.contains(&planted));
             assert!(
                 blamed || report.verdict != Verdict::Invalid,
                 "{model} seed {seed}, {:?}: {report:#?}",
-                made.planted
+                generated.planted
             );
         }
     }
 }
 
 #[test]
-fn long_histories_have_short_stories() {
+fn long_histories_have_short_counterexamples() {
     for (model, anomaly) in [("register", "stale-read"), ("counter", "lost-update"), ("mutex", "double-grant")] {
-        let request = Request { operations: 20_000, clients: 2, anomaly: Some(anomaly.into()), ..Request::default() };
+        let request = HistoryRequest {
+            operations: 20_000,
+            clients: 2,
+            anomaly: Some(anomaly.into()),
+            ..HistoryRequest::default()
+        };
         let history = imported(model, Seed(1), &request).expect("the model is known").history;
-        let report = judge(model, &history, false);
+        let report = check_model(model, &history, false);
         assert!((2..=12).contains(&report.core.len()), "{model}: {}", report.summary);
     }
 }
 
 #[test]
-fn many_timeouts_leave_no_doubt() {
+fn decides_histories_with_many_timeouts() {
     for model in ["multi-register", "counter", "kv"] {
-        let request = Request { operations: 20_000, indeterminate: 0.05, ..Request::default() };
+        let request = HistoryRequest { operations: 20_000, indeterminate: 0.05, ..HistoryRequest::default() };
         let history = imported(model, Seed(1), &request).expect("the model is known").history;
-        assert_eq!(judge(model, &history, true).verdict, Verdict::Valid, "{model}");
+        assert_eq!(check_model(model, &history, true).verdict, Verdict::Valid, "{model}");
     }
 }
 
 #[test]
 fn a_history_is_a_function_of_its_seed() {
     for model in models() {
-        let request = Request { operations: 100, keys: 2, indeterminate: 0.05, ..Request::default() };
+        let request = HistoryRequest { operations: 100, keys: 2, indeterminate: 0.05, ..HistoryRequest::default() };
         let make = |seed| imported(model, Seed(seed), &request).expect("the model is known").history;
         assert_eq!(make(1), make(1), "{model}");
         assert_ne!(make(1), make(2), "{model}");
@@ -122,10 +132,16 @@ fn a_history_is_a_function_of_its_seed() {
 }
 
 #[test]
-fn what_was_asked_for_is_there() {
+fn generator_honours_request() {
     for model in models() {
-        let request =
-            Request { operations: 600, clients: 8, keys: 3, indeterminate: 0.1, failed: 0.1, ..Request::default() };
+        let request = HistoryRequest {
+            operations: 600,
+            clients: 8,
+            keys: 3,
+            indeterminate: 0.1,
+            failed: 0.1,
+            ..HistoryRequest::default()
+        };
         let history = imported(model, Seed(3), &request).expect("the model is known").history;
         let share = |outcome| history.operations.iter().filter(|o| o.outcome == outcome).count();
         let keys: std::collections::BTreeSet<_> = history.operations.iter().map(|o| o.op.key.clone()).collect();
@@ -138,23 +154,25 @@ fn what_was_asked_for_is_there() {
 }
 
 #[test]
-fn what_is_not_known_is_refused_with_what_is() {
-    let anomaly = Request { anomaly: Some("gremlin".into()), ..Request::default() };
-    assert!(matches!(imported("queue", Seed(1), &anomaly), Err(Unfit::Anomaly(known)) if known.contains(&"reordered")));
+fn unknown_names_are_rejected_with_alternatives() {
+    let anomaly = HistoryRequest { anomaly: Some("gremlin".into()), ..HistoryRequest::default() };
     assert!(
-        matches!(imported("abacus", Seed(1), &Request::default()), Err(Unfit::Model(known)) if known.contains(&"queue"))
+        matches!(imported("queue", Seed(1), &anomaly), Err(GenerateError::Anomaly(known)) if known.contains(&"reordered"))
+    );
+    assert!(
+        matches!(imported("abacus", Seed(1), &HistoryRequest::default()), Err(GenerateError::Model(known)) if known.contains(&"queue"))
     );
 }
 
 #[test]
-fn queues_need_no_search_whatever_timed_out() {
+fn queue_monitor_handles_timeouts() {
     for (anomaly, seed) in anomalies("queue").unwrap().iter().map(|(name, _)| Some(*name)).chain([None; 10]).zip(0..) {
         let request =
-            Request { operations: 2_000, keys: 1, values: None, indeterminate: 0.2, ..request(seed, anomaly) };
-        let made = imported("queue", Seed(seed), &request).unwrap();
-        let report = judge("queue", &made.history, false);
+            HistoryRequest { operations: 2_000, keys: 1, values: None, indeterminate: 0.2, ..request(seed, anomaly) };
+        let generated = imported("queue", Seed(seed), &request).unwrap();
+        let report = check_model("queue", &generated.history, false);
         assert_eq!(report.figures["parts_monitored"], 1.0, "seed {seed}: {report:#?}");
         let wrong = if report.verdict == Verdict::Valid { Label::Invalid } else { Label::Valid };
-        assert_ne!(made.label, wrong, "seed {seed}: {report:#?}");
+        assert_ne!(generated.label, wrong, "seed {seed}: {report:#?}");
     }
 }

@@ -6,7 +6,7 @@ use duress_core::seed::Seed;
 use duress_formats::Imported;
 use duress_synth::models;
 
-use super::fuzz::{count, judge};
+use super::fuzz::{check_model, count};
 use super::tiny::{self, Draws};
 
 /// The seeds used for each model.
@@ -16,7 +16,7 @@ fn seeds() -> std::ops::Range<u64> {
 
 /// Counts histories without observations, whose verdict is unknown, as valid.
 fn is_valid(model: &str, history: &Imported) -> bool {
-    judge(model, history, false).verdict != Verdict::Invalid
+    check_model(model, history, false).verdict != Verdict::Invalid
 }
 
 /// Maps every number in a value.
@@ -59,9 +59,9 @@ fn renaming_values_changes_nothing() {
 }
 
 /// Remaps every event position and sorts the operations again.
-fn moved(history: &Imported, place: impl Fn(u64) -> u64) -> Imported {
+fn moved(history: &Imported, position: impl Fn(u64) -> u64) -> Imported {
     let mut other = history.clone();
-    let to = |moment: Moment| Moment { index: place(moment.index), ..moment };
+    let to = |moment: Moment| Moment { index: position(moment.index), ..moment };
     for operation in &mut other.operations {
         operation.invoked = to(operation.invoked);
         operation.completed = operation.completed.map(to);
@@ -94,7 +94,7 @@ fn swapping_neighbours_of_one_kind_changes_nothing() {
 
 #[test]
 fn widening_an_interval_never_makes_a_history_invalid() {
-    let mut mended = 0;
+    let mut became_valid = 0;
     for model in models() {
         for seed in seeds() {
             let history = tiny::history(model, Seed(seed));
@@ -114,14 +114,14 @@ fn widening_an_interval_never_makes_a_history_invalid() {
             wider.operations.sort_by_key(|operation| operation.invoked.index);
             let (before, after) = (is_valid(model, &history), is_valid(model, &wider));
             assert!(!before || after, "{model} seed {seed}, operation {at}: {history:#?}");
-            mended += u32::from(!before && after);
+            became_valid += u32::from(!before && after);
         }
     }
-    assert!(mended > 50, "only {mended} histories became valid");
+    assert!(became_valid > 50, "only {became_valid} histories became valid");
 }
 
 #[test]
-fn dropping_an_operation_that_nobody_needs_changes_nothing() {
+fn dropping_irrelevant_operations_preserves_verdict() {
     for model in models() {
         for seed in seeds() {
             let history = tiny::history(model, Seed(seed));
@@ -137,7 +137,7 @@ fn dropping_an_operation_that_nobody_needs_changes_nothing() {
             let rest = without(&|o| o.outcome != Outcome::Info);
             assert!(valid || !is_valid(model, &rest), "{model} seed {seed}: {history:#?}");
             // Indeterminate reads impose no constraint.
-            let rest = without(&|o| o.outcome != Outcome::Info || !o.op.f.reads());
+            let rest = without(&|o| o.outcome != Outcome::Info || !o.op.f.is_read());
             assert_eq!(valid, is_valid(model, &rest), "{model} seed {seed}: {history:#?}");
         }
     }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, HashSet};
 
-use duress_core::history::{Failed, Function, NilRead, Operation, Outcome, Value};
+use duress_core::history::{FailureSemantics, Function, NilRead, Operation, Outcome, Value};
 use duress_formats::Imported;
 
 /// The state of any object.
@@ -20,7 +20,7 @@ fn nil_if_none(value: Option<Value>) -> Value {
 }
 
 /// Applies an operation and returns its result, or `None` if it is illegal.
-pub(crate) fn answer(
+pub(crate) fn apply(
     model: &str,
     state: &mut State,
     process: u64,
@@ -45,14 +45,14 @@ pub(crate) fn answer(
         ("multi-register", "txn") => {
             let mut steps = Vec::new();
             for step in argument.as_sequence()? {
-                let [what, register, value] = step.as_sequence()? else { return None };
-                let value = if *what == Value::Keyword("r".into()) {
+                let [kind, register, value] = step.as_sequence()? else { return None };
+                let value = if *kind == Value::Keyword("r".into()) {
                     nil_if_none(state.cells.get(register).cloned())
                 } else {
                     state.cells.insert(register.clone(), value.clone());
                     value.clone()
                 };
-                steps.push(Value::Vector(vec![what.clone(), register.clone(), value]));
+                steps.push(Value::Vector(vec![kind.clone(), register.clone(), value]));
             }
             Value::Vector(steps)
         }
@@ -141,22 +141,22 @@ pub(crate) fn step(model: &str, state: &State, operation: &Operation, result: Op
     // A grant's token is any higher one.
     if let ("lock", "acquire", Some(token)) = (model, name, result) {
         let token = token.as_int()?;
-        answer(model, &mut after, operation.process.0, &operation.op.f, &operation.op.value)?;
+        apply(model, &mut after, operation.process.0, &operation.op.f, &operation.op.value)?;
         after.number = token;
         return (token > state.number).then_some(after);
     }
-    let is = answer(model, &mut after, operation.process.0, &operation.op.f, &operation.op.value)?;
-    let Some(said) = result else { return Some(after) };
-    let fits = match (model, name) {
+    let actual = apply(model, &mut after, operation.process.0, &operation.op.f, &operation.op.value)?;
+    let Some(recorded) = result else { return Some(after) };
+    let is_legal = match (model, name) {
         // The results of these operations are ignored.
         (_, "write" | "put" | "enqueue" | "push" | "insert" | "acquire" | "release" | "cas") => true,
         ("counter", "add") | ("kv", "append") | ("deque", "push-front" | "push-back") => true,
         // These results may be plain acknowledgements.
-        ("set", "add" | "remove") if !matches!(said, Value::Bool(_)) => true,
-        ("append-log", "append") if said.as_sequence().is_none() => true,
-        _ => is == *said,
+        ("set", "add" | "remove") if !matches!(recorded, Value::Bool(_)) => true,
+        ("append-log", "append") if recorded.as_sequence().is_none() => true,
+        _ => actual == *recorded,
     };
-    fits.then_some(after)
+    is_legal.then_some(after)
 }
 
 /// One operation that may have to be ordered.
@@ -175,14 +175,14 @@ pub(crate) fn is_linearizable(model: &str, history: &Imported, key: &Option<Valu
     let mut candidates = Vec::new();
     for operation in history.operations.iter().filter(|o| o.op.key == *key) {
         let end = operation.completed.map(|end| end.index);
-        let silent = unknown && operation.op.f.reads() && operation.result == Some(Value::Nil);
+        let silent = unknown && operation.op.f.is_read() && operation.result == Some(Value::Nil);
         match operation.outcome {
             Outcome::Ok if !silent => candidates.push(Candidate { operation, end, asserts: false }),
             Outcome::Info => candidates.push(Candidate { operation, end: None, asserts: false }),
             Outcome::Fail
                 if operation.op.f == Function::Cas
                     && operation.error.is_none()
-                    && history.conventions.failed == Failed::Assert =>
+                    && history.conventions.failed == FailureSemantics::Assert =>
             {
                 candidates.push(Candidate { operation, end, asserts: true });
             }
@@ -210,9 +210,9 @@ fn order(
     }
     // Any element of a bag may be the next.
     if model == "bag" && state.list.len() > 1 {
-        let mut turned = state.clone();
-        turned.list.rotate_left(1);
-        if order(model, candidates, left, &turned, dead) {
+        let mut rotated = state.clone();
+        rotated.list.rotate_left(1);
+        if order(model, candidates, left, &rotated, dead) {
             return true;
         }
     }

@@ -2,7 +2,7 @@
 //! of `todc-utils`, both over the oracle's steps.
 
 use duress_checker_api::Verdict;
-use duress_core::history::{Failed, NilRead, Operation, Outcome, Value};
+use duress_core::history::{FailureSemantics, NilRead, Operation, Outcome, Value};
 use duress_core::seed::Seed;
 use duress_formats::Imported;
 use duress_synth::models;
@@ -11,23 +11,23 @@ use todc_utils::linearizability::WGLChecker;
 use todc_utils::linearizability::history::{Action, History};
 use todc_utils::specifications::Specification;
 
-use super::fuzz::{count, judge};
+use super::fuzz::{check_model, count};
 use super::oracle::{State, step};
 use super::tiny;
 
 /// Generates a history of successful operations only, which both peers support.
-fn plain(model: &str, seed: u64) -> Imported {
+fn completed_history(model: &str, seed: u64) -> Imported {
     let mut history = tiny::history(model, Seed(seed));
-    history.conventions.failed = Failed::Drop;
+    history.conventions.failed = FailureSemantics::Drop;
     let silent = history.conventions.nil_read == NilRead::Unknown;
     history.operations.retain(|o| o.outcome == Outcome::Ok);
-    history.operations.retain(|o| !(silent && o.op.f.reads() && o.result == Some(Value::Nil)));
+    history.operations.retain(|o| !(silent && o.op.f.is_read() && o.result == Some(Value::Nil)));
     history
 }
 
 /// An operation of a model.
 #[derive(Clone, Debug, PartialEq)]
-struct Asked(&'static str, Operation);
+struct ModelOp(&'static str, Operation);
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Object(State);
@@ -37,14 +37,14 @@ fn start(model: &str) -> State {
 }
 
 impl SequentialSpec for Object {
-    type Op = Asked;
+    type Op = ModelOp;
     type Ret = Value;
 
-    fn invoke(&mut self, _: &Asked) -> Value {
+    fn invoke(&mut self, _: &ModelOp) -> Value {
         unreachable!("every operation has returned")
     }
 
-    fn is_valid_step(&mut self, Asked(model, operation): &Asked, ret: &Value) -> bool {
+    fn is_valid_step(&mut self, ModelOp(model, operation): &ModelOp, ret: &Value) -> bool {
         match step(model, &self.0, operation, Some(ret)) {
             Some(after) => {
                 self.0 = after;
@@ -75,24 +75,24 @@ fn stateright(model: &'static str, history: &Imported) -> bool {
             let result = operation.result.clone().unwrap_or_default();
             tester.on_return(process, result).expect("it was invoked");
         } else {
-            tester.on_invoke(process, Asked(model, operation.clone())).expect("one at a time");
+            tester.on_invoke(process, ModelOp(model, operation.clone())).expect("one at a time");
         }
     }
     tester.is_consistent()
 }
 
 /// The oracle's steps in the form of `todc-utils`.
-struct Plain;
+struct TodcSpec;
 
-impl Specification for Plain {
+impl Specification for TodcSpec {
     type State = Option<State>;
-    type Operation = Asked;
+    type Operation = ModelOp;
 
     fn init() -> Option<State> {
         None
     }
 
-    fn apply(Asked(model, operation): &Asked, state: &Option<State>) -> (bool, Option<State>) {
+    fn apply(ModelOp(model, operation): &ModelOp, state: &Option<State>) -> (bool, Option<State>) {
         let state = state.clone().unwrap_or_else(|| start(model));
         match step(model, &state, operation, operation.result.as_ref()) {
             Some(after) => (true, Some(after)),
@@ -103,24 +103,24 @@ impl Specification for Plain {
 
 fn todc(model: &'static str, history: &Imported) -> bool {
     let action = |(_, operation, returns): (u64, &Operation, bool)| {
-        let asked = Asked(model, operation.clone());
-        (operation.process.0 as usize, if returns { Action::Response(asked) } else { Action::Call(asked) })
+        let op = ModelOp(model, operation.clone());
+        (operation.process.0 as usize, if returns { Action::Response(op) } else { Action::Call(op) })
     };
-    WGLChecker::<Plain>::is_linearizable(History::from_actions(events(history).into_iter().map(action).collect()))
+    WGLChecker::<TodcSpec>::is_linearizable(History::from_actions(events(history).into_iter().map(action).collect()))
 }
 
 #[test]
-fn the_models_agree_with_searches_of_others() {
+fn models_agree_with_stateright_and_todc() {
     // Transactions have another oracle, in `duress-isolation`.
     for model in models().into_iter().filter(|model| !["list-append", "rw-register"].contains(model)) {
         let mut invalid = 0;
         let seeds = (count() / 150).clamp(100, 40_000);
         for seed in 2_000_000..2_000_000 + seeds {
-            let history = plain(model, seed);
+            let history = completed_history(model, seed);
             if history.operations.is_empty() || history.operations.len() > 9 {
                 continue;
             }
-            let valid = judge(model, &history, false).verdict != Verdict::Invalid;
+            let valid = check_model(model, &history, false).verdict != Verdict::Invalid;
             assert_eq!(valid, stateright(model, &history), "stateright, {model} seed {seed}: {history:#?}");
             assert_eq!(valid, todc(model, &history), "todc-utils, {model} seed {seed}: {history:#?}");
             invalid += u64::from(!valid);

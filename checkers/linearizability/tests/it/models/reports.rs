@@ -5,10 +5,10 @@ use duress_formats::{Options, read};
 use duress_linearizability::named;
 
 /// Checks a history of lines such as `0 invoke enqueue 1`.
-fn judge(model: &str, lines: &str) -> Report {
+fn check(model: &str, lines: &str) -> Report {
     let entry = |line: &str| {
-        let mut words = line.trim().splitn(4, ' ');
-        let mut word = || words.next().unwrap_or("nil");
+        let mut tokens = line.trim().splitn(4, ' ');
+        let mut word = || tokens.next().unwrap_or("nil");
         let (process, kind, function) = (word(), word(), word());
         format!("{{:process {process}, :type :{kind}, :f :{function}, :value {}}}\n", word())
     };
@@ -20,14 +20,14 @@ fn judge(model: &str, lines: &str) -> Report {
 }
 
 /// Renders a report as text.
-fn told(model: &str, lines: &str) -> String {
-    let report = judge(model, lines);
+fn render(model: &str, lines: &str) -> String {
+    let report = check(model, lines);
     format!("{}: {}\n{}\ncore {:?}", report.verdict, report.summary, report.explanation.join("\n"), report.core)
 }
 
 #[test]
 fn a_queue_out_of_order() {
-    insta::assert_snapshot!(told(
+    insta::assert_snapshot!(render(
         "queue",
         "0 invoke enqueue 1
          0 ok enqueue 1
@@ -46,7 +46,7 @@ fn a_queue_out_of_order() {
 
 #[test]
 fn a_stack_out_of_order() {
-    insta::assert_snapshot!(told(
+    insta::assert_snapshot!(render(
         "stack",
         "0 invoke push 1
          0 ok push 1
@@ -61,7 +61,7 @@ fn a_stack_out_of_order() {
 
 #[test]
 fn a_smaller_one_was_there() {
-    insta::assert_snapshot!(told(
+    insta::assert_snapshot!(render(
         "priority-queue",
         "0 invoke insert 1
          0 ok insert 1
@@ -74,7 +74,7 @@ fn a_smaller_one_was_there() {
 
 #[test]
 fn a_lock_granted_twice() {
-    insta::assert_snapshot!(told(
+    insta::assert_snapshot!(render(
         "lock",
         "3 invoke acquire nil
          3 ok acquire 4
@@ -91,7 +91,7 @@ fn a_lock_granted_twice() {
 
 #[test]
 fn a_read_of_the_past() {
-    insta::assert_snapshot!(told(
+    insta::assert_snapshot!(render(
         "cas-register",
         "0 invoke write 1
          0 ok write 1
@@ -106,7 +106,7 @@ fn a_read_of_the_past() {
 
 #[test]
 fn a_set_read_twice() {
-    insta::assert_snapshot!(told(
+    insta::assert_snapshot!(render(
         "set",
         "0 invoke add 1
          1 invoke add 2
@@ -120,8 +120,8 @@ fn a_set_read_twice() {
 }
 
 #[test]
-fn an_operation_without_a_meaning_is_named_by_its_line() {
-    let report = judge("queue", "0 invoke enqueue 1\n0 ok enqueue 1\n1 invoke frobnicate 3");
+fn unsupported_operation_is_reported_with_its_line() {
+    let report = check("queue", "0 invoke enqueue 1\n0 ok enqueue 1\n1 invoke frobnicate 3");
     assert_eq!((report.verdict, report.class), (Verdict::Unknown, Some(Class::Inconclusive)));
     assert_eq!(
         report.summary,
@@ -141,8 +141,8 @@ fn a_budget_that_runs_out_is_unknown() {
     let text: String = hard()
         .lines()
         .map(|line| {
-            let words: Vec<&str> = line.splitn(4, ' ').collect();
-            format!("{{:process {}, :type :{}, :f :{}, :value {}}}\n", words[0], words[1], words[2], words[3])
+            let tokens: Vec<&str> = line.splitn(4, ' ').collect();
+            format!("{{:process {}, :type :{}, :f :{}, :value {}}}\n", tokens[0], tokens[1], tokens[2], tokens[3])
         })
         .collect();
     let history = read(text.as_bytes(), &Options::default()).expect("it is a history");

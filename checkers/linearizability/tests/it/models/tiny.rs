@@ -1,11 +1,13 @@
 //! Tiny random histories of any model: random calls over random intervals, results as an object
 //! would give them, then some of them changed.
 
-use duress_core::history::{Conventions, Failed, Function, Moment, NilRead, Op, Operation, Outcome, Process, Value};
+use duress_core::history::{
+    Conventions, FailureSemantics, Function, Moment, NilRead, Op, Operation, Outcome, Process, Value,
+};
 use duress_core::seed::Seed;
 use duress_formats::{Format, Imported};
 
-use super::oracle::{State, answer};
+use super::oracle::{State, apply};
 
 /// A decision, as a number below a bound.
 pub(crate) struct Draws(pub(crate) Seed);
@@ -17,13 +19,13 @@ impl Draws {
 }
 
 /// Draws a value that is either from a small domain or unique.
-fn value(draws: &Draws, n: u64, what: u64) -> i64 {
-    if draws.below(&[4], 2) == 0 { n as i64 + 1 } else { draws.below(&[what, n], 3) as i64 + 1 }
+fn value(draws: &Draws, n: u64, field: u64) -> i64 {
+    if draws.below(&[4], 2) == 0 { n as i64 + 1 } else { draws.below(&[field, n], 3) as i64 + 1 }
 }
 
 fn call(model: &str, draws: &Draws, n: u64, held: bool) -> (Function, Value) {
-    let int = |what| Value::Int(value(draws, n, what));
-    let text = |what| Value::Text(["a", "b", "ab"][draws.below(&[what, n], 3) as usize].into());
+    let int = |field| Value::Int(value(draws, n, field));
+    let text = |field| Value::Text(["a", "b", "ab"][draws.below(&[field, n], 3) as usize].into());
     let reads = draws.below(&[5], 3) + 2;
     let draw = draws.below(&[20, n], 8);
     let (name, argument) = match (model, draw) {
@@ -35,8 +37,8 @@ fn call(model: &str, draws: &Draws, n: u64, held: bool) -> (Function, Value) {
             let all = (0..1 + draws.below(&[22, n], 2)).map(|k| {
                 let register = Value::Int(draws.below(&[23, n, k], 3) as i64);
                 let reads = draws.below(&[24, n, if draw < 6 { 0 } else { k }], 2) == 0;
-                let (what, value) = if reads { ("r", Value::Nil) } else { ("w", int(25)) };
-                Value::Vector(vec![Value::Keyword(what.into()), register, value])
+                let (field, value) = if reads { ("r", Value::Nil) } else { ("w", int(25)) };
+                Value::Vector(vec![Value::Keyword(field.into()), register, value])
             });
             ("txn", Value::Vector(all.collect()))
         }
@@ -79,7 +81,7 @@ fn corrupted(model: &str, function: &Function, result: &Value, draws: &Draws, n:
     let draw = draws.below(&[40, n], 4);
     match (model, result) {
         // The result of an add is not checked.
-        ("counter", _) if !function.reads() => result.clone(),
+        ("counter", _) if !function.is_read() => result.clone(),
         // Mutex tokens are not checked either, and 0 is not a token.
         ("mutex" | "owned-mutex" | "reentrant-mutex", _) => result.clone(),
         ("bag", Value::Int(_)) if function.name() == "take" && draw > 0 => Value::Nil,
@@ -99,8 +101,8 @@ fn corrupted(model: &str, function: &Function, result: &Value, draws: &Draws, n:
             steps
                 .iter()
                 .map(|step| match step.as_sequence() {
-                    Some([what, register, Value::Int(value)]) if *what == Value::Keyword("r".into()) => {
-                        Value::Vector(vec![what.clone(), register.clone(), Value::Int(value % 3 + 1)])
+                    Some([field, register, Value::Int(value)]) if *field == Value::Keyword("r".into()) => {
+                        Value::Vector(vec![field.clone(), register.clone(), Value::Int(value % 3 + 1)])
                     }
                     _ => step.clone(),
                 })
@@ -130,7 +132,7 @@ pub(crate) fn history(model: &str, seed: Seed) -> Imported {
     for process in 0..processes {
         let mut now = draws.below(&[10, process], spread);
         for round in 0..rounds {
-            let draw = |what: u64, bound: u64| draws.below(&[11, process, round, what], bound);
+            let draw = |field: u64, bound: u64| draws.below(&[11, process, round, field], bound);
             if calls.len() >= 11 {
                 break;
             }
@@ -162,21 +164,21 @@ pub(crate) fn history(model: &str, seed: Seed) -> Imported {
         }
     }
     events.sort_unstable();
-    let mut place = vec![(0, None); calls.len()];
+    let mut positions = vec![(0, None); calls.len()];
     for (index, (_, is_end, at)) in events.iter().enumerate() {
         let moment = Moment { index: index as u64, time_ns: None, line: index + 1 };
-        if *is_end { place[*at].1 = Some(moment) } else { place[*at].0 = index }
+        if *is_end { positions[*at].1 = Some(moment) } else { positions[*at].0 = index }
     }
     let mut order: Vec<usize> = (0..calls.len()).collect();
     order.sort_by_key(|at| (calls[*at].effect, *at));
     let mut state = State::default();
-    let mut asked: Vec<Option<(Function, Value, Value)>> = (0..calls.len()).map(|_| None).collect();
+    let mut requests: Vec<Option<(Function, Value, Value)>> = (0..calls.len()).map(|_| None).collect();
     for at in order {
         let call = &calls[at];
         let (function, argument) = self::call(model, &draws, at as u64, state.holder == Some(call.process));
         let mut result = Value::Nil;
         if call.effect != u64::MAX && call.outcome != Outcome::Fail {
-            result = answer(model, &mut state, call.process, &function, &argument).unwrap_or_default();
+            result = apply(model, &mut state, call.process, &function, &argument).unwrap_or_default();
         }
         if model == "lock" && function == Function::Acquire && result == Value::Nil {
             result = Value::Int(draws.below(&[15, at as u64], 6) as i64);
@@ -187,20 +189,20 @@ pub(crate) fn history(model: &str, seed: Seed) -> Imported {
         if model == "set" && matches!(function.name(), "add" | "remove") && draws.below(&[9], 3) > 0 {
             result = argument.clone();
         }
-        asked[at] = Some((function, argument, result));
+        requests[at] = Some((function, argument, result));
     }
     if seed.0 % 2 == 1 {
         for k in 0..1 + draws.below(&[30], 2) {
             let victim = draws.below(&[31, k], calls.len() as u64) as usize;
-            if let Some((function, _, result)) = &mut asked[victim] {
+            if let Some((function, _, result)) = &mut requests[victim] {
                 *result = corrupted(model, function, result, &draws, k);
             }
         }
     }
     let mut operations: Vec<Operation> = Vec::new();
-    for (at, asked) in asked.into_iter().enumerate() {
-        let Some((function, argument, result)) = asked else { continue };
-        let invoked = Moment { index: place[at].0 as u64, time_ns: None, line: place[at].0 + 1 };
+    for (at, requests) in requests.into_iter().enumerate() {
+        let Some((function, argument, result)) = requests else { continue };
+        let invoked = Moment { index: positions[at].0 as u64, time_ns: None, line: positions[at].0 + 1 };
         let outcome = calls[at].outcome;
         // Every second failed cas saw something else; the others were refused.
         let error = (outcome == Outcome::Fail && at % 2 == 0).then(|| Value::Keyword("refused".into()));
@@ -210,7 +212,7 @@ pub(crate) fn history(model: &str, seed: Seed) -> Imported {
             op: Op { f: function, key: None, value: argument },
             result: (outcome == Outcome::Ok).then_some(result),
             invoked,
-            completed: place[at].1,
+            completed: positions[at].1,
             outcome,
             error,
             node: None,
@@ -221,7 +223,7 @@ pub(crate) fn history(model: &str, seed: Seed) -> Imported {
     operations.sort_by_key(|operation| operation.invoked.index);
     let conventions = Conventions {
         nil_read: if draws.below(&[13], 2) == 0 { NilRead::Unset } else { NilRead::Unknown },
-        failed: if draws.below(&[14], 2) == 0 { Failed::Assert } else { Failed::Drop },
+        failed: if draws.below(&[14], 2) == 0 { FailureSemantics::Assert } else { FailureSemantics::Drop },
     };
     Imported {
         format: Format::Edn,

@@ -16,14 +16,14 @@ use webdriver::{Browser, ENTER};
 fn report(folder: &Path) -> PathBuf {
     let run = ["run", "examples/atc-split-brain.yaml", "--world", "sim", "--seed", "1", "--json", "--out"];
     let output = binary().args(run).arg(folder).output().unwrap();
-    let said: Value = serde_json::from_slice(&output.stdout).unwrap();
-    assert_eq!((output.status.code(), &said["outcome"]), (Some(1), &"bug".into()), "{said}");
-    said["report"].as_str().expect("a report").into()
+    let text: Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert_eq!((output.status.code(), &text["outcome"]), (Some(1), &"bug".into()), "{text}");
+    text["report"].as_str().expect("a report").into()
 }
 
 #[requires("chromedriver")]
 #[test]
-fn a_report_is_used_by_keys() {
+fn a_report_supports_keyboard_navigation() {
     let browser = Browser::start();
     let folder = tempfile::tempdir().unwrap();
     browser.open(&format!("file://{}", report(folder.path()).display()));
@@ -42,7 +42,7 @@ fn a_report_is_used_by_keys() {
     browser.until("document.querySelector('#tools .count').textContent.includes(' found')");
     browser.press(ENTER);
     browser.until("told.textContent.includes('write')");
-    assert_eq!(browser.complaints(), Vec::<String>::new());
+    assert_eq!(browser.console_messages(), Vec::<String>::new());
 }
 
 /// A server that ends with the test.
@@ -86,7 +86,7 @@ fn the_list_of_runs_is_searched_and_leads_to_reports() {
     // The report's own script works in the sandbox.
     browser.press('n');
     browser.until("told.textContent.startsWith('1 of ')");
-    assert_eq!(browser.complaints(), Vec::<String>::new());
+    assert_eq!(browser.console_messages(), Vec::<String>::new());
 }
 
 #[requires("chromedriver")]

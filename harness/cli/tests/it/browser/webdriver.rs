@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 
 /// The timeout of each request and wait.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The key of an element reference in responses.
 const ELEMENT: &str = "element-6066-11e4-a52e-4f735466cecf";
@@ -61,32 +61,32 @@ impl Browser {
         let wanted = json!({ "capabilities": { "alwaysMatch": {
             "goog:chromeOptions": { "args": args }, "goog:loggingPrefs": { "browser": "ALL" },
         }}});
-        let session = self.ask("POST", "/session", &wanted);
+        let session = self.request("POST", "/session", &wanted);
         self.session = format!("/session/{}", session["sessionId"].as_str().expect("a session"));
     }
 
     /// Sends a request and returns the response's value.
-    fn ask(&self, method: &str, path: &str, body: &Value) -> Value {
-        self.try_ask(method, path, body).unwrap_or_else(|error| panic!("{method} {path}: {error}"))
+    fn request(&self, method: &str, path: &str, body: &Value) -> Value {
+        self.try_request(method, path, body).unwrap_or_else(|error| panic!("{method} {path}: {error}"))
     }
 
-    fn try_ask(&self, method: &str, path: &str, body: &Value) -> Result<Value, String> {
-        let told = |error: std::io::Error| error.to_string();
-        let mut stream = TcpStream::connect_timeout(&self.address, PATIENCE).map_err(told)?;
-        stream.set_read_timeout(Some(PATIENCE)).map_err(told)?;
+    fn try_request(&self, method: &str, path: &str, body: &Value) -> Result<Value, String> {
+        let to_message = |error: std::io::Error| error.to_string();
+        let mut stream = TcpStream::connect_timeout(&self.address, TIMEOUT).map_err(to_message)?;
+        stream.set_read_timeout(Some(TIMEOUT)).map_err(to_message)?;
         let body = if method == "POST" { body.to_string() } else { String::new() };
         let request = format!(
             "{method} {path} HTTP/1.1\r\nHost: {}\r\nContent-Type: application/json\r\nContent-Length: {}\r\nConnection: close\r\n\r\n{body}",
             self.address,
             body.len()
         );
-        stream.write_all(request.as_bytes()).map_err(told)?;
+        stream.write_all(request.as_bytes()).map_err(to_message)?;
         // The driver may keep the connection open, so read by Content-Length.
         let mut answer = BufReader::new(stream);
         let mut length = 0;
         loop {
             let mut line = String::new();
-            answer.read_line(&mut line).map_err(told)?;
+            answer.read_line(&mut line).map_err(to_message)?;
             match line.trim_end().split_once(':') {
                 Some((name, value)) if name.eq_ignore_ascii_case("content-length") => {
                     length = value.trim().parse().map_err(|_| line.clone())?;
@@ -96,7 +96,7 @@ impl Browser {
             }
         }
         let mut text = vec![0; length];
-        answer.read_exact(&mut text).map_err(told)?;
+        answer.read_exact(&mut text).map_err(to_message)?;
         let value: Value = serde_json::from_slice(&text).map_err(|error| error.to_string())?;
         match value["value"]["error"].is_string() {
             true => Err(value["value"].to_string()),
@@ -105,7 +105,7 @@ impl Browser {
     }
 
     fn post(&self, what: &str, body: &Value) -> Value {
-        self.ask("POST", &format!("{}{what}", self.session), body)
+        self.request("POST", &format!("{}{what}", self.session), body)
     }
 
     /// Opens a page and waits for it to load.
@@ -123,7 +123,7 @@ impl Browser {
         let began = Instant::now();
         while self.value(&format!("Boolean({expression})")) != true {
             assert!(
-                began.elapsed() < PATIENCE,
+                began.elapsed() < TIMEOUT,
                 "never: {expression}; the page says {}",
                 self.value("document.body.innerText.slice(0, 1000)")
             );
@@ -154,7 +154,7 @@ impl Browser {
     }
 
     /// The messages in the browser's console.
-    pub(crate) fn complaints(&self) -> Vec<String> {
+    pub(crate) fn console_messages(&self) -> Vec<String> {
         let log = self.post("/se/log", &json!({ "type": "browser" }));
         log.as_array().expect("a log").iter().map(|entry| entry["message"].to_string()).collect()
     }
@@ -163,7 +163,7 @@ impl Browser {
 impl Drop for Browser {
     fn drop(&mut self) {
         if !self.session.is_empty() {
-            let _ = self.try_ask("DELETE", &self.session, &Value::Null);
+            let _ = self.try_request("DELETE", &self.session, &Value::Null);
         }
         let _ = self.driver.kill();
         let _ = self.driver.wait();

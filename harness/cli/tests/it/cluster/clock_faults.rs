@@ -22,20 +22,20 @@ fn every_kind() -> (Option<i32>, String, String) {
     let mut command = duress(&["run", "--time", "5s", "--rate", "300", "--nodes", "3", "--set", &faults]);
     command.arg("--out").arg(out.path());
     let output = finish(command);
-    let said = printed(&output);
+    let text = printed(&output);
     let run = std::fs::read_dir(out.path()).unwrap().next().unwrap().unwrap().path().join("latest");
-    (output.status.code(), said, std::fs::read_to_string(run.join("history.jsonl")).unwrap())
+    (output.status.code(), text, std::fs::read_to_string(run.join("history.jsonl")).unwrap())
 }
 
 #[requires("userns")]
 #[test]
-fn every_fault_of_clocks_is_proven_and_a_restarted_node_is_skewed_again() {
+fn clock_faults_are_verified_and_survive_restarts() {
     let _machine = share_machine();
-    let (code, said, history) = every_kind();
-    assert_eq!(code, Some(0), "{said}");
+    let (code, output, history) = every_kind();
+    assert_eq!(code, Some(0), "{output}");
     // The second jump adds to the first, which was injected before the node restarted.
     let evidence = history.lines().find(|line| line.contains("evidence") && line.contains("59000.000 ms"));
-    assert!(evidence.is_some_and(|line| line.contains("\"n1_wall_ahead_ms\":59000.0")), "{said}");
+    assert!(evidence.is_some_and(|line| line.contains("\"n1_wall_ahead_ms\":59000.0")), "{output}");
 }
 
 /// A client host does not read the wall clock. Skewing it has no effect, so the run proves nothing.
@@ -48,9 +48,9 @@ fn a_fault_on_a_clock_that_is_never_read_makes_the_verdict_unknown() {
     let mut command = duress(&["run", "--time", "3s", "--rate", "300", "--nodes", "3", "--seed", "1", "--set", faults]);
     command.arg("--out").arg(out.path());
     let output = finish(command);
-    let said = String::from_utf8_lossy(&output.stdout);
-    assert_eq!(output.status.code(), Some(2), "{said}");
-    assert!(said.contains("no process of c1 read the wall clock"), "{said}");
+    let text = String::from_utf8_lossy(&output.stdout);
+    assert_eq!(output.status.code(), Some(2), "{text}");
+    assert!(text.contains("no process of c1 read the wall clock"), "{text}");
 }
 
 #[requires("userns")]

@@ -8,7 +8,7 @@ use duress_testkit::requires;
 use crate::support::{duress, finish, root, share_machine};
 
 /// The number of concurrent clusters, which are mostly idle.
-const AT_A_TIME: usize = 3;
+const CONCURRENCY: usize = 3;
 
 fn scripts() -> Vec<PathBuf> {
     let folder = root().join("harness/cli/tests/conformance");
@@ -23,9 +23,9 @@ fn scripts() -> Vec<PathBuf> {
 fn play(files: Vec<PathBuf>, world: &str) -> Vec<String> {
     let out = tempfile::tempdir().unwrap();
     let queue = Mutex::new(files);
-    let wrong = Mutex::new(Vec::new());
+    let failures = Mutex::new(Vec::new());
     std::thread::scope(|scope| {
-        for _ in 0..AT_A_TIME {
+        for _ in 0..CONCURRENCY {
             scope.spawn(|| {
                 loop {
                     let Some(file) = queue.lock().unwrap().pop() else { return };
@@ -33,32 +33,32 @@ fn play(files: Vec<PathBuf>, world: &str) -> Vec<String> {
                     let command = duress(&["conform", "--world", world, "--out", out, file]);
                     let output = finish(command);
                     if !output.status.success() {
-                        let said = String::from_utf8_lossy(&output.stdout).into_owned();
-                        wrong.lock().unwrap().push(said + &String::from_utf8_lossy(&output.stderr));
+                        let text = String::from_utf8_lossy(&output.stdout).into_owned();
+                        failures.lock().unwrap().push(text + &String::from_utf8_lossy(&output.stderr));
                     }
                 }
             });
         }
     });
-    wrong.into_inner().unwrap()
+    failures.into_inner().unwrap()
 }
 
 #[test]
-fn the_simulator_does_what_scripts_expect() {
-    let wrong = play(scripts(), "sim");
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+fn scripts_pass_in_the_simulator() {
+    let failures = play(scripts(), "sim");
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
 #[requires("userns")]
 #[test]
-fn a_real_cluster_does_the_same() {
+fn scripts_pass_on_real_processes() {
     let _machine = share_machine();
-    let wrong = play(scripts(), "both");
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    let failures = play(scripts(), "both");
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
 #[test]
-fn what_is_not_as_expected_is_told() {
+fn reports_each_failed_expectation() {
     let out = tempfile::tempdir().unwrap();
     let file = out.path().join("wrong.script");
     let script = "target: {kind: paxos, nodes: 3}\nclients: 2\n---\n\
@@ -67,10 +67,10 @@ fn what_is_not_as_expected_is_told() {
     let out = out.path().to_str().unwrap();
     let args = ["conform", "--world", "sim", "--out", out, file.to_str().unwrap()];
     let output = finish(duress(&args));
-    let said = String::from_utf8_lossy(&output.stdout);
-    assert_eq!(output.status.code(), Some(1), "{said}");
-    assert!(said.contains("write x 1  -> fail   but in sim: ok by n"), "{said}");
-    assert!(said.contains("invalid is nothing, not linearizable") && !said.contains("read x"), "{said}");
+    let text = String::from_utf8_lossy(&output.stdout);
+    assert_eq!(output.status.code(), Some(1), "{text}");
+    assert!(text.contains("write x 1  -> fail   but in sim: ok by n"), "{text}");
+    assert!(text.contains("invalid is nothing, not linearizable") && !text.contains("read x"), "{text}");
 }
 
 /// No default fault is injected, however long the script runs.
@@ -86,10 +86,10 @@ fn a_script_that_names_no_faults_meets_none() {
 }
 
 #[test]
-fn malformed_scripts_are_usage_errors_with_their_place() {
+fn malformed_scripts_get_located_errors() {
     let out = tempfile::tempdir().unwrap();
     let head = "target: {kind: paxos, nodes: 3}\nclients: 2\n---\n";
-    for (script, said) in [
+    for (script, text) in [
         ("target: {kind: paxos}\n".to_owned(), "a line ---"),
         (head.to_owned(), "no operation"),
         (format!("{head}0ms c1.n1 read x\n"), "wrong.script:4: write `WHEN"),
@@ -106,6 +106,6 @@ fn malformed_scripts_are_usage_errors_with_their_place() {
         let output = finish(duress(&["conform", file.to_str().unwrap()]));
         let errors = String::from_utf8_lossy(&output.stderr);
         assert_eq!(output.status.code(), Some(255), "{script}\n{errors}");
-        assert!(errors.contains(said), "{said:?} is missing in: {errors}");
+        assert!(errors.contains(text), "{text:?} is missing in: {errors}");
     }
 }

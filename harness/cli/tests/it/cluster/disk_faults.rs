@@ -70,7 +70,7 @@ fn the_simulator_gives_the_same_verdicts() {
 
 #[requires("userns", "fuse")]
 #[test]
-fn every_kind_of_broken_disk_is_proven_and_one_that_was_only_claimed_is_not() {
+fn disk_faults_are_verified_only_if_injected() {
     let _machine = share_machine();
     let out = tempfile::tempdir().unwrap();
     let scenario = out.path().join("disks.yaml");
@@ -83,29 +83,29 @@ fn every_kind_of_broken_disk_is_proven_and_one_that_was_only_claimed_is_not() {
         (output.status.code(), String::from_utf8_lossy(&output.stdout).into_owned())
     };
     for world in ["sim", "local"] {
-        let (code, said) = run(world, "");
-        assert_eq!(code, Some(0), "{world}: {said}");
+        let (code, text) = run(world, "");
+        assert_eq!(code, Some(0), "{world}: {text}");
     }
-    let (code, said) = run("local", &KINDS.join(","));
-    assert_eq!(code, Some(2), "{said}");
-    assert!(said.contains("not proven"), "{said}");
-    let doubted = doubted(&out.path().join("disks/latest/history.jsonl"));
-    assert_eq!(doubted, KINDS.map(String::from).into_iter().collect());
+    let (code, text) = run("local", &KINDS.join(","));
+    assert_eq!(code, Some(2), "{text}");
+    assert!(text.contains("not proven"), "{text}");
+    let unverified = unverified(&out.path().join("disks/latest/history.jsonl"));
+    assert_eq!(unverified, KINDS.map(String::from).into_iter().collect());
 }
 
 /// The kinds of faults that were not shown to have taken effect.
-fn doubted(history: &Path) -> BTreeSet<String> {
+fn unverified(history: &Path) -> BTreeSet<String> {
     let mut kinds = BTreeMap::new();
-    let mut doubted = BTreeSet::new();
+    let mut unverified = BTreeSet::new();
     for line in std::fs::read_to_string(history).unwrap().lines() {
         let event: serde_json::Value = serde_json::from_str(line).unwrap();
         if event["type"] == "fault" {
             kinds.insert(event["fault"].as_u64().unwrap(), event["kind"].as_str().unwrap().to_owned());
         } else if event["type"] == "evidence" && event["stage"] == "start" && event["proven"] == false {
-            doubted.insert(kinds[&event["fault"].as_u64().unwrap()].clone());
+            unverified.insert(kinds[&event["fault"].as_u64().unwrap()].clone());
         }
     }
-    doubted
+    unverified
 }
 
 #[requires("userns", "fuse")]
@@ -118,8 +118,8 @@ fn without_fuse_a_fault_of_disks_is_refused_before_anything_runs() {
     command.arg("mount --bind /dev/null /dev/fuse && exec \"$@\"").arg("sh").arg(binary);
     command.args(["run", "examples/power-loss.yaml", "--out"]).arg(out.path()).current_dir(root());
     let output = finish(command);
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert_eq!(output.status.code(), Some(254), "{said}");
-    assert!(said.contains("power-loss") && said.contains("FUSE"), "{said}");
+    let text = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(output.status.code(), Some(254), "{text}");
+    assert!(text.contains("power-loss") && text.contains("FUSE"), "{text}");
     assert_eq!(std::fs::read_dir(out.path()).unwrap().count(), 0, "nothing was begun");
 }

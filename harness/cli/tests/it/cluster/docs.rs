@@ -24,7 +24,7 @@ const BUILD: &[&str] = &[
 ];
 
 /// Substitutions for placeholders and for commands that would take too long.
-const INSTEAD: &[(&str, &str)] = &[
+const SUBSTITUTIONS: &[(&str, &str)] = &[
     ("duress compare", "duress compare --runs 2"),
     (" --time 10s", ""),
     (" --time 20s", ""),
@@ -51,7 +51,7 @@ const INSTEAD: &[(&str, &str)] = &[
 ];
 
 /// A script that creates the input files that a page assumes.
-fn prepared(page: &str) -> &'static str {
+fn setup_script(page: &str) -> &'static str {
     match page {
         "README.md" | "docs/transactions.md" => "duress generate --model list-append --ops 200 --seed 1 -o history.edn",
         "docs/bug-reports.md" => {
@@ -96,22 +96,22 @@ fn prepared(page: &str) -> &'static str {
 }
 
 /// A documented command and its documented output.
-struct Shown {
+struct DocumentedCommand {
     command: String,
     output: Vec<String>,
 }
 
-fn shown(text: &str) -> Vec<Shown> {
-    let mut all: Vec<Shown> = Vec::new();
+fn documented(text: &str) -> Vec<DocumentedCommand> {
+    let mut all: Vec<DocumentedCommand> = Vec::new();
     // Whether a block is open, and if so whether it shows commands.
     let mut block = None;
     for line in text.lines() {
         if line.starts_with("```") {
             block = if block.is_some() { None } else { Some(["```", "```console"].contains(&line)) };
             // Output belongs to the last command of its own block.
-            all.push(Shown { command: String::new(), output: Vec::new() });
+            all.push(DocumentedCommand { command: String::new(), output: Vec::new() });
         } else if let Some(command) = line.strip_prefix("$ ").filter(|_| block == Some(true)) {
-            all.push(Shown { command: command.into(), output: Vec::new() });
+            all.push(DocumentedCommand { command: command.into(), output: Vec::new() });
         } else if let Some(last) = all.last_mut().filter(|last| block == Some(true) && !last.command.is_empty()) {
             last.output.push(line.to_owned());
         }
@@ -148,14 +148,14 @@ fn parse(line: &str) -> (String, i32) {
     let code = comment.split_once("exits with ").map_or(0, |(_, rest)| {
         rest.split(|c: char| !c.is_ascii_digit()).next().and_then(|code| code.parse().ok()).expect(line)
     });
-    let command = INSTEAD.iter().fold(command.to_owned(), |command, (from, to)| command.replace(from, to));
+    let command = SUBSTITUTIONS.iter().fold(command.to_owned(), |command, (from, to)| command.replace(from, to));
     (if command == "duress run" { "duress run --time 3s --rate 300 --seed 1".into() } else { command }, code)
 }
 
 /// Runs the commands of a page in order, in a new directory.
 fn check_page(page: &str) {
-    let mut commands = shown(&fs::read_to_string(root().join(page)).unwrap());
-    commands.retain(|shown| !BUILD.iter().any(|build| shown.command.starts_with(build)));
+    let mut commands = documented(&fs::read_to_string(root().join(page)).unwrap());
+    commands.retain(|documented| !BUILD.iter().any(|build| documented.command.starts_with(build)));
     if commands.is_empty() {
         return;
     }
@@ -175,9 +175,9 @@ fn check_page(page: &str) {
         output
     };
     // The setup includes hunts that find violations, so its exit code is not checked.
-    shell(prepared(page));
+    shell(setup_script(page));
     let mut failures = Vec::new();
-    for Shown { command, output: lines } in commands {
+    for DocumentedCommand { command, output: lines } in commands {
         let (command, code) = parse(&command);
         let output = match code {
             // Real runs and time-limited searches can miss a violation.

@@ -37,8 +37,8 @@ fn scenario(folder: &Path, node: &str, more: &str) -> PathBuf {
 fn run(scenario: &Path, out: &Path) -> (Option<i32>, String) {
     let args = ["run", scenario.to_str().unwrap(), "--seed", "1", "--out", out.to_str().unwrap()];
     let output = finish(duress(&args));
-    let said = printed(&output);
-    (output.status.code(), said)
+    let text = printed(&output);
+    (output.status.code(), text)
 }
 
 #[requires("userns")]
@@ -48,12 +48,12 @@ fn a_node_that_ends_by_itself_is_a_finding_unless_that_is_expected() {
     let folder = tempfile::tempdir().unwrap();
     // The second node dies of a signal when it has run for a while, once.
     let node = r#"[ {name} = n1 ] || [ -e died ] || { touch died; sleep 1.5; kill -SEGV $$; }; exec sleep 1000"#;
-    let (code, said) = run(&scenario(folder.path(), node, ""), folder.path());
-    assert_eq!(code, Some(1), "{said}");
+    let (code, output) = run(&scenario(folder.path(), node, ""), folder.path());
+    assert_eq!(code, Some(1), "{output}");
     assert_verdict(&stored_results(&folder.path().join("shell/latest")), "node-ends", "invalid");
-    assert!(said.contains("n2 ended: signal: 11 (SIGSEGV)"), "{said}");
-    let (code, said) = run(&scenario(folder.path(), node, "  ends: expected\n"), folder.path());
-    assert_eq!(code, Some(0), "{said}");
+    assert!(output.contains("n2 ended: signal: 11 (SIGSEGV)"), "{output}");
+    let (code, output) = run(&scenario(folder.path(), node, "  ends: expected\n"), folder.path());
+    assert_eq!(code, Some(0), "{output}");
 }
 
 /// Nodes in a non-serving group have their own names, and faults can select them.
@@ -69,9 +69,9 @@ fn further_nodes_have_groups() {
     let crash = "faults=[{at: 500ms, lasts: 500ms, crash: store}]";
     let args = ["run", path.to_str().unwrap(), "--seed", "1", "--out", out, "--set", crash];
     let output = finish(duress(&args));
-    let said = String::from_utf8_lossy(&output.stdout).into_owned();
-    assert_eq!(output.status.code(), Some(0), "{said}{}", String::from_utf8_lossy(&output.stderr));
-    assert!(said.contains("1 fault proven and healed"), "{said}");
+    let text = String::from_utf8_lossy(&output.stdout).into_owned();
+    assert_eq!(output.status.code(), Some(0), "{text}{}", String::from_utf8_lossy(&output.stderr));
+    assert!(text.contains("1 fault proven and healed"), "{text}");
     let log =
         |node: &str| std::fs::read_to_string(folder.path().join("shell/latest/nodes").join(node).join("log")).unwrap();
     assert_eq!(log("n2"), "behind me are store1 store2\n");
@@ -82,7 +82,7 @@ fn further_nodes_have_groups() {
 /// A node that receives the stop signal has time to shut down.
 #[requires("userns")]
 #[test]
-fn nodes_are_asked_to_end_and_killed_only_if_they_do_not() {
+fn nodes_are_stopped_gracefully_before_being_killed() {
     let _machine = share_machine();
     let folder = tempfile::tempdir().unwrap();
     let node = r#"trap "sleep 0.2; echo {name} says goodbye; exit 0" INT; while :; do sleep 0.01; done"#;
@@ -94,8 +94,8 @@ fn nodes_are_asked_to_end_and_killed_only_if_they_do_not() {
     let args =
         ["run", path.to_str().unwrap(), "--seed", "1", "--out", folder.path().to_str().unwrap(), "--set", faults];
     let output = finish(duress(&args));
-    let said = String::from_utf8_lossy(&output.stdout).into_owned();
-    assert_eq!(output.status.code(), Some(0), "{said}{}", String::from_utf8_lossy(&output.stderr));
+    let text = String::from_utf8_lossy(&output.stdout).into_owned();
+    assert_eq!(output.status.code(), Some(0), "{text}{}", String::from_utf8_lossy(&output.stderr));
     let run = folder.path().join("shell/latest");
     assert_eq!(std::fs::read_to_string(run.join("nodes/n1/log")).unwrap(), "n1 says goodbye\n");
     let history = std::fs::read_to_string(run.join("history.jsonl")).unwrap();
@@ -110,30 +110,30 @@ fn a_node_that_does_not_come_up_says_why() {
     let _machine = share_machine();
     let folder = tempfile::tempdir().unwrap();
     let more = "  ready: {log: ready, within: 3s}\n";
-    for (node, words) in [
+    for (node, tokens) in [
         ("echo no such option: --prot; exit 2", ["ended before it was ready", "no such option: --prot"]),
         ("echo waiting for a quorum; exec sleep 1000", ["was not ready within 3 s", "waiting for a quorum"]),
     ] {
-        let (code, said) = run(&scenario(folder.path(), node, more), folder.path());
-        assert_eq!(code, Some(254), "{said}");
+        let (code, output) = run(&scenario(folder.path(), node, more), folder.path());
+        assert_eq!(code, Some(254), "{output}");
         // Details are in the harness's log, whose path the error gives.
         let log = std::fs::read_to_string(folder.path().join("shell/latest/duress.log")).unwrap_or_default();
-        assert!(words.iter().all(|word| said.contains(word) || log.contains(word)), "{said}\n{log}");
+        assert!(tokens.iter().all(|word| output.contains(word) || log.contains(word)), "{output}\n{log}");
     }
 }
 
 #[test]
-fn mistakes_are_told_with_their_place_and_what_cannot_be_simulated_is_refused() {
+fn rejects_invalid_options_and_simulation() {
     let folder = tempfile::tempdir().unwrap();
     let path = scenario(folder.path(), "exec sleep 1000", "  environment: {PEERS: \"{nodse}\"}\n");
-    let said = finish(duress(&["schedule", path.to_str().unwrap()]));
-    let words = String::from_utf8_lossy(&said.stderr).into_owned();
-    assert_eq!(said.status.code(), Some(255), "{words}");
-    assert!(words.contains("shell.yaml:7") && words.contains("no placeholder `{nodse}`"), "{words}");
+    let output = finish(duress(&["schedule", path.to_str().unwrap()]));
+    let tokens = String::from_utf8_lossy(&output.stderr).into_owned();
+    assert_eq!(output.status.code(), Some(255), "{tokens}");
+    assert!(tokens.contains("shell.yaml:7") && tokens.contains("no placeholder `{nodse}`"), "{tokens}");
     for command in [&["hunt", KV][..], &["run", KV, "--world", "sim"]] {
-        let said = finish(duress(command));
-        let words = String::from_utf8_lossy(&said.stderr).into_owned();
-        assert_eq!(said.status.code(), Some(255), "{words}");
-        assert!(words.contains("real programs") && words.contains("duress run"), "{words}");
+        let output = finish(duress(command));
+        let tokens = String::from_utf8_lossy(&output.stderr).into_owned();
+        assert_eq!(output.status.code(), Some(255), "{tokens}");
+        assert!(tokens.contains("real programs") && tokens.contains("duress run"), "{tokens}");
     }
 }

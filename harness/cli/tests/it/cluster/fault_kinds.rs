@@ -53,7 +53,7 @@ const EVERY: u64 = 800;
 const LASTS: u64 = 300;
 
 /// Injects one fault of each kind in sequence. Returns the exit code, the output and each kind's evidence.
-fn one_after_the_other(kinds: &[Kind], sabotage: &str) -> (Option<i32>, String, BTreeMap<Kind, Vec<String>>) {
+fn inject_in_sequence(kinds: &[Kind], sabotage: &str) -> (Option<i32>, String, BTreeMap<Kind, Vec<String>>) {
     let out = tempfile::tempdir().unwrap();
     let fault = |(at, kind): (usize, &Kind)| {
         format!("{{at: {}ms, lasts: {LASTS}ms, {}}}", 200 + at as u64 * EVERY, scripted(*kind))
@@ -64,18 +64,18 @@ fn one_after_the_other(kinds: &[Kind], sabotage: &str) -> (Option<i32>, String, 
     let mut command = duress(&["run", "--nodes", "3", "--rate", "300", "--time", &time, "--set", &faults]);
     command.arg("--out").arg(out.path()).env("DURESS_TEST_SABOTAGE", sabotage);
     let output = finish(command);
-    let said = printed(&output);
+    let text = printed(&output);
     let run = std::fs::read_dir(out.path()).unwrap().next().unwrap().unwrap().path().join("latest");
     let history = std::fs::read_to_string(run.join("history.jsonl")).unwrap();
     let mut evidence: BTreeMap<Kind, Vec<String>> = BTreeMap::new();
     for line in history.lines().filter(|line| line.contains("\"evidence\"")) {
         let event: serde_json::Value = serde_json::from_str(line).unwrap();
         let number = event["fault"].as_u64().unwrap() as usize;
-        if let Some(kind) = number.checked_sub(1).and_then(|place| kinds.get(place)) {
+        if let Some(kind) = number.checked_sub(1).and_then(|location| kinds.get(location)) {
             evidence.entry(*kind).or_default().push(line.into());
         }
     }
-    (output.status.code(), said, evidence)
+    (output.status.code(), text, evidence)
 }
 
 pub(crate) fn all() -> Vec<Kind> {
@@ -84,12 +84,12 @@ pub(crate) fn all() -> Vec<Kind> {
 
 #[requires("userns", "fuse")]
 #[test]
-fn a_fault_of_any_kind_that_is_only_claimed_is_found_out() {
+fn every_kind_fails_verification_without_its_injector() {
     let _machine = share_machine();
     let kinds = all();
     let names: Vec<&str> = kinds.iter().map(|kind| kind.name()).collect();
-    let (code, said, evidence) = one_after_the_other(&kinds, &names.join(","));
-    assert_eq!(code, Some(2), "{said}");
+    let (code, output, evidence) = inject_in_sequence(&kinds, &names.join(","));
+    assert_eq!(code, Some(2), "{output}");
     for kind in kinds {
         let found = &evidence[&kind];
         assert!(found[0].contains("\"proven\":false"), "{kind} was not done, and yet: {}", found[0]);
@@ -100,12 +100,12 @@ fn a_fault_of_any_kind_that_is_only_claimed_is_found_out() {
 
 #[requires("userns", "fuse")]
 #[test]
-fn a_fault_of_any_kind_is_proven_and_healed() {
+fn every_kind_is_verified_and_healed() {
     let _machine = share_machine();
     let kinds = all();
-    let (code, said, evidence) = one_after_the_other(&kinds, "");
+    let (code, output, evidence) = inject_in_sequence(&kinds, "");
     let unproven: Vec<&String> = evidence.values().flatten().filter(|line| line.contains("\"proven\":false")).collect();
     assert!(unproven.is_empty(), "{unproven:#?}");
     assert_eq!(evidence.keys().copied().collect::<BTreeSet<_>>(), kinds.into_iter().collect());
-    assert_eq!(code, Some(0), "{said}");
+    assert_eq!(code, Some(0), "{output}");
 }

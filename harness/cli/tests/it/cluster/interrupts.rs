@@ -30,15 +30,15 @@ fn stopped_by(out: &Path, signals: &[Signal]) -> (Option<i32>, String, PathBuf) 
     eventually(Duration::from_secs(60), text, |text| text.matches("\"outcome\":\"ok\"").count() > 500);
     signals.iter().for_each(|signal| kill(child.0.id(), *signal));
     let status = reap(&mut child, Duration::from_secs(40));
-    let mut said = String::new();
-    std::io::Read::read_to_string(&mut child.0.stdout.take().unwrap(), &mut said).unwrap();
+    let mut output = String::new();
+    std::io::Read::read_to_string(&mut child.0.stdout.take().unwrap(), &mut output).unwrap();
     assert!(marked(&mark).is_empty());
-    (status.code(), said, run)
+    (status.code(), output, run)
 }
 
 #[requires("userns")]
 #[test]
-fn what_was_cut_short_is_unknown_whoever_did_it() {
+fn an_interrupted_run_is_unknown() {
     let _machine = share_machine();
     for signals in [
         &[Signal::SIGINT][..],
@@ -47,11 +47,11 @@ fn what_was_cut_short_is_unknown_whoever_did_it() {
         &[Signal::SIGINT, Signal::SIGINT, Signal::SIGINT],
     ] {
         let out = tempfile::tempdir().unwrap();
-        let (code, said, run) = stopped_by(out.path(), signals);
-        assert_eq!(code, Some(2), "{signals:?}: {said}");
+        let (code, output, run) = stopped_by(out.path(), signals);
+        assert_eq!(code, Some(2), "{signals:?}: {output}");
         // A second signal can interrupt the check, and then no verdict is printed.
-        let told = said.contains("UNKNOWN") && said.contains("cut short");
-        assert!((told || signals.len() > 1) && !said.contains("VALID:"), "{signals:?}: {said}");
+        let reported = output.contains("UNKNOWN") && output.contains("cut short");
+        assert!((reported || signals.len() > 1) && !output.contains("VALID:"), "{signals:?}: {output}");
         // The stored run stays unknown under any checker.
         for more in [&[][..], &["--model", "register"]] {
             let check = duress(&[&["check", run.to_str().unwrap()], more].concat());
@@ -88,7 +88,7 @@ fn a_closed_terminal_ends_a_run_like_ctrl_c() {
 
 #[requires("userns")]
 #[test]
-fn a_run_goes_on_though_nobody_reads_what_it_says() {
+fn a_run_finishes_when_its_output_fails() {
     let _machine = share_machine();
     let out = tempfile::tempdir().unwrap();
     let run = || {
@@ -117,8 +117,8 @@ fn a_run_goes_on_though_nobody_reads_what_it_says() {
     let full = std::fs::File::options().write(true).open("/dev/full").unwrap();
     let mut child = start(run().stdout(full).stderr(Stdio::piped()));
     let status = reap(&mut child, Duration::from_secs(60));
-    let mut said = String::new();
-    std::io::Read::read_to_string(&mut child.0.stderr.take().unwrap(), &mut said).unwrap();
-    assert_eq!(status.code(), Some(254), "{said}");
-    assert!(said.contains("standard output can't be written") && said.contains("all of it is in"), "{said}");
+    let mut output = String::new();
+    std::io::Read::read_to_string(&mut child.0.stderr.take().unwrap(), &mut output).unwrap();
+    assert_eq!(status.code(), Some(254), "{output}");
+    assert!(output.contains("standard output can't be written") && output.contains("all of it is in"), "{output}");
 }

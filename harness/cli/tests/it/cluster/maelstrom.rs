@@ -115,16 +115,16 @@ fn maelstrom_s_command_line_works_for_all_its_workloads() {
     for workload in ["echo", "broadcast", "g-counter", "kafka", "txn-list-append"] {
         for (alone, code) in [(&[][..], 0), (&["alone"][..], 1)] {
             let output = test(workload, "any.py", alone);
-            let said = String::from_utf8_lossy(&output.stdout);
-            assert_eq!(output.status.code(), Some(code), "{workload} {alone:?}: {said}");
+            let text = String::from_utf8_lossy(&output.stdout);
+            assert_eq!(output.status.code(), Some(code), "{workload} {alone:?}: {text}");
         }
     }
     // The sequentially consistent service really returns stale values.
     for (hasty, code) in [(&[][..], 0), (&["hasty"][..], 1)] {
         let output = test("g-counter", "counter.py", hasty);
-        let said = String::from_utf8_lossy(&output.stdout);
-        assert_eq!(output.status.code(), Some(code), "{hasty:?}: {said}");
-        assert!(said.contains("messages each"), "{said}");
+        let text = String::from_utf8_lossy(&output.stdout);
+        assert_eq!(output.status.code(), Some(code), "{hasty:?}: {text}");
+        assert!(text.contains("messages each"), "{text}");
     }
 }
 

@@ -26,7 +26,7 @@ const KINDS: &[(&str, &str)] = &[
 ];
 
 /// All kinds one after the other, as the value of `faults`, and how long that takes.
-fn one_after_the_other() -> (String, String) {
+fn faults_in_sequence() -> (String, String) {
     let mut faults = Vec::new();
     let mut at = 300;
     for (kind, measures) in KINDS {
@@ -48,18 +48,18 @@ fn paxos_survives_a_rough_network() {
 /// One run with every kind of fault, and a capture of it.
 #[requires("userns", "tshark")]
 #[test]
-fn every_fault_of_links_is_proven_and_captured() {
+fn network_faults_are_verified_and_captured() {
     let _machine = share_machine();
-    let (faults, time) = one_after_the_other();
+    let (faults, time) = faults_in_sequence();
     let out = tempfile::tempdir().unwrap();
     let path = out.path().to_str().unwrap();
     let command =
         duress(&["run", "--time", &time, "--nodes", "3", "--rate", "500", "--pcap", "--set", &faults, "--out", path]);
     let output = finish(command);
-    let said = printed(&output);
-    assert_eq!(output.status.code(), Some(0), "{said}");
+    let text = printed(&output);
+    assert_eq!(output.status.code(), Some(0), "{text}");
     let proven = format!("{} faults proven and healed", KINDS.len() + 1);
-    assert!(said.contains(&proven), "{said}");
+    assert!(text.contains(&proven), "{text}");
     let run = std::fs::read_dir(out.path()).unwrap().next().unwrap().unwrap().path().join("latest");
     read_capture(&run.join("capture.pcapng"));
 }
@@ -91,7 +91,7 @@ fn read_capture(path: &Path) {
 }
 
 /// Stalls the fabric's thread for `time`, as a busy machine might.
-fn hold_up_the_fabric(run: u32, time: Duration) {
+fn stall_fabric(run: u32, time: Duration) {
     let threads = |(pid, _)| std::fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
     let is_fabric = |thread: &std::fs::DirEntry| {
         std::fs::read_to_string(thread.path().join("comm")).is_ok_and(|name| name.trim() == "fabric")
@@ -117,7 +117,7 @@ fn healed_on_a_busy_machine(fault: &str, held_up: Duration) {
         history.lines().filter(|line| line.contains("\"evidence\"")).map(String::from).collect::<Vec<_>>()
     };
     eventually(Duration::from_secs(60), evidence, |evidence| !evidence.is_empty());
-    hold_up_the_fabric(run.0.id(), held_up);
+    stall_fabric(run.0.id(), held_up);
     let status = reap(&mut run, Duration::from_secs(120));
     assert_eq!(status.code(), Some(0), "{:#?}", evidence());
 }

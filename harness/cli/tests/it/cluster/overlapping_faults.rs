@@ -11,8 +11,8 @@ pub(super) fn valid(time: &str, rate: &str, faults: &str) -> String {
     let mut command = duress(&["run", "--time", time, "--nodes", "3", "--rate", rate, "--set", &faults]);
     command.arg("--out").arg(out.path());
     let output = finish(command);
-    let said = printed(&output);
-    assert_eq!(output.status.code(), Some(0), "{said}");
+    let text = printed(&output);
+    assert_eq!(output.status.code(), Some(0), "{text}");
     std::fs::read_to_string(out.path().join("paxos-register/latest/history.jsonl")).unwrap()
 }
 

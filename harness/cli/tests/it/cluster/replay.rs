@@ -19,8 +19,8 @@ fn a_split_brain_found_by_a_hunt_shows_in_reality() {
     let _machine = share_machine();
     let args = ["replay", repro, "--world", "local", "--times", "3", "--out", kept];
     let output = finish(duress(&args));
-    let said = printed(&output);
-    assert_eq!(output.status.code(), Some(1), "{said}");
-    let shows = (1..=3).any(|count| said.contains(&format!("split-brain shows in {count} of 3 real runs")));
-    assert!(shows && said.contains("3 of 3: "), "{said}");
+    let text = printed(&output);
+    assert_eq!(output.status.code(), Some(1), "{text}");
+    let shows = (1..=3).any(|count| text.contains(&format!("split-brain shows in {count} of 3 real runs")));
+    assert!(shows && text.contains("3 of 3: "), "{text}");
 }

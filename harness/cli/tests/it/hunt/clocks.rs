@@ -6,7 +6,7 @@ use crate::support::printed;
 /// Clock-dependent configurations fail under clock faults, and their safe variants pass.
 #[test]
 fn clock_findings_are_kept_and_replayed() {
-    for (scenario, property, harmless) in [
+    for (scenario, property, safe_setting) in [
         ("examples/lease-clock-jump.yaml", "linearizable", "target.max_clock_drift_ppm=900000"),
         ("examples/lease-suspend.yaml", "linearizable", "target.reads=log"),
         ("examples/quorum-wall-clock.yaml", "linearizable", "target.timestamps=logical"),
@@ -14,7 +14,7 @@ fn clock_findings_are_kept_and_replayed() {
     ] {
         let results = found(&[scenario, "--seed", "1", "--seeds", "100"]);
         assert_eq!(results["findings"][0]["property"], property, "{scenario}");
-        clean(&[scenario, "--set", harmless, "--seed", "1", "--seeds", "60"]);
+        clean(&[scenario, "--set", safe_setting, "--seed", "1", "--seeds", "60"]);
     }
 }
 
@@ -37,9 +37,9 @@ fn clocks_that_are_asked_to_jump_break_leases_and_nothing_else() {
 fn a_leader_whose_clock_falls_behind_outlives_its_lease() {
     let out = tempfile::tempdir().unwrap();
     for kind in ["clock-rate", "clock-freeze", "suspend"] {
-        let wrong = ["--also", kind, "--seed", "200001", "--seeds", "2000", "--shrink", "0s"];
+        let failures = ["--also", kind, "--seed", "200001", "--seeds", "2000", "--shrink", "0s"];
         let (code, results) =
-            hunt(&[&["--target", "paxos", "--set", "target.reads=lease"], &wrong[..]].concat(), out.path());
+            hunt(&[&["--target", "paxos", "--set", "target.reads=lease"], &failures[..]].concat(), out.path());
         assert_eq!(code, Some(1), "{kind}: {results:#}");
     }
 }

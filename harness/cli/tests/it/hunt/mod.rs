@@ -34,23 +34,23 @@ fn found(args: &[&str]) -> serde_json::Value {
         assert!(finding["faults"].as_u64().unwrap() <= 5, "{finding:#}");
         let repro = PathBuf::from(finding["repro"].as_str().unwrap());
         let output = run_into(&["replay", repro.to_str().unwrap(), "--times", "100"], out.path());
-        let said = printed(&output);
-        assert_eq!(output.status.code(), Some(1), "{said}");
-        assert!(said.contains("repeated exactly, 100 of 100 times"), "{said}");
+        let text = printed(&output);
+        assert_eq!(output.status.code(), Some(1), "{text}");
+        assert!(text.contains("repeated exactly, 100 of 100 times"), "{text}");
         for _ in 0..3 {
-            let said = printed(&run_into(&["replay", repro.to_str().unwrap()], out.path()));
-            assert!(said.contains(&format!("trace hash {}", finding["trace_hash"].as_str().unwrap())), "{said}");
+            let text = printed(&run_into(&["replay", repro.to_str().unwrap()], out.path()));
+            assert!(text.contains(&format!("trace hash {}", finding["trace_hash"].as_str().unwrap())), "{text}");
         }
         let output = run_into(&["replay", repro.to_str().unwrap(), "--trace"], out.path());
-        let said = printed(&output);
-        assert!(said.contains("repeated exactly") && said.contains("seconds") && said.contains("1. At "), "{said}");
+        let text = printed(&output);
+        assert!(text.contains("repeated exactly") && text.contains("seconds") && text.contains("1. At "), "{text}");
         // A changed trace hash must be reported.
         let changed = std::fs::read_to_string(&repro).unwrap();
         let hash = finding["trace_hash"].as_str().unwrap();
         let other = out.path().join("other.repro.yaml");
         std::fs::write(&other, changed.replace(hash, "0000000000000000")).unwrap();
-        let said = printed(&run_into(&["replay", other.to_str().unwrap()], out.path()));
-        assert!(said.contains("THE RUN DIFFERS"), "{said}");
+        let text = printed(&run_into(&["replay", other.to_str().unwrap()], out.path()));
+        assert!(text.contains("THE RUN DIFFERS"), "{text}");
     }
     results
 }
@@ -79,7 +79,7 @@ fn a_stale_read_is_found_shrunk_and_replayed() {
 /// The bug needs a snapshot, which takes fifty writes by default. Shrinking must lower the snapshot threshold to remove
 /// them.
 #[test]
-fn what_needs_a_long_run_is_found_again_in_a_short_one() {
+fn shrinks_a_bug_that_needs_a_snapshot() {
     let args = ["examples/bugs/paxos-power-cuts.yaml", "--bug", "acceptor-forgets-after-snapshot"];
     let more = ["--seed", "10000000", "--seeds", "50"];
     let results = found(&[&args[..], &more].concat());
@@ -130,7 +130,7 @@ fn findings_of_locks_are_short() {
 
 /// Packet loss stalls connections, which makes the nodes fence each other repeatedly.
 #[test]
-fn nodes_that_go_on_shutting_each_other_off_are_no_finding() {
+fn repeated_fencing_is_not_a_violation() {
     for seed in ["53342", "77626"] {
         clean(&["examples/bugs/fenced-restarts.yaml", "--seed", seed, "--seeds", "1"]);
     }
@@ -148,7 +148,7 @@ fn threads_do_not_change_what_is_found() {
 }
 
 #[test]
-fn a_simulated_run_is_kept_and_judged_like_a_real_one() {
+fn a_simulated_run_is_stored_and_checked() {
     let out = tempfile::tempdir().unwrap();
     let args = ["run", "--world", "sim", "--time", "2s", "--rate", "100", "--seed", "3"];
     let output = run_into(&args, out.path());
@@ -184,12 +184,12 @@ fn every_workload_finds_a_split_brain() {
         ("multi-register", "multi-register"),
     ] {
         let out = tempfile::tempdir().unwrap();
-        let asked = ["--workload", workload, "--target", "primary-backup", "--faults", "partition", "--seed", "1"];
+        let requested = ["--workload", workload, "--target", "primary-backup", "--faults", "partition", "--seed", "1"];
         let timeout = ["--set", "target.failover=timeout", "--seeds", "60", "--shrink", "0s", "--keep-going"];
-        let (code, results) = hunt(&[&asked[..], &timeout].concat(), out.path());
+        let (code, results) = hunt(&[&requested[..], &timeout].concat(), out.path());
         let found = results["findings"].as_array().unwrap().iter().any(|finding| finding["property"] == property);
         assert!(code == Some(1) && found, "{workload}: {results:#}");
-        clean(&[&asked[..], &["--seeds", "60"]].concat());
+        clean(&[&requested[..], &["--seeds", "60"]].concat());
     }
 }
 
@@ -202,9 +202,9 @@ fn a_job_that_is_done_twice_is_found_shrunk_and_replayed() {
 
 /// `--checkers` applies to the hunt and to its repro.
 #[test]
-fn a_hunt_judges_by_what_it_is_told() {
-    let asked = ["examples/atc-split-brain.yaml", "--checkers", "session", "--keep-going"];
-    let results = found(&[&asked[..], &["--seed", "1", "--seeds", "100"]].concat());
+fn a_hunt_uses_the_named_checkers() {
+    let requested = ["examples/atc-split-brain.yaml", "--checkers", "session", "--keep-going"];
+    let results = found(&[&requested[..], &["--seed", "1", "--seeds", "100"]].concat());
     let findings = results["findings"].as_array().unwrap().iter();
     let found: Vec<&str> = findings.map(|finding| finding["property"].as_str().unwrap()).collect();
     assert!(found.contains(&"session") && !found.contains(&"linearizable"), "{found:?}");
@@ -285,7 +285,7 @@ fn an_interrupt_ends_a_hunt_with_what_it_found() {
 }
 
 #[test]
-fn what_makes_no_sense_is_a_usage_error() {
+fn rejects_invalid_arguments() {
     let out = tempfile::tempdir().unwrap();
     let rubbish = out.path().join("rubbish.repro.yaml");
     std::fs::write(&rubbish, "format: 1\nnothing: else\n").unwrap();
@@ -325,12 +325,12 @@ fn seeds_that_are_kept_are_tried_first() {
 }
 
 #[test]
-fn a_run_that_says_nothing_can_be_looked_at() {
+fn an_inconclusive_run_can_be_replayed() {
     let out = tempfile::tempdir().unwrap();
     let (_, results) = hunt(&["examples/bugs/quorum-locks-restarts.yaml", "--seed", "1", "--seeds", "400"], out.path());
     let file = results["first_unknown_repro"].as_str().unwrap_or_else(|| panic!("{results:#}"));
     let output = run_into(&["replay", file], out.path());
-    let said = printed(&output);
-    assert_eq!(output.status.code(), Some(2), "{said}");
-    assert!(said.contains("UNKNOWN: No lock was ever granted") && said.contains("repeated exactly"), "{said}");
+    let text = printed(&output);
+    assert_eq!(output.status.code(), Some(2), "{text}");
+    assert!(text.contains("UNKNOWN: No lock was ever granted") && text.contains("repeated exactly"), "{text}");
 }

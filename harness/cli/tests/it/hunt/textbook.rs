@@ -21,9 +21,9 @@ fn a_ring_with_two_holders_is_found_shrunk_and_replayed() {
 #[test]
 fn elections_without_a_majority_have_two_winners() {
     for by in ["target.by=bully", "target.by=ring"] {
-        let asked = ["examples/election.yaml", "--set", by, "--seed", "1", "--seeds", "300"];
-        clean(&asked);
-        let results = found(&[&asked[..], &["--set", "target.votes=false"]].concat());
+        let requested = ["examples/election.yaml", "--set", by, "--seed", "1", "--seeds", "300"];
+        clean(&requested);
+        let results = found(&[&requested[..], &["--set", "target.votes=false"]].concat());
         let findings = results["findings"].as_array().unwrap().iter();
         let found: Vec<&str> = findings.map(|finding| finding["property"].as_str().unwrap()).collect();
         assert!(found.contains(&"split-brain"), "{by}: {found:?}");
@@ -31,7 +31,7 @@ fn elections_without_a_majority_have_two_winners() {
 }
 
 #[test]
-fn agreement_is_broken_by_what_it_rests_on_alone() {
+fn consensus_fails_only_without_its_assumptions() {
     let seeds = ["--seed", "1", "--seeds", "300"];
     for (file, without, property) in [
         ("examples/synod.yaml", "target.durable=false", "consensus"),
@@ -61,10 +61,10 @@ fn agreement_is_broken_by_what_it_rests_on_alone() {
 
 /// A participant must not abort after voting to commit.
 #[test]
-fn a_transfer_by_halves_is_found() {
-    let asked = ["examples/commit-in-doubt.yaml", "--seed", "1", "--seeds", "300"];
-    clean(&asked);
-    let results = found(&[&asked[..], &["--set", "target.unilateral=true"]].concat());
+fn finds_a_partially_committed_transfer() {
+    let requested = ["examples/commit-in-doubt.yaml", "--seed", "1", "--seeds", "300"];
+    clean(&requested);
+    let results = found(&[&requested[..], &["--set", "target.unilateral=true"]].concat());
     let property = results["findings"][0]["property"].as_str().unwrap();
     assert!(property.starts_with("bank"), "{property}");
     // Three-phase commit survives crashes, but partitioned nodes decide inconsistently.

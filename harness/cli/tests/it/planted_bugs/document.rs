@@ -115,12 +115,12 @@ fn twins(text: &mut String, data: &Value) {
 fn section(text: &mut String, bug: Bug) {
     let needs = bug.needs();
     let _ = write!(text, "\n## {bug}\n\n{}\n\n- Resembles: {}\n", bug.description(), bug.resembles());
-    let mut words: Vec<&str> = needs.triggers.iter().map(|trigger| trigger.name()).collect();
+    let mut tokens: Vec<&str> = needs.triggers.iter().map(|trigger| trigger.name()).collect();
     if needs.retries {
-        words.push("retries");
+        tokens.push("retries");
     }
-    let words = if words.is_empty() { "nothing but load".into() } else { words.join(", ") };
-    let _ = writeln!(text, "- Needs: the {} workload; {words}.", needs.workload.name());
+    let tokens = if tokens.is_empty() { "nothing but load".into() } else { tokens.join(", ") };
+    let _ = writeln!(text, "- Needs: the {} workload; {tokens}.", needs.workload.name());
     if needs.triggers.contains(&Trigger::PowerLoss) {
         text.push_str("- Only the loss of what was not synced shows it: killing processes does not.\n");
     }

@@ -13,12 +13,12 @@ pub(crate) fn hunt(scenario: &str, bug: Option<Bug>, seed: u64, seeds: u64, opti
     command.args(["--bug", bug.map_or("none", Bug::name)]).args(options);
     command.args(["--seed", &seed.to_string(), "--seeds", &seeds.to_string()]).arg("--out").arg(out.path());
     let output = command.output().expect("duress can be started");
-    let words = || String::from_utf8_lossy(&output.stderr).into_owned();
+    let tokens = || String::from_utf8_lossy(&output.stderr).into_owned();
     let results: Value =
-        serde_json::from_slice(&output.stdout).unwrap_or_else(|e| panic!("{scenario}: {e}: {}", words()));
+        serde_json::from_slice(&output.stdout).unwrap_or_else(|e| panic!("{scenario}: {e}: {}", tokens()));
     // 0 valid, 1 invalid.
     let wanted = if results["failed"] == 0 { 0 } else { 1 };
-    assert_eq!(output.status.code(), Some(wanted), "{scenario}: {}", words());
+    assert_eq!(output.status.code(), Some(wanted), "{scenario}: {}", tokens());
     if let Some(bug) = bug {
         results["findings"].as_array().into_iter().flatten().for_each(|finding| needs(bug, finding));
     }

@@ -4,7 +4,7 @@ use duress_scenario::Scenario;
 use serde_json::Value;
 
 use super::{RELEASES, Sample, missing_fields};
-use crate::support::{report, with_plugs};
+use crate::support::{report, with_plugins};
 
 /// The lines of a list, each as its subject and its names.
 fn entries<'a>(list: &'a str, separator: &'a str) -> impl Iterator<Item = (&'a str, Vec<&'a str>)> {
@@ -35,34 +35,34 @@ fn commands_keep_their_flags() {
 #[test]
 fn scenarios_keep_their_keys_and_names() {
     const UNKNOWN: &str = "zzz";
-    let mut wrong = Vec::new();
-    with_plugs(|plugs| {
+    let mut failures = Vec::new();
+    with_plugins(|plugins| {
         for (template, names) in entries(include_str!("../../releases/interface/scenario.txt"), " | ") {
             let error = |name| {
-                Scenario::parse(&template.replace('?', name), "probe", &[], plugs).err().map(|error| error.message)
+                Scenario::parse(&template.replace('?', name), "probe", &[], plugins).err().map(|error| error.message)
             };
             let Some(refusal) = error(UNKNOWN).filter(|message| message.contains(UNKNOWN)) else {
-                wrong.push(format!("{template} does not refuse an unknown name: {:?}", error(UNKNOWN)));
+                failures.push(format!("{template} does not refuse an unknown name: {:?}", error(UNKNOWN)));
                 continue;
             };
             let lost = names.into_iter().filter(|name| error(name) == Some(refusal.replace(UNKNOWN, name)));
-            wrong.extend(lost.map(|name| format!("{template} has lost `{name}`")));
+            failures.extend(lost.map(|name| format!("{template} has lost `{name}`")));
         }
     });
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
 /// `json.rs` holds the output of every command to the schema, so a field that the schema requires is printed.
 #[test]
 fn the_output_schema_keeps_its_fields() {
     let schema: Value = serde_json::from_str(include_str!("../../../../../docs/schema/output.json")).unwrap();
-    for (place, fields) in entries(include_str!("../../releases/interface/json.txt"), ": ") {
-        let object = lookup(&schema, place).unwrap_or_else(|| panic!("the schema has lost {place}"));
+    for (location, fields) in entries(include_str!("../../releases/interface/json.txt"), ": ") {
+        let object = lookup(&schema, location).unwrap_or_else(|| panic!("the schema has lost {location}"));
         for field in fields {
             let name = field.trim_end_matches('?');
-            assert!(object["properties"].get(name).is_some(), "{place} has lost `{name}`");
+            assert!(object["properties"].get(name).is_some(), "{location} has lost `{name}`");
             let required = object["required"].as_array().is_some_and(|all| all.contains(&name.into()));
-            assert!(required || field.ends_with('?'), "`{name}` of {place} has become optional");
+            assert!(required || field.ends_with('?'), "`{name}` of {location} has become optional");
         }
     }
 }

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{RELEASES, Sample, missing_fields};
-use crate::support::{report, with_plugs};
+use crate::support::{report, with_plugins};
 
 const SIMULATED: &str = "runs/two-nodes-planned-sim";
 const STALE_REPRO: &str = "repros/stale-holder-no-longer-shows.repro.yaml";
@@ -76,8 +76,8 @@ fn a_recorded_drill_has_its_faults() {
     let sample = Sample::of("bdcf270");
     let schedule = sample.expect(0, "schedule drill.yaml --json").json();
     assert_eq!(schedule["faults"].as_array().unwrap().len(), sample.text("drill-by-hand.jsonl").lines().count());
-    let scenario = with_plugs(|plugs| {
-        duress_scenario::Scenario::parse_stored(&sample.text("drill.yaml"), "drill.yaml", plugs).unwrap()
+    let scenario = with_plugins(|plugins| {
+        duress_scenario::Scenario::parse_stored(&sample.text("drill.yaml"), "drill.yaml", plugins).unwrap()
     });
     for line in sample.text("drill-by-hand.jsonl").lines() {
         let record: Value = serde_json::from_str(line).unwrap();

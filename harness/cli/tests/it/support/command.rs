@@ -51,8 +51,8 @@ pub(crate) fn finish(mut command: Command) -> Output {
         kill(pid, nix::sys::signal::Signal::SIGKILL);
         // Child processes may keep the output pipes open.
         let output = waiting.recv_timeout(Duration::from_secs(10)).ok().and_then(|()| waiter.join().ok());
-        let said = output.map(|output| String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned());
-        panic!("{command:?} did not end within {TIMEOUT:?}; its output:\n{}", said.unwrap_or_default());
+        let text = output.map(|output| String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned());
+        panic!("{command:?} did not end within {TIMEOUT:?}; its output:\n{}", text.unwrap_or_default());
     }
     waiter.join().unwrap()
 }

@@ -13,7 +13,7 @@ mod workspace;
 pub(crate) use command::{
     BINARY, NO_DOCKER, Running, TIMEOUT, binary, duress, finish, kill, printed, reap, root, start,
 };
-pub(crate) use plugins::with_plugs;
+pub(crate) use plugins::with_plugins;
 pub(crate) use procfs::{family, machine, marked, started};
 pub(crate) use results::{assert_verdict, report, stored_results};
 pub(crate) use run::{real, simulated};

@@ -30,7 +30,7 @@ fn close(schema: &mut Value) {
 }
 
 #[track_caller]
-pub(crate) fn assert_matches_schema(said: &Value) {
-    let wrong: Vec<String> = SCHEMA.1.iter_errors(said).map(|e| format!("{}: {e}", e.instance_path())).collect();
-    assert!(wrong.is_empty(), "{}\n{said:#}", wrong.join("\n"));
+pub(crate) fn assert_matches_schema(output: &Value) {
+    let failures: Vec<String> = SCHEMA.1.iter_errors(output).map(|e| format!("{}: {e}", e.instance_path())).collect();
+    assert!(failures.is_empty(), "{}\n{output:#}", failures.join("\n"));
 }

@@ -32,16 +32,19 @@ fn options_become_settings() {
         ("-w kafka --max-writes-per-key 3", "workload.writes_per_key=3"),
         ("-w txn-list-append --consistency-models read-committed,serializable", "workload.isolation=serializable"),
     ] {
-        let set = translated(options).unwrap().0.asked.set;
+        let set = translated(options).unwrap().0.scenario_args.set;
         assert!(set.iter().any(|found| found == setting), "{options}: {setting} is not in {set:?}");
     }
-    let asked = translated("--node-count 2 --concurrency 3n --rate 0").unwrap().0.asked;
-    assert_eq!([asked.nodes, asked.concurrency, asked.workload].map(Option::unwrap), ["2", "6", "idle"]);
+    let scenario_args = translated("--node-count 2 --concurrency 3n --rate 0").unwrap().0.scenario_args;
+    assert_eq!(
+        [scenario_args.nodes, scenario_args.concurrency, scenario_args.workload].map(Option::unwrap),
+        ["2", "6", "idle"]
+    );
 }
 
 #[test]
 fn a_fault_and_the_pause_after_it_each_take_one_interval() {
-    let set = translated("--node-count 2 --nemesis partition,kill --nemesis-interval 3").unwrap().0.asked.set;
+    let set = translated("--node-count 2 --nemesis partition,kill --nemesis-interval 3").unwrap().0.scenario_args.set;
     let plan = "faults={kinds: [partition, crash], interval: 6000ms, duration: 3000ms, grudges: [isolate-one, halves]}";
     assert!(set.iter().any(|found| found == plan), "{set:?}");
 }

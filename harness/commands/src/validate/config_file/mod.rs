@@ -10,7 +10,7 @@ use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use duress_configs::{Guarantee, Product};
 use duress_engine::{Failure, files};
 
-use self::render::Outcome;
+use self::render::ConfigAssessment;
 use super::ValidateArgs;
 use crate::args::ScenarioArgs;
 use crate::{console, reports};
@@ -42,19 +42,24 @@ fn product_parser() -> impl TypedValueParser<Value = Product> {
 /// Validates the file argument if it is a configuration file. Returns `None` for a scenario.
 pub(super) fn validate(args: &ValidateArgs) -> Result<Option<ExitCode>, Failure> {
     let FileArgs { guarantee: selected, product } = &args.file;
-    if let Some(path) = &args.asked.scenario {
+    if let Some(path) = &args.scenario_args.scenario {
         let contents = files::read(path)?;
         if let Some(product) = product.or_else(|| duress_configs::detect(path, &contents)) {
             refuse_scenario_options(args, path, product)?;
             let analysis = duress_configs::analyze(product, path, &contents)
                 .map_err(|error| Failure::Usage(render::printable(&error.to_string())))?;
-            let outcome = Outcome::new(path, &analysis, selected);
-            if args.asked.json {
+            let outcome = ConfigAssessment::new(path, &analysis, selected);
+            if args.scenario_args.json {
                 console::json(None, &outcome.json());
             } else {
                 print!("{}", outcome.text());
             }
-            return Ok(Some(reports::tell(&args.reports, &outcome.ci_reports(), outcome.verdict, args.asked.json)));
+            return Ok(Some(reports::publish_with_exit_code(
+                &args.reports,
+                &outcome.ci_reports(),
+                outcome.verdict,
+                args.scenario_args.json,
+            )));
         }
     }
     if product.is_some() || !selected.is_empty() {
@@ -70,7 +75,7 @@ pub(super) fn add_hint(args: &ValidateArgs, failure: Failure) -> Failure {
         let text = String::from_utf8_lossy(&files::read(path).unwrap_or_default()).into_owned();
         text.contains("target:") || text.contains("\"target\"")
     };
-    match (&args.asked.scenario, failure) {
+    match (&args.scenario_args.scenario, failure) {
         // A pipe cannot be read a second time.
         (Some(path), Failure::Usage(message)) if path.is_file() && !is_scenario(path) => {
             let products = Product::ALL.map(Product::id).join(", ");
@@ -86,7 +91,7 @@ pub(super) fn add_hint(args: &ValidateArgs, failure: Failure) -> Failure {
 /// Refuses the options that only apply to simulated runs.
 fn refuse_scenario_options(args: &ValidateArgs, path: &Path, product: Product) -> Result<(), Failure> {
     // No `..` in these patterns: a new option must be either used or refused here.
-    let ValidateArgs { asked, time, matrix, minimize, promise, needs, file: _, reports: _ } = args;
+    let ValidateArgs { scenario_args, time, matrix, minimize, promise, needs, file: _, reports: _ } = args;
     let ScenarioArgs {
         scenario: _,
         target,
@@ -101,7 +106,7 @@ fn refuse_scenario_options(args: &ValidateArgs, path: &Path, product: Product) -
         seed,
         out,
         json: _,
-    } = asked;
+    } = scenario_args;
     let options = [
         ("--target", target.is_some()),
         ("--bug", bug.is_some()),

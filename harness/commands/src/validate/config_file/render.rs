@@ -2,10 +2,10 @@
 
 use std::path::Path;
 
-use duress_artifacts::ci::from_here;
+use duress_artifacts::ci::relative_path;
 use duress_checker_api::{Class, Verdict};
 use duress_configs::{Analysis, Finding, Guarantee, Impact, Setting, Status};
-use duress_report::ci::{Promise, Told};
+use duress_report::ci::{CiCheck, CiRun};
 
 use crate::json;
 
@@ -13,21 +13,21 @@ use crate::json;
 const MAX_LISTED_SETTINGS: usize = 200;
 
 /// An analysis together with the guarantees that decide its verdict.
-pub(super) struct Outcome<'a> {
+pub(super) struct ConfigAssessment<'a> {
     path: &'a Path,
     analysis: &'a Analysis,
     required: Vec<Guarantee>,
     pub(super) verdict: Verdict,
 }
 
-impl<'a> Outcome<'a> {
+impl<'a> ConfigAssessment<'a> {
     /// An empty `selected` stands for the default guarantees.
-    pub(super) fn new(path: &'a Path, analysis: &'a Analysis, selected: &[Guarantee]) -> Outcome<'a> {
+    pub(super) fn new(path: &'a Path, analysis: &'a Analysis, selected: &[Guarantee]) -> ConfigAssessment<'a> {
         let selected = if selected.is_empty() { &analysis.default_guarantees } else { selected };
         let required: Vec<_> = Guarantee::ALL.into_iter().filter(|guarantee| selected.contains(guarantee)).collect();
         let worst = required.iter().map(|guarantee| analysis.status(*guarantee)).max().unwrap_or(Status::Undetermined);
         let verdict = if analysis.rejected() { Verdict::Invalid } else { verdict_of(worst) };
-        Outcome { path, analysis, required, verdict }
+        ConfigAssessment { path, analysis, required, verdict }
     }
 
     /// The required guarantees that have this status, as in "durability and failover".
@@ -71,7 +71,7 @@ impl<'a> Outcome<'a> {
         }
     }
 
-    fn place(&self, finding: &Finding) -> String {
+    fn location_text(&self, finding: &Finding) -> String {
         match &finding.location {
             Some(location) => location.to_string(),
             None => format!("{} doesn't set {}", self.path.display(), finding.setting),
@@ -109,7 +109,7 @@ impl<'a> Outcome<'a> {
                 Impact::Undetermined(guarantee) => format!("{} undetermined{}", guarantee.id(), self.note(guarantee)),
                 Impact::Warning => "warning".into(),
             };
-            lines.extend([String::new(), format!("{label}: {}", self.place(finding))]);
+            lines.extend([String::new(), format!("{label}: {}", self.location_text(finding))]);
             lines.extend([&finding.message, &finding.advice].map(|text| format!("  {}", sentence(text))));
         }
         if analysis.omitted_findings > 0 {
@@ -140,7 +140,7 @@ impl<'a> Outcome<'a> {
                 breaks: self.breaks_verdict(finding),
                 what: finding.message.to_string(),
                 why: finding.advice.to_string(),
-                place: Some(self.place(finding).to_string()),
+                place: Some(self.location_text(finding).to_string()),
                 impact: Some(impact.to_string()),
                 guarantee: Some(guarantee.as_ref().map(ToString::to_string)),
                 setting: Some(finding.setting.to_string()),
@@ -180,7 +180,7 @@ impl<'a> Outcome<'a> {
     }
 
     /// One report for startup and one for each required guarantee, so that each can point at its own line.
-    pub(super) fn ci_reports(&self) -> Vec<Told> {
+    pub(super) fn ci_reports(&self) -> Vec<CiRun> {
         let accepted = if self.analysis.rejected() { Verdict::Invalid } else { Verdict::Valid };
         let statement = format!("{} accepts the settings that were checked", self.analysis.product.name());
         let mut reports = vec![self.ci_report("startup", &statement, accepted, &[Impact::Rejected])];
@@ -189,19 +189,24 @@ impl<'a> Outcome<'a> {
             let impacts = [Impact::Violates(guarantee), Impact::Undetermined(guarantee)];
             let report = self.ci_report(guarantee.id(), guarantee.statement(), verdict, &impacts);
             // A rejection leaves the guarantees undetermined without a finding of their own.
-            if verdict == Verdict::Valid || !report.story.is_empty() {
+            if verdict == Verdict::Valid || !report.counterexample.is_empty() {
                 reports.push(report);
             }
         }
         reports
     }
 
-    fn ci_report(&self, name: &str, statement: &str, verdict: Verdict, impacts: &[Impact]) -> Told {
+    fn ci_report(&self, name: &str, statement: &str, verdict: Verdict, impacts: &[Impact]) -> CiRun {
         let findings: Vec<_> = self.analysis.findings.iter().filter(|one| impacts.contains(&one.impact)).collect();
         let describe = |finding: &&Finding| {
-            printable(&format!("{}: {} {}", self.place(finding), sentence(&finding.message), sentence(&finding.advice)))
+            printable(&format!(
+                "{}: {} {}",
+                self.location_text(finding),
+                sentence(&finding.message),
+                sentence(&finding.advice)
+            ))
         };
-        let story: Vec<String> = findings.iter().map(describe).collect();
+        let steps: Vec<String> = findings.iter().map(describe).collect();
         let summary = printable(&sentence(findings.first().map_or(statement, |finding| &finding.message)));
         let location = findings.first().and_then(|finding| finding.location.as_ref());
         let class = match verdict {
@@ -209,15 +214,15 @@ impl<'a> Outcome<'a> {
             Verdict::Unknown => Some(Class::Inconclusive),
             Verdict::Invalid => Some(Class::Bug),
         };
-        let explanation = story.iter().cloned().chain(self.coverage().iter().map(|line| printable(line))).collect();
-        Told {
-            name: format!("{} ({name})", from_here(self.path)),
-            file: from_here(location.map_or(self.path, |location| &location.file)),
+        let explanation = steps.iter().cloned().chain(self.coverage().iter().map(|line| printable(line))).collect();
+        CiRun {
+            name: format!("{} ({name})", relative_path(self.path)),
+            file: relative_path(location.map_or(self.path, |location| &location.file)),
             line: location.map_or(1, |location| location.line),
-            words: summary.clone(),
-            promises: vec![Promise { name: name.into(), verdict, class, summary, explanation }],
-            story,
-            ..Told::default()
+            summary: summary.clone(),
+            checks: vec![CiCheck { name: name.into(), verdict, class, summary, explanation }],
+            counterexample: steps,
+            ..CiRun::default()
         }
     }
 }

@@ -6,17 +6,17 @@ use std::collections::BTreeMap;
 use smol_str::{SmolStr, ToSmolStr};
 
 use crate::history::{
-    Completion, Event, EventKind, Format, Header, Imported, Invocation, Known, Moment, Op, Operation, Outcome, Phase,
-    Time, Value,
+    Completion, Event, EventKind, Format, Header, Imported, Invocation, KnownEffect, Moment, Op, Operation, Outcome,
+    Phase, Time, Value,
 };
 
 /// A history as native events, with counts of the information lost in conversion.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Converted {
+pub struct ConvertedEvents {
     /// The header, invocations, completions and end event. Times come from the input, made monotonic, if all entries
     /// have one. Otherwise an entry's index is its time in ns.
     pub events: Vec<Event>,
-    /// The number of failed operations whose assertion ([`Known::NotHeld`]) events cannot express. An `invalid` verdict
+    /// The number of failed operations whose assertion ([`KnownEffect::NotHeld`]) events cannot express. An `invalid` verdict
     /// still holds; `valid` holds only for the history without these assertions.
     pub weakened: usize,
     /// The number of successful reads dropped because their result is unconstrained.
@@ -25,9 +25,9 @@ pub struct Converted {
 
 impl Imported {
     /// The history as events. O(n log n).
-    pub fn events(&self) -> Converted {
+    pub fn events(&self) -> ConvertedEvents {
         if self.format == Format::JsonLines {
-            return Converted { events: self.events.clone(), weakened: 0, unconstrained: 0 };
+            return ConvertedEvents { events: self.events.clone(), weakened: 0, unconstrained: 0 };
         }
         let history = self.with_completions(&mut |_| ());
         let mut weakened = 0;
@@ -35,12 +35,12 @@ impl Imported {
         // (index in the input, time, event)
         let mut entries: Vec<(u64, Option<i64>, EventKind)> = Vec::with_capacity(self.operations.len() * 2);
         for operation in &history.operations {
-            let known = operation.known(self.conventions);
-            if known == Known::Nothing && operation.outcome == Outcome::Ok {
+            let known = operation.effect(self.conventions);
+            if known == KnownEffect::Nothing && operation.outcome == Outcome::Ok {
                 unconstrained += 1;
                 continue;
             }
-            weakened += usize::from(matches!(known, Known::NotHeld(_)));
+            weakened += usize::from(matches!(known, KnownEffect::NotHeld(_)));
             let process = operation.process;
             let op = operation.op.clone();
             let invocation = Invocation { process, client: None, op: op.clone() };
@@ -52,7 +52,7 @@ impl Imported {
                     outcome: operation.outcome,
                     result: self.result(operation, &op),
                     op,
-                    error: operation.error.as_ref().map(short),
+                    error: operation.error.as_ref().map(error_name),
                     node: None,
                     term: None,
                 };
@@ -65,7 +65,7 @@ impl Imported {
             // A run that was cut short has no end.
             events.pop();
         }
-        Converted { events, weakened, unconstrained }
+        ConvertedEvents { events, weakened, unconstrained }
     }
 
     /// Adds the completions that histories of sessions lack, each right after its invocation. Only an indeterminate
@@ -76,15 +76,15 @@ impl Imported {
         for operation in &self.operations {
             last.insert(operation.process, operation.invoked.index);
         }
-        let endless = |o: &Operation| {
+        let needs_completion = |o: &Operation| {
             o.completed.is_none() && (o.outcome != Outcome::Info || last[&o.process] != o.invoked.index)
         };
-        if !self.operations.iter().any(endless) {
+        if !self.operations.iter().any(needs_completion) {
             return Cow::Borrowed(self);
         }
         let mut history = self.clone();
         for operation in &mut history.operations {
-            let needs_end = endless(operation);
+            let needs_end = needs_completion(operation);
             operation.invoked.index *= 2;
             operation.completed.iter_mut().for_each(|end| end.index *= 2);
             if needs_end {
@@ -103,7 +103,7 @@ impl Imported {
         match &operation.result {
             Some(_) if operation.outcome != Outcome::Ok => Value::Nil,
             Some(Value::Text(text)) if text.is_empty() && self.format == Format::Porcupine => Value::Nil,
-            Some(result) if result != op.unsaid() => result.clone(),
+            Some(result) if result != op.implied_result() => result.clone(),
             _ => Value::Nil,
         }
     }
@@ -133,11 +133,11 @@ fn events(entries: Vec<(u64, Option<i64>, EventKind)>) -> Vec<Event> {
 }
 
 /// An error as a short name: `timed-out` of `:timed-out`, or of `[:timed-out "…"]`.
-fn short(error: &Value) -> SmolStr {
+fn error_name(error: &Value) -> SmolStr {
     match error {
         Value::Keyword(name) => name.clone(),
         Value::Text(text) => text.clone(),
-        Value::Vector(parts) if matches!(parts.first(), Some(Value::Keyword(_))) => short(&parts[0]),
+        Value::Vector(parts) if matches!(parts.first(), Some(Value::Keyword(_))) => error_name(&parts[0]),
         other => other.to_smolstr(),
     }
 }

@@ -4,7 +4,7 @@ mod events;
 
 use smol_str::SmolStr;
 
-pub use self::events::Converted;
+pub use self::events::ConvertedEvents;
 use crate::history::{Conventions, Event, EventKind, Format, Moment, Operation, Phase, Process, Value};
 
 /// An entry of a non-client process: Jepsen's nemesis, or any process with only `info` entries.
@@ -22,7 +22,7 @@ pub struct NemesisEntry {
 
 /// A process that the input identifies by name instead of by number.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Name {
+pub struct ProcessName {
     /// The assigned number.
     pub process: Process,
     /// The name in the input.
@@ -31,7 +31,7 @@ pub struct Name {
 
 /// A note about entries that the reader dropped or reinterpreted.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Remark {
+pub struct ImportNote {
     /// A description that follows the count in a sentence: "answers of false, taken as not having happened".
     pub what: String,
     /// The number of occurrences.
@@ -42,11 +42,11 @@ pub struct Remark {
 
 /// Metadata about how a history was read.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Account {
+pub struct ImportMetadata {
     /// Clients that have names instead of numbers, in the order of their numbers.
-    pub names: Vec<Name>,
+    pub names: Vec<ProcessName>,
     /// Notes about dropped or reinterpreted entries.
-    pub remarks: Vec<Remark>,
+    pub remarks: Vec<ImportNote>,
     /// The position of the first operation that is marked as a final one (Maelstrom's `:final?`).
     pub final_from: Option<u64>,
     /// Whether the history is an excerpt of a longer one, so that its initial state is unknown.
@@ -58,13 +58,13 @@ pub struct Account {
     pub thousandths: u32,
 }
 
-impl Account {
+impl ImportMetadata {
     /// Records an occurrence of a note.
     #[doc(hidden)]
-    pub fn remark(&mut self, what: &str, line: usize) {
-        match self.remarks.iter_mut().find(|remark| remark.what == what) {
+    pub fn remark(&mut self, description: &str, line: usize) {
+        match self.remarks.iter_mut().find(|remark| remark.what == description) {
             Some(remark) => remark.count += 1,
-            None => self.remarks.push(Remark { what: what.to_string(), count: 1, line }),
+            None => self.remarks.push(ImportNote { what: description.to_string(), count: 1, line }),
         }
     }
 
@@ -96,7 +96,7 @@ pub struct Imported {
     /// run.
     pub truncated: bool,
     /// Metadata about the import.
-    pub account: Account,
+    pub account: ImportMetadata,
 }
 
 impl Imported {

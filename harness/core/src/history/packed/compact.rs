@@ -5,7 +5,7 @@ use std::sync::OnceLock;
 
 use super::counts::Counts;
 use super::entries::Entries;
-use super::numeric::{Numbers, Part, Plain};
+use super::numeric::{HistorySubset, NumericHistory, NumericOperations};
 use super::table::Table;
 use crate::history::transactions::{self, OPEN};
 use crate::history::{Format, Imported, Moment, Operation, Outcome, Process};
@@ -13,7 +13,7 @@ use crate::history::{Format, Imported, Moment, Operation, Outcome, Process};
 /// An operation without its values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct Outline {
+pub struct OperationOutline {
     /// See [`Operation::process`].
     pub process: Process,
     /// See [`Operation::outcome`].
@@ -24,34 +24,34 @@ pub struct Outline {
     pub completed: Option<Moment>,
 }
 
-impl From<&Operation> for Outline {
-    fn from(&Operation { process, outcome, invoked, completed, .. }: &Operation) -> Outline {
-        Outline { process, outcome, invoked, completed }
+impl From<&Operation> for OperationOutline {
+    fn from(&Operation { process, outcome, invoked, completed, .. }: &Operation) -> OperationOutline {
+        OperationOutline { process, outcome, invoked, completed }
     }
 }
 
 /// The operations of a history.
 #[derive(Debug)]
 #[doc(hidden)]
-pub enum Form {
+pub enum PackedForm {
     Table(Table),
-    /// Invariant: the numbers are [`Numbers::Transactions`].
-    Transactions(Box<Plain>, Entries),
+    /// Invariant: the numbers are [`NumericOperations::Transactions`].
+    Transactions(Box<NumericHistory>, Entries),
 }
 
 /// A history in the most compact form that can hold it.
 #[derive(Debug)]
-pub struct Compact {
+pub struct CompactHistory {
     /// Has all operations if `form` is `None`.
     sample: Imported,
     counts: Counts,
-    form: Option<Form>,
+    form: Option<PackedForm>,
     expanded: OnceLock<Imported>,
 }
 
-impl From<Imported> for Compact {
+impl From<Imported> for CompactHistory {
     /// O(n log n).
-    fn from(history: Imported) -> Compact {
+    fn from(history: Imported) -> CompactHistory {
         fn distinct<T: Ord>(mut all: Vec<T>) -> usize {
             all.sort_unstable();
             all.dedup();
@@ -66,15 +66,15 @@ impl From<Imported> for Compact {
             processes: distinct(operations.iter().map(|operation| operation.process).collect()),
             keys: distinct(operations.iter().filter_map(|operation| operation.op.key.as_ref()).collect()),
         };
-        Compact { sample: history, counts, form: None, expanded: OnceLock::new() }
+        CompactHistory { sample: history, counts, form: None, expanded: OnceLock::new() }
     }
 }
 
-impl Compact {
+impl CompactHistory {
     /// A packed history. `sample` has an example of each kind of operation.
     #[doc(hidden)]
-    pub fn packed(sample: Imported, counts: Counts, form: Form) -> Compact {
-        Compact { sample, counts, form: Some(form), expanded: OnceLock::new() }
+    pub fn packed(sample: Imported, counts: Counts, form: PackedForm) -> CompactHistory {
+        CompactHistory { sample, counts, form: Some(form), expanded: OnceLock::new() }
     }
 
     /// The size of the history.
@@ -88,26 +88,26 @@ impl Compact {
     }
 
     /// The history with enough operations to infer its model. It has them all unless the history
-    /// [is packed](Compact::is_packed). Its other fields describe the whole history.
+    /// [is packed](CompactHistory::is_packed). Its other fields describe the whole history.
     pub fn sample(&self) -> &Imported {
         &self.sample
     }
 
     /// The rows of a packed history without transactions.
     pub fn table(&self) -> Option<&Table> {
-        let Some(Form::Table(table)) = &self.form else { return None };
+        let Some(PackedForm::Table(table)) = &self.form else { return None };
         Some(table)
     }
 
     /// Builds the input of the register engine from a packed history of registers. O(n).
-    pub fn registers(&self) -> Option<Plain> {
-        Plain::of_registers(self.table()?, &self.sample, self.counts)
+    pub fn registers(&self) -> Option<NumericHistory> {
+        NumericHistory::from_registers(self.table()?, &self.sample, self.counts)
     }
 
     /// The input of the transaction engine, for a packed history of transactions.
-    pub fn transactions(&self) -> Option<&Plain> {
-        let Some(Form::Transactions(plain, _)) = &self.form else { return None };
-        Some(plain)
+    pub fn transactions(&self) -> Option<&NumericHistory> {
+        let Some(PackedForm::Transactions(numeric, _)) = &self.form else { return None };
+        Some(numeric)
     }
 
     /// The operation with an index, without its values. Allocates nothing.
@@ -115,15 +115,15 @@ impl Compact {
     /// # Panics
     /// If there is no such operation.
     #[inline]
-    pub fn outline(&self, at: usize) -> Outline {
+    pub fn outline(&self, at: usize) -> OperationOutline {
         let (process, outcome, invoked, completed, entries) = match &self.form {
-            None => return Outline::from(&self.sample.operations[at]),
-            Some(Form::Table(table)) => {
+            None => return OperationOutline::from(&self.sample.operations[at]),
+            Some(PackedForm::Table(table)) => {
                 let row = &table.rows()[at];
                 (row.process, row.outcome, row.invoked, row.completed, &table.entries)
             }
-            Some(Form::Transactions(plain, entries)) => {
-                let txn = &transactions_of(plain).transactions[at];
+            Some(PackedForm::Transactions(numeric, entries)) => {
+                let txn = &transactions_of(numeric).transactions[at];
                 (txn.process, txn.outcome, txn.invoked, txn.completed, entries)
             }
         };
@@ -133,7 +133,7 @@ impl Compact {
             invoked.index = at as u64;
         }
         let completed = (completed != OPEN).then(|| entries.moment(completed));
-        Outline { process: Process(process.into()), outcome, invoked, completed }
+        OperationOutline { process: Process(process.into()), outcome, invoked, completed }
     }
 
     /// The operation with an index.
@@ -143,11 +143,11 @@ impl Compact {
     pub fn operation(&self, at: usize) -> Cow<'_, Operation> {
         match &self.form {
             None => Cow::Borrowed(&self.sample.operations[at]),
-            Some(Form::Table(table)) => Cow::Owned(table.operation(&table.rows()[at])),
-            Some(Form::Transactions(plain, entries)) => {
-                let Outline { invoked, completed, .. } = self.outline(at);
+            Some(PackedForm::Table(table)) => Cow::Owned(table.operation(&table.rows()[at])),
+            Some(PackedForm::Transactions(numeric, entries)) => {
+                let OperationOutline { invoked, completed, .. } = self.outline(at);
                 let error = completed.and_then(|end| entries.error(end.index as u32)).cloned();
-                Cow::Owned(Operation { invoked, completed, error, ..transactions_of(plain).operation(at) })
+                Cow::Owned(Operation { invoked, completed, error, ..transactions_of(numeric).operation(at) })
             }
         }
     }
@@ -156,14 +156,14 @@ impl Compact {
     ///
     /// # Panics
     /// If one of them does not exist.
-    pub fn select(&self, numbers: Vec<usize>) -> Part {
+    pub fn select(&self, numbers: Vec<usize>) -> HistorySubset {
         let operations = numbers.iter().map(|at| self.operation(*at).into_owned()).collect();
         let Imported { format, conventions, entries, independent, truncated, .. } = self.sample;
         let (nemesis, events, account) =
             (self.sample.nemesis.clone(), self.sample.events.clone(), self.sample.account.clone());
         let history =
             Imported { format, conventions, operations, nemesis, entries, independent, events, truncated, account };
-        Part { history, numbers }
+        HistorySubset { history, numbers }
     }
 
     /// The history with all its operations. A packed history is expanded on the first call.
@@ -174,16 +174,16 @@ impl Compact {
         }
     }
 
-    /// [`expanded`](Compact::expanded), by value.
+    /// [`expanded`](CompactHistory::expanded), by value.
     pub fn into_expanded(self) -> Imported {
         self.expanded();
         self.expanded.into_inner().unwrap_or(self.sample)
     }
 }
 
-fn transactions_of(plain: &Plain) -> &transactions::History {
-    match &plain.history {
-        Numbers::Transactions(history) => history,
-        Numbers::Registers(_) => unreachable!("Form::Transactions holds transactions"),
+fn transactions_of(numeric: &NumericHistory) -> &transactions::History {
+    match &numeric.history {
+        NumericOperations::Transactions(history) => history,
+        NumericOperations::Registers(_) => unreachable!("Form::Transactions holds transactions"),
     }
 }

@@ -4,7 +4,7 @@ use smol_str::SmolStr;
 
 use crate::history::syntax::quote;
 use crate::history::{
-    Account, Conventions, Format, Function, Imported, Moment, NemesisEntry, Operation, Remark, Value,
+    Conventions, Format, Function, ImportMetadata, ImportNote, Imported, Moment, NemesisEntry, Operation, Value,
 };
 
 /// A history has fewer entries, lines and micro-operations than this.
@@ -18,7 +18,7 @@ const MAX_UNUSED: usize = 16;
 
 /// An unused field.
 #[derive(Debug)]
-struct Unused {
+struct UnusedField {
     name: SmolStr,
     count: usize,
     /// The line of its first use, from 0.
@@ -40,7 +40,7 @@ pub struct Entries {
     errors: Vec<(u32, u32)>,
     error_values: Vec<Value>,
     nemesis: Vec<NemesisEntry>,
-    unused: Vec<Unused>,
+    unused: Vec<UnusedField>,
 }
 
 impl Entries {
@@ -116,10 +116,10 @@ impl Entries {
 
     /// `None` if there are more unused fields than are named.
     pub fn count_unused(&mut self, names: Vec<SmolStr>) -> Option<()> {
-        names.into_iter().try_for_each(|name| self.add_unused(Unused { name, count: 1, line: self.breaks }))
+        names.into_iter().try_for_each(|name| self.add_unused(UnusedField { name, count: 1, line: self.breaks }))
     }
 
-    fn add_unused(&mut self, field: Unused) -> Option<()> {
+    fn add_unused(&mut self, field: UnusedField) -> Option<()> {
         match self.unused.iter_mut().find(|known| known.name == field.name) {
             Some(known) => known.count += field.count,
             None => self.unused.push(field),
@@ -149,7 +149,7 @@ impl Entries {
             self.nemesis.push(entry);
         }
         for field in block.unused {
-            self.add_unused(Unused { line: breaks + field.line, ..field })?;
+            self.add_unused(UnusedField { line: breaks + field.line, ..field })?;
         }
         (self.count, self.breaks) = (count + block.count, breaks + block.breaks);
         (self.breaks < MAX_ENTRIES).then_some(())
@@ -175,21 +175,21 @@ impl Entries {
 
     /// The history as the general reader returns it, but with `examples` in place of its operations.
     pub fn header(&self, format: Format, examples: Vec<Operation>) -> Imported {
-        let remark = |field: &Unused| Remark {
+        let remark = |field: &UnusedField| ImportNote {
             what: format!("values of the unused column \"{}\", left out", quote(&field.name)),
             count: field.count,
             line: field.line as usize + 1,
         };
         Imported {
             format,
-            conventions: Conventions::of(format),
+            conventions: Conventions::for_format(format),
             operations: examples,
             nemesis: self.nemesis.clone(),
             entries: self.count.into(),
             independent: false,
             events: Vec::new(),
             truncated: false,
-            account: Account { remarks: self.unused.iter().map(remark).collect(), ..Account::default() },
+            account: ImportMetadata { remarks: self.unused.iter().map(remark).collect(), ..ImportMetadata::default() },
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Packed in-memory histories, which the fast path of `duress-formats` builds and checkers consume.
 //!
 //! A long history on whole numbers is held in arrays of numbers, from which any operation can be rebuilt exactly.
-//! Any other history is held as `Operation`s. [`Compact`] hides the difference from everything but the checkers that
+//! Any other history is held as `Operation`s. [`CompactHistory`] hides the difference from everything but the checkers that
 //! work on the arrays.
 
 mod compact;
@@ -10,8 +10,8 @@ mod entries;
 mod numeric;
 mod table;
 
-pub use compact::{Compact, Form, Outline};
+pub use compact::{CompactHistory, OperationOutline, PackedForm};
 pub use counts::Counts;
 pub use entries::{Entries, MAX_ENTRIES};
-pub use numeric::{Numbers, Part, Plain};
+pub use numeric::{HistorySubset, NumericHistory, NumericOperations};
 pub use table::{Row, Table, Verb};

@@ -7,7 +7,7 @@ use crate::history::{Imported, transactions};
 
 /// Operations encoded as integers.
 #[derive(Debug)]
-pub enum Numbers {
+pub enum NumericOperations {
     /// Register operations, without those that carry no information.
     Registers(registers::History),
     /// Transactions.
@@ -16,9 +16,9 @@ pub enum Numbers {
 
 /// A long history as the input of the register engine or the transaction engine.
 #[derive(Debug)]
-pub struct Plain {
+pub struct NumericHistory {
     /// The operations.
-    pub history: Numbers,
+    pub history: NumericOperations,
     /// The history as the general reader returns it, but with only an example of each kind of operation.
     pub examples: Imported,
     /// The number of all operations, of those that succeeded, and of those that failed.
@@ -27,7 +27,7 @@ pub struct Plain {
     pub processes: usize,
     /// The number of keys; 0 in a history without them.
     pub keys: usize,
-    /// The rows behind a history of registers, for [`Plain::on_keys`].
+    /// The rows behind a history of registers, for [`NumericHistory::on_keys`].
     table: Option<Table>,
     /// The number of keys with an informative operation; 1 in a history without keys.
     pub parts: usize,
@@ -37,43 +37,58 @@ pub struct Plain {
     pub others: usize,
 }
 
-impl Plain {
+impl NumericHistory {
     #[doc(hidden)]
-    pub fn new(history: Numbers, examples: Imported, counts: Counts) -> Plain {
+    pub fn new(history: NumericOperations, examples: Imported, counts: Counts) -> NumericHistory {
         let Counts { operations, ok, failed, processes, keys } = counts;
-        let (operations, others) = ([operations, ok, failed], examples.nemesis.len());
-        Plain { history, examples, operations, processes, keys, table: None, parts: 1, silent: 0, others }
+        let (operations, nemesis_entries) = ([operations, ok, failed], examples.nemesis.len());
+        NumericHistory {
+            history,
+            examples,
+            operations,
+            processes,
+            keys,
+            table: None,
+            parts: 1,
+            silent: 0,
+            others: nemesis_entries,
+        }
     }
 
     /// A history of registers that keeps its rows. `None` if the table holds other operations.
     #[doc(hidden)]
-    pub fn with_table(table: Table, sample: &Imported, counts: Counts) -> Option<Plain> {
-        Plain::of_registers(&table, sample, counts).map(|plain| Plain { table: Some(table), ..plain })
+    pub fn with_table(table: Table, sample: &Imported, counts: Counts) -> Option<NumericHistory> {
+        NumericHistory::from_registers(&table, sample, counts)
+            .map(|plain| NumericHistory { table: Some(table), ..plain })
     }
 
     /// The operations on the keys with these numbers. `None` if a key does not exist or the rows were not kept.
-    pub fn on_keys(&self, keys: &[u32]) -> Option<Part> {
+    pub fn on_keys(&self, keys: &[u32]) -> Option<HistorySubset> {
         let table = self.table.as_ref().filter(|_| keys.iter().all(|key| (*key as usize) < self.keys))?;
         let numbers = table.on_keys(keys);
         let operations = numbers.iter().map(|at| table.operation(&table.rows[*at])).collect();
-        Some(Part { history: Imported { operations, ..self.examples.clone() }, numbers })
+        Some(HistorySubset { history: Imported { operations, ..self.examples.clone() }, numbers })
     }
 
     /// `None` unless all operations are on registers and one of them observes a value.
-    pub(super) fn of_registers(table: &Table, sample: &Imported, counts: Counts) -> Option<Plain> {
+    pub(super) fn from_registers(table: &Table, sample: &Imported, counts: Counts) -> Option<NumericHistory> {
         let history = table.registers(sample.conventions)?;
         history.operations.iter().find(|call| call.returned != PENDING && !matches!(call.action, Action::Write(_)))?;
         let mut is_used = vec![false; history.keys as usize];
         history.operations.iter().for_each(|call| is_used[call.key as usize] = true);
         let parts = is_used.into_iter().filter(|is_used| *is_used).count();
-        let silent = counts.operations - history.operations.len();
-        Some(Plain { parts, silent, ..Plain::new(Numbers::Registers(history), sample.clone(), counts) })
+        let uninformative = counts.operations - history.operations.len();
+        Some(NumericHistory {
+            parts,
+            silent: uninformative,
+            ..NumericHistory::new(NumericOperations::Registers(history), sample.clone(), counts)
+        })
     }
 }
 
 /// Some of a history's operations.
 #[derive(Debug)]
-pub struct Part {
+pub struct HistorySubset {
     /// The operations, as the general reader returns them.
     pub history: Imported,
     /// The index of each in the whole history.

@@ -4,7 +4,7 @@ use super::entries::Entries;
 use crate::history::registers::{self, Action, PENDING};
 use crate::history::transactions::{NIL, OPEN, value};
 use crate::history::{
-    Conventions, Failed, Format, Function, Imported, NilRead, Op, Operation, Outcome, Process, Value,
+    Conventions, FailureSemantics, Format, Function, Imported, NilRead, Op, Operation, Outcome, Process, Value,
 };
 
 /// The functions that a [`Table`] can hold.
@@ -167,7 +167,7 @@ impl Table {
                 (Verb::Read, Outcome::Ok) if value != NIL || conventions.nil_read == NilRead::Unset => {
                     Action::Read(value)
                 }
-                (Verb::Cas, Outcome::Fail) if conventions.failed == Failed::Assert && !has_error => {
+                (Verb::Cas, Outcome::Fail) if conventions.failed == FailureSemantics::Assert && !has_error => {
                     Action::Differs(value)
                 }
                 (Verb::Read, _) | (Verb::Write | Verb::Cas, Outcome::Fail) => continue,

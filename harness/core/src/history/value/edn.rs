@@ -23,7 +23,7 @@ pub struct Parser<'a> {
 }
 
 /// Whether a byte ends a token. Bytes beyond ASCII belong to it.
-const ENDS: [bool; 256] = {
+const IS_DELIMITER: [bool; 256] = {
     let mut ends = [false; 256];
     let mut i = 0;
     while i <= 32 {
@@ -54,7 +54,7 @@ impl<'a> Parser<'a> {
 
     /// Skips whitespace, comments and discarded values, and returns the next byte. `None` at the end.
     #[inline]
-    pub fn peek(&mut self) -> Result<Option<u8>, Fault> {
+    pub fn peek(&mut self) -> Result<Option<u8>, SyntaxError> {
         loop {
             match self.bytes.get(self.at) {
                 Some(b' ' | b'\n' | b'\r' | b'\t' | b',' | 0x0b | 0x0c) => self.at += 1,
@@ -67,7 +67,7 @@ impl<'a> Parser<'a> {
                     self.at += 2;
                     self.enter(start)?;
                     if matches!(self.peek()?, None | Some(b')' | b']' | b'}')) {
-                        return Err(Fault::new(start, "#_ has nothing to discard"));
+                        return Err(SyntaxError::new(start, "#_ has nothing to discard"));
                     }
                     self.value()?;
                     self.depth -= 1;
@@ -97,10 +97,10 @@ impl<'a> Parser<'a> {
 
     /// Enters a nested value. Must be paired with [`Parser::leave`].
     #[inline]
-    pub fn enter(&mut self, at: usize) -> Result<(), Fault> {
+    pub fn enter(&mut self, at: usize) -> Result<(), SyntaxError> {
         self.depth += 1;
         if self.depth > MAX_DEPTH {
-            return Err(Fault::new(at, format!("values are nested more than {MAX_DEPTH} deep")));
+            return Err(SyntaxError::new(at, format!("values are nested more than {MAX_DEPTH} deep")));
         }
         Ok(())
     }
@@ -116,7 +116,7 @@ impl<'a> Parser<'a> {
     pub fn token(&mut self) -> &'a str {
         let start = self.at;
         while let Some(byte) = self.bytes.get(self.at)
-            && !ENDS[*byte as usize]
+            && !IS_DELIMITER[*byte as usize]
         {
             self.at += 1;
         }
@@ -137,7 +137,7 @@ impl<'a> Parser<'a> {
 
     /// Parses a keyword and returns its name. Consumes nothing on a mismatch.
     #[inline]
-    pub fn keyword(&mut self) -> Result<Option<&'a str>, Fault> {
+    pub fn keyword(&mut self) -> Result<Option<&'a str>, SyntaxError> {
         if self.bytes.get(self.at) != Some(&b':') {
             return Ok(None);
         }
@@ -145,28 +145,28 @@ impl<'a> Parser<'a> {
         self.at += 1;
         let name = self.token();
         if name.is_empty() {
-            return Err(Fault::new(start, "a keyword without a name"));
+            return Err(SyntaxError::new(start, "a keyword without a name"));
         }
         Ok(Some(name))
     }
 
     /// The tag that begins here (`#name`), without its `#`.
-    pub fn tag(&mut self) -> Result<&'a str, Fault> {
+    pub fn tag(&mut self) -> Result<&'a str, SyntaxError> {
         let start = self.at;
         self.at += 1;
         let tag = self.token();
         match tag.as_bytes().first() {
             Some(b) if b.is_ascii_alphabetic() || *b == b':' || !b.is_ascii() => Ok(tag),
-            _ => Err(Fault::new(start, "# must be followed by {, _ or a tag")),
+            _ => Err(SyntaxError::new(start, "# must be followed by {, _ or a tag")),
         }
     }
 
     /// One value.
-    pub fn value(&mut self) -> Result<Value, Fault> {
+    pub fn value(&mut self) -> Result<Value, SyntaxError> {
         let first = self.peek()?;
         let start = self.at;
         match first {
-            None => Err(Fault::new(start, "the text ends where a value was expected")),
+            None => Err(SyntaxError::new(start, "the text ends where a value was expected")),
             Some(b'[') => Ok(Value::Vector(self.items(start, b']')?)),
             // Lists and vectors compare equal.
             Some(b'(') => Ok(Value::Vector(self.items(start, b')')?)),
@@ -175,37 +175,37 @@ impl<'a> Parser<'a> {
             Some(b'\\') => self.character(),
             Some(b':') => Ok(Value::Keyword(self.keyword()?.unwrap_or_default().into())),
             Some(b'#') => self.dispatch(start),
-            Some(b @ (b')' | b']' | b'}')) => Err(Fault::new(start, format!("unexpected {:?}", b as char))),
+            Some(b @ (b')' | b']' | b'}')) => Err(SyntaxError::new(start, format!("unexpected {:?}", b as char))),
             Some(_) => self.atom(start),
         }
     }
 
-    fn atom(&mut self, start: usize) -> Result<Value, Fault> {
+    fn atom(&mut self, start: usize) -> Result<Value, SyntaxError> {
         let token = self.token();
         let bytes = token.as_bytes();
         let digit = match bytes {
-            [] => return Err(Fault::new(start, format!("byte 0x{:02x} can't begin a value", self.bytes[start]))),
+            [] => return Err(SyntaxError::new(start, format!("byte 0x{:02x} can't begin a value", self.bytes[start]))),
             [b'+' | b'-', second, ..] => second.is_ascii_digit(),
             [first, ..] => first.is_ascii_digit(),
         };
         if digit {
             if token.len() > MAX_DIGITS {
-                return Err(Fault::new(start, format!("a number of more than {MAX_DIGITS} characters")));
+                return Err(SyntaxError::new(start, format!("a number of more than {MAX_DIGITS} characters")));
             }
-            return number(token).ok_or_else(|| Fault::new(start, format!("{} is no number", quote(token))));
+            return number(token).ok_or_else(|| SyntaxError::new(start, format!("{} is no number", quote(token))));
         }
         match token {
             "nil" => Ok(Value::Nil),
             "true" => Ok(Value::Bool(true)),
             "false" => Ok(Value::Bool(false)),
             _ if matches!(bytes[0], b'^' | b'@' | b'`' | b'~') => {
-                Err(Fault::new(start, format!("{} is not EDN", quote(token))))
+                Err(SyntaxError::new(start, format!("{} is not EDN", quote(token))))
             }
             _ => Ok(Value::Symbol(token.into())),
         }
     }
 
-    fn items(&mut self, start: usize, close: u8) -> Result<Vec<Value>, Fault> {
+    fn items(&mut self, start: usize, close: u8) -> Result<Vec<Value>, SyntaxError> {
         self.enter(start)?;
         self.at += 1;
         let mut items = Vec::new();
@@ -228,7 +228,7 @@ impl<'a> Parser<'a> {
         Ok(items)
     }
 
-    fn map(&mut self, start: usize) -> Result<Value, Fault> {
+    fn map(&mut self, start: usize) -> Result<Value, SyntaxError> {
         self.enter(start)?;
         self.at += 1;
         let mut entries = Vec::new();
@@ -240,17 +240,18 @@ impl<'a> Parser<'a> {
             }
             let key = self.value()?;
             if self.peek()? == Some(b'}') {
-                return Err(Fault::new(self.at, format!("the key {} has no value", quote(&key.to_string()))));
+                return Err(SyntaxError::new(self.at, format!("the key {} has no value", quote(&key.to_string()))));
             }
             entries.push((key, self.value()?));
         }
         self.at += 1;
         self.depth -= 1;
-        Value::map(entries)
-            .map_err(|twice| Fault::new(start, format!("the map has the key {} twice", quote(&twice.to_string()))))
+        Value::map(entries).map_err(|duplicate| {
+            SyntaxError::new(start, format!("the map has the key {} twice", quote(&duplicate.to_string())))
+        })
     }
 
-    fn dispatch(&mut self, start: usize) -> Result<Value, Fault> {
+    fn dispatch(&mut self, start: usize) -> Result<Value, SyntaxError> {
         match self.bytes.get(start + 1) {
             Some(b'{') => {
                 self.at += 1;
@@ -263,7 +264,7 @@ impl<'a> Parser<'a> {
                 self.at += 2;
                 match self.token() {
                     name @ ("NaN" | "Inf" | "-Inf") => Ok(Value::Number(SmolStr::from(format!("##{name}")))),
-                    name => Err(Fault::new(start, format!("##{} is not EDN", quote(name)))),
+                    name => Err(SyntaxError::new(start, format!("##{} is not EDN", quote(name)))),
                 }
             }
             _ => {
@@ -277,7 +278,7 @@ impl<'a> Parser<'a> {
     }
 
     /// Parses a quoted string.
-    pub fn string(&mut self) -> Result<SmolStr, Fault> {
+    pub fn string(&mut self) -> Result<SmolStr, SyntaxError> {
         let start = self.at;
         self.at += 1;
         let mut built: Option<SmolStrBuilder> = None;
@@ -308,7 +309,7 @@ impl<'a> Parser<'a> {
     }
 
     /// The character that an escape of a string stands for.
-    fn escape(&mut self) -> Result<char, Fault> {
+    fn escape(&mut self) -> Result<char, SyntaxError> {
         let start = self.at;
         let kind = self.bytes.get(start + 1).copied();
         self.at += 2;
@@ -328,7 +329,7 @@ impl<'a> Parser<'a> {
                 let code = u32::from_str_radix(&self.text[start + 1..self.at], 8).unwrap_or(u32::MAX);
                 char::from_u32(code)
                     .filter(|c| *c as u32 <= 0o377)
-                    .ok_or_else(|| Fault::new(start, "an octal escape goes to \\377"))?
+                    .ok_or_else(|| SyntaxError::new(start, "an octal escape goes to \\377"))?
             }
             Some(b'u') => {
                 let unit = self.hex4(start)?;
@@ -341,37 +342,38 @@ impl<'a> Parser<'a> {
                             let low = self.hex4(second)?;
                             if (0xdc00..=0xdfff).contains(&low) {
                                 let code = 0x10000 + ((unit - 0xd800) << 10) + (low - 0xdc00);
-                                return char::from_u32(code).ok_or_else(|| Fault::new(start, "no such character"));
+                                return char::from_u32(code)
+                                    .ok_or_else(|| SyntaxError::new(start, "no such character"));
                             }
                         }
-                        return Err(Fault::new(start, "half of a surrogate pair"));
+                        return Err(SyntaxError::new(start, "half of a surrogate pair"));
                     }
-                    _ => char::from_u32(unit).ok_or_else(|| Fault::new(start, "half of a surrogate pair"))?,
+                    _ => char::from_u32(unit).ok_or_else(|| SyntaxError::new(start, "half of a surrogate pair"))?,
                 }
             }
-            Some(_) => return Err(Fault::new(start, "unknown escape in a string")),
-            None => return Err(Fault::new(start, "the text ends within a string")),
+            Some(_) => return Err(SyntaxError::new(start, "unknown escape in a string")),
+            None => return Err(SyntaxError::new(start, "the text ends within a string")),
         })
     }
 
-    fn hex4(&mut self, start: usize) -> Result<u32, Fault> {
+    fn hex4(&mut self, start: usize) -> Result<u32, SyntaxError> {
         let mut unit = 0;
         for _ in 0..4 {
             let digit = self.bytes.get(self.at).and_then(|b| (*b as char).to_digit(16));
-            unit = unit * 16 + digit.ok_or_else(|| Fault::new(start, "\\u needs four hexadecimal digits"))?;
+            unit = unit * 16 + digit.ok_or_else(|| SyntaxError::new(start, "\\u needs four hexadecimal digits"))?;
             self.at += 1;
         }
         Ok(unit)
     }
 
-    fn character(&mut self) -> Result<Value, Fault> {
+    fn character(&mut self) -> Result<Value, SyntaxError> {
         let start = self.at;
         self.at += 1;
         let Some(first) = self.text[self.at..].chars().next() else {
-            return Err(Fault::new(start, "\\ must be followed by a character"));
+            return Err(SyntaxError::new(start, "\\ must be followed by a character"));
         };
         if first.is_whitespace() {
-            return Err(Fault::new(start, "\\ must be followed by a character"));
+            return Err(SyntaxError::new(start, "\\ must be followed by a character"));
         }
         let name_start = self.at;
         self.at += first.len_utf8();
@@ -395,7 +397,7 @@ impl<'a> Parser<'a> {
                 _ => None,
             },
         };
-        named.map(Value::Char).ok_or_else(|| Fault::new(start, format!("\\{} is no character", quote(name))))
+        named.map(Value::Char).ok_or_else(|| SyntaxError::new(start, format!("\\{} is no character", quote(name))))
     }
 }
 
@@ -408,19 +410,19 @@ impl std::str::FromStr for Value {
         match parser.value() {
             Ok(value) if parser.peek().is_ok_and(|rest| rest.is_none()) => Ok(value),
             Ok(_) => Err(format!("there is something after the value in {}", quote(text))),
-            Err(fault) => Err(fault.message),
+            Err(error) => Err(error.message),
         }
     }
 }
 
 /// Whether a text can be the name of a keyword.
 pub fn is_token(text: &str) -> bool {
-    !text.is_empty() && text.bytes().all(|b| !ENDS[usize::from(b)])
+    !text.is_empty() && text.bytes().all(|b| !IS_DELIMITER[usize::from(b)])
 }
 
 /// The error for a bracket or quote at byte `at` that is never closed.
-pub fn unclosed(at: usize, open: u8) -> Fault {
-    Fault::new(at, format!("the text ends before this {:?} is closed", open as char))
+pub fn unclosed(at: usize, open: u8) -> SyntaxError {
+    SyntaxError::new(at, format!("the text ends before this {:?} is closed", open as char))
 }
 
 /// Truncates and escapes input for use in a message.
@@ -434,16 +436,16 @@ pub fn quote(text: &str) -> String {
 
 /// A syntax error at a byte offset, not yet resolved to a line and column.
 #[derive(Debug)]
-pub struct Fault {
+pub struct SyntaxError {
     /// The byte offset of the error.
     pub at: usize,
     /// The description of the error.
     pub message: String,
 }
 
-impl Fault {
+impl SyntaxError {
     /// An error at byte `at`.
-    pub fn new(at: usize, message: impl Into<String>) -> Fault {
-        Fault { at, message: message.into() }
+    pub fn new(at: usize, message: impl Into<String>) -> SyntaxError {
+        SyntaxError { at, message: message.into() }
     }
 }

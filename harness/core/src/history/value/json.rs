@@ -8,7 +8,7 @@
 //! | `{"#edn": "#{1 2}"}` | the embedded EDN value |
 
 use super::Value;
-use super::edn::{Fault, MAX_DIGITS, Parser, is_token, quote, unclosed};
+use super::edn::{MAX_DIGITS, Parser, SyntaxError, is_token, quote, unclosed};
 use super::number::number;
 
 /// Parses the string of an `{"#edn": "…"}` escape.
@@ -17,7 +17,7 @@ pub(super) fn edn(text: &str) -> Result<Value, String> {
     match parser.value() {
         Ok(value) if parser.peek().is_ok_and(|rest| rest.is_none()) => Ok(value),
         Ok(_) => Err("there is something after the value in \"#edn\"".into()),
-        Err(fault) => Err(format!("in \"#edn\": {}", fault.message)),
+        Err(error) => Err(format!("in \"#edn\": {}", error.message)),
     }
 }
 
@@ -46,8 +46,8 @@ impl Parser<'_> {
     pub fn json_fields(
         &mut self,
         start: usize,
-        mut field: impl FnMut(&mut Self, &str, usize) -> Result<(), Fault>,
-    ) -> Result<(), Fault> {
+        mut field: impl FnMut(&mut Self, &str, usize) -> Result<(), SyntaxError>,
+    ) -> Result<(), SyntaxError> {
         if self.json_space() == Some(b'}') {
             self.advance();
             return Ok(());
@@ -56,13 +56,13 @@ impl Parser<'_> {
             let at = match self.json_space() {
                 Some(b'"') => self.at(),
                 None => return Err(unclosed(start, b'{')),
-                Some(_) => return Err(Fault::new(self.at(), "a name in quotes was expected")),
+                Some(_) => return Err(SyntaxError::new(self.at(), "a name in quotes was expected")),
             };
             let name = self.string()?;
             match self.json_space() {
                 Some(b':') => self.advance(),
                 None => return Err(unclosed(start, b'{')),
-                Some(_) => return Err(Fault::new(self.at(), "a colon was expected")),
+                Some(_) => return Err(SyntaxError::new(self.at(), "a colon was expected")),
             }
             self.json_space();
             field(self, &name, at)?;
@@ -73,17 +73,17 @@ impl Parser<'_> {
                     return Ok(());
                 }
                 None => return Err(unclosed(start, b'{')),
-                Some(_) => return Err(Fault::new(self.at(), "a comma or } was expected")),
+                Some(_) => return Err(SyntaxError::new(self.at(), "a comma or } was expected")),
             }
         }
     }
 
     /// One value.
-    pub fn json_value(&mut self) -> Result<Value, Fault> {
+    pub fn json_value(&mut self) -> Result<Value, SyntaxError> {
         let first = self.json_space();
         let start = self.at();
         match first {
-            None => Err(Fault::new(start, "the text ends where a value was expected")),
+            None => Err(SyntaxError::new(start, "the text ends where a value was expected")),
             Some(b'"') => Ok(Value::Text(self.string()?)),
             Some(b'[') => self.json_array(start),
             Some(b'{') => self.json_object(start),
@@ -91,7 +91,7 @@ impl Parser<'_> {
         }
     }
 
-    fn json_array(&mut self, start: usize) -> Result<Value, Fault> {
+    fn json_array(&mut self, start: usize) -> Result<Value, SyntaxError> {
         self.enter(start)?;
         self.advance();
         let mut items = Vec::new();
@@ -107,7 +107,7 @@ impl Parser<'_> {
                         break;
                     }
                     None => return Err(unclosed(start, b'[')),
-                    Some(_) => return Err(Fault::new(self.at(), "a comma or ] was expected")),
+                    Some(_) => return Err(SyntaxError::new(self.at(), "a comma or ] was expected")),
                 }
             }
         }
@@ -120,7 +120,7 @@ impl Parser<'_> {
         Ok(Value::Vector(items))
     }
 
-    fn json_object(&mut self, start: usize) -> Result<Value, Fault> {
+    fn json_object(&mut self, start: usize) -> Result<Value, SyntaxError> {
         self.enter(start)?;
         self.advance();
         let mut entries: Vec<(Value, Value)> = Vec::new();
@@ -132,13 +132,14 @@ impl Parser<'_> {
         })?;
         self.leave();
         if escaped && let [(_, Value::Text(text))] = &entries[..] {
-            return edn(text).map_err(|message| Fault::new(start, message));
+            return edn(text).map_err(|message| SyntaxError::new(start, message));
         }
-        Value::map(entries)
-            .map_err(|twice| Fault::new(start, format!("the map has the key {} twice", quote(&twice.to_string()))))
+        Value::map(entries).map_err(|duplicate| {
+            SyntaxError::new(start, format!("the map has the key {} twice", quote(&duplicate.to_string())))
+        })
     }
 
-    fn json_atom(&mut self, start: usize) -> Result<Value, Fault> {
+    fn json_atom(&mut self, start: usize) -> Result<Value, SyntaxError> {
         let token = self.token();
         match token {
             "null" => return Ok(Value::Nil),
@@ -147,23 +148,25 @@ impl Parser<'_> {
             _ => {}
         }
         if token.len() > MAX_DIGITS {
-            return Err(Fault::new(start, format!("a number of more than {MAX_DIGITS} characters")));
+            return Err(SyntaxError::new(start, format!("a number of more than {MAX_DIGITS} characters")));
         }
-        let plain = token.bytes().all(|b| matches!(b, b'0'..=b'9' | b'-' | b'+' | b'.' | b'e' | b'E'));
-        let value = if plain && !token.starts_with('+') { number(token) } else { None };
+        let is_numeric = token.bytes().all(|b| matches!(b, b'0'..=b'9' | b'-' | b'+' | b'.' | b'e' | b'E'));
+        let value = if is_numeric && !token.starts_with('+') { number(token) } else { None };
         let value = match (value, token.contains(['.', 'e', 'E'])) {
-            (Some(_), true) => token.parse().ok().map(of_float),
+            (Some(_), true) => token.parse().ok().map(float_value),
             (value, _) => value,
         };
         value.ok_or_else(|| match token {
-            "" => Fault::new(start, format!("byte 0x{:02x} can't begin a value", self.byte().unwrap_or_default())),
-            _ => Fault::new(start, format!("{} is no JSON value", quote(token))),
+            "" => {
+                SyntaxError::new(start, format!("byte 0x{:02x} can't begin a value", self.byte().unwrap_or_default()))
+            }
+            _ => SyntaxError::new(start, format!("{} is no JSON value", quote(token))),
         })
     }
 }
 
 /// Converts a JSON number. JSON does not distinguish 1 from 1.0.
-pub(super) fn of_float(number: f64) -> Value {
+pub(super) fn float_value(number: f64) -> Value {
     /// `f64` represents every integer up to this exactly.
     const EXACT: f64 = (1_u64 << 53) as f64;
     match number.fract() == 0.0 && number.abs() <= EXACT {

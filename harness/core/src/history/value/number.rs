@@ -13,7 +13,7 @@ pub fn number(token: &str) -> Option<Value> {
         _ => (false, token),
     };
     // Fast path for short integers.
-    if digits.len() < 19 && whole(digits) {
+    if digits.len() < 19 && is_integer(digits) {
         let value = digits.bytes().fold(0, |value, digit| value * 10 + i64::from(digit - b'0'));
         return Some(Value::Int(if negative { -value } else { value }));
     }
@@ -25,20 +25,20 @@ pub fn number(token: &str) -> Option<Value> {
             .then(|| i64::from_str_radix(hex, 16).ok())?
             .map(|n| Value::Int(if negative { -n } else { n }));
     }
-    if let Some((over, under)) = digits.split_once('/') {
-        let zero = under.bytes().all(|b| b == b'0');
-        return (whole(over) && whole(under) && !zero)
-            .then(|| Value::Number(format_smolstr!("{}{over}/{under}", sign(negative))));
+    if let Some((numerator, denominator)) = digits.split_once('/') {
+        let zero = denominator.bytes().all(|b| b == b'0');
+        return (is_integer(numerator) && is_integer(denominator) && !zero)
+            .then(|| Value::Number(format_smolstr!("{}{numerator}/{denominator}", sign(negative))));
     }
-    let plain = digits.strip_suffix('N').unwrap_or(digits);
-    if whole(plain) {
-        return Some(integer(negative, plain));
+    let unsuffixed = digits.strip_suffix('N').unwrap_or(digits);
+    if is_integer(unsuffixed) {
+        return Some(integer(negative, unsuffixed));
     }
     if let Some(decimal) = digits.strip_suffix('M') {
-        return (whole(decimal) || float(decimal))
+        return (is_integer(decimal) || is_float(decimal))
             .then(|| Value::Number(format_smolstr!("{}{digits}", sign(negative))));
     }
-    if float(digits) {
+    if is_float(digits) {
         let value: f64 = token.parse().ok()?;
         return Some(Value::Number(format_smolstr!("{value:?}")));
     }
@@ -50,12 +50,12 @@ fn sign(negative: bool) -> &'static str {
 }
 
 /// Whether `digits` is an integer without leading zeros.
-fn whole(digits: &str) -> bool {
+fn is_integer(digits: &str) -> bool {
     !digits.is_empty() && digits.bytes().all(|b| b.is_ascii_digit()) && (digits.len() == 1 || !digits.starts_with('0'))
 }
 
 /// Whether `digits` is an integer followed by a fraction, an exponent or both. Stricter than `f64::from_str`.
-fn float(digits: &str) -> bool {
+fn is_float(digits: &str) -> bool {
     let (mantissa, exponent) = match digits.split_once(['e', 'E']) {
         Some((mantissa, exponent)) => (mantissa, Some(exponent)),
         None => (digits, None),
@@ -65,7 +65,7 @@ fn float(digits: &str) -> bool {
         None => (mantissa, None),
     };
     let all_digits = |text: &str| text.bytes().all(|b| b.is_ascii_digit());
-    whole(before)
+    is_integer(before)
         && after.is_none_or(all_digits)
         && exponent.is_none_or(|e| {
             let e = e.strip_prefix(['+', '-']).unwrap_or(e);

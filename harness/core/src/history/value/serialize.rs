@@ -8,7 +8,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use smol_str::SmolStr;
 
 use super::Value;
-use super::json::{ESCAPE, edn, is_micro, key, of_float};
+use super::json::{ESCAPE, edn, float_value, is_micro, key};
 
 impl Value {
     /// Parses JSON. `None` if it is malformed.
@@ -44,9 +44,9 @@ impl Serialize for Value {
             Value::Bool(value) => serializer.serialize_bool(*value),
             Value::Int(number) => serializer.serialize_i64(*number),
             Value::Text(text) => serializer.serialize_str(text),
-            Value::Number(digits) => match plain(digits) {
-                Some(Plain::Whole(number)) => serializer.serialize_u64(number),
-                Some(Plain::Float(number)) => serializer.serialize_f64(number),
+            Value::Number(digits) => match json_number(digits) {
+                Some(JsonNumber::Integer(number)) => serializer.serialize_u64(number),
+                Some(JsonNumber::Float(number)) => serializer.serialize_f64(number),
                 None => escape(serializer, self),
             },
             // Would be read as a micro-operation.
@@ -68,18 +68,18 @@ impl Serialize for Value {
 }
 
 /// A number that round-trips through JSON.
-enum Plain {
-    Whole(u64),
+enum JsonNumber {
+    Integer(u64),
     Float(f64),
 }
 
-fn plain(digits: &str) -> Option<Plain> {
+fn json_number(digits: &str) -> Option<JsonNumber> {
     if let Ok(number) = digits.parse::<u64>() {
-        return (number.to_string() == digits).then_some(Plain::Whole(number));
+        return (number.to_string() == digits).then_some(JsonNumber::Integer(number));
     }
     let number = digits.parse::<f64>().ok()?;
     let same = |value: Value| matches!(value, Value::Number(read) if read == digits);
-    (number.is_finite() && same(of_float(number))).then_some(Plain::Float(number))
+    (number.is_finite() && same(float_value(number))).then_some(JsonNumber::Float(number))
 }
 
 fn vector<S: Serializer>(serializer: S, items: &[Value]) -> Result<S::Ok, S::Error> {
@@ -102,13 +102,13 @@ fn escape<S: Serializer>(serializer: S, value: &Value) -> Result<S::Ok, S::Error
 }
 
 /// The name that [`key`] reads as this key, if there is one.
-fn name(of: &Value) -> Option<String> {
-    let name = match of {
+fn name(map_key: &Value) -> Option<String> {
+    let name = match map_key {
         Value::Int(number) => number.to_string(),
         Value::Keyword(name) | Value::Text(name) => name.to_string(),
         _ => return None,
     };
-    (key(&name) == *of && name != ESCAPE).then_some(name)
+    (key(&name) == *map_key && name != ESCAPE).then_some(name)
 }
 
 fn binary(value: &Value) -> Binary {
@@ -192,7 +192,7 @@ impl<'de> Visitor<'de> for Text {
     }
 
     fn visit_f64<E: Error>(self, number: f64) -> Result<Value, E> {
-        Ok(of_float(number))
+        Ok(float_value(number))
     }
 
     fn visit_str<E: Error>(self, text: &str) -> Result<Value, E> {
@@ -222,6 +222,6 @@ impl<'de> Visitor<'de> for Text {
         if escaped && let [(_, Value::Text(text))] = &entries[..] {
             return edn(text).map_err(A::Error::custom);
         }
-        Value::map(entries).map_err(|twice| A::Error::custom(format!("the map has the key {twice} twice")))
+        Value::map(entries).map_err(|duplicate| A::Error::custom(format!("the map has the key {duplicate} twice")))
     }
 }

@@ -17,11 +17,11 @@ pub struct Opt {
     /// The name used in scenarios.
     pub name: &'static str,
     /// The type and bounds.
-    pub kind: Kind,
+    pub kind: OptionKind,
     /// Whether the value may be `null`.
     pub optional: bool,
     /// The default.
-    pub usual: Usual,
+    pub usual: OptionDefault,
     /// A one-sentence description.
     pub doc: &'static str,
     /// The shrinking strategy for hunts.
@@ -33,7 +33,7 @@ pub struct Opt {
 
 /// The type and bounds of an option.
 #[derive(Clone, Copy, Debug)]
-pub enum Kind {
+pub enum OptionKind {
     /// A whole number.
     Integer {
         /// The inclusive minimum.
@@ -97,7 +97,7 @@ pub enum Kind {
 
 /// The default of an option.
 #[derive(Clone, Copy, Debug)]
-pub enum Usual {
+pub enum OptionDefault {
     /// This whole number.
     Integer(u64),
     /// This number.
@@ -144,41 +144,55 @@ pub const RATE: &str = "rate";
 pub const OPS: &str = "ops";
 
 impl Opt {
-    const fn new(name: &'static str, kind: Kind, usual: Usual, doc: &'static str) -> Opt {
-        Opt { name, kind, optional: false, usual, doc, shrink: Shrink::Never, hunted: None }
+    const fn new(name: &'static str, kind: OptionKind, default_value: OptionDefault, doc: &'static str) -> Opt {
+        Opt { name, kind, optional: false, usual: default_value, doc, shrink: Shrink::Never, hunted: None }
     }
 
     /// A whole number within bounds.
-    pub const fn integer(name: &'static str, bounds: RangeInclusive<u64>, usual: u64, doc: &'static str) -> Opt {
-        let kind = Kind::Integer { least: *bounds.start(), most: *bounds.end() };
-        Opt::new(name, kind, Usual::Integer(usual), doc)
+    pub const fn integer(
+        name: &'static str,
+        bounds: RangeInclusive<u64>,
+        default_value: u64,
+        doc: &'static str,
+    ) -> Opt {
+        let kind = OptionKind::Integer { least: *bounds.start(), most: *bounds.end() };
+        Opt::new(name, kind, OptionDefault::Integer(default_value), doc)
     }
 
     /// A number within bounds.
-    pub const fn number(name: &'static str, bounds: RangeInclusive<f64>, usual: f64, doc: &'static str) -> Opt {
-        let kind = Kind::Number { least: *bounds.start(), most: *bounds.end() };
-        Opt::new(name, kind, Usual::Number(usual), doc)
+    pub const fn number(name: &'static str, bounds: RangeInclusive<f64>, default_value: f64, doc: &'static str) -> Opt {
+        let kind = OptionKind::Number { least: *bounds.start(), most: *bounds.end() };
+        Opt::new(name, kind, OptionDefault::Number(default_value), doc)
     }
 
     /// A share, in percent.
-    pub const fn percent(name: &'static str, usual: f64, doc: &'static str) -> Opt {
-        Opt::new(name, Kind::Percent, Usual::Number(usual), doc)
+    pub const fn percent(name: &'static str, default_value: f64, doc: &'static str) -> Opt {
+        Opt::new(name, OptionKind::Percent, OptionDefault::Number(default_value), doc)
     }
 
     /// A duration within bounds, all in milliseconds.
-    pub const fn millis(name: &'static str, bounds: RangeInclusive<u64>, usual: u64, doc: &'static str) -> Opt {
-        let (least, most) = (Duration::from_millis(*bounds.start()), Duration::from_millis(*bounds.end()));
-        Opt::new(name, Kind::Duration { least, most }, Usual::Duration(Duration::from_millis(usual)), doc)
+    pub const fn millis(name: &'static str, bounds: RangeInclusive<u64>, default_value: u64, doc: &'static str) -> Opt {
+        let (min, max) = (Duration::from_millis(*bounds.start()), Duration::from_millis(*bounds.end()));
+        Opt::new(
+            name,
+            OptionKind::Duration { least: min, most: max },
+            OptionDefault::Duration(Duration::from_millis(default_value)),
+            doc,
+        )
     }
 
     /// `true` or `false`.
-    pub const fn flag(name: &'static str, usual: bool, doc: &'static str) -> Opt {
-        Opt::new(name, Kind::Flag, Usual::Flag(usual), doc)
+    pub const fn flag(name: &'static str, default_value: bool, doc: &'static str) -> Opt {
+        Opt::new(name, OptionKind::Flag, OptionDefault::Flag(default_value), doc)
     }
 
     /// One of a list of `(name, description)` choices. The first is the default.
-    pub const fn choice(name: &'static str, of: &'static [(&'static str, &'static str)], doc: &'static str) -> Opt {
-        Opt::new(name, Kind::Choice(of), Usual::Name(of[0].0), doc)
+    pub const fn choice(
+        name: &'static str,
+        choices: &'static [(&'static str, &'static str)],
+        doc: &'static str,
+    ) -> Opt {
+        Opt::new(name, OptionKind::Choice(choices), OptionDefault::Name(choices[0].0), doc)
     }
 
     /// A string with a validator and a description of valid values.
@@ -186,77 +200,83 @@ impl Opt {
         name: &'static str,
         wanted: &'static str,
         fits: fn(&str) -> bool,
-        usual: &'static str,
+        default_value: &'static str,
         doc: &'static str,
     ) -> Opt {
-        Opt::new(name, Kind::Text { wanted, fits, reserved: &[] }, Usual::Name(usual), doc)
+        Opt::new(name, OptionKind::Text { wanted, fits, reserved: &[] }, OptionDefault::Name(default_value), doc)
     }
 
     /// A weight for each of a few names.
     pub const fn weights(
         name: &'static str,
         names: &'static [&'static str],
-        most: u64,
-        usual: &'static [u64],
+        max: u64,
+        default_value: &'static [u64],
         doc: &'static str,
     ) -> Opt {
-        Opt::new(name, Kind::Weights { names, most }, Usual::Weights(usual), doc)
+        Opt::new(name, OptionKind::Weights { names, most: max }, OptionDefault::Weights(default_value), doc)
     }
 
     /// One of the target's planted bugs; none unless it is given.
     pub const fn bug() -> Opt {
-        Opt::new("bug", Kind::Bug, Usual::Name(NO_BUG), "A planted bug, to test the tester with.")
+        Opt::new("bug", OptionKind::Bug, OptionDefault::Name(NO_BUG), "A planted bug, to test the tester with.")
     }
 
     /// An optional string.
     pub const fn phrase(name: &'static str, doc: &'static str) -> Opt {
-        Opt::new(name, Kind::Text { wanted: "a text", fits: |_| true, reserved: &[] }, Usual::Nothing, doc).optional()
+        Opt::new(
+            name,
+            OptionKind::Text { wanted: "a text", fits: |_| true, reserved: &[] },
+            OptionDefault::Nothing,
+            doc,
+        )
+        .optional()
     }
 
     /// An optional list of strings.
     pub const fn words(name: &'static str, doc: &'static str) -> Opt {
-        Opt::new(name, Kind::Words, Usual::Nothing, doc).optional()
+        Opt::new(name, OptionKind::Words, OptionDefault::Nothing, doc).optional()
     }
 
     /// An optional map from names to strings.
     pub const fn pairs(name: &'static str, doc: &'static str) -> Opt {
-        Opt::new(name, Kind::Pairs, Usual::Nothing, doc).optional()
+        Opt::new(name, OptionKind::Pairs, OptionDefault::Nothing, doc).optional()
     }
 
     /// A directory, by default that of the scenario file.
     pub const fn folder(name: &'static str, doc: &'static str) -> Opt {
-        Opt::new(name, Kind::Folder, Usual::Name("."), doc)
+        Opt::new(name, OptionKind::Folder, OptionDefault::Name("."), doc)
     }
 
     /// The contents of an optional file.
     pub const fn file(name: &'static str, doc: &'static str) -> Opt {
-        Opt::new(name, Kind::File, Usual::Nothing, doc).optional()
+        Opt::new(name, OptionKind::File, OptionDefault::Nothing, doc).optional()
     }
 
     /// An optional group of nested options.
     pub const fn group(name: &'static str, options: &'static [Opt], doc: &'static str) -> Opt {
-        Opt::new(name, Kind::Group(options), Usual::Nothing, doc).optional()
+        Opt::new(name, OptionKind::Group(options), OptionDefault::Nothing, doc).optional()
     }
 
     /// An optional map from names to groups of nested options.
     pub const fn groups(name: &'static str, options: &'static [Opt], doc: &'static str) -> Opt {
-        Opt::new(name, Kind::Groups(options), Usual::Nothing, doc).optional()
+        Opt::new(name, OptionKind::Groups(options), OptionDefault::Nothing, doc).optional()
     }
 
     /// An optional list of groups of nested options.
     pub const fn list(name: &'static str, options: &'static [Opt], doc: &'static str) -> Opt {
-        Opt::new(name, Kind::List(options), Usual::Nothing, doc).optional()
+        Opt::new(name, OptionKind::List(options), OptionDefault::Nothing, doc).optional()
     }
 
     /// The number of nodes in [`Group::servers`](crate::plugin::Group::servers).
-    pub const fn nodes(bounds: RangeInclusive<u64>, usual: u64) -> Opt {
-        Opt::integer("nodes", bounds, usual, "How many nodes.")
+    pub const fn nodes(bounds: RangeInclusive<u64>, default_value: u64) -> Opt {
+        Opt::integer("nodes", bounds, default_value, "How many nodes.")
     }
 
     /// The timeout in milliseconds after which a client tries another node.
-    pub const fn attempt_timeout(usual: u64) -> Opt {
+    pub const fn attempt_timeout(default_value: u64) -> Opt {
         let doc = "How long its clients wait for a node's answer before they ask another.";
-        Opt::millis("attempt_timeout", 1..=60_000, usual, doc)
+        Opt::millis("attempt_timeout", 1..=60_000, default_value, doc)
     }
 
     /// The number of concurrent clients. Every workload has this option.
@@ -277,8 +297,8 @@ impl Opt {
 
     /// Sets a computed default. `value` can read the target's facts, all explicit values and all options declared
     /// earlier.
-    pub const fn or(mut self, words: &'static str, value: fn(&Draft<'_>) -> Value) -> Opt {
-        self.usual = Usual::From { words, value };
+    pub const fn or(mut self, description: &'static str, value: fn(&Draft<'_>) -> Value) -> Opt {
+        self.usual = OptionDefault::From { words: description, value };
         self
     }
 
@@ -290,7 +310,7 @@ impl Opt {
 
     /// Makes `null` the default.
     pub const fn unset(mut self) -> Opt {
-        self.usual = Usual::Nothing;
+        self.usual = OptionDefault::Nothing;
         self.optional()
     }
 
@@ -302,69 +322,81 @@ impl Opt {
     }
 
     /// Sets the shrinking strategy.
-    pub const fn shrunk(mut self, how: Shrink) -> Opt {
-        self.shrink = how;
+    pub const fn shrunk(mut self, strategy: Shrink) -> Opt {
+        self.shrink = strategy;
         self
     }
 
     /// Rejects strings with these prefixes, which the harness reserves.
     pub const fn reserving(mut self, reserved: &'static [&'static str]) -> Opt {
-        if let Kind::Text { wanted, fits, .. } = self.kind {
-            self.kind = Kind::Text { wanted, fits, reserved };
+        if let OptionKind::Text { wanted, fits, .. } = self.kind {
+            self.kind = OptionKind::Text { wanted, fits, reserved };
         }
         self
     }
 
     /// Whether `value` is valid for this option. Bug names are not validated here.
-    pub fn takes(&self, value: &Value) -> bool {
+    pub fn accepts(&self, value: &Value) -> bool {
         match (&self.kind, value) {
             (_, Value::Nothing) => self.optional,
-            (Kind::Integer { least, most }, Value::Integer(number)) => (least..=most).contains(&number),
-            (Kind::Percent, Value::Number(number)) => (0.0..=100.0).contains(number),
-            (Kind::Number { least, most }, Value::Number(number)) => (least..=most).contains(&number),
-            (Kind::Duration { least, most }, Value::Duration(time)) => (least..=most).contains(&time),
-            (Kind::Flag, Value::Flag(_)) | (Kind::Bug, Value::Name(_)) => true,
-            (Kind::Choice(of), Value::Name(name)) => of.iter().any(|(other, _)| other == name),
-            (Kind::Text { fits, .. }, Value::Text(text)) => fits(text) && self.reserved(text).is_none(),
-            (Kind::Weights { names, most }, Value::Weights(weights)) => {
-                weights.len() == names.len() && weights.iter().all(|weight| weight <= most)
+            (OptionKind::Integer { least: min, most: max }, Value::Integer(number)) => (min..=max).contains(&number),
+            (OptionKind::Percent, Value::Number(number)) => (0.0..=100.0).contains(number),
+            (OptionKind::Number { least: min, most: max }, Value::Number(number)) => (min..=max).contains(&number),
+            (OptionKind::Duration { least: min, most: max }, Value::Duration(time)) => (min..=max).contains(&time),
+            (OptionKind::Flag, Value::Flag(_)) | (OptionKind::Bug, Value::Name(_)) => true,
+            (OptionKind::Choice(choices), Value::Name(name)) => choices.iter().any(|(other, _)| other == name),
+            (OptionKind::Text { fits, .. }, Value::Text(text)) => fits(text) && self.reserved(text).is_none(),
+            (OptionKind::Weights { names, most: max }, Value::Weights(weights)) => {
+                weights.len() == names.len() && weights.iter().all(|weight| weight <= max)
             }
             // The contents were validated on construction.
-            (Kind::Words, Value::Words(_))
-            | (Kind::Pairs, Value::Pairs(_))
-            | (Kind::Folder | Kind::File, Value::Text(_))
-            | (Kind::Group(_), Value::Group(_))
-            | (Kind::Groups(_), Value::Groups(_))
-            | (Kind::List(_), Value::List(_)) => true,
+            (OptionKind::Words, Value::Words(_))
+            | (OptionKind::Pairs, Value::Pairs(_))
+            | (OptionKind::Folder | OptionKind::File, Value::Text(_))
+            | (OptionKind::Group(_), Value::Group(_))
+            | (OptionKind::Groups(_), Value::Groups(_))
+            | (OptionKind::List(_), Value::List(_)) => true,
             _ => false,
         }
     }
 
     /// The reserved prefix that `text` starts with, if any.
     pub fn reserved(&self, text: &str) -> Option<&'static str> {
-        let Kind::Text { reserved, .. } = self.kind else { return None };
+        let OptionKind::Text { reserved, .. } = self.kind else { return None };
         reserved.iter().copied().find(|reserved| text.starts_with(reserved))
     }
 
     /// The default, unless it is computed.
-    pub fn fixed(&self) -> Option<Value> {
+    pub fn fixed_default(&self) -> Option<Value> {
         match (self.usual, self.kind) {
-            (Usual::Integer(number), _) => Some(Value::Integer(number)),
-            (Usual::Number(number), _) => Some(Value::Number(number)),
-            (Usual::Duration(time), _) => Some(Value::Duration(time)),
-            (Usual::Flag(flag), _) => Some(Value::Flag(flag)),
-            (Usual::Name(text), Kind::Text { .. } | Kind::Folder) => Some(Value::Text(text.into())),
-            (Usual::Name(name), _) => Some(Value::Name(name)),
-            (Usual::Weights(weights), _) => Some(Value::Weights(weights.to_vec())),
-            (Usual::Nothing, _) => Some(Value::Nothing),
-            (Usual::From { .. }, _) => None,
+            (OptionDefault::Integer(number), _) => Some(Value::Integer(number)),
+            (OptionDefault::Number(number), _) => Some(Value::Number(number)),
+            (OptionDefault::Duration(time), _) => Some(Value::Duration(time)),
+            (OptionDefault::Flag(flag), _) => Some(Value::Flag(flag)),
+            (OptionDefault::Name(text), OptionKind::Text { .. } | OptionKind::Folder) => Some(Value::Text(text.into())),
+            (OptionDefault::Name(name), _) => Some(Value::Name(name)),
+            (OptionDefault::Weights(weights), _) => Some(Value::Weights(weights.to_vec())),
+            (OptionDefault::Nothing, _) => Some(Value::Nothing),
+            (OptionDefault::From { .. }, _) => None,
         }
     }
 
-    pub(crate) fn usual(&self, draft: &Draft<'_>) -> Value {
+    pub(crate) fn default_value(&self, draft: &Draft<'_>) -> Value {
         match self.usual {
-            Usual::From { value, .. } => value(draft),
-            _ => self.fixed().unwrap_or(Value::Nothing),
+            OptionDefault::From { value, .. } => value(draft),
+            _ => self.fixed_default().unwrap_or(Value::Nothing),
         }
+    }
+
+    /// The released name of [`Self::accepts`].
+    #[doc(hidden)]
+    pub fn takes(&self, value: &Value) -> bool {
+        self.accepts(value)
+    }
+
+    /// The released name of [`Self::fixed_default`].
+    #[doc(hidden)]
+    pub fn fixed(&self) -> Option<Value> {
+        self.fixed_default()
     }
 }

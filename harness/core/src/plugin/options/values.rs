@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use smol_str::SmolStr;
 
-use crate::plugin::{Facts, Kind, Opt, Problem};
+use crate::plugin::{Opt, OptionError, OptionKind, TargetFacts};
 
 /// The value of an option.
 #[derive(Clone, Debug, PartialEq)]
@@ -76,24 +76,24 @@ impl From<&'static str> for Value {
 pub struct Draft<'a> {
     options: &'static [Opt],
     values: Vec<Option<Value>>,
-    facts: Option<&'a Facts>,
+    facts: Option<&'a TargetFacts>,
 }
 
 impl<'a> Draft<'a> {
     /// Creates an empty draft. A workload's defaults may depend on `facts`; without them, all functions count as
     /// supported.
-    pub fn new(options: &'static [Opt], facts: Option<&'a Facts>) -> Draft<'a> {
+    pub fn new(options: &'static [Opt], facts: Option<&'a TargetFacts>) -> Draft<'a> {
         Draft { options, values: vec![None; options.len()], facts }
     }
 
     /// Sets an explicit value.
     pub fn set(&mut self, name: &str, value: Value) {
-        self.values[place(self.options, name)] = Some(value);
+        self.values[index_of(self.options, name)] = Some(value);
     }
 
     /// The value of an option, if already known.
     pub fn get(&self, name: &str) -> Option<&Value> {
-        self.values[place(self.options, name)].as_ref()
+        self.values[index_of(self.options, name)].as_ref()
     }
 
     /// The value of an integer option, if already known.
@@ -134,7 +134,7 @@ impl<'a> Draft<'a> {
     pub fn finish(mut self) -> Opts {
         for (at, option) in self.options.iter().enumerate() {
             if self.values[at].is_none() {
-                self.values[at] = Some(option.usual(&self));
+                self.values[at] = Some(option.default_value(&self));
             }
         }
         Opts { options: self.options, values: self.values.into_iter().flatten().collect() }
@@ -150,7 +150,7 @@ pub struct Opts {
     values: Vec<Value>,
 }
 
-fn place(options: &[Opt], name: &str) -> usize {
+fn index_of(options: &[Opt], name: &str) -> usize {
     let found = options.iter().position(|option| option.name == name);
     found.unwrap_or_else(|| panic!("the option `{name}` is asked for and not declared"))
 }
@@ -160,22 +160,22 @@ impl Opts {
     pub fn with(options: &'static [Opt], given: &[(&str, Value)]) -> Opts {
         let mut draft = Draft::new(options, None);
         for (name, value) in given {
-            let option = &options[place(options, name)];
+            let option = &options[index_of(options, name)];
             let value = match value {
                 // String literals convert to `Name`, even for string options.
-                Value::Name(text) if matches!(option.kind, Kind::Text { .. } | Kind::Folder) => {
+                Value::Name(text) if matches!(option.kind, OptionKind::Text { .. } | OptionKind::Folder) => {
                     Value::Text((*text).into())
                 }
                 value => value.clone(),
             };
-            assert!(option.takes(&value), "{name} can't be {value:?}");
+            assert!(option.accepts(&value), "{name} can't be {value:?}");
             draft.set(name, value);
         }
         draft.finish()
     }
 
     /// Every default.
-    pub fn usual(options: &'static [Opt]) -> Opts {
+    pub fn defaults(options: &'static [Opt]) -> Opts {
         Opts::with(options, &[])
     }
 
@@ -191,17 +191,17 @@ impl Opts {
 
     /// The untyped value of an option.
     pub fn get(&self, name: &str) -> &Value {
-        &self.values[place(self.options, name)]
+        &self.values[index_of(self.options, name)]
     }
 
     /// Sets the value of an option.
     ///
     /// # Errors
     /// If the value is out of bounds.
-    pub fn set(&mut self, name: &'static str, value: Value) -> Result<(), Problem> {
-        let at = place(self.options, name);
-        if !self.options[at].takes(&value) {
-            return Err(Problem::new(&[name], format!("{name} can't be {value:?}")));
+    pub fn set(&mut self, name: &'static str, value: Value) -> Result<(), OptionError> {
+        let at = index_of(self.options, name);
+        if !self.options[at].accepts(&value) {
+            return Err(OptionError::new(&[name], format!("{name} can't be {value:?}")));
         }
         self.values[at] = value;
         Ok(())
@@ -209,7 +209,7 @@ impl Opts {
 
     /// A whole number.
     pub fn integer(&self, name: &str) -> u64 {
-        self.maybe_integer(name).unwrap_or_else(|| self.mistake(name, "a whole number"))
+        self.maybe_integer(name).unwrap_or_else(|| self.type_mismatch(name, "a whole number"))
     }
 
     /// A whole number, unless it was left empty.
@@ -217,13 +217,13 @@ impl Opts {
         match self.get(name) {
             Value::Integer(number) => Some(*number),
             Value::Nothing => None,
-            _ => self.mistake(name, "a whole number"),
+            _ => self.type_mismatch(name, "a whole number"),
         }
     }
 
     /// A number.
     pub fn number(&self, name: &str) -> f64 {
-        self.maybe_number(name).unwrap_or_else(|| self.mistake(name, "a number"))
+        self.maybe_number(name).unwrap_or_else(|| self.type_mismatch(name, "a number"))
     }
 
     /// A number, unless it was left empty.
@@ -231,7 +231,7 @@ impl Opts {
         match self.get(name) {
             Value::Number(number) => Some(*number),
             Value::Nothing => None,
-            _ => self.mistake(name, "a number"),
+            _ => self.type_mismatch(name, "a number"),
         }
     }
 
@@ -240,7 +240,7 @@ impl Opts {
         match self.get(name) {
             Value::Duration(time) => Some(*time),
             Value::Nothing => None,
-            _ => self.mistake(name, "a duration"),
+            _ => self.type_mismatch(name, "a duration"),
         }
     }
 
@@ -248,7 +248,7 @@ impl Opts {
     pub fn duration(&self, name: &str) -> Duration {
         match self.get(name) {
             Value::Duration(time) => *time,
-            _ => self.mistake(name, "a duration"),
+            _ => self.type_mismatch(name, "a duration"),
         }
     }
 
@@ -256,7 +256,7 @@ impl Opts {
     pub fn flag(&self, name: &str) -> bool {
         match self.get(name) {
             Value::Flag(flag) => *flag,
-            _ => self.mistake(name, "a flag"),
+            _ => self.type_mismatch(name, "a flag"),
         }
     }
 
@@ -264,7 +264,7 @@ impl Opts {
     pub fn choice(&self, name: &str) -> &'static str {
         match self.get(name) {
             Value::Name(name) => name,
-            _ => self.mistake(name, "a choice"),
+            _ => self.type_mismatch(name, "a choice"),
         }
     }
 
@@ -272,7 +272,7 @@ impl Opts {
     pub fn text(&self, name: &str) -> &SmolStr {
         match self.get(name) {
             Value::Text(text) => text,
-            _ => self.mistake(name, "a text"),
+            _ => self.type_mismatch(name, "a text"),
         }
     }
 
@@ -280,7 +280,7 @@ impl Opts {
     pub fn weights(&self, name: &str) -> &[u64] {
         match self.get(name) {
             Value::Weights(weights) => weights,
-            _ => self.mistake(name, "weights"),
+            _ => self.type_mismatch(name, "weights"),
         }
     }
 
@@ -289,7 +289,7 @@ impl Opts {
         match self.get(name) {
             Value::Text(text) => Some(text),
             Value::Nothing => None,
-            _ => self.mistake(name, "a text"),
+            _ => self.type_mismatch(name, "a text"),
         }
     }
 
@@ -298,7 +298,7 @@ impl Opts {
         match self.get(name) {
             Value::Words(words) => words,
             Value::Nothing => &[],
-            _ => self.mistake(name, "words"),
+            _ => self.type_mismatch(name, "words"),
         }
     }
 
@@ -307,7 +307,7 @@ impl Opts {
         match self.get(name) {
             Value::Pairs(pairs) => pairs,
             Value::Nothing => &[],
-            _ => self.mistake(name, "texts by their names"),
+            _ => self.type_mismatch(name, "texts by their names"),
         }
     }
 
@@ -316,7 +316,7 @@ impl Opts {
         match self.get(name) {
             Value::Group(options) => Some(options),
             Value::Nothing => None,
-            _ => self.mistake(name, "options of their own"),
+            _ => self.type_mismatch(name, "options of their own"),
         }
     }
 
@@ -325,7 +325,7 @@ impl Opts {
         match self.get(name) {
             Value::Groups(groups) => groups,
             Value::Nothing => &[],
-            _ => self.mistake(name, "options by their names"),
+            _ => self.type_mismatch(name, "options by their names"),
         }
     }
 
@@ -334,7 +334,7 @@ impl Opts {
         match self.get(name) {
             Value::List(list) => list,
             Value::Nothing => &[],
-            _ => self.mistake(name, "a list of options"),
+            _ => self.type_mismatch(name, "a list of options"),
         }
     }
 
@@ -342,16 +342,16 @@ impl Opts {
     ///
     /// # Errors
     /// If a file is unreadable or not UTF-8.
-    pub fn settle(&mut self, base: &Path) -> Result<(), Problem> {
+    pub fn resolve_paths(&mut self, base: &Path) -> Result<(), OptionError> {
         for (option, value) in self.options.iter().zip(&mut self.values) {
             match (&option.kind, &mut *value) {
-                (Kind::Folder, Value::Text(folder)) => {
+                (OptionKind::Folder, Value::Text(folder)) => {
                     let whole = base.join(folder.as_str());
                     *folder = std::path::absolute(&whole).unwrap_or(whole).to_string_lossy().into();
                 }
-                (Kind::File, Value::Text(text)) if !text.contains('\n') => {
+                (OptionKind::File, Value::Text(text)) if !text.contains('\n') => {
                     let path = base.join(text.as_str());
-                    let failed = |e| Problem::new(&[option.name], format!("can't read {}: {e}", path.display()));
+                    let failed = |e| OptionError::new(&[option.name], format!("can't read {}: {e}", path.display()));
                     *text = read(&path).map_err(failed)?.into();
                 }
                 _ => {}
@@ -360,8 +360,20 @@ impl Opts {
         Ok(())
     }
 
-    fn mistake(&self, name: &str, wanted: &str) -> ! {
+    fn type_mismatch(&self, name: &str, wanted: &str) -> ! {
         panic!("the option `{name}` is asked for as {wanted}, and is {:?}", self.get(name))
+    }
+
+    /// The released name of [`Self::defaults`].
+    #[doc(hidden)]
+    pub fn usual(options: &'static [Opt]) -> Opts {
+        Self::defaults(options)
+    }
+
+    /// The released name of [`Self::resolve_paths`].
+    #[doc(hidden)]
+    pub fn settle(&mut self, base: &Path) -> Result<(), OptionError> {
+        self.resolve_paths(base)
     }
 }
 
@@ -380,14 +392,14 @@ impl fmt::Debug for Opts {
 
 /// Reads a file and appends a newline, so that the contents are not mistaken for a path.
 fn read(path: &Path) -> io::Result<String> {
-    const LONGEST: u64 = 1 << 20;
+    const MAX_BYTES: u64 = 1 << 20;
     // Reading a pipe or a terminal could block.
     if !path.metadata()?.is_file() {
         return Err(io::Error::other("it is no file"));
     }
     let mut bytes = Vec::new();
-    File::open(path)?.take(LONGEST + 1).read_to_end(&mut bytes)?;
-    if bytes.len() as u64 > LONGEST {
+    File::open(path)?.take(MAX_BYTES + 1).read_to_end(&mut bytes)?;
+    if bytes.len() as u64 > MAX_BYTES {
         return Err(io::Error::other("the file is larger than 1 MiB"));
     }
     Ok(io::read_to_string(&bytes[..])? + "\n")
@@ -410,21 +422,21 @@ mod tests {
     ];
 
     #[test]
-    fn defaults_depend_on_what_is_given_wherever_it_stands() {
-        let of = |given: &[(&str, Value)]| {
+    fn defaults_see_explicit_values_in_any_order() {
+        let resolve = |given: &[(&str, Value)]| {
             let options = Opts::with(OPTIONS, given);
             (options.choice("mode"), options.integer("nodes"))
         };
-        assert_eq!(of(&[]), ("vote", 3));
-        assert_eq!(of(&[("nodes", 2.into())]), ("fenced", 2));
-        assert_eq!(of(&[("mode", "fenced".into())]), ("fenced", 2));
-        assert_eq!(of(&[("mode", "vote".into()), ("nodes", 2.into())]), ("vote", 2));
-        assert_eq!(Opts::usual(OPTIONS).maybe_number("rate"), None);
+        assert_eq!(resolve(&[]), ("vote", 3));
+        assert_eq!(resolve(&[("nodes", 2.into())]), ("fenced", 2));
+        assert_eq!(resolve(&[("mode", "fenced".into())]), ("fenced", 2));
+        assert_eq!(resolve(&[("mode", "vote".into()), ("nodes", 2.into())]), ("vote", 2));
+        assert_eq!(Opts::defaults(OPTIONS).maybe_number("rate"), None);
     }
 
     #[test]
     fn values_stay_within_their_bounds() {
-        let mut options = Opts::usual(OPTIONS);
+        let mut options = Opts::defaults(OPTIONS);
         assert!(options.set("nodes", 9.into()).is_ok());
         for (name, value) in [
             ("nodes", Value::Integer(10)),
@@ -443,26 +455,26 @@ mod tests {
     }
 
     #[test]
-    fn a_file_is_read_once_and_stands_for_itself_from_then_on() {
+    fn inlining_files_is_idempotent() {
         static FILES: &[Opt] = &[Opt::file("file", "…"), Opt::folder("here", "…")];
         let folder = Path::new(env!("CARGO_MANIFEST_DIR"));
         let mut options = Opts::with(FILES, &[("file", Value::Text("Cargo.toml".into()))]);
-        options.settle(folder).unwrap();
+        options.resolve_paths(folder).unwrap();
         assert!(options.text("file").contains("[package]"));
         assert_eq!(options.text("here").as_str(), folder.to_str().unwrap());
         let once = options.clone();
-        options.settle(Path::new("/nowhere")).unwrap();
+        options.resolve_paths(Path::new("/nowhere")).unwrap();
         assert_eq!(options, once);
         for wrong in ["missing.toml", "src"] {
             let mut options = Opts::with(FILES, &[("file", Value::Text(wrong.into()))]);
-            assert!(options.settle(folder).unwrap_err().message.contains(wrong));
+            assert!(options.resolve_paths(folder).unwrap_err().message.contains(wrong));
         }
     }
 
     #[test]
     #[should_panic(expected = "`colour` is asked for and not declared")]
-    fn what_is_not_declared_is_a_mistake() {
-        Opts::usual(OPTIONS).flag("colour");
+    fn undeclared_option_panics() {
+        Opts::defaults(OPTIONS).flag("colour");
     }
 
     #[test]

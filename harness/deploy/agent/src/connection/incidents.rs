@@ -3,46 +3,46 @@
 use std::time::Duration;
 
 /// Clock drift of up to this many nanoseconds is not reported.
-const NOTICED: i64 = 20_000_000;
+const DRIFT_THRESHOLD: i64 = 20_000_000;
 
 /// How far a host's wall clock is ahead of this machine's, in nanoseconds.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Ahead {
-    pub(crate) by: i64,
+pub(crate) struct MeasuredOffset {
+    pub(crate) nanos: i64,
     /// The measurement's error bound, in nanoseconds.
-    pub(crate) within: i64,
+    pub(crate) uncertainty: i64,
 }
 
 /// The incidents of one host.
 #[derive(Debug, Default)]
-pub(crate) struct Mishaps {
+pub(crate) struct HostIncidents {
     /// The largest confirmed drift of the host's real clock, in nanoseconds. Negative if it lost time.
-    gained: i64,
+    drift: i64,
     /// The total time for which the host was disconnected.
-    pub(crate) gone: Duration,
+    pub(crate) downtime: Duration,
 }
 
-impl Mishaps {
+impl HostIncidents {
     /// Records the drift between the first measurement and the current one.
-    pub(crate) fn compare(&mut self, first: Ahead, now: Ahead) {
-        let gained = now.by - first.by;
-        if gained.abs() - first.within - now.within > NOTICED.max(self.gained.abs()) {
-            self.gained = gained;
+    pub(crate) fn record_offset(&mut self, first: MeasuredOffset, now: MeasuredOffset) {
+        let drift = now.nanos - first.nanos;
+        if drift.abs() - first.uncertainty - now.uncertainty > DRIFT_THRESHOLD.max(self.drift.abs()) {
+            self.drift = drift;
         }
     }
 
     /// Returns one message per incident.
-    pub(crate) fn told(&self, host: &str) -> Vec<String> {
-        let mut told = Vec::new();
-        if self.gained != 0 {
-            let (how, by) = (if self.gained > 0 { "gained" } else { "lost" }, self.gained.abs() / 1_000_000);
-            told.push(format!("the real clock of {host} {how} {by} ms against this machine's"));
+    pub(crate) fn messages(&self, host: &str) -> Vec<String> {
+        let mut messages = Vec::new();
+        if self.drift != 0 {
+            let (direction, millis) = (if self.drift > 0 { "gained" } else { "lost" }, self.drift.abs() / 1_000_000);
+            messages.push(format!("the real clock of {host} {direction} {millis} ms against this machine's"));
         }
-        if !self.gone.is_zero() {
-            let gone = self.gone.as_millis();
-            told.push(format!("the connection to {host} was gone for {gone} ms, and its network with it"));
+        if !self.downtime.is_zero() {
+            let downtime = self.downtime.as_millis();
+            messages.push(format!("the connection to {host} was gone for {downtime} ms, and its network with it"));
         }
-        told
+        messages
     }
 }
 
@@ -51,13 +51,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_clock_that_wanders_is_told_though_it_comes_back_and_a_slow_answer_is_none() {
-        let ahead = |by: i64, within: i64| Ahead { by: by * 1_000_000, within: within * 1_000_000 };
-        let (mut mishaps, first) = (Mishaps::default(), ahead(5_000, 1));
-        mishaps.compare(first, ahead(5_300, 300));
-        assert!(mishaps.told("n1").is_empty());
-        mishaps.compare(first, ahead(4_900, 1));
-        mishaps.compare(first, first);
-        assert_eq!(mishaps.told("n1"), ["the real clock of n1 lost 100 ms against this machine's"]);
+    fn reports_transient_drift_but_not_slow_replies() {
+        let offset = |millis: i64, uncertainty: i64| MeasuredOffset {
+            nanos: millis * 1_000_000,
+            uncertainty: uncertainty * 1_000_000,
+        };
+        let (mut incidents, first) = (HostIncidents::default(), offset(5_000, 1));
+        incidents.record_offset(first, offset(5_300, 300));
+        assert!(incidents.messages("n1").is_empty());
+        incidents.record_offset(first, offset(4_900, 1));
+        incidents.record_offset(first, first);
+        assert_eq!(incidents.messages("n1"), ["the real clock of n1 lost 100 ms against this machine's"]);
     }
 }

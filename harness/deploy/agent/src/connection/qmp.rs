@@ -14,75 +14,82 @@ use crate::protocol::stream::LEASE;
 use crate::sync::lock;
 
 /// How long QEMU may take to reply.
-const PATIENCE: Duration = Duration::from_secs(10);
+const QMP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A VM that can be suspended and powered off.
-pub(crate) struct Machine {
+pub(crate) struct VirtualMachine {
     monitor: PathBuf,
     /// How long the VM may take to reboot after a power loss.
     boot_timeout: Duration,
-    state: Mutex<State>,
+    state: Mutex<VmState>,
     changed: Condvar,
 }
 
-struct State {
-    power: Power,
+struct VmState {
+    power: PowerState,
     /// Whether the VM should be suspended while no guard keeps it awake.
-    still: bool,
-    /// The number of live [`Awake`] guards.
-    needed: usize,
+    suspended: bool,
+    /// The number of live [`AwakeGuard`] guards.
+    guards: usize,
     /// The start of the current suspension, if any.
-    since: Option<Instant>,
+    suspended_since: Option<Instant>,
     /// When the VM last resumed.
-    woken: Option<Instant>,
+    resumed_at: Option<Instant>,
     /// The total length of completed suspensions.
-    stood: Duration,
+    total_suspended: Duration,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Power {
+enum PowerState {
     On,
     Off,
     /// The VM failed to reboot.
     Lost,
 }
 
-impl Machine {
+impl VirtualMachine {
     /// Creates a handle for the VM whose QMP socket is `monitor`.
-    pub(crate) fn new(monitor: PathBuf, boot_timeout: Duration) -> Machine {
-        let state =
-            State { power: Power::On, still: false, needed: 0, since: None, woken: None, stood: Duration::ZERO };
-        Machine { monitor, boot_timeout, state: Mutex::new(state), changed: Condvar::new() }
+    pub(crate) fn new(monitor: PathBuf, boot_timeout: Duration) -> VirtualMachine {
+        let state = VmState {
+            power: PowerState::On,
+            suspended: false,
+            guards: 0,
+            suspended_since: None,
+            resumed_at: None,
+            total_suspended: Duration::ZERO,
+        };
+        VirtualMachine { monitor, boot_timeout, state: Mutex::new(state), changed: Condvar::new() }
     }
 
     /// Keeps the machine running until the guard is dropped. If it is powered off, waits for it to boot.
     ///
     /// # Errors
     /// If the VM fails to boot or resume.
-    pub(crate) fn awake(&self) -> Result<Awake<'_>, Error> {
-        let booted =
-            self.changed.wait_timeout_while(lock(&self.state), self.boot_timeout, |state| state.power == Power::Off);
+    pub(crate) fn keep_awake(&self) -> Result<AwakeGuard<'_>, Error> {
+        let booted = self
+            .changed
+            .wait_timeout_while(lock(&self.state), self.boot_timeout, |state| state.power == PowerState::Off);
         let (mut state, _) = booted.unwrap_or_else(std::sync::PoisonError::into_inner);
-        if state.power != Power::On {
+        if state.power != PowerState::On {
             return Err(Error { kind: ErrorKind::Lost, words: "the machine has not come up again".into() });
         }
-        if state.still && state.needed == 0 {
-            self.run(&mut state, true)?;
+        if state.suspended && state.guards == 0 {
+            self.set_running(&mut state, true)?;
         }
-        state.needed += 1;
-        Ok(Awake(self))
+        state.guards += 1;
+        Ok(AwakeGuard(self))
     }
 
     /// Suspends or resumes the VM.
     ///
     /// # Errors
     /// If the QMP command fails.
-    pub(crate) fn stand_still(&self, still: bool) -> Result<(), Error> {
+    pub(crate) fn set_suspended(&self, suspended: bool) -> Result<(), Error> {
         let mut state = lock(&self.state);
-        if state.still != still && state.power == Power::On && state.needed == 0 {
-            self.run(&mut state, !still)?;
+        if state.suspended != suspended && state.power == PowerState::On && state.guards == 0 {
+            self.set_running(&mut state, !suspended)?;
         }
-        state.still = still;
+        state.suspended = suspended;
         Ok(())
     }
 
@@ -90,25 +97,27 @@ impl Machine {
     ///
     /// # Errors
     /// If the QMP query fails.
-    pub(crate) fn stands_still(&self) -> Result<bool, Error> {
+    pub(crate) fn is_suspended(&self) -> Result<bool, Error> {
         let _state = lock(&self.state);
-        Ok(self.order("query-status")?["status"] == "paused")
+        Ok(self.execute("query-status")?["status"] == "paused")
     }
 
     /// Whether missing heartbeats are expected: the VM is suspended, off, or has only just resumed.
-    pub(crate) fn is_silent(&self) -> bool {
+    pub(crate) fn is_silence_expected(&self) -> bool {
         let state = lock(&self.state);
-        state.still || state.power == Power::Off || state.woken.is_some_and(|woken| woken.elapsed() < LEASE)
+        state.suspended
+            || state.power == PowerState::Off
+            || state.resumed_at.is_some_and(|resumed_at| resumed_at.elapsed() < LEASE)
     }
 
     /// Whether a call can be made without resuming the VM or waiting for it to boot.
-    pub(crate) fn is_at_hand(&self) -> bool {
+    pub(crate) fn is_running(&self) -> bool {
         let state = lock(&self.state);
-        state.power == Power::On && (!state.still || state.needed > 0)
+        state.power == PowerState::On && (!state.suspended || state.guards > 0)
     }
 
     pub(crate) fn is_off(&self) -> bool {
-        lock(&self.state).power == Power::Off
+        lock(&self.state).power == PowerState::Off
     }
 
     /// Cuts the power: QEMU exits, and the guest's memory is lost.
@@ -117,89 +126,89 @@ impl Machine {
     /// If the QMP command fails.
     pub(crate) fn cut_power(&self) -> Result<(), Error> {
         let mut state = lock(&self.state);
-        state.power = Power::Off;
-        state.still = false;
+        state.power = PowerState::Off;
+        state.suspended = false;
         // The rebooted guest takes its time from the host.
-        (state.since, state.stood) = (None, Duration::ZERO);
-        self.order("quit").map(drop)
+        (state.suspended_since, state.total_suspended) = (None, Duration::ZERO);
+        self.execute("quit").map(drop)
     }
 
     /// Records whether the reboot succeeded, and wakes all waiters.
-    pub(crate) fn came_up(&self, up: bool) {
+    pub(crate) fn finish_boot(&self, up: bool) {
         let mut state = lock(&self.state);
-        state.power = if up { Power::On } else { Power::Lost };
-        state.woken = Some(Instant::now());
+        state.power = if up { PowerState::On } else { PowerState::Lost };
+        state.resumed_at = Some(Instant::now());
         drop(state);
         self.changed.notify_all();
     }
 
     /// Resumes or stops the VM immediately.
-    fn run(&self, state: &mut State, runs: bool) -> Result<(), Error> {
-        self.order(if runs { "cont" } else { "stop" })?;
+    fn set_running(&self, state: &mut VmState, running: bool) -> Result<(), Error> {
+        self.execute(if running { "cont" } else { "stop" })?;
         let now = Instant::now();
-        if runs {
-            state.stood += state.since.take().map_or(Duration::ZERO, |since| now - since);
-            state.woken = Some(now);
+        if running {
+            state.total_suspended += state.suspended_since.take().map_or(Duration::ZERO, |since| now - since);
+            state.resumed_at = Some(now);
         } else {
-            state.since = Some(now);
+            state.suspended_since = Some(now);
         }
         Ok(())
     }
 
     /// The total time spent suspended, which is how far the guest's clocks lag.
-    pub(crate) fn stood_still(&self) -> Duration {
+    pub(crate) fn suspended_time(&self) -> Duration {
         let state = lock(&self.state);
-        state.stood + state.since.map_or(Duration::ZERO, |since| since.elapsed())
+        state.total_suspended + state.suspended_since.map_or(Duration::ZERO, |since| since.elapsed())
     }
 
     /// Executes a QMP command and waits for its result. The state lock must be held, because the monitor serves one
     /// client at a time.
-    fn order(&self, command: &str) -> Result<Value, Error> {
-        let obeyed = || {
+    fn execute(&self, command: &str) -> Result<Value, Error> {
+        let exchange = || {
             let mut stream = UnixStream::connect(&self.monitor)?;
-            stream.set_read_timeout(Some(PATIENCE))?;
-            let mut answers = BufReader::new(stream.try_clone()?);
-            let mut said = Value::Null;
+            stream.set_read_timeout(Some(QMP_TIMEOUT))?;
+            let mut replies = BufReader::new(stream.try_clone()?);
+            let mut reply = Value::Null;
             // Every QMP connection starts with capability negotiation.
             for name in ["qmp_capabilities", command] {
                 writeln!(stream, "{}", json!({ "execute": name }))?;
-                said = answer(&mut answers)?;
+                reply = read_reply(&mut replies)?;
             }
-            Ok::<_, io::Error>(said)
+            Ok::<_, io::Error>(reply)
         };
-        obeyed().map_err(|e| Error::failed(format!("the emulator doesn't obey `{command}`: {e}")))
+        exchange().map_err(|e| Error::failed(format!("the emulator doesn't obey `{command}`: {e}")))
     }
 }
 
 /// Reads the next QMP reply, skipping the greeting and asynchronous events.
-fn answer(answers: &mut impl BufRead) -> io::Result<Value> {
+fn read_reply(replies: &mut impl BufRead) -> io::Result<Value> {
     let mut line = String::new();
     loop {
         line.clear();
-        if answers.read_line(&mut line)? == 0 {
+        if replies.read_line(&mut line)? == 0 {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
-        let mut said: Value = serde_json::from_str(&line)?;
-        if let Some(error) = said.get("error") {
+        let mut reply: Value = serde_json::from_str(&line)?;
+        if let Some(error) = reply.get("error") {
             return Err(io::Error::other(error.to_string()));
         }
-        if let Some(result) = said.get_mut("return") {
+        if let Some(result) = reply.get_mut("return") {
             return Ok(result.take());
         }
     }
 }
 
 /// Keeps a VM running until dropped.
-pub(crate) struct Awake<'a>(&'a Machine);
+pub(crate) struct AwakeGuard<'a>(&'a VirtualMachine);
 
-impl Drop for Awake<'_> {
+impl Drop for AwakeGuard<'_> {
     fn drop(&mut self) {
         let mut state = lock(&self.0.state);
-        state.needed -= 1;
-        if state.still
-            && state.needed == 0
-            && state.power == Power::On
-            && let Err(error) = self.0.run(&mut state, false)
+        state.guards -= 1;
+        if state.suspended
+            && state.guards == 0
+            && state.power == PowerState::On
+            && let Err(error) = self.0.set_running(&mut state, false)
         {
             tracing::warn!(%error, "a machine that should stand still doesn't");
         }

@@ -7,130 +7,132 @@ use std::thread;
 use std::time::Instant;
 
 use duress_deploy_api::Error;
-use duress_local::Wire;
+use duress_local::Tunnel;
 
-use super::{AGAIN, Line, Patient, START};
+use super::{AgentConnection, AgentStream, HANDSHAKE_TIMEOUT, RECONNECT_DELAY};
 use crate::broker;
-use crate::launcher::Wanted;
+use crate::launcher::LaunchRequest;
 use crate::protocol::sidecar_logs;
-use crate::protocol::stream::{Kind, LEASE, Reader, go_on};
+use crate::protocol::stream::{LEASE, MessageKind, MessageReader, resume};
 use crate::sync::lock;
 
-impl Line {
-    pub(super) fn listen(self: &Arc<Self>, mut reader: Reader) {
-        let why = loop {
+impl AgentConnection {
+    pub(super) fn receive_loop(self: &Arc<Self>, mut reader: MessageReader) {
+        let reason = loop {
             let (kind, number, body) = match reader.next() {
                 Ok(message) => message,
                 Err(_) if self.is_off() => match self.boot(&mut reader) {
                     Ok(()) => continue,
                     Err(error) => break error,
                 },
-                Err(error) => match self.find_again(&mut reader) {
+                Err(error) => match self.reconnect(&mut reader) {
                     Ok(()) => continue,
                     Err(_) => break error,
                 },
             };
             match kind {
-                Kind::Frame => {
-                    if let Some(wire) = &self.wire {
-                        wire.put(body);
+                MessageKind::Frame => {
+                    if let Some(wire) = &self.tunnel {
+                        wire.inject(body);
                     }
                 }
-                Kind::Answer => {
-                    let answer = postcard::from_bytes(body).unwrap_or_else(|e| Err(Error::failed(e)));
-                    self.calls.complete(number, answer);
+                MessageKind::Reply => {
+                    let reply = postcard::from_bytes(body).unwrap_or_else(|e| Err(Error::failed(e)));
+                    self.calls.complete(number, reply);
                 }
-                Kind::Control => {
+                MessageKind::Control => {
                     let mut processes = lock(&self.processes);
-                    let Some(ends) = processes.get_mut(&number) else { continue };
+                    let Some(outputs) = processes.get_mut(&number) else { continue };
                     // Treat a channel without a reader as closed.
-                    let over =
-                        body.is_empty() || ends.control.as_mut().is_none_or(|control| control.write_all(body).is_err());
-                    if let Some(control) = ends.control.take_if(|_| over) {
+                    let closed = body.is_empty()
+                        || outputs.control.as_mut().is_none_or(|control| control.write_all(body).is_err());
+                    if let Some(control) = outputs.control.take_if(|_| closed) {
                         let _ = control.shutdown(Shutdown::Both);
                     }
                 }
-                Kind::Log => {
-                    if let Some(ends) = lock(&self.processes).get_mut(&number)
-                        && let Err(error) = ends.log.write_all(body)
+                MessageKind::Log => {
+                    if let Some(outputs) = lock(&self.processes).get_mut(&number)
+                        && let Err(error) = outputs.log.write_all(body)
                     {
                         tracing::warn!(host = self.host, %error, "a log has gaps");
                     }
                 }
-                Kind::SidecarLog => {
-                    if let Some(ends) = lock(&self.processes).get(&number)
-                        && let Err(error) = sidecar_logs::append(&ends.folder, body)
+                MessageKind::SidecarLog => {
+                    if let Some(outputs) = lock(&self.processes).get(&number)
+                        && let Err(error) = sidecar_logs::append(&outputs.log_dir, body)
                     {
                         tracing::warn!(host = self.host, %error, "a sidecar's log has gaps");
                     }
                 }
-                Kind::Alive => self.writer.heard(number),
-                Kind::Ask | Kind::End => {}
+                MessageKind::Heartbeat => self.writer.acknowledge(number),
+                MessageKind::Request | MessageKind::Shutdown => {}
             }
         };
-        self.give_up(match why.kind() {
+        self.give_up(match reason.kind() {
             io::ErrorKind::WouldBlock => format!("its agent has sent nothing for {} s", LEASE.as_secs()),
             io::ErrorKind::UnexpectedEof => "its agent has closed the connection".into(),
-            _ => format!("the connection to its agent failed: {why}"),
+            _ => format!("the connection to its agent failed: {reason}"),
         });
-        self.writer.end();
-        self.machine.iter().filter(|machine| machine.is_off()).for_each(|machine| machine.came_up(false));
+        self.writer.disable_resume();
+        self.machine.iter().filter(|machine| machine.is_off()).for_each(|machine| machine.finish_boot(false));
         self.end_processes();
-        self.wire.iter().for_each(Wire::cut);
+        self.tunnel.iter().for_each(Tunnel::close);
     }
 
     /// Reconnects after the connection broke, retrying until the agent's lease expires.
-    fn find_again(&self, reader: &mut Reader) -> io::Result<()> {
-        let Some(there) = self.there.get().filter(|_| self.lasting) else {
+    fn reconnect(&self, reader: &mut MessageReader) -> io::Result<()> {
+        let Some(remote_dir) = self.remote_dir.get().filter(|_| self.resumable) else {
             return Err(io::ErrorKind::Unsupported.into());
         };
         self.disconnect();
-        let wanted = Wanted { again: Some(there.clone()), ..self.wanted.clone() };
-        let began = Instant::now();
-        let mut last = io::Error::from(io::ErrorKind::NotConnected);
-        while began.elapsed() < LEASE && self.calls.closed().is_none() {
-            let found = broker::ask(&wanted).and_then(|stream| {
+        let launch = LaunchRequest { reconnect_to: Some(remote_dir.clone()), ..self.launch.clone() };
+        let started = Instant::now();
+        let mut last_error = io::Error::from(io::ErrorKind::NotConnected);
+        while started.elapsed() < LEASE && self.calls.closed().is_none() {
+            let attempt = broker::request_agent(&launch).and_then(|stream| {
                 stream.set_read_timeout(Some(LEASE))?;
-                reader.turn_to(stream.try_clone()?);
-                reader.greeted().map_err(|why| io::Error::other(why.unwrap_or_default()))?;
+                reader.switch_to(stream.try_clone()?);
+                reader.read_handshake().map_err(|reason| io::Error::other(reason.unwrap_or_default()))?;
                 *lock(&self.stream) = stream.try_clone()?;
-                go_on(&self.writer, reader, stream)
+                resume(&self.writer, reader, stream)
             });
-            match found {
+            match attempt {
                 Ok(()) => {
-                    lock(&self.mishaps).gone += began.elapsed();
-                    let gone = began.elapsed().as_millis();
+                    lock(&self.incidents).downtime += started.elapsed();
+                    let gone = started.elapsed().as_millis();
                     tracing::warn!("the connection to {} was gone for {gone} ms, and its network with it", self.host);
                     return Ok(());
                 }
-                Err(error) => last = error,
+                Err(error) => last_error = error,
             }
-            thread::sleep(AGAIN);
+            thread::sleep(RECONNECT_DELAY);
         }
-        Err(last)
+        Err(last_error)
     }
 
     /// Reboots the VM after a power loss, and replays the persistent requests to its new agent.
-    fn boot(self: &Arc<Self>, reader: &mut Reader) -> io::Result<()> {
-        let began = Instant::now();
+    fn boot(self: &Arc<Self>, reader: &mut MessageReader) -> io::Result<()> {
+        let started = Instant::now();
         self.end_processes();
         self.calls.fail_all(|| Error::gone(format!("{} has lost its power", self.host)));
-        let stream = broker::ask(&self.wanted)?;
-        stream.set_read_timeout(Some(START))?;
-        reader.turn_to(Patient { stream: stream.try_clone()?, machine: None });
-        reader.greeted().map_err(|why| io::Error::other(why.unwrap_or_else(|| broker::first_words(&self.host))))?;
+        let stream = broker::request_agent(&self.launch)?;
+        stream.set_read_timeout(Some(HANDSHAKE_TIMEOUT))?;
+        reader.switch_to(AgentStream { stream: stream.try_clone()?, machine: None });
+        reader
+            .read_handshake()
+            .map_err(|reason| io::Error::other(reason.unwrap_or_else(|| broker::stderr_head(&self.host))))?;
         stream.set_read_timeout(Some(LEASE))?;
-        self.writer.start_over(stream.try_clone()?);
+        self.writer.restart(stream.try_clone()?);
         *lock(&self.stream) = stream;
-        let line = self.clone();
+        let connection = self.clone();
         thread::spawn(move || {
-            let lasts = lock(&line.lasts).clone();
-            let made = lasts.iter().try_for_each(|ask| line.call(ask).map(drop));
-            match &made {
-                Ok(()) => tracing::info!("{} was up again after {} ms", line.host, began.elapsed().as_millis()),
-                Err(error) => tracing::error!(host = line.host, %error, "the machine is not what it was"),
+            let requests = lock(&connection.replay_on_boot).clone();
+            let replayed = requests.iter().try_for_each(|request| connection.call_encoded(request).map(drop));
+            match &replayed {
+                Ok(()) => tracing::info!("{} was up again after {} ms", connection.host, started.elapsed().as_millis()),
+                Err(error) => tracing::error!(host = connection.host, %error, "the machine is not what it was"),
             }
-            line.machine.iter().for_each(|machine| machine.came_up(made.is_ok()));
+            connection.machine.iter().for_each(|machine| machine.finish_boot(replayed.is_ok()));
         });
         Ok(())
     }

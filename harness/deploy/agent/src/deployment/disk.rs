@@ -6,77 +6,86 @@ use std::time::Duration;
 
 use duress_core::seed::Seed;
 use duress_deploy_api::Error;
-use duress_deploy_api::disks::{Calls, Conditions, Counters, Disk, Flip, Loss, LossReport, Model, PowerCut};
+use duress_deploy_api::disks::{
+    Disk, DiskConditions, DiskCounters, DiskProbe, FlippedBit, LossReport, LossTotals, Model, PowerCut,
+};
 use serde::de::DeserializeOwned;
 
-use crate::connection::Line;
-use crate::connection::Machine;
-use crate::protocol::{Ask, OfDisk};
+use crate::connection::AgentConnection;
+use crate::connection::VirtualMachine;
+use crate::protocol::{AgentRequest, DiskRequest};
 use crate::sync::lock;
 
 /// A disk that is accessed through an agent.
 #[derive(Debug)]
-pub(super) struct FarDisk {
-    line: Arc<Line>,
+pub(super) struct RemoteDisk {
+    connection: Arc<AgentConnection>,
     number: usize,
     /// The totals at the VM's last power loss, after which the agent counts from zero.
-    before: Mutex<Counters>,
+    before_reboot: Mutex<DiskCounters>,
     /// The most recently fetched totals.
-    counted: Mutex<Counters>,
+    latest: Mutex<DiskCounters>,
     /// The number of modifications before the VM's last power loss, and since then.
     modifications: Mutex<(u64, u64)>,
 }
 
-impl FarDisk {
-    pub(super) fn new(line: Arc<Line>, number: usize) -> FarDisk {
-        FarDisk { line, number, before: Mutex::default(), counted: Mutex::default(), modifications: Mutex::default() }
+impl RemoteDisk {
+    pub(super) fn new(connection: Arc<AgentConnection>, number: usize) -> RemoteDisk {
+        RemoteDisk {
+            connection,
+            number,
+            before_reboot: Mutex::default(),
+            latest: Mutex::default(),
+            modifications: Mutex::default(),
+        }
     }
 
-    fn ask<T: DeserializeOwned>(&self, what: OfDisk) -> Result<T, Error> {
-        self.line.ask(&Ask::Disk { number: self.number, what })
+    fn call<T: DeserializeOwned>(&self, request: DiskRequest) -> Result<T, Error> {
+        self.connection.call(&AgentRequest::Disk { number: self.number, operation: request })
     }
 }
 
-impl Disk for FarDisk {
-    fn set(&self, conditions: Conditions) {
-        let set = Ask::Disk { number: self.number, what: OfDisk::Set(conditions) };
-        if let Err(error) = self.line.ask_for_good::<()>(&set) {
-            tracing::warn!(host = self.line.host(), %error, "the disk can't be told");
+impl Disk for RemoteDisk {
+    fn set(&self, conditions: DiskConditions) {
+        let set = AgentRequest::Disk { number: self.number, operation: DiskRequest::Set(conditions) };
+        if let Err(error) = self.connection.call_persistent::<()>(&set) {
+            tracing::warn!(host = self.connection.host(), %error, "the disk can't be told");
         }
     }
 
-    fn counters(&self) -> Counters {
-        let mut counted = lock(&self.counted);
+    fn counters(&self) -> DiskCounters {
+        let mut latest = lock(&self.latest);
         // Do not resume a suspended VM just to read counters.
-        if self.line.machine().is_none_or(Machine::is_at_hand)
-            && let Ok(now) = self.ask(OfDisk::Counters)
+        if self.connection.machine().is_none_or(VirtualMachine::is_running)
+            && let Ok(now) = self.call(DiskRequest::Counters)
         {
-            *counted = lock(&self.before).and(now);
+            *latest = lock(&self.before_reboot).plus(now);
         }
-        *counted
+        *latest
     }
 
     fn is_damaged(&self) -> bool {
-        self.ask(OfDisk::IsDamaged).unwrap_or(false)
+        self.call(DiskRequest::IsDamaged).unwrap_or(false)
     }
 
-    fn power_loss(&self, torn: Option<Seed>) -> Result<Loss, Error> {
+    fn power_loss(&self, torn: Option<Seed>) -> Result<LossTotals, Error> {
         let cut = PowerCut { torn: torn.is_some(), reorder: false, seed: torn.map_or(0, |seed| seed.0) };
         Ok(self.cut_power(cut)?.loss)
     }
 
     fn set_model(&self, model: Model) -> Result<(), Error> {
-        self.line.ask_for_good(&Ask::Disk { number: self.number, what: OfDisk::SetModel(model) })
+        self.connection
+            .call_persistent(&AgentRequest::Disk { number: self.number, operation: DiskRequest::SetModel(model) })
     }
 
     fn checkpoint(&self) -> Result<(), Error> {
-        self.ask(OfDisk::Checkpoint)
+        self.call(DiskRequest::Checkpoint)
     }
 
     fn modifications(&self) -> u64 {
         let (earlier_boots, this_boot) = &mut *lock(&self.modifications);
-        if self.line.machine().is_none_or(Machine::is_at_hand)
-            && let Ok(now) = self.ask(OfDisk::Modifications)
+        if self.connection.machine().is_none_or(VirtualMachine::is_running)
+            && let Ok(now) = self.call(DiskRequest::Modifications)
         {
             *this_boot = now;
         }
@@ -84,12 +93,12 @@ impl Disk for FarDisk {
     }
 
     fn cut_power(&self, cut: PowerCut) -> Result<LossReport, Error> {
-        let loss = self.ask(OfDisk::CutPower(cut))?;
-        if let Some(machine) = self.line.machine() {
+        let loss = self.call(DiskRequest::CutPower(cut))?;
+        if let Some(machine) = self.connection.machine() {
             // The durable state is now in the backing files. Flush them to the VM's disk.
-            self.line.ask::<()>(&Ask::Sync)?;
+            self.connection.call::<()>(&AgentRequest::Sync)?;
             let done = self.counters();
-            *lock(&self.before) = done;
+            *lock(&self.before_reboot) = done;
             let modifications = self.modifications();
             *lock(&self.modifications) = (modifications, 0);
             machine.cut_power()?;
@@ -98,40 +107,41 @@ impl Disk for FarDisk {
     }
 
     fn is_off(&self) -> bool {
-        self.line.is_off()
+        self.connection.is_off()
     }
 
     fn wait_until_up(&self) -> Result<(), Error> {
-        self.line.machine().map_or(Ok(()), |machine| machine.awake().map(drop))
+        self.connection.machine().map_or(Ok(()), |machine| machine.keep_awake().map(drop))
     }
 
-    fn flip(&self, seed: Seed) -> Result<Option<Flip>, Error> {
-        self.ask(OfDisk::Flip(seed.0))
+    fn flip(&self, seed: Seed) -> Result<Option<FlippedBit>, Error> {
+        self.call(DiskRequest::Flip(seed.0))
     }
 
-    fn mend(&self, flip: &Flip) -> Result<bool, Error> {
-        self.ask(OfDisk::Mend(flip.clone()))
+    fn mend(&self, flip: &FlippedBit) -> Result<bool, Error> {
+        self.call(DiskRequest::RestoreBit(flip.clone()))
     }
 
     fn plant(&self) -> Result<Vec<u8>, Error> {
-        self.ask(OfDisk::Plant)
+        self.call(DiskRequest::WriteCanary)
     }
 
     fn planted(&self) -> Result<Vec<u8>, Error> {
-        self.ask(OfDisk::Planted)
+        self.call(DiskRequest::ReadCanary)
     }
 
     fn byte(&self, path: &Path, offset: u64) -> Result<u8, Error> {
-        self.ask(OfDisk::Byte(path.into(), offset))
+        self.call(DiskRequest::Byte(path.into(), offset))
     }
 
-    fn probe(&self) -> Calls {
+    fn probe(&self) -> DiskProbe {
         let lost = Err(nix::libc::EHOSTDOWN);
-        let none = Calls { write: lost, sync: lost, durable: false, read: lost, grow: lost, quickest: Duration::ZERO };
-        self.ask(OfDisk::Probe).unwrap_or(none)
+        let none =
+            DiskProbe { write: lost, sync: lost, durable: false, read: lost, grow: lost, quickest: Duration::ZERO };
+        self.call(DiskRequest::Probe).unwrap_or(none)
     }
 
     fn unmount(&self) -> Result<(), Error> {
-        self.ask(OfDisk::Unmount)
+        self.call(DiskRequest::Unmount)
     }
 }

@@ -12,41 +12,45 @@ use std::time::{Duration, Instant};
 
 use duress_deploy_api::clocks::Clocks;
 use duress_deploy_api::disks::Disks;
-use duress_deploy_api::links::{Connection, Counters, Link, Links, Probed, Rule, Shots, Volley};
-use duress_deploy_api::{Error, Family, HostSpec, Lacking, Process, ProcessSpec, Site};
+use duress_deploy_api::links::{BurstResult, BurstSpec, Link, LinkCounters, LinkProbe, Links, ProbeConnection, Rule};
+use duress_deploy_api::{Deployment, Error, FaultFamily, HostSpec, Process, ProcessSpec, UnsupportedFamily};
 use duress_local::{DISKS, PROBE_PORT, cpu_time_self};
 use serde::de::DeserializeOwned;
 
-use crate::connection::Line;
-use crate::protocol::{Arrival, Ask, OfNetwork, Way};
+use crate::connection::AgentConnection;
+use crate::protocol::{AgentRequest, NetworkRequest, PeerFlow, ProbeArrival};
 use crate::sync::lock;
 use crate::time::now;
 
 /// The probe burst sent over each link.
-const PROBE: Shots = Shots { count: 3, size: 64, every: Duration::from_millis(2), wait: Duration::ZERO };
+const PROBE: BurstSpec = BurstSpec { count: 3, size: 64, every: Duration::from_millis(2), wait: Duration::ZERO };
 /// How long the first probes may take to arrive.
-const FIRST_ARRIVAL: Duration = Duration::from_secs(1);
+const FIRST_PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The error for hosts on which link faults are unavailable.
-pub fn packet_filter_unsupported(why: String) -> Lacking {
+pub fn packet_filter_unsupported(reason: String) -> UnsupportedFamily {
     let needs = "packet filters (nftables) on the nodes' hosts".into();
-    Lacking { family: Family::Links, needs, why: format!("{why}. Or leave `network: host` out of `hosts`") }
+    UnsupportedFamily {
+        family: FaultFamily::Links,
+        needs,
+        why: format!("{reason}. Or leave `network: host` out of `hosts`"),
+    }
 }
 
 /// The physical network between the hosts of a run. It does not manage processes.
 #[derive(Debug)]
 pub(crate) struct Underlay {
-    hosts: Vec<Host>,
+    hosts: Vec<UnderlayHost>,
     /// The active rules. Open links have no entry.
     rules: Mutex<BTreeMap<Link, Rule>>,
     /// Serializes probe bursts.
-    turn: Mutex<()>,
-    packet_filter_unsupported: Option<Lacking>,
+    probe_lock: Mutex<()>,
+    packet_filter_unsupported: Option<UnsupportedFamily>,
 }
 
 #[derive(Debug)]
-struct Host {
-    line: Arc<Line>,
+struct UnderlayHost {
+    connection: Arc<AgentConnection>,
     address: Ipv4Addr,
     node: bool,
 }
@@ -56,34 +60,45 @@ impl Underlay {
     ///
     /// # Errors
     /// If a host's address cannot be determined, or a link delivers no probe.
-    pub(crate) fn new(hosts: &[HostSpec], lines: Vec<Arc<Line>>) -> Result<Underlay, Error> {
-        let address = |line: &Line, others: &[Ipv4Addr]| {
-            let asked = line.ask::<Ipv4Addr>(&Ask::Network(OfNetwork::Address { others: others.to_vec() }));
-            asked.map_err(|e| Error { words: format!("{}: {}", line.host(), e.words), ..e })
+    pub(crate) fn new(hosts: &[HostSpec], connections: Vec<Arc<AgentConnection>>) -> Result<Underlay, Error> {
+        let address = |connection: &AgentConnection, others: &[Ipv4Addr]| {
+            let calls = connection
+                .call::<Ipv4Addr>(&AgentRequest::Network(NetworkRequest::Address { others: others.to_vec() }));
+            calls.map_err(|e| Error { words: format!("{}: {}", connection.host(), e.words), ..e })
         };
         // Nodes come first.
-        let (mut all, mut nodes): (Vec<Host>, Vec<Ipv4Addr>) = (Vec::new(), Vec::new());
-        for (spec, line) in hosts.iter().zip(lines) {
-            let address = address(&line, if spec.node { &[] } else { &nodes })?;
+        let (mut all, mut nodes): (Vec<UnderlayHost>, Vec<Ipv4Addr>) = (Vec::new(), Vec::new());
+        for (spec, connection) in hosts.iter().zip(connections) {
+            let address = address(&connection, if spec.node { &[] } else { &nodes })?;
             nodes.extend(spec.node.then_some(address));
-            all.push(Host { line, address, node: spec.node });
+            all.push(UnderlayHost { connection, address, node: spec.node });
         }
-        let mut underlay =
-            Underlay { hosts: all, rules: Mutex::default(), turn: Mutex::default(), packet_filter_unsupported: None };
-        for (place, host) in underlay.hosts.iter().enumerate() {
-            underlay.on_all(|_| Some(Ask::Moved { place, address: host.address }), |_, ()| ())?;
+        let mut underlay = Underlay {
+            hosts: all,
+            rules: Mutex::default(),
+            probe_lock: Mutex::default(),
+            packet_filter_unsupported: None,
+        };
+        for (host_index, host) in underlay.hosts.iter().enumerate() {
+            underlay.call_all(
+                |_| Some(AgentRequest::AddressChanged { index: host_index, address: host.address }),
+                |_, ()| (),
+            )?;
         }
-        let node = |place: usize| underlay.hosts[place].node;
-        let lacks = |place| node(place).then_some(Ask::Network(OfNetwork::Lacks));
-        let mut why = Vec::new();
-        underlay.on_all(lacks, |place, lacks: Option<String>| {
-            why.extend(lacks.map(|lacks| format!("{}: {lacks}", underlay.hosts[place].line.host())));
+        let node = |host_index: usize| underlay.hosts[host_index].node;
+        let filter_error = |host_index| node(host_index).then_some(AgentRequest::Network(NetworkRequest::CheckFilter));
+        let mut reasons = Vec::new();
+        underlay.call_all(filter_error, |host_index, filter_error: Option<String>| {
+            reasons.extend(
+                filter_error
+                    .map(|filter_error| format!("{}: {filter_error}", underlay.hosts[host_index].connection.host())),
+            );
         })?;
-        underlay.packet_filter_unsupported = why.into_iter().next().map(packet_filter_unsupported);
-        let silent = underlay.probe(FIRST_ARRIVAL)?.into_iter().find(|probed| probed.latency.is_none());
+        underlay.packet_filter_unsupported = reasons.into_iter().next().map(packet_filter_unsupported);
+        let silent = underlay.probe(FIRST_PROBE_TIMEOUT)?.into_iter().find(|probed| probed.latency.is_none());
         match silent {
             None => Ok(underlay),
-            Some(Probed { link: (from, to), .. }) => Err(Error::failed(format!(
+            Some(LinkProbe { link: (from, to), .. }) => Err(Error::failed(format!(
                 "{to} doesn't hear {from}: with `network: host` UDP must pass between all hosts and this machine on port \
                  {PROBE_PORT}, both ways, beside what the target itself needs"
             ))),
@@ -91,135 +106,154 @@ impl Underlay {
     }
 
     /// Calls the hosts concurrently, and handles their replies in host order.
-    fn on_all<T: DeserializeOwned + Send>(
+    fn call_all<T: DeserializeOwned + Send>(
         &self,
-        ask: impl Fn(usize) -> Option<Ask>,
-        mut take: impl FnMut(usize, T),
+        request: impl Fn(usize) -> Option<AgentRequest>,
+        mut on_reply: impl FnMut(usize, T),
     ) -> Result<(), Error> {
         thread::scope(|scope| {
-            let asked = self.hosts.iter().enumerate().filter_map(|(place, host)| Some((place, host, ask(place)?)));
-            let asked: Vec<_> =
-                asked.map(|(place, host, ask)| (place, scope.spawn(move || host.line.ask::<T>(&ask)))).collect();
-            for (place, answer) in asked {
-                take(place, answer.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))?);
+            let calls = self
+                .hosts
+                .iter()
+                .enumerate()
+                .filter_map(|(host_index, host)| Some((host_index, host, request(host_index)?)));
+            let calls: Vec<_> = calls
+                .map(|(host_index, host, request)| {
+                    (host_index, scope.spawn(move || host.connection.call::<T>(&request)))
+                })
+                .collect();
+            for (host_index, reply) in calls {
+                on_reply(host_index, reply.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))?);
             }
             Ok(())
         })
     }
 
-    fn place(&self, host: &str) -> Result<usize, Error> {
-        let place = self.hosts.iter().position(|known| known.line.host() == host);
-        place.ok_or_else(|| Error::failed(format!("there is no host {host}")))
+    fn host_index(&self, host: &str) -> Result<usize, Error> {
+        let host_index = self.hosts.iter().position(|known| known.connection.host() == host);
+        host_index.ok_or_else(|| Error::failed(format!("there is no host {host}")))
     }
 
     /// The index of the host that filters a link, and the flow that matches its packets there.
-    fn way(&self, (from, to): &Link) -> Result<(usize, Way), Error> {
-        let (from, to) = (self.place(from)?, self.place(to)?);
-        let comes = self.hosts[to].node;
-        let (at, other) = if comes { (to, from) } else { (from, to) };
-        Ok((at, Way { other: self.hosts[other].address, comes }))
+    fn flow(&self, (from, to): &Link) -> Result<(usize, PeerFlow), Error> {
+        let (from, to) = (self.host_index(from)?, self.host_index(to)?);
+        let inbound = self.hosts[to].node;
+        let (at, other) = if inbound { (to, from) } else { (from, to) };
+        Ok((at, PeerFlow { peer: self.hosts[other].address, inbound }))
     }
 
     /// Sends a probe burst over each link, given as host indices. Returns the arrivals at each host.
-    fn fire(&self, links: &[(usize, usize)], shots: &Shots) -> Result<Vec<Vec<Arrival>>, Error> {
-        let _turn = lock(&self.turn);
-        let volley = now() as u64;
-        let hear = |_| Some(Ask::Network(OfNetwork::Hear { volley }));
+    fn send_probes(&self, links: &[(usize, usize)], spec: &BurstSpec) -> Result<Vec<Vec<ProbeArrival>>, Error> {
+        let _turn = lock(&self.probe_lock);
+        let burst_id = now() as u64;
+        let collect = |_| Some(AgentRequest::Network(NetworkRequest::CollectProbes { burst_id }));
         let began = Instant::now();
-        self.on_all(hear, |_, _: Vec<Arrival>| ())?;
+        self.call_all(collect, |_, _: Vec<ProbeArrival>| ())?;
         // Use the controller's round-trip time to the hosts as an estimate of the latency between them.
-        let far = began.elapsed();
-        let fire = |from| {
+        let round_trip = began.elapsed();
+        let send_probes = |from| {
             let to: Vec<_> =
                 links.iter().filter(|link| link.0 == from).map(|link| self.hosts[link.1].address).collect();
-            (!to.is_empty()).then_some(Ask::Network(OfNetwork::Fire { volley, from, to, shots: *shots }))
+            (!to.is_empty()).then_some(AgentRequest::Network(NetworkRequest::SendProbes {
+                burst_id,
+                from,
+                to,
+                spec: *spec,
+            }))
         };
-        self.on_all(fire, |_, ()| ())?;
-        thread::sleep(shots.wait + far);
-        let mut heard = Vec::new();
-        self.on_all(hear, |_, arrived| heard.push(arrived))?;
-        Ok(heard)
+        self.call_all(send_probes, |_, ()| ())?;
+        thread::sleep(spec.wait + round_trip);
+        let mut arrivals = Vec::new();
+        self.call_all(collect, |_, arrived| arrivals.push(arrived))?;
+        Ok(arrivals)
     }
 }
 
 /// Summarizes the probes from host `from` at a receiver whose clock is `ahead` nanoseconds ahead.
-fn volley(shots: &Shots, arrived: &[Arrival], from: usize, ahead: i64) -> Volley {
-    let mut volley = Volley { sent: shots.count, latencies: vec![None; shots.count as usize], ..Volley::default() };
+fn burst(spec: &BurstSpec, arrived: &[ProbeArrival], from: usize, ahead: i64) -> BurstResult {
+    let mut burst =
+        BurstResult { sent: spec.count, latencies: vec![None; spec.count as usize], ..BurstResult::default() };
     let mut last = 0;
-    for Arrival { shot, took, .. } in arrived.iter().filter(|arrival| arrival.from == from) {
-        let Some(latency) = volley.latencies.get_mut(*shot as usize) else { continue };
+    for ProbeArrival { sequence: shot, latency_nanos: took, .. } in
+        arrived.iter().filter(|arrival| arrival.from == from)
+    {
+        let Some(latency) = burst.latencies.get_mut(*shot as usize) else { continue };
         if latency.is_some() {
-            volley.copies += 1;
+            burst.copies += 1;
             continue;
         }
         *latency = Some(Duration::from_nanos(u64::try_from(took - ahead).unwrap_or_default()));
-        volley.overtaken += u32::from(*shot < last);
+        burst.overtaken += u32::from(*shot < last);
         last = last.max(*shot);
     }
-    volley
+    burst
 }
 
 impl Links for Underlay {
     fn set(&self, rules: &[(Link, Rule)]) -> Result<(), Error> {
         let mut all = lock(&self.rules);
-        let mut told = BTreeSet::new();
+        let mut affected = BTreeSet::new();
         for (link, rule) in rules {
             if *rule != (Rule { drop: rule.drop, loss: rule.loss, ..Rule::OPEN }) {
                 return Err(Error::failed(format!("hosts' own links can't be given this: {rule}")));
             }
-            told.insert(self.way(link)?.0);
+            affected.insert(self.flow(link)?.0);
             all.insert(link.clone(), *rule);
         }
         all.retain(|_, rule| !rule.is_open());
-        let mut at: BTreeMap<usize, Vec<(Way, Rule)>> = told.into_iter().map(|place| (place, Vec::new())).collect();
+        let mut at: BTreeMap<usize, Vec<(PeerFlow, Rule)>> =
+            affected.into_iter().map(|host_index| (host_index, Vec::new())).collect();
         for (link, rule) in &*all {
-            let (place, way) = self.way(link)?;
-            at.entry(place).and_modify(|rules| rules.push((way, *rule)));
+            let (host_index, flow) = self.flow(link)?;
+            at.entry(host_index).and_modify(|rules| rules.push((flow, *rule)));
         }
-        self.on_all(|place| Some(Ask::Network(OfNetwork::Filter(at.get(&place)?.clone()))), |_, ()| ())
+        self.call_all(
+            |host_index| Some(AgentRequest::Network(NetworkRequest::Filter(at.get(&host_index)?.clone()))),
+            |_, ()| (),
+        )
     }
 
-    fn look(&self, links: &[Link]) -> Result<Vec<(Rule, Counters)>, Error> {
-        let ways = links.iter().map(|link| self.way(link)).collect::<Result<Vec<_>, _>>()?;
-        let here = |place| ways.iter().enumerate().filter(move |(_, (at, _))| *at == place);
-        let mut found = vec![(Rule::OPEN, Counters::default()); links.len()];
-        let ask = |place| {
-            let ways: Vec<Way> = here(place).map(|(_, (_, way))| *way).collect();
-            (!ways.is_empty()).then_some(Ask::Network(OfNetwork::Look(ways)))
+    fn look(&self, links: &[Link]) -> Result<Vec<(Rule, LinkCounters)>, Error> {
+        let flows = links.iter().map(|link| self.flow(link)).collect::<Result<Vec<_>, _>>()?;
+        let flows_at = |host_index| flows.iter().enumerate().filter(move |(_, (at, _))| *at == host_index);
+        let mut found = vec![(Rule::OPEN, LinkCounters::default()); links.len()];
+        let request = |host_index| {
+            let flows: Vec<PeerFlow> = flows_at(host_index).map(|(_, (_, flow))| *flow).collect();
+            (!flows.is_empty()).then_some(AgentRequest::Network(NetworkRequest::Inspect(flows)))
         };
-        self.on_all(ask, |place, seen: Vec<(Rule, Counters)>| {
-            here(place).zip(seen).for_each(|((link, _), seen)| found[link] = seen);
+        self.call_all(request, |host_index, seen: Vec<(Rule, LinkCounters)>| {
+            flows_at(host_index).zip(seen).for_each(|((link, _), seen)| found[link] = seen);
         })?;
         Ok(found)
     }
 
-    fn probe(&self, wait: Duration) -> Result<Vec<Probed>, Error> {
-        let hosts = || self.hosts.iter().map(|host| duress_deploy_api::Host::from(host.line.host()));
+    fn probe(&self, wait: Duration) -> Result<Vec<LinkProbe>, Error> {
+        let hosts = || self.hosts.iter().map(|host| duress_deploy_api::Host::from(host.connection.host()));
         let links: Vec<Link> = hosts()
             .flat_map(|from| hosts().map(move |to| (from.clone(), to)))
             .filter(|(from, to)| from != to)
             .collect();
-        let volleys = self.volley(&links, &Shots { wait, ..PROBE })?;
-        let probed = |(link, volley): (Link, Volley)| Probed { link, latency: volley.latency(0.0) };
-        Ok(links.into_iter().zip(volleys).map(probed).collect())
+        let bursts = self.volley(&links, &BurstSpec { wait, ..PROBE })?;
+        let probed = |(link, burst): (Link, BurstResult)| LinkProbe { link, latency: burst.latency(0.0) };
+        Ok(links.into_iter().zip(bursts).map(probed).collect())
     }
 
-    fn volley(&self, links: &[Link], shots: &Shots) -> Result<Vec<Volley>, Error> {
-        let places = |(from, to): &Link| Ok((self.place(from)?, self.place(to)?));
-        let places = links.iter().map(places).collect::<Result<Vec<_>, Error>>()?;
-        let heard = self.fire(&places, shots)?;
-        let ahead = |place: usize| self.hosts[place].line.was_ahead();
-        Ok(places.iter().map(|&(from, to)| volley(shots, &heard[to], from, ahead(to) - ahead(from))).collect())
+    fn volley(&self, links: &[Link], spec: &BurstSpec) -> Result<Vec<BurstResult>, Error> {
+        let indices = |(from, to): &Link| Ok((self.host_index(from)?, self.host_index(to)?));
+        let indices = links.iter().map(indices).collect::<Result<Vec<_>, Error>>()?;
+        let arrivals = self.send_probes(&indices, spec)?;
+        let ahead = |host_index: usize| self.hosts[host_index].connection.initial_clock_offset();
+        Ok(indices.iter().map(|&(from, to)| burst(spec, &arrivals[to], from, ahead(to) - ahead(from))).collect())
     }
 
-    fn connect(&self, (from, to): &Link) -> Result<Box<dyn Connection>, Error> {
+    fn connect(&self, (from, to): &Link) -> Result<Box<dyn ProbeConnection>, Error> {
         Err(Error::failed(format!("no connection is made from {from} to {to}: hosts' own links are never reset")))
     }
 }
 
-impl Site for Underlay {
+impl Deployment for Underlay {
     fn address(&self, host: &str) -> Option<Ipv4Addr> {
-        self.place(host).ok().map(|place| self.hosts[place].address)
+        self.host_index(host).ok().map(|host_index| self.hosts[host_index].address)
     }
 
     fn renumber(&self, host: &str) -> Result<Ipv4Addr, Error> {
@@ -234,16 +268,16 @@ impl Site for Underlay {
         Err(Error::failed(format!("there is no host {host}")))
     }
 
-    fn links(&self) -> Result<&dyn Links, Lacking> {
+    fn links(&self) -> Result<&dyn Links, UnsupportedFamily> {
         self.packet_filter_unsupported.clone().map_or(Ok(self), Err)
     }
 
-    fn clocks(&self) -> Result<&dyn Clocks, Lacking> {
-        let why = "every host's processes run under its agent".into();
-        Err(Lacking { family: Family::Clocks, needs: "an agent".into(), why })
+    fn clocks(&self) -> Result<&dyn Clocks, UnsupportedFamily> {
+        let reason = "every host's processes run under its agent".into();
+        Err(UnsupportedFamily { family: FaultFamily::Clocks, needs: "an agent".into(), why: reason })
     }
 
-    fn disks(&self) -> Result<&dyn Disks, Lacking> {
+    fn disks(&self) -> Result<&dyn Disks, UnsupportedFamily> {
         Ok(DISKS)
     }
 
@@ -257,16 +291,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_arrives_is_told_by_sender_and_by_true_time() {
-        let arrival = |from, shot, took| Arrival { from, shot, took };
-        let shots = Shots { count: 4, ..PROBE };
+    fn arrivals_are_grouped_by_sender_and_corrected_for_clock_offset() {
+        let arrival = |from, shot, took| ProbeArrival { from, sequence: shot, latency_nanos: took };
+        let spec = BurstSpec { count: 4, ..PROBE };
         let arrived =
             [arrival(1, 0, 900), arrival(2, 3, 5), arrival(1, 2, 950), arrival(1, 1, 800), arrival(1, 2, 990)];
-        let seen = volley(&shots, &arrived, 1, 900);
+        let seen = burst(&spec, &arrived, 1, 900);
         let nanos = |latency: &Option<Duration>| latency.map(|latency| latency.as_nanos());
         // Clock offsets are only accurate to microseconds, so negative latencies are clamped to zero.
         assert_eq!(seen.latencies.iter().map(nanos).collect::<Vec<_>>(), [Some(0), Some(0), Some(50), None]);
         assert_eq!((seen.sent, seen.arrived(), seen.copies, seen.overtaken), (4, 3, 1, 1));
-        assert_eq!(volley(&shots, &arrived, 7, 0).arrived(), 0);
+        assert_eq!(burst(&spec, &arrived, 7, 0).arrived(), 0);
     }
 }

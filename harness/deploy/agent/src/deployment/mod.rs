@@ -9,275 +9,291 @@ use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use duress_deploy_api::clocks::{Change, Clock, Clocks, Enough, State, Watch, Whose};
+use duress_deploy_api::clocks::{Change, Clock, ClockSamples, ClockScope, ClockState, Clocks, SamplingGoal};
 use duress_deploy_api::disks::{Disk, Disks};
 use duress_deploy_api::links::Links;
 use duress_deploy_api::{
-    Captured, Error, HostSpec, Lacking, Machines, Network, Options, Process, ProcessId, ProcessSpec, Site,
+    CaptureStats, DeployOptions, Deployment, Error, HostSpec, Network, Process, ProcessId, ProcessSpec,
+    SuspendableHosts, UnsupportedFamily,
 };
 
-use duress_local::Neighbour;
+use duress_local::PeerHost;
 
-use self::disk::FarDisk;
+use self::disk::RemoteDisk;
 use self::host_network::Underlay;
-use self::process::Far;
-use crate::connection::Line;
-use crate::connection::Machine;
-use crate::launcher::{Wanted, World};
-use crate::protocol::Ask;
+use self::process::RemoteProcess;
+use crate::connection::AgentConnection;
+use crate::connection::VirtualMachine;
+use crate::launcher::{AgentLauncher, LaunchRequest};
+use crate::protocol::AgentRequest;
 
 /// How long a host may take to answer the first packet.
-const FIRST_ANSWER: Duration = Duration::from_secs(10);
+const FIRST_REPLY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The hosts of one run.
 #[derive(Debug)]
-pub(crate) struct Spread {
-    here: Box<dyn Site>,
-    lines: Lines,
+pub(crate) struct RemoteDeployment {
+    local: Box<dyn Deployment>,
+    connections: AgentConnections,
 }
 
 /// The agent connections, by host index. Dropping them shuts the agents down, however the run ends.
 #[derive(Debug)]
-struct Lines(Vec<Option<Arc<Line>>>);
+struct AgentConnections(Vec<Option<Arc<AgentConnection>>>);
 
-impl Lines {
-    fn all(&self) -> impl Iterator<Item = &Arc<Line>> {
+impl AgentConnections {
+    fn all(&self) -> impl Iterator<Item = &Arc<AgentConnection>> {
         self.0.iter().flatten()
     }
 }
 
-impl Drop for Lines {
+impl Drop for AgentConnections {
     fn drop(&mut self) {
-        self.all().for_each(|line| line.hang_up());
+        self.all().for_each(|connection| connection.shut_down());
     }
 }
 
-impl Spread {
+impl RemoteDeployment {
     /// Launches an agent for each node's host, concurrently because launching can be slow. Connections are resumable if
     /// `launcher` supports it. On the hosts' own network, client hosts get agents too.
     pub(crate) fn up(
         hosts: &[HostSpec],
-        options: &Options,
+        options: &DeployOptions,
         network: Network,
-        launcher: &dyn World,
-        wanted: impl Fn(usize, &HostSpec) -> Wanted + Sync,
-    ) -> Result<Spread, Error> {
-        let elsewhere: Vec<bool> = hosts.iter().map(|host| host.node || network == Network::Host).collect();
-        let (here, wires) = match network {
+        launcher: &dyn AgentLauncher,
+        launch_request: impl Fn(usize, &HostSpec) -> LaunchRequest + Sync,
+    ) -> Result<RemoteDeployment, Error> {
+        let is_remote: Vec<bool> = hosts.iter().map(|host| host.node || network == Network::Host).collect();
+        let (local, tunnels) = match network {
             Network::Overlay => {
-                let (here, wires) = duress_local::stand_ins(hosts, &elsewhere, options)?;
-                (Some(here), wires.into_iter().map(Some).collect())
+                let (local, tunnels) = duress_local::deploy_with_proxies(hosts, &is_remote, options)?;
+                (Some(local), tunnels.into_iter().map(Some).collect())
             }
             Network::Host => (None, hosts.iter().map(|_| None).collect::<Vec<_>>()),
         };
         let images = &options.places.images;
-        let also = |name: &str| images.iter().find(|image| image.host == name).map(|image| image.names.clone());
+        let aliases = |name: &str| images.iter().find(|image| image.host == name).map(|image| image.names.clone());
         let neighbour = |host: &HostSpec| {
-            let names = std::iter::once(host.name.clone()).chain(also(&host.name).unwrap_or_default());
-            Neighbour { names: names.collect(), elsewhere: host.node || network == Network::Host }
+            let names = std::iter::once(host.name.clone()).chain(aliases(&host.name).unwrap_or_default());
+            PeerHost { names: names.collect(), is_remote: host.node || network == Network::Host }
         };
-        let all: Vec<Neighbour> = hosts.iter().map(neighbour).collect();
-        let far = hosts.iter().enumerate().filter(|(place, _)| elsewhere[*place]).zip(wires);
-        let mut lines = Lines(hosts.iter().map(|_| None).collect());
+        let all: Vec<PeerHost> = hosts.iter().map(neighbour).collect();
+        let remote = hosts.iter().enumerate().filter(|(index, _)| is_remote[*index]).zip(tunnels);
+        let mut connections = AgentConnections(hosts.iter().map(|_| None).collect());
         std::thread::scope(|scope| {
-            let opened: Vec<_> = far
-                .map(|((place, host), wire)| {
-                    let (all, wanted) = (&all, &wanted);
-                    let lasting = launcher.leads_again() && host.node;
+            let opened: Vec<_> = remote
+                .map(|((index, host), tunnel)| {
+                    let (all, launch_request) = (&all, &launch_request);
+                    let resumable = launcher.can_reconnect() && host.node;
                     let open = move || {
-                        Line::open(
-                            wanted(place, host),
-                            lasting,
+                        AgentConnection::open(
+                            launch_request(index, host),
+                            resumable,
                             launcher.has_monitors(),
-                            place,
+                            index,
                             all,
-                            wire,
+                            tunnel,
                             &options.directory,
                         )
                     };
-                    (place, scope.spawn(open))
+                    (index, scope.spawn(open))
                 })
                 .collect();
             let mut done = Ok(());
-            for (place, line) in opened {
-                match line.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)) {
-                    Ok(line) => lines.0[place] = Some(line),
+            for (index, connection) in opened {
+                match connection.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)) {
+                    Ok(connection) => connections.0[index] = Some(connection),
                     Err(error) => done = done.and(Err(error)),
                 }
             }
             done
         })?;
-        let Some(here) = here else {
-            let here = Underlay::new(hosts, lines.all().cloned().collect())?;
-            return Ok(Spread { here: Box::new(here), lines });
+        let Some(local) = local else {
+            let local = Underlay::new(hosts, connections.all().cloned().collect())?;
+            return Ok(RemoteDeployment { local: Box::new(local), connections });
         };
-        let site = Spread { here, lines };
-        site.wait_until_they_answer(hosts)?;
-        Ok(site)
+        let deployment = RemoteDeployment { local, connections };
+        deployment.wait_until_reachable(hosts)?;
+        Ok(deployment)
     }
 
     /// Verifies the path to each remote host. The fabric's own probes only reach the local proxies.
-    fn wait_until_they_answer(&self, hosts: &[HostSpec]) -> Result<(), Error> {
-        for line in self.lines.all() {
-            let Some(other) = hosts.iter().find(|other| other.name != line.host()) else { continue };
-            let address = self.address(line.host()).ok_or_else(|| Error::failed("a host has no address"))?;
-            if !self.here.answers(&other.name, address, FIRST_ANSWER)? {
-                let words = format!("{} is up, and no frame comes back from it to {}", line.host(), other.name);
-                return Err(Error::failed(words));
+    fn wait_until_reachable(&self, hosts: &[HostSpec]) -> Result<(), Error> {
+        for connection in self.connections.all() {
+            let Some(other) = hosts.iter().find(|other| other.name != connection.host()) else { continue };
+            let address = self.address(connection.host()).ok_or_else(|| Error::failed("a host has no address"))?;
+            if !self.local.answers(&other.name, address, FIRST_REPLY_TIMEOUT)? {
+                let message = format!("{} is up, and no frame comes back from it to {}", connection.host(), other.name);
+                return Err(Error::failed(message));
             }
         }
         Ok(())
     }
 
-    fn line(&self, host: &str) -> Option<&Arc<Line>> {
-        self.lines.all().find(|line| line.host() == host)
+    fn connection(&self, host: &str) -> Option<&Arc<AgentConnection>> {
+        self.connections.all().find(|connection| connection.host() == host)
     }
 }
 
-impl Site for Spread {
+impl Deployment for RemoteDeployment {
     fn address(&self, host: &str) -> Option<Ipv4Addr> {
-        self.here.address(host)
+        self.local.address(host)
     }
 
     fn renumber(&self, host: &str) -> Result<Ipv4Addr, Error> {
-        let address = self.here.renumber(host)?;
-        let names = self.lines.0.iter().position(|line| line.as_ref().is_some_and(|line| line.host() == host));
-        if let Some(place) = names {
+        let address = self.local.renumber(host)?;
+        let position = self
+            .connections
+            .0
+            .iter()
+            .position(|connection| connection.as_ref().is_some_and(|connection| connection.host() == host));
+        if let Some(index) = position {
             // Update the host itself first, so that the others can reach it.
-            let own = self.lines.0[place].iter();
+            let own = self.connections.0[index].iter();
             let others = self
-                .lines
+                .connections
                 .0
                 .iter()
                 .enumerate()
-                .filter(|(other, _)| *other != place)
-                .filter_map(|(_, line)| line.as_ref());
-            own.chain(others).try_for_each(|line| line.ask_for_good(&Ask::Moved { place, address }))?;
+                .filter(|(other, _)| *other != index)
+                .filter_map(|(_, connection)| connection.as_ref());
+            own.chain(others).try_for_each(|connection| {
+                connection.call_persistent(&AgentRequest::AddressChanged { index, address })
+            })?;
         }
         Ok(address)
     }
 
-    fn answers(&self, from: &str, address: Ipv4Addr, within: Duration) -> Result<bool, Error> {
-        self.here.answers(from, address, within)
+    fn answers(&self, from: &str, address: Ipv4Addr, timeout: Duration) -> Result<bool, Error> {
+        self.local.answers(from, address, timeout)
     }
 
     fn spawn(&self, host: &str, spec: ProcessSpec) -> Result<Arc<dyn Process>, Error> {
-        let Some(line) = self.line(host) else { return self.here.spawn(host, spec) };
-        let (number, control) = line.spawn(spec)?;
-        Ok(Arc::new(Far { line: line.clone(), number, control: Mutex::new(control) }))
+        let Some(connection) = self.connection(host) else { return self.local.spawn(host, spec) };
+        let (number, control) = connection.spawn(spec)?;
+        Ok(Arc::new(RemoteProcess { connection: connection.clone(), number, control: Mutex::new(control) }))
     }
 
-    fn links(&self) -> Result<&dyn Links, Lacking> {
-        self.here.links()
+    fn links(&self) -> Result<&dyn Links, UnsupportedFamily> {
+        self.local.links()
     }
 
-    fn clocks(&self) -> Result<&dyn Clocks, Lacking> {
+    fn clocks(&self) -> Result<&dyn Clocks, UnsupportedFamily> {
         Ok(self)
     }
 
-    fn disks(&self) -> Result<&dyn Disks, Lacking> {
+    fn disks(&self) -> Result<&dyn Disks, UnsupportedFamily> {
         Ok(self)
     }
 
-    fn machines(&self) -> Option<&dyn Machines> {
-        let all = self.lines.all().all(|line| line.machine().is_some());
+    fn machines(&self) -> Option<&dyn SuspendableHosts> {
+        let all = self.connections.all().all(|connection| connection.machine().is_some());
         all.then_some(self)
     }
 
     fn note(&self, text: &str) {
-        self.here.note(text);
+        self.local.note(text);
     }
 
-    fn captured(&self) -> Option<Captured> {
-        self.here.captured()
+    fn captured(&self) -> Option<CaptureStats> {
+        self.local.captured()
     }
 
     fn is_whole(&self) -> Result<(), Error> {
-        self.lines.all().try_for_each(|line| line.is_there())?;
-        self.here.is_whole()
+        self.connections.all().try_for_each(|connection| connection.check_alive())?;
+        self.local.is_whole()
     }
 
     fn mishaps(&self) -> Vec<String> {
-        self.lines.all().flat_map(|line| line.mishaps()).collect()
+        self.connections.all().flat_map(|connection| connection.incidents()).collect()
     }
 
     /// Excludes the CPU time of the agents.
     fn cpu_time(&self) -> Duration {
-        self.here.cpu_time()
+        self.local.cpu_time()
     }
 
     fn down(&self) -> Result<(), Error> {
-        self.lines.all().for_each(|line| line.hang_up());
-        self.here.down()
+        self.connections.all().for_each(|connection| connection.shut_down());
+        self.local.down()
     }
 }
 
-impl Clocks for Spread {
-    fn whose(&self, host: &str) -> Whose {
-        self.line(host).map_or(Whose::Process, |line| line.clocks())
+impl Clocks for RemoteDeployment {
+    fn whose(&self, host: &str) -> ClockScope {
+        self.connection(host).map_or(ClockScope::Process, |connection| connection.clocks())
     }
 
     fn prepare(&self, host: &str, changes: &[(Clock, Change)]) -> Result<bool, Error> {
-        match self.line(host) {
-            Some(line) => line.ask(&Ask::PrepareClocks { changes: changes.to_vec() }),
-            None => self.here.clocks()?.prepare(host, changes),
+        match self.connection(host) {
+            Some(connection) => connection.call(&AgentRequest::PrepareClocks { changes: changes.to_vec() }),
+            None => self.local.clocks()?.prepare(host, changes),
         }
     }
 
     fn verify(&self, host: &str) -> Result<Option<usize>, Error> {
-        match self.line(host) {
-            Some(line) => line.ask(&Ask::VerifyClocks),
-            None => self.here.clocks()?.verify(host),
+        match self.connection(host) {
+            Some(connection) => connection.call(&AgentRequest::VerifyClocks),
+            None => self.local.clocks()?.verify(host),
         }
     }
 
     fn skew(&self, host: &str, process: ProcessId, changes: &[(Clock, Change)]) -> Result<(), Error> {
-        match self.line(host) {
-            Some(line) => line.ask(&Ask::Skew { number: process.0, changes: changes.to_vec() }),
-            None => self.here.clocks()?.skew(host, process, changes),
+        match self.connection(host) {
+            Some(connection) => connection.call(&AgentRequest::Skew { number: process.0, changes: changes.to_vec() }),
+            None => self.local.clocks()?.skew(host, process, changes),
         }
     }
 
-    fn read(&self, host: &str, process: ProcessId) -> Result<State, Error> {
-        match self.line(host) {
-            Some(line) => line.ask(&Ask::Read { number: process.0 }),
-            None => self.here.clocks()?.read(host, process),
+    fn read(&self, host: &str, process: ProcessId) -> Result<ClockState, Error> {
+        match self.connection(host) {
+            Some(connection) => connection.call(&AgentRequest::Read { number: process.0 }),
+            None => self.local.clocks()?.read(host, process),
         }
     }
 
-    fn watch(&self, host: &str, process: ProcessId, within: Duration, enough: &[Enough]) -> Result<Watch, Error> {
-        match self.line(host) {
-            Some(line) => line.ask(&Ask::Watch { number: process.0, within, enough: enough.to_vec() }),
-            None => self.here.clocks()?.watch(host, process, within, enough),
+    fn watch(
+        &self,
+        host: &str,
+        process: ProcessId,
+        timeout: Duration,
+        enough: &[SamplingGoal],
+    ) -> Result<ClockSamples, Error> {
+        match self.connection(host) {
+            Some(connection) => {
+                connection.call(&AgentRequest::Watch { number: process.0, timeout, goals: enough.to_vec() })
+            }
+            None => self.local.clocks()?.watch(host, process, timeout, enough),
         }
     }
 }
 
-impl Spread {
-    fn machine(&self, host: &str) -> Result<&Machine, Error> {
-        let machine = self.line(host).and_then(|line| line.machine());
+impl RemoteDeployment {
+    fn machine(&self, host: &str) -> Result<&VirtualMachine, Error> {
+        let machine = self.connection(host).and_then(|connection| connection.machine());
         machine.ok_or_else(|| Error::failed(format!("{host} is no machine of its own")))
     }
 }
 
-impl Machines for Spread {
-    fn stand_still(&self, host: &str, still: bool) -> Result<(), Error> {
-        self.machine(host)?.stand_still(still)
+impl SuspendableHosts for RemoteDeployment {
+    fn stand_still(&self, host: &str, suspended: bool) -> Result<(), Error> {
+        self.machine(host)?.set_suspended(suspended)
     }
 
     fn stands_still(&self, host: &str) -> Result<bool, Error> {
-        self.machine(host)?.stands_still()
+        self.machine(host)?.is_suspended()
     }
 
     fn stood_still(&self, host: &str) -> Result<Duration, Error> {
-        Ok(self.machine(host)?.stood_still())
+        Ok(self.machine(host)?.suspended_time())
     }
 }
 
-impl Disks for Spread {
+impl Disks for RemoteDeployment {
     fn mount(&self, host: &str, directory: &Path) -> Result<Arc<dyn Disk>, Error> {
-        let Some(line) = self.line(host) else { return self.here.disks()?.mount(host, directory) };
-        let number = line.ask_for_good(&Ask::Mount { directory: line.path(directory) })?;
-        Ok(Arc::new(FarDisk::new(line.clone(), number)))
+        let Some(connection) = self.connection(host) else { return self.local.disks()?.mount(host, directory) };
+        let number =
+            connection.call_persistent(&AgentRequest::Mount { directory: connection.remote_path(directory) })?;
+        Ok(Arc::new(RemoteDisk::new(connection.clone(), number)))
     }
 }

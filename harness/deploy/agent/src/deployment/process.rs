@@ -5,39 +5,41 @@ use std::os::unix::net::UnixStream;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use duress_deploy_api::{Error, Exit, Knocked, Process, ProcessId, ProcessState, Resource, Slowness, Watched};
+use duress_deploy_api::{
+    AcceptProbe, DutyCycle, Error, Exit, Process, ProcessActivity, ProcessId, ProcessState, Resource,
+};
 use serde::de::DeserializeOwned;
 
-use crate::connection::Line;
-use crate::protocol::{Ask, OfProcess};
+use crate::connection::AgentConnection;
+use crate::protocol::{AgentRequest, ProcessRequest};
 use crate::sync::lock;
 
 /// A process that is controlled through an agent.
-pub(super) struct Far {
-    pub(super) line: Arc<Line>,
+pub(super) struct RemoteProcess {
+    pub(super) connection: Arc<AgentConnection>,
     pub(super) number: u64,
     pub(super) control: Mutex<Option<UnixStream>>,
 }
 
-impl fmt::Debug for Far {
+impl fmt::Debug for RemoteProcess {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "process {} on {}", self.number, self.line.host())
+        write!(f, "process {} on {}", self.number, self.connection.host())
     }
 }
 
-impl Drop for Far {
+impl Drop for RemoteProcess {
     fn drop(&mut self) {
-        self.line.forget(self.number);
+        self.connection.forget(self.number);
     }
 }
 
-impl Far {
-    fn ask<T: DeserializeOwned>(&self, what: OfProcess) -> Result<T, Error> {
-        self.line.ask(&Ask::Process { number: self.number, what })
+impl RemoteProcess {
+    fn call<T: DeserializeOwned>(&self, request: ProcessRequest) -> Result<T, Error> {
+        self.connection.call(&AgentRequest::Process { number: self.number, operation: request })
     }
 }
 
-impl Process for Far {
+impl Process for RemoteProcess {
     fn id(&self) -> ProcessId {
         ProcessId(self.number)
     }
@@ -47,58 +49,58 @@ impl Process for Far {
     }
 
     fn kill(&self) -> Result<(), Error> {
-        self.ask(OfProcess::Kill)
+        self.call(ProcessRequest::Kill)
     }
 
     fn ask_to_end(&self, signal: i32) -> Result<(), Error> {
-        self.ask(OfProcess::AskToEnd(signal))
+        self.call(ProcessRequest::Terminate(signal))
     }
 
-    fn wait(&self, within: Duration) -> Result<Option<Exit>, Error> {
-        self.ask(OfProcess::Wait(within))
+    fn wait(&self, timeout: Duration) -> Result<Option<Exit>, Error> {
+        self.call(ProcessRequest::Wait(timeout))
     }
 
     fn state(&self) -> ProcessState {
-        self.ask(OfProcess::State).unwrap_or(ProcessState::Unknown)
+        self.call(ProcessRequest::State).unwrap_or(ProcessState::Unknown)
     }
 
     fn cpu_time(&self) -> Duration {
-        self.ask(OfProcess::CpuTime).unwrap_or_default()
+        self.call(ProcessRequest::CpuTime).unwrap_or_default()
     }
 
     fn pause(&self) -> Result<(), Error> {
-        self.ask(OfProcess::Pause)
+        self.call(ProcessRequest::Pause)
     }
 
     fn resume(&self) -> Result<(), Error> {
-        self.ask(OfProcess::Resume)
+        self.call(ProcessRequest::Resume)
     }
 
-    fn slow(&self, slowness: Option<Slowness>) -> Result<(), Error> {
-        self.ask(OfProcess::Slow(slowness))
+    fn slow(&self, slowness: Option<DutyCycle>) -> Result<(), Error> {
+        self.call(ProcessRequest::Slow(slowness))
     }
 
-    fn watch(&self, duration: Duration) -> Watched {
-        self.ask(OfProcess::Watch(duration)).unwrap_or(Watched { stopped: 0.0, used: 0.0 })
+    fn watch(&self, duration: Duration) -> ProcessActivity {
+        self.call(ProcessRequest::Watch(duration)).unwrap_or(ProcessActivity { stopped: 0.0, used: 0.0 })
     }
 
     fn used(&self, resource: Resource) -> Result<u64, Error> {
-        self.ask(OfProcess::Used(resource))
+        self.call(ProcessRequest::Used(resource))
     }
 
     fn limit(&self, resource: Resource) -> Result<u64, Error> {
-        self.ask(OfProcess::Limit(resource))
+        self.call(ProcessRequest::Limit(resource))
     }
 
     fn limit_with_spare(&self, resource: Resource, spare: u64) -> Result<u64, Error> {
-        self.ask(OfProcess::LimitWithSpare(resource, spare))
+        self.call(ProcessRequest::LimitWithSpare(resource, spare))
     }
 
     fn set_limit(&self, resource: Resource, limit: Option<u64>) -> Result<(), Error> {
-        self.ask(OfProcess::SetLimit(resource, limit))
+        self.call(ProcessRequest::SetLimit(resource, limit))
     }
 
-    fn knock(&self, often: u32) -> Result<Knocked, Error> {
-        self.ask(OfProcess::Knock(often))
+    fn knock(&self, attempts: u32) -> Result<AcceptProbe, Error> {
+        self.call(ProcessRequest::ProbeAccept(attempts))
     }
 }

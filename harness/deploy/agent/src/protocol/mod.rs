@@ -5,5 +5,5 @@ mod request;
 pub(crate) mod sidecar_logs;
 pub(crate) mod stream;
 
-pub(crate) use host_network::{Arrival, OfNetwork, Way};
-pub(crate) use request::{Ask, OfDisk, OfProcess, said};
+pub(crate) use host_network::{NetworkRequest, PeerFlow, ProbeArrival};
+pub(crate) use request::{AgentRequest, DiskRequest, ProcessRequest, encode_reply};

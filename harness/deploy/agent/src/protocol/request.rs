@@ -4,25 +4,25 @@ use std::net::Ipv4Addr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use duress_deploy_api::clocks::{Change, Clock, Enough};
-use duress_deploy_api::disks::{Conditions, Flip};
-use duress_deploy_api::{Error, ProcessSpec, Resource, Slowness};
-use duress_local::Neighbour;
+use duress_deploy_api::clocks::{Change, Clock, SamplingGoal};
+use duress_deploy_api::disks::{DiskConditions, FlippedBit};
+use duress_deploy_api::{DutyCycle, Error, ProcessSpec, Resource};
+use duress_local::PeerHost;
 use serde::{Deserialize, Serialize};
 
-use super::host_network::OfNetwork;
+use super::host_network::NetworkRequest;
 
 /// An RPC request to an agent.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) enum Ask {
+pub(crate) enum AgentRequest {
     /// Creates the host at `index` in `all`. Returns the agent's run directory.
-    Up { place: usize, all: Vec<Neighbour> },
+    CreateHost { index: usize, all: Vec<PeerHost> },
     /// Returns the wall-clock time, in nanoseconds since 1970.
     Time,
     /// Returns the cgroup's memory and CPU limits.
     Size,
     /// A host has a new address.
-    Moved { place: usize, address: Ipv4Addr },
+    AddressChanged { index: usize, address: Ipv4Addr },
     /// Creates a file unless it exists, or a directory if there is no content.
     Put { path: PathBuf, content: Option<Vec<u8>> },
     /// Starts a process. Later requests identify it by `number`.
@@ -30,7 +30,7 @@ pub(crate) enum Ask {
     /// Releases a process whose last handle was dropped.
     Forget { number: u64 },
     /// Operates on a process.
-    Process { number: u64, what: OfProcess },
+    Process { number: u64, operation: ProcessRequest },
     /// Sets the host's clocks before its main process starts.
     PrepareClocks { changes: Vec<(Clock, Change)> },
     /// Checks that all processes use the host's clocks.
@@ -40,40 +40,40 @@ pub(crate) enum Ask {
     /// Reads a process's clocks.
     Read { number: u64 },
     /// Samples a process's clocks over time.
-    Watch { number: u64, within: Duration, enough: Vec<Enough> },
+    Watch { number: u64, timeout: Duration, goals: Vec<SamplingGoal> },
     /// Mounts a fault-injecting disk on a directory. Returns the disk's number.
     Mount { directory: PathBuf },
     /// Flushes the kernel's page cache with `sync`.
     Sync,
     /// Operates on the host's own network.
-    Network(OfNetwork),
+    Network(NetworkRequest),
     /// Operates on a disk.
-    Disk { number: usize, what: OfDisk },
+    Disk { number: usize, operation: DiskRequest },
 }
 
 /// The calls of [`Process`](duress_deploy_api::Process).
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) enum OfProcess {
+pub(crate) enum ProcessRequest {
     Kill,
-    AskToEnd(i32),
+    Terminate(i32),
     Wait(Duration),
     State,
     CpuTime,
     Pause,
     Resume,
-    Slow(Option<Slowness>),
+    Slow(Option<DutyCycle>),
     Watch(Duration),
     Used(Resource),
     Limit(Resource),
     LimitWithSpare(Resource, u64),
     SetLimit(Resource, Option<u64>),
-    Knock(u32),
+    ProbeAccept(u32),
 }
 
 /// The calls of [`Disk`](duress_deploy_api::disks::Disk).
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) enum OfDisk {
-    Set(Conditions),
+pub(crate) enum DiskRequest {
+    Set(DiskConditions),
     Counters,
     IsDamaged,
     CutPower(duress_deploy_api::disks::PowerCut),
@@ -81,15 +81,15 @@ pub(crate) enum OfDisk {
     Checkpoint,
     Modifications,
     Flip(u64),
-    Mend(Flip),
-    Plant,
-    Planted,
+    RestoreBit(FlippedBit),
+    WriteCanary,
+    ReadCanary,
     Byte(PathBuf, u64),
     Probe,
     Unmount,
 }
 
 /// Encodes a reply for transmission.
-pub(crate) fn said<T: Serialize>(answer: &T) -> Result<Vec<u8>, Error> {
-    postcard::to_stdvec(answer).map_err(Error::failed)
+pub(crate) fn encode_reply<T: Serialize>(reply: &T) -> Result<Vec<u8>, Error> {
+    postcard::to_stdvec(reply).map_err(Error::failed)
 }

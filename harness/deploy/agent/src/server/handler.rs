@@ -16,27 +16,27 @@ use duress_core::seed::Seed;
 use duress_deploy_api::clocks::Clocks;
 use duress_deploy_api::disks::Disk;
 use duress_deploy_api::{Error, Network, Process as _, ProcessSpec, ProcessState};
-use duress_local::{DISKS, Outpost};
+use duress_local::{AgentHost, DISKS};
 
 use super::cgroup;
 use super::host_network::HostNetwork;
 use super::kernel_clocks::KernelClocks;
 use crate::protocol::sidecar_logs::SidecarLogs;
-use crate::protocol::stream::{ALIVE, HELLO, Kind, LEASE, Reader, Writer, go_on};
-use crate::protocol::{Ask, OfDisk, OfProcess, said};
+use crate::protocol::stream::{HEARTBEAT_INTERVAL, HELLO, LEASE, MessageKind, MessageReader, MessageWriter, resume};
+use crate::protocol::{AgentRequest, DiskRequest, ProcessRequest, encode_reply};
 use crate::sync::lock;
 use crate::time::now;
 
 /// How often logs are checked for new output.
-const GLANCE: Duration = Duration::from_millis(50);
+const LOG_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The socket on which a resumable agent accepts reconnections.
-pub(super) const DOOR: &str = "door";
+pub(super) const RECONNECT_SOCKET: &str = "door";
 
 /// Exits, and thereby tears down the sandbox, when the controller's lease expires.
-fn watch(heard: &Mutex<Instant>) {
-    while lock(heard).elapsed() <= LEASE {
-        thread::sleep(ALIVE);
+fn enforce_lease(last_message: &Mutex<Instant>) {
+    while lock(last_message).elapsed() <= LEASE {
+        thread::sleep(HEARTBEAT_INTERVAL);
     }
     // Standard error may be disconnected too.
     let _ = writeln!(io::stderr(), "the controller is gone");
@@ -44,26 +44,26 @@ fn watch(heard: &Mutex<Instant>) {
 }
 
 /// Binds the reconnection socket, accessible to this user only.
-fn door(folder: &Path) -> io::Result<UnixListener> {
-    let path = folder.join(DOOR);
-    let door = UnixListener::bind(&path)?;
+fn reconnect_listener(folder: &Path) -> io::Result<UnixListener> {
+    let path = folder.join(RECONNECT_SOCKET);
+    let reconnect_listener = UnixListener::bind(&path)?;
     std::fs::set_permissions(&path, Permissions::from_mode(0o600))?;
-    Ok(door)
+    Ok(reconnect_listener)
 }
 
 /// Duplicates a standard stream as an unbuffered file.
-pub(super) fn own(stream: impl AsFd) -> io::Result<File> {
+pub(super) fn dup_as_file(stream: impl AsFd) -> io::Result<File> {
     Ok(stream.as_fd().try_clone_to_owned()?.into())
 }
 
 pub(super) struct Agent {
     folder: PathBuf,
     network: Network,
-    writer: Writer,
+    writer: MessageWriter,
     /// The number of messages received.
-    heard: Arc<AtomicU64>,
-    host: OnceLock<Outpost>,
-    processes: Mutex<BTreeMap<u64, Arc<Running>>>,
+    received: Arc<AtomicU64>,
+    host: OnceLock<AgentHost>,
+    processes: Mutex<BTreeMap<u64, Arc<ManagedProcess>>>,
     sidecar_logs: Mutex<SidecarLogs>,
     disks: Mutex<Vec<Arc<dyn Disk>>>,
     /// Used only if the host stays on its own network.
@@ -73,149 +73,153 @@ pub(super) struct Agent {
 }
 
 /// A process started for the controller.
-struct Running {
-    process: duress_local::Process,
+struct ManagedProcess {
+    process: duress_local::LocalProcess,
     log: Mutex<File>,
     /// The folder with the logs of its sidecars, if the process is a node.
     node_folder: Option<PathBuf>,
     /// The queue of data to write to its control channel.
-    told: mpsc::Sender<Vec<u8>>,
+    control_tx: mpsc::Sender<Vec<u8>>,
 }
 
 impl Agent {
-    pub(super) fn serve(folder: PathBuf, lasting: bool, network: Network) -> io::Result<()> {
-        let heard = Arc::new(Mutex::new(Instant::now()));
-        let watched = heard.clone();
+    pub(super) fn serve(folder: PathBuf, resumable: bool, network: Network) -> io::Result<()> {
+        let last_message = Arc::new(Mutex::new(Instant::now()));
+        let watched = last_message.clone();
         // The lease needs its own thread: any other may block forever on a dead controller.
-        thread::spawn(move || watch(&watched));
+        thread::spawn(move || enforce_lease(&watched));
         // Nothing else uses these streams, so bypass the standard library's extra buffering.
-        let (input, mut output) = (own(io::stdin())?, own(io::stdout())?);
+        let (input, mut output) = (dup_as_file(io::stdin())?, dup_as_file(io::stdout())?);
         writeln!(output, "\n{HELLO}")?;
-        let door = lasting.then(|| door(&folder)).transpose()?;
-        let mut reader = Reader::new(input);
+        let reconnect_listener = resumable.then(|| reconnect_listener(&folder)).transpose()?;
+        let mut reader = MessageReader::new(input);
         let agent = Arc::new(Agent {
             folder,
             network,
-            writer: Writer::new(output, lasting),
-            heard: reader.heard(),
+            writer: MessageWriter::new(output, resumable),
+            received: reader.received(),
             host: OnceLock::new(),
             processes: Mutex::default(),
             sidecar_logs: Mutex::default(),
             disks: Mutex::default(),
             host_network: HostNetwork::default(),
-            kernel_clocks: KernelClocks::here(),
+            kernel_clocks: KernelClocks::detect(),
         });
-        let pulse = agent.clone();
-        thread::spawn(move || pulse.beat());
+        let heartbeats = agent.clone();
+        thread::spawn(move || heartbeats.send_heartbeats());
         loop {
-            let (kind, number, body) = match (reader.next(), &door) {
+            let (kind, number, body) = match (reader.next(), &reconnect_listener) {
                 (Ok(message), _) => message,
-                (Err(_), Some(door)) => {
+                (Err(_), Some(reconnect_listener)) => {
                     // The lease thread exits the process if the controller does not reconnect.
-                    while agent.let_in(door, &mut reader).is_err() {}
+                    while agent.accept_reconnection(reconnect_listener, &mut reader).is_err() {}
                     continue;
                 }
                 // EOF from the controller is a normal shutdown.
                 (Err(error), None) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(()),
                 (Err(error), None) => return Err(error),
             };
-            *lock(&heard) = Instant::now();
+            *lock(&last_message) = Instant::now();
             match kind {
-                Kind::Frame => {
-                    if let Some(wire) = agent.host.get().and_then(Outpost::wire) {
-                        wire.put(body);
+                MessageKind::Frame => {
+                    if let Some(tunnel) = agent.host.get().and_then(AgentHost::tunnel) {
+                        tunnel.inject(body);
                     }
                 }
-                Kind::Ask => {
-                    let (agent, ask) = (agent.clone(), postcard::from_bytes::<Ask>(body));
+                MessageKind::Request => {
+                    let (agent, request) = (agent.clone(), postcard::from_bytes::<AgentRequest>(body));
                     // Some requests are slow, and must not delay the others.
                     thread::spawn(move || {
-                        let answer = ask.map_err(Error::failed).and_then(|ask| agent.answer(ask));
-                        let answer = postcard::to_stdvec(&answer).unwrap_or_default();
+                        let reply = request.map_err(Error::failed).and_then(|request| agent.handle(request));
+                        let reply = postcard::to_stdvec(&reply).unwrap_or_default();
                         // Sending fails only if the controller is gone.
-                        let _ = agent.writer.send(Kind::Answer, number, &answer);
+                        let _ = agent.writer.send(MessageKind::Reply, number, &reply);
                     });
                 }
-                Kind::Control => {
+                MessageKind::Control => {
                     if let Some(running) = lock(&agent.processes).get(&number) {
-                        let _ = running.told.send(body.to_vec());
+                        let _ = running.control_tx.send(body.to_vec());
                     }
                 }
-                Kind::Alive => agent.writer.heard(number),
-                Kind::End => return Ok(()),
-                Kind::Answer | Kind::Log | Kind::SidecarLog => {}
+                MessageKind::Heartbeat => agent.writer.acknowledge(number),
+                MessageKind::Shutdown => return Ok(()),
+                MessageKind::Reply | MessageKind::Log | MessageKind::SidecarLog => {}
             }
         }
     }
 
     /// Accepts a reconnection and resumes the session.
-    fn let_in(&self, door: &UnixListener, reader: &mut Reader) -> io::Result<()> {
-        let (mut stream, _) = door.accept()?;
+    fn accept_reconnection(&self, reconnect_listener: &UnixListener, reader: &mut MessageReader) -> io::Result<()> {
+        let (mut stream, _) = reconnect_listener.accept()?;
         writeln!(stream, "\n{HELLO}")?;
-        reader.turn_to(stream.try_clone()?);
-        go_on(&self.writer, reader, stream)
+        reader.switch_to(stream.try_clone()?);
+        resume(&self.writer, reader, stream)
     }
 
     /// Sends heartbeats until the connection fails.
-    fn beat(&self) {
-        while self.writer.send(Kind::Alive, self.heard.load(Ordering::SeqCst), &[]).is_ok() {
-            thread::sleep(ALIVE);
+    fn send_heartbeats(&self) {
+        while self.writer.send(MessageKind::Heartbeat, self.received.load(Ordering::SeqCst), &[]).is_ok() {
+            thread::sleep(HEARTBEAT_INTERVAL);
         }
     }
 
-    fn running(&self, number: u64) -> Result<Arc<Running>, Error> {
+    fn running(&self, number: u64) -> Result<Arc<ManagedProcess>, Error> {
         lock(&self.processes).get(&number).cloned().ok_or_else(|| Error::gone("nobody holds that process any more"))
     }
 
-    fn answer(self: &Arc<Self>, ask: Ask) -> Result<Vec<u8>, Error> {
-        match ask {
-            Ask::Up { place, all } => {
-                if place >= all.len() {
+    fn handle(self: &Arc<Self>, request: AgentRequest) -> Result<Vec<u8>, Error> {
+        match request {
+            AgentRequest::CreateHost { index, all } => {
+                if index >= all.len() {
                     return Err(Error::failed("there is no such host"));
                 }
-                let host = Outpost::new(place, &all, self.network)?;
+                let host = AgentHost::new(index, &all, self.network)?;
                 if self.host.set(host).is_err() {
                     return Err(Error::failed("it has a host already"));
                 }
                 let agent = self.clone();
                 thread::spawn(move || {
-                    let Some(wire) = agent.host.get().and_then(Outpost::wire) else { return };
-                    if let Err(error) = wire.carry(|frames| agent.writer.frames(frames)) {
+                    let Some(tunnel) = agent.host.get().and_then(AgentHost::tunnel) else { return };
+                    if let Err(error) = tunnel.forward(|frames| agent.writer.frames(frames)) {
                         let _ = writeln!(io::stderr(), "frames are carried no more: {error}");
                     }
                 });
-                said(&self.folder)
+                encode_reply(&self.folder)
             }
-            Ask::Time => said(&now()),
-            Ask::Size => said(&cgroup::size()),
-            Ask::Moved { place, address } => said(&self.host()?.moved(place, address)?),
-            Ask::Put { path, content } => said(&put(&path, content.as_deref()).map_err(Error::failed)?),
-            Ask::Spawn { number, spec } => said(&self.spawn(number, spec)?),
-            Ask::Forget { number } => {
+            AgentRequest::Time => encode_reply(&now()),
+            AgentRequest::Size => encode_reply(&cgroup::limits()),
+            AgentRequest::AddressChanged { index, address } => encode_reply(&self.host()?.set_address(index, address)?),
+            AgentRequest::Put { path, content } => {
+                encode_reply(&create_if_missing(&path, content.as_deref()).map_err(Error::failed)?)
+            }
+            AgentRequest::Spawn { number, spec } => encode_reply(&self.spawn(number, spec)?),
+            AgentRequest::Forget { number } => {
                 let forgotten = lock(&self.processes).remove(&number);
-                said(&drop(forgotten))
+                encode_reply(&drop(forgotten))
             }
-            Ask::Process { number, what } => self.of_process(number, what),
-            Ask::PrepareClocks { changes } => said(&self.clocks()?.prepare("", &changes)?),
-            Ask::VerifyClocks => said(&self.clocks()?.verify("")?),
-            Ask::Skew { number, changes } => {
-                said(&self.clocks()?.skew("", self.running(number)?.process.id(), &changes)?)
+            AgentRequest::Process { number, operation } => self.handle_process(number, operation),
+            AgentRequest::PrepareClocks { changes } => encode_reply(&self.clocks()?.prepare("", &changes)?),
+            AgentRequest::VerifyClocks => encode_reply(&self.clocks()?.verify("")?),
+            AgentRequest::Skew { number, changes } => {
+                encode_reply(&self.clocks()?.skew("", self.running(number)?.process.id(), &changes)?)
             }
-            Ask::Read { number } => said(&self.clocks()?.read("", self.running(number)?.process.id())?),
-            Ask::Watch { number, within, enough } => {
-                said(&self.clocks()?.watch("", self.running(number)?.process.id(), within, &enough)?)
+            AgentRequest::Read { number } => {
+                encode_reply(&self.clocks()?.read("", self.running(number)?.process.id())?)
             }
-            Ask::Mount { directory } => {
+            AgentRequest::Watch { number, timeout, goals } => {
+                encode_reply(&self.clocks()?.watch("", self.running(number)?.process.id(), timeout, &goals)?)
+            }
+            AgentRequest::Mount { directory } => {
                 let disk = DISKS.mount("", &directory)?;
                 let mut disks = lock(&self.disks);
                 disks.push(disk);
-                said(&(disks.len() - 1))
+                encode_reply(&(disks.len() - 1))
             }
-            Ask::Sync => said(&nix::unistd::sync()),
-            Ask::Network(what) => self.host_network.answer(what, &self.folder),
-            Ask::Disk { number, what } => {
+            AgentRequest::Sync => encode_reply(&nix::unistd::sync()),
+            AgentRequest::Network(operation) => self.host_network.handle(operation, &self.folder),
+            AgentRequest::Disk { number, operation } => {
                 let disk = lock(&self.disks).get(number).cloned();
-                of_disk(&*disk.ok_or_else(|| Error::failed("there is no such disk"))?, what)
+                handle_disk(&*disk.ok_or_else(|| Error::failed("there is no such disk"))?, operation)
             }
         }
     }
@@ -227,15 +231,16 @@ impl Agent {
         }
     }
 
-    fn host(&self) -> Result<&Outpost, Error> {
+    fn host(&self) -> Result<&AgentHost, Error> {
         self.host.get().ok_or_else(|| Error::failed("there is no host yet"))
     }
 
     fn spawn(self: &Arc<Self>, number: u64, spec: ProcessSpec) -> Result<(), Error> {
         if let Some(clocks) = &self.kernel_clocks {
             let all = lock(&self.processes);
-            let living = || all.values().map(|one| &one.process).filter(|one| one.state() != ProcessState::Gone);
-            clocks.outlive_nobody(|id| living().any(|process| process.id() == id))?;
+            let living =
+                || all.values().map(|entry| &entry.process).filter(|entry| entry.state() != ProcessState::Gone);
+            clocks.reset_if_owner_exited(|id| living().any(|process| process.id() == id))?;
         }
         let path = spec.log.clone();
         let node_folder = path.parent().filter(|_| spec.data_dir.is_some()).map(Path::to_owned);
@@ -245,91 +250,94 @@ impl Agent {
         let process = self.host().map(|host| duress_local::with_disk_of("", || host.spawn(spec)))??;
         let mut log = File::open(&path).map_err(Error::failed)?;
         log.seek(SeekFrom::Start(before)).map_err(Error::failed)?;
-        let (told, tells) = mpsc::channel::<Vec<u8>>();
+        let (control_tx, control_rx) = mpsc::channel::<Vec<u8>>();
         if let Some(control) = process.take_control() {
             let (mut to, mut from) = (control.try_clone().map_err(Error::failed)?, control);
             thread::spawn(move || {
                 // A failed write means that the process has exited.
-                while tells.recv().is_ok_and(|bytes| !bytes.is_empty() && to.write_all(&bytes).is_ok()) {}
+                while control_rx.recv().is_ok_and(|bytes| !bytes.is_empty() && to.write_all(&bytes).is_ok()) {}
             });
             let agent = self.clone();
             thread::spawn(move || {
                 let mut buffer = vec![0; 1 << 16];
                 loop {
                     let read = from.read(&mut buffer).unwrap_or(0);
-                    if agent.writer.send(Kind::Control, number, &buffer[..read]).is_err() || read == 0 {
+                    if agent.writer.send(MessageKind::Control, number, &buffer[..read]).is_err() || read == 0 {
                         return;
                     }
                 }
             });
         }
-        let running = Arc::new(Running { process, log: Mutex::new(log), node_folder, told });
+        let running = Arc::new(ManagedProcess { process, log: Mutex::new(log), node_folder, control_tx });
         let (agent, followed) = (self.clone(), Arc::downgrade(&running));
         lock(&self.processes).insert(number, running);
         thread::spawn(move || {
             while let Some(running) = followed.upgrade() {
-                let over = running.process.state() == ProcessState::Gone;
-                agent.tell_log(number, &running);
-                if over {
+                let exited = running.process.state() == ProcessState::Gone;
+                agent.forward_log(number, &running);
+                if exited {
                     return;
                 }
                 drop(running);
-                thread::sleep(GLANCE);
+                thread::sleep(LOG_POLL_INTERVAL);
             }
         });
         Ok(())
     }
 
     /// Sends a process's new log output to the controller.
-    fn tell_log(&self, number: u64, running: &Running) {
+    fn forward_log(&self, number: u64, running: &ManagedProcess) {
         let mut log = lock(&running.log);
         let mut buffer = vec![0; 1 << 16];
         while let Ok(read @ 1..) = log.read(&mut buffer) {
-            if self.writer.send(Kind::Log, number, &buffer[..read]).is_err() {
+            if self.writer.send(MessageKind::Log, number, &buffer[..read]).is_err() {
                 return;
             }
         }
         if let Some(folder) = &running.node_folder {
             // After an error, the next call resumes at the same byte.
-            let _ = lock(&self.sidecar_logs).forward(folder, |chunk| self.writer.send(Kind::SidecarLog, number, chunk));
+            let _ = lock(&self.sidecar_logs)
+                .forward(folder, |chunk| self.writer.send(MessageKind::SidecarLog, number, chunk));
         }
     }
 
-    fn of_process(&self, number: u64, what: OfProcess) -> Result<Vec<u8>, Error> {
+    fn handle_process(&self, number: u64, operation: ProcessRequest) -> Result<Vec<u8>, Error> {
         let running = self.running(number)?;
         let process: &dyn duress_deploy_api::Process = &running.process;
-        match what {
-            OfProcess::Kill => {
+        match operation {
+            ProcessRequest::Kill => {
                 process.kill()?;
                 // The caller may read the log as soon as it gets the reply.
-                self.tell_log(number, &running);
-                said(&())
+                self.forward_log(number, &running);
+                encode_reply(&())
             }
-            OfProcess::AskToEnd(signal) => said(&process.ask_to_end(signal)?),
-            OfProcess::Wait(within) => {
-                let ended = process.wait(within)?;
+            ProcessRequest::Terminate(signal) => encode_reply(&process.ask_to_end(signal)?),
+            ProcessRequest::Wait(timeout) => {
+                let ended = process.wait(timeout)?;
                 if ended.is_some() {
-                    self.tell_log(number, &running);
+                    self.forward_log(number, &running);
                 }
-                said(&ended)
+                encode_reply(&ended)
             }
-            OfProcess::State => said(&process.state()),
-            OfProcess::CpuTime => said(&process.cpu_time()),
-            OfProcess::Pause => said(&process.pause()?),
-            OfProcess::Resume => said(&process.resume()?),
-            OfProcess::Slow(slowness) => said(&process.slow(slowness)?),
-            OfProcess::Watch(duration) => said(&process.watch(duration)),
-            OfProcess::Used(resource) => said(&process.used(resource)?),
-            OfProcess::Limit(resource) => said(&process.limit(resource)?),
-            OfProcess::LimitWithSpare(resource, spare) => said(&process.limit_with_spare(resource, spare)?),
-            OfProcess::SetLimit(resource, limit) => said(&process.set_limit(resource, limit)?),
-            OfProcess::Knock(often) => said(&process.knock(often)?),
+            ProcessRequest::State => encode_reply(&process.state()),
+            ProcessRequest::CpuTime => encode_reply(&process.cpu_time()),
+            ProcessRequest::Pause => encode_reply(&process.pause()?),
+            ProcessRequest::Resume => encode_reply(&process.resume()?),
+            ProcessRequest::Slow(slowness) => encode_reply(&process.slow(slowness)?),
+            ProcessRequest::Watch(duration) => encode_reply(&process.watch(duration)),
+            ProcessRequest::Used(resource) => encode_reply(&process.used(resource)?),
+            ProcessRequest::Limit(resource) => encode_reply(&process.limit(resource)?),
+            ProcessRequest::LimitWithSpare(resource, spare) => {
+                encode_reply(&process.limit_with_spare(resource, spare)?)
+            }
+            ProcessRequest::SetLimit(resource, limit) => encode_reply(&process.set_limit(resource, limit)?),
+            ProcessRequest::ProbeAccept(attempts) => encode_reply(&process.knock(attempts)?),
         }
     }
 }
 
 /// Creates a file or directory unless it exists.
-fn put(path: &Path, content: Option<&[u8]>) -> io::Result<()> {
+fn create_if_missing(path: &Path, content: Option<&[u8]>) -> io::Result<()> {
     match content {
         None => std::fs::create_dir_all(path),
         Some(_) if path.exists() => Ok(()),
@@ -337,21 +345,21 @@ fn put(path: &Path, content: Option<&[u8]>) -> io::Result<()> {
     }
 }
 
-fn of_disk(disk: &dyn Disk, what: OfDisk) -> Result<Vec<u8>, Error> {
-    match what {
-        OfDisk::Set(conditions) => said(&disk.set(conditions)),
-        OfDisk::Counters => said(&disk.counters()),
-        OfDisk::IsDamaged => said(&disk.is_damaged()),
-        OfDisk::CutPower(cut) => said(&disk.cut_power(cut)?),
-        OfDisk::SetModel(model) => said(&disk.set_model(model)?),
-        OfDisk::Checkpoint => said(&disk.checkpoint()?),
-        OfDisk::Modifications => said(&disk.modifications()),
-        OfDisk::Flip(by) => said(&disk.flip(Seed(by))?),
-        OfDisk::Mend(flip) => said(&disk.mend(&flip)?),
-        OfDisk::Plant => said(&disk.plant()?),
-        OfDisk::Planted => said(&disk.planted()?),
-        OfDisk::Byte(path, offset) => said(&disk.byte(&path, offset)?),
-        OfDisk::Probe => said(&disk.probe()),
-        OfDisk::Unmount => said(&disk.unmount()?),
+fn handle_disk(disk: &dyn Disk, operation: DiskRequest) -> Result<Vec<u8>, Error> {
+    match operation {
+        DiskRequest::Set(conditions) => encode_reply(&disk.set(conditions)),
+        DiskRequest::Counters => encode_reply(&disk.counters()),
+        DiskRequest::IsDamaged => encode_reply(&disk.is_damaged()),
+        DiskRequest::CutPower(cut) => encode_reply(&disk.cut_power(cut)?),
+        DiskRequest::SetModel(model) => encode_reply(&disk.set_model(model)?),
+        DiskRequest::Checkpoint => encode_reply(&disk.checkpoint()?),
+        DiskRequest::Modifications => encode_reply(&disk.modifications()),
+        DiskRequest::Flip(seed) => encode_reply(&disk.flip(Seed(seed))?),
+        DiskRequest::RestoreBit(flip) => encode_reply(&disk.mend(&flip)?),
+        DiskRequest::WriteCanary => encode_reply(&disk.plant()?),
+        DiskRequest::ReadCanary => encode_reply(&disk.planted()?),
+        DiskRequest::Byte(path, offset) => encode_reply(&disk.byte(&path, offset)?),
+        DiskRequest::Probe => encode_reply(&disk.probe()),
+        DiskRequest::Unmount => encode_reply(&disk.unmount()?),
     }
 }

@@ -9,4 +9,4 @@ mod handler;
 pub(crate) mod host_network;
 pub(crate) mod kernel_clocks;
 
-pub use entry::{FOLDER, ON_THEIR_NETWORK, again, agent};
+pub use entry::{AGENT_DIR_VARIABLE, HOST_NETWORK_FLAG, reattach, run_agent};

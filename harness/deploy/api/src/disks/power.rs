@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::Loss;
+use super::LossTotals;
 
 /// The rules that decide when a change becomes durable.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -32,7 +32,7 @@ pub struct PowerCut {
 #[non_exhaustive]
 pub struct LossReport {
     /// The totals.
-    pub loss: Loss,
+    pub loss: LossTotals,
     /// Unsynced bytes that survived because of [`PowerCut::reorder`].
     pub reordered: u64,
     /// The affected paths. The list is bounded; the rest is counted in `omitted`.
@@ -41,8 +41,8 @@ pub struct LossReport {
     pub omitted: u64,
 }
 
-impl From<Loss> for LossReport {
-    fn from(loss: Loss) -> LossReport {
+impl From<LossTotals> for LossReport {
+    fn from(loss: LossTotals) -> LossReport {
         LossReport { loss, ..LossReport::default() }
     }
 }

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use duress_deploy_api::clocks::{Change, Clock, Clocks, Enough, State, Watch};
+use duress_deploy_api::clocks::{Change, Clock, ClockSamples, ClockState, Clocks, SamplingGoal};
 use duress_deploy_api::{Error, ProcessId};
 
-use super::Here;
+use super::LocalDeployment;
 
-impl Clocks for Here {
+impl Clocks for LocalDeployment {
     fn prepare(&self, host: &str, changes: &[(Clock, Change)]) -> Result<bool, Error> {
         self.0.clocks(host)?.prepare(host, changes)
     }
@@ -16,11 +16,17 @@ impl Clocks for Here {
         self.0.clocks(host)?.skew(host, process, changes)
     }
 
-    fn read(&self, host: &str, process: ProcessId) -> Result<State, Error> {
+    fn read(&self, host: &str, process: ProcessId) -> Result<ClockState, Error> {
         self.0.clocks(host)?.read(host, process)
     }
 
-    fn watch(&self, host: &str, process: ProcessId, within: Duration, enough: &[Enough]) -> Result<Watch, Error> {
+    fn watch(
+        &self,
+        host: &str,
+        process: ProcessId,
+        within: Duration,
+        enough: &[SamplingGoal],
+    ) -> Result<ClockSamples, Error> {
         self.0.clocks(host)?.watch(host, process, within, enough)
     }
 

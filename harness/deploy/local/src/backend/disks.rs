@@ -11,14 +11,16 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use duress_core::seed::Seed;
 use duress_deploy_api::Error;
-use duress_deploy_api::disks::{Calls, Conditions, Counters, Disk, Disks, Flip, Loss, LossReport, Model, PowerCut};
-use duress_disk::{OWN_PREFIX, apart};
+use duress_deploy_api::disks::{
+    Disk, DiskConditions, DiskCounters, DiskProbe, Disks, FlippedBit, LossReport, LossTotals, Model, PowerCut,
+};
+use duress_disk::{PROBE_PREFIX, on_isolated_thread};
 
 /// The number of bytes that a probe overwrites.
-const PROBE: usize = 512;
+const PROBE_BYTES: usize = 512;
 
 /// The disk of each host. Like the mounts themselves, this belongs to the whole process.
-static MOUNTED: Mutex<BTreeMap<String, Weak<duress_disk::Disk>>> = Mutex::new(BTreeMap::new());
+static MOUNTED: Mutex<BTreeMap<String, Weak<duress_disk::FuseDisk>>> = Mutex::new(BTreeMap::new());
 
 /// Calls `spawn`, which starts a process. If a faulty disk was mounted for `host`, the `sync` and `syncfs` calls of
 /// that process and its descendants reach it.
@@ -33,12 +35,13 @@ pub fn with_disk_of<T: Send>(host: &str, spawn: impl FnOnce() -> T + Send) -> T 
 }
 
 /// Mounts disks on this machine, for any host.
-pub(crate) struct Mounts;
+pub(crate) struct LocalDisks;
 
-impl Disks for Mounts {
+impl Disks for LocalDisks {
     fn mount(&self, host: &str, directory: &Path) -> Result<Arc<dyn Disk>, Error> {
         fs::create_dir_all(directory).map_err(Error::failed)?;
-        let disk = Mounted(Arc::new(duress_disk::Disk::mount(directory).map_err(Error::failed)?), Mutex::default());
+        let disk =
+            MountedDisk(Arc::new(duress_disk::FuseDisk::mount(directory).map_err(Error::failed)?), Mutex::default());
         disk.prepare().map_err(Error::failed)?;
         MOUNTED.lock().unwrap_or_else(PoisonError::into_inner).insert(host.into(), Arc::downgrade(&disk.0));
         Ok(Arc::new(disk))
@@ -47,45 +50,45 @@ impl Disks for Mounts {
 
 /// A disk, and a lock on its probe file: a probe that its caller has abandoned may still be running.
 #[derive(Debug)]
-struct Mounted(Arc<duress_disk::Disk>, Mutex<()>);
+struct MountedDisk(Arc<duress_disk::FuseDisk>, Mutex<()>);
 
-impl Mounted {
+impl MountedDisk {
     /// The file that probes use. Programs don't see it.
-    fn own_file(&self) -> PathBuf {
-        self.0.directory().join(own_name())
+    fn probe_path(&self) -> PathBuf {
+        self.0.directory().join(probe_file_name())
     }
 
     /// Creates the probe file before any fault is active, unless it survives from before a reboot.
     fn prepare(&self) -> io::Result<()> {
-        apart(|| {
-            if self.own_file().exists() {
+        on_isolated_thread(|| {
+            if self.probe_path().exists() {
                 return Ok(());
             }
-            fs::write(self.own_file(), fresh())?;
-            File::open(self.own_file())?.sync_all()?;
+            fs::write(self.probe_path(), unique_bytes())?;
+            File::open(self.probe_path())?.sync_all()?;
             File::open(self.0.directory())?.sync_all()
         })
     }
 }
 
-fn own_name() -> String {
-    format!("{OWN_PREFIX}-probe")
+fn probe_file_name() -> String {
+    format!("{PROBE_PREFIX}-probe")
 }
 
 /// Bytes that no probe has written before, in this process or in an earlier one on the same disk.
-fn fresh() -> Vec<u8> {
+fn unique_bytes() -> Vec<u8> {
     static FIRST: LazyLock<u64> =
         LazyLock::new(|| SystemTime::now().duration_since(UNIX_EPOCH).map_or(1, |now| now.as_nanos() as u64));
     static NUMBER: AtomicU64 = AtomicU64::new(0);
-    (*FIRST + NUMBER.fetch_add(1, Ordering::Relaxed)).to_le_bytes().repeat(PROBE / 8)
+    (*FIRST + NUMBER.fetch_add(1, Ordering::Relaxed)).to_le_bytes().repeat(PROBE_BYTES / 8)
 }
 
-impl Disk for Mounted {
-    fn set(&self, conditions: Conditions) {
+impl Disk for MountedDisk {
+    fn set(&self, conditions: DiskConditions) {
         self.0.set(|now| *now = conditions);
     }
 
-    fn counters(&self) -> Counters {
+    fn counters(&self) -> DiskCounters {
         self.0.counters()
     }
 
@@ -93,7 +96,7 @@ impl Disk for Mounted {
         self.0.is_damaged()
     }
 
-    fn power_loss(&self, torn: Option<Seed>) -> Result<Loss, Error> {
+    fn power_loss(&self, torn: Option<Seed>) -> Result<LossTotals, Error> {
         self.0.power_loss(torn).map_err(Error::failed)
     }
 
@@ -114,27 +117,27 @@ impl Disk for Mounted {
         self.0.modifications()
     }
 
-    fn flip(&self, seed: Seed) -> Result<Option<Flip>, Error> {
+    fn flip(&self, seed: Seed) -> Result<Option<FlippedBit>, Error> {
         self.0.flip(seed).map_err(Error::failed)
     }
 
-    fn mend(&self, flip: &Flip) -> Result<bool, Error> {
-        self.0.mend(flip).map_err(Error::failed)
+    fn mend(&self, flip: &FlippedBit) -> Result<bool, Error> {
+        self.0.restore_bit(flip).map_err(Error::failed)
     }
 
     fn plant(&self) -> Result<Vec<u8>, Error> {
-        let _alone = self.1.lock().unwrap_or_else(PoisonError::into_inner);
-        apart(|| {
-            let Ok(file) = OpenOptions::new().write(true).open(self.own_file()) else { return };
+        let _guard = self.1.lock().unwrap_or_else(PoisonError::into_inner);
+        on_isolated_thread(|| {
+            let Ok(file) = OpenOptions::new().write(true).open(self.probe_path()) else { return };
             // Errors here come from active faults, and are not what the canary tests.
-            let _ = file.write_all_at(&fresh(), 0).and_then(|()| file.sync_data());
-            let _ = file.write_all_at(&fresh(), 0);
+            let _ = file.write_all_at(&unique_bytes(), 0).and_then(|()| file.sync_data());
+            let _ = file.write_all_at(&unique_bytes(), 0);
         });
-        Ok(self.0.durable(Path::new(&own_name())).map_err(Error::failed)?.unwrap_or_default())
+        Ok(self.0.durable(Path::new(&probe_file_name())).map_err(Error::failed)?.unwrap_or_default())
     }
 
     fn planted(&self) -> Result<Vec<u8>, Error> {
-        apart(|| fs::read(self.own_file())).map_err(Error::failed)
+        on_isolated_thread(|| fs::read(self.probe_path())).map_err(Error::failed)
     }
 
     fn byte(&self, path: &Path, offset: u64) -> Result<u8, Error> {
@@ -143,19 +146,19 @@ impl Disk for Mounted {
             File::open(self.0.directory().join(path))?.read_exact_at(&mut byte, offset)?;
             Ok(byte[0])
         };
-        apart(read).map_err(|error: io::Error| Error::failed(error))
+        on_isolated_thread(read).map_err(|error: io::Error| Error::failed(error))
     }
 
-    fn probe(&self) -> Calls {
-        let _alone = self.1.lock().unwrap_or_else(PoisonError::into_inner);
-        let (path, written) = (self.own_file(), fresh());
-        let mut timer = Timer(Duration::MAX);
-        let (write, sync, grow) = apart(|| match OpenOptions::new().write(true).open(&path) {
+    fn probe(&self) -> DiskProbe {
+        let _guard = self.1.lock().unwrap_or_else(PoisonError::into_inner);
+        let (path, written) = (self.probe_path(), unique_bytes());
+        let mut timer = MinLatency(Duration::MAX);
+        let (write, sync, grow) = on_isolated_thread(|| match OpenOptions::new().write(true).open(&path) {
             Ok(file) => {
                 let write = timer.time(|| file.write_all_at(&written, 0));
                 let sync = timer.time(|| file.sync_data());
-                let grow = timer.time(|| file.write_all_at(b"more", PROBE as u64));
-                let _ = file.set_len(PROBE as u64);
+                let grow = timer.time(|| file.write_all_at(b"more", PROBE_BYTES as u64));
+                let _ = file.set_len(PROBE_BYTES as u64);
                 (write, sync, grow)
             }
             Err(error) => {
@@ -163,13 +166,13 @@ impl Disk for Mounted {
                 (error, Ok(()), error)
             }
         });
-        let durable = self.0.durable(Path::new(&own_name()));
+        let durable = self.0.durable(Path::new(&probe_file_name()));
         let durable = durable.is_ok_and(|bytes| bytes.is_some_and(|b| b.starts_with(&written)));
-        let read = apart(|| match File::open(&path) {
-            Ok(file) => timer.time(|| file.read_exact_at(&mut [0; PROBE], 0)),
+        let read = on_isolated_thread(|| match File::open(&path) {
+            Ok(file) => timer.time(|| file.read_exact_at(&mut [0; PROBE_BYTES], 0)),
             Err(error) => Err(error.raw_os_error().unwrap_or_default()),
         });
-        Calls { write, sync, durable, read, grow, quickest: timer.0 }
+        DiskProbe { write, sync, durable, read, grow, quickest: timer.0 }
     }
 
     fn unmount(&self) -> Result<(), Error> {
@@ -178,9 +181,9 @@ impl Disk for Mounted {
 }
 
 /// Tracks the latency of the fastest call.
-struct Timer(Duration);
+struct MinLatency(Duration);
 
-impl Timer {
+impl MinLatency {
     /// Times a call, and converts its error to an errno.
     fn time(&mut self, call: impl FnOnce() -> io::Result<()>) -> Result<(), i32> {
         let began = Instant::now();

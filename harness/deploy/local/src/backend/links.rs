@@ -5,16 +5,16 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::time::Duration;
 
 use duress_deploy_api::Error;
-use duress_deploy_api::links::{Connection, Counters, Link, Links, Probed, Rule, Shots, Volley};
+use duress_deploy_api::links::{BurstResult, BurstSpec, Link, LinkCounters, LinkProbe, Links, ProbeConnection, Rule};
 
-use super::Here;
+use super::LocalDeployment;
 
 /// The timeout for opening a probe connection.
-const PATIENCE: Duration = Duration::from_secs(2);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long data, or a reset, may take to arrive.
-const ANSWER: Duration = Duration::from_millis(500);
+const IO_TIMEOUT: Duration = Duration::from_millis(500);
 
-impl Here {
+impl LocalDeployment {
     fn link(&self, (from, to): &Link) -> Result<duress_network::Link, Error> {
         let links = self.0.links();
         match (links.port(from), links.port(to)) {
@@ -24,14 +24,14 @@ impl Here {
     }
 }
 
-impl Links for Here {
+impl Links for LocalDeployment {
     fn set(&self, rules: &[(Link, Rule)]) -> Result<(), Error> {
         let rules = rules.iter().map(|(link, rule)| Ok((self.link(link)?, *rule))).collect::<Result<Vec<_>, Error>>();
         self.0.links().set_many(&rules?);
         Ok(())
     }
 
-    fn look(&self, links: &[Link]) -> Result<Vec<(Rule, Counters)>, Error> {
+    fn look(&self, links: &[Link]) -> Result<Vec<(Rule, LinkCounters)>, Error> {
         let fabric = self.0.links();
         let look = |link| {
             let duress_network::Link { from, to } = self.link(link)?;
@@ -40,24 +40,25 @@ impl Links for Here {
         links.iter().map(look).collect()
     }
 
-    fn probe(&self, wait: Duration) -> Result<Vec<Probed>, Error> {
+    fn probe(&self, wait: Duration) -> Result<Vec<LinkProbe>, Error> {
         let matrix = self.0.prober().matrix(wait);
-        let host = |place: usize| matrix.hosts()[place].as_str().into();
-        let probed = |(from, to)| Probed { link: (host(from), host(to)), latency: matrix.latency(from, to) };
+        let host = |index: usize| matrix.hosts()[index].as_str().into();
+        let probed = |(from, to)| LinkProbe { link: (host(from), host(to)), latency: matrix.latency(from, to) };
         Ok(matrix.links().map(probed).collect())
     }
 
-    fn volley(&self, links: &[Link], shots: &Shots) -> Result<Vec<Volley>, Error> {
-        let places = |link| self.link(link).map(|link| (link.from.index(), link.to.index()));
-        let places = links.iter().map(places).collect::<Result<Vec<_>, _>>()?;
-        Ok(self.0.prober().volley(&places, shots))
+    fn volley(&self, links: &[Link], spec: &BurstSpec) -> Result<Vec<BurstResult>, Error> {
+        let indices = |link| self.link(link).map(|link| (link.from.index(), link.to.index()));
+        let indices = links.iter().map(indices).collect::<Result<Vec<_>, _>>()?;
+        Ok(self.0.prober().send_burst(&indices, spec))
     }
 
-    fn connect(&self, link: &Link) -> Result<Box<dyn Connection>, Error> {
+    fn connect(&self, link: &Link) -> Result<Box<dyn ProbeConnection>, Error> {
         let (from, to) = link;
-        let failed =
-            |what: &str, why: &dyn std::fmt::Display| Error::failed(format!("link {from} -> {to}: {what}: {why}"));
-        let address = self.0.reached_at(to).ok_or_else(|| failed("no address", to))?;
+        let failed = |context: &str, reason: &dyn std::fmt::Display| {
+            Error::failed(format!("link {from} -> {to}: {context}: {reason}"))
+        };
+        let address = self.0.probe_address(to).ok_or_else(|| failed("no address", to))?;
         let listener = self
             .0
             .in_host(to, || TcpListener::bind((Ipv4Addr::UNSPECIFIED, 0)))
@@ -65,37 +66,37 @@ impl Links for Here {
             .map_err(|e| failed("no listener", &e))?;
         let port = listener.local_addr().map_err(|e| failed("no listener", &e))?.port();
         let target = SocketAddr::from((address, port));
-        let near = self
+        let client = self
             .0
-            .in_host(from, || TcpStream::connect_timeout(&target, PATIENCE))
+            .in_host(from, || TcpStream::connect_timeout(&target, CONNECT_TIMEOUT))
             .map_err(|e| failed("no connection", &e))?
             .map_err(|e| failed("no connection", &e))?;
         // The connection is in the listener's queue by now.
-        let (far, _) = listener.accept().map_err(|e| failed("no connection", &e))?;
-        for stream in [&near, &far] {
+        let (server, _) = listener.accept().map_err(|e| failed("no connection", &e))?;
+        for stream in [&client, &server] {
             stream
-                .set_read_timeout(Some(ANSWER))
-                .and_then(|()| stream.set_write_timeout(Some(ANSWER)))
+                .set_read_timeout(Some(IO_TIMEOUT))
+                .and_then(|()| stream.set_write_timeout(Some(IO_TIMEOUT)))
                 .and_then(|()| stream.set_nodelay(true))
                 .map_err(|e| failed("no time limits", &e))?;
         }
-        Ok(Box::new(Made { link: link.clone(), near, far }))
+        Ok(Box::new(TcpProbe { link: link.clone(), client, server }))
     }
 }
 
 /// Both ends of a TCP connection over a link.
-struct Made {
+struct TcpProbe {
     link: Link,
-    near: TcpStream,
-    far: TcpStream,
+    client: TcpStream,
+    server: TcpStream,
 }
 
-impl Connection for Made {
+impl ProbeConnection for TcpProbe {
     fn see_reset(mut self: Box<Self>) -> Result<(), Error> {
-        let Made { link: (from, to), near, far } = &mut *self;
+        let TcpProbe { link: (from, to), client, server } = &mut *self;
         // If the connection is already reset, the read reports that too.
-        let _ = near.write_all(b"is anybody there?");
-        for (host, stream) in [(&*from, near), (&*to, far)] {
+        let _ = client.write_all(b"is anybody there?");
+        for (host, stream) in [(&*from, client), (&*to, server)] {
             let found = match stream.read(&mut [0; 64]) {
                 Err(error) if error.kind() == ErrorKind::ConnectionReset => continue,
                 Err(error) => error.to_string(),
@@ -108,9 +109,9 @@ impl Connection for Made {
     }
 
     fn carry(mut self: Box<Self>) -> Result<(), Error> {
-        let Made { link: (from, to), near, far } = &mut *self;
+        let TcpProbe { link: (from, to), client, server } = &mut *self;
         let mut buffer = [0; 5];
-        let done = near.write_all(b"hello").and_then(|()| far.read_exact(&mut buffer));
+        let done = client.write_all(b"hello").and_then(|()| server.read_exact(&mut buffer));
         done.map_err(|error| Error::failed(format!("the connection {from} -> {to} carries nothing: {error}")))
     }
 }

@@ -5,93 +5,93 @@ use std::os::unix::net::UnixStream;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use duress_deploy_api::{Error, Exit, Knocked, ProcessId, ProcessState, Resource, Slowness, Watched};
+use duress_deploy_api::{AcceptProbe, DutyCycle, Error, Exit, ProcessActivity, ProcessId, ProcessState, Resource};
 use nix::sys::signal::Signal;
 
-use crate::Process;
+use crate::LocalProcess;
 
 /// How long to wait for a connection to be established, and to be accepted.
-const KNOCK_PATIENCE: Duration = Duration::from_millis(100);
+const ACCEPT_TIMEOUT: Duration = Duration::from_millis(100);
 
-impl duress_deploy_api::Process for Process {
+impl duress_deploy_api::Process for LocalProcess {
     fn id(&self) -> ProcessId {
         ProcessId(self.pid().into())
     }
 
     fn take_control(&self) -> Option<UnixStream> {
-        Process::take_control(self)
+        LocalProcess::take_control(self)
     }
 
     fn kill(&self) -> Result<(), Error> {
-        Ok(Process::kill(self)?)
+        Ok(LocalProcess::kill(self)?)
     }
 
     fn ask_to_end(&self, signal: i32) -> Result<(), Error> {
         let signal = Signal::try_from(signal).map_err(Error::failed)?;
-        Ok(Process::send(self, signal)?)
+        Ok(LocalProcess::send(self, signal)?)
     }
 
-    fn wait(&self, within: Duration) -> Result<Option<Exit>, Error> {
-        Ok(Process::wait(self, within)?.map(Exit::from))
+    fn wait(&self, timeout: Duration) -> Result<Option<Exit>, Error> {
+        Ok(LocalProcess::wait(self, timeout)?.map(Exit::from))
     }
 
     fn state(&self) -> ProcessState {
-        Process::state(self)
+        LocalProcess::state(self)
     }
 
     fn cpu_time(&self) -> Duration {
-        Process::cpu_time(self)
+        LocalProcess::cpu_time(self)
     }
 
     fn pause(&self) -> Result<(), Error> {
-        Ok(Process::pause(self)?)
+        Ok(LocalProcess::pause(self)?)
     }
 
     fn resume(&self) -> Result<(), Error> {
-        Ok(Process::resume(self)?)
+        Ok(LocalProcess::resume(self)?)
     }
 
-    fn slow(&self, slowness: Option<Slowness>) -> Result<(), Error> {
-        Ok(Process::slow(self, slowness)?)
+    fn slow(&self, duty_cycle: Option<DutyCycle>) -> Result<(), Error> {
+        Ok(LocalProcess::slow(self, duty_cycle)?)
     }
 
-    fn watch(&self, duration: Duration) -> Watched {
-        Process::watch(self, duration)
+    fn watch(&self, duration: Duration) -> ProcessActivity {
+        LocalProcess::watch(self, duration)
     }
 
     fn used(&self, resource: Resource) -> Result<u64, Error> {
-        Ok(Process::used(self, resource)?)
+        Ok(LocalProcess::used(self, resource)?)
     }
 
     fn limit(&self, resource: Resource) -> Result<u64, Error> {
-        Ok(Process::limit(self, resource)?)
+        Ok(LocalProcess::limit(self, resource)?)
     }
 
     fn limit_with_spare(&self, resource: Resource, spare: u64) -> Result<u64, Error> {
-        Ok(Process::limit_with_spare(self, resource, spare)?)
+        Ok(LocalProcess::limit_with_spare(self, resource, spare)?)
     }
 
     fn set_limit(&self, resource: Resource, limit: Option<u64>) -> Result<(), Error> {
-        Ok(Process::set_limit(self, resource, limit)?)
+        Ok(LocalProcess::set_limit(self, resource, limit)?)
     }
 
-    fn knock(&self, often: u32) -> Result<Knocked, Error> {
-        let used = || Process::used(self, Resource::Descriptors).ok();
+    fn knock(&self, attempts: u32) -> Result<AcceptProbe, Error> {
+        let used = || LocalProcess::used(self, Resource::Descriptors).ok();
         let address = self.listening().ok().and_then(|found| found.last().copied());
         let (Some(address), Some(before)) = (address, used()) else {
             return Err(Error::failed(format!("{} listens nowhere", self.host())));
         };
-        let connect = || TcpStream::connect_timeout(&address.into(), KNOCK_PATIENCE);
-        let knock = || (0..often).map(|_| connect()).collect::<std::io::Result<Vec<_>>>();
+        let connect = || TcpStream::connect_timeout(&address.into(), ACCEPT_TIMEOUT);
+        let knock = || (0..attempts).map(|_| connect()).collect::<std::io::Result<Vec<_>>>();
         let connections = self.namespace().run(knock)?.map_err(Error::failed)?;
         // A connection is accepted either promptly or not until others are closed.
-        let deadline = Instant::now() + KNOCK_PATIENCE;
-        let mut taken = 0;
-        while taken < u64::from(often) && Instant::now() < deadline {
-            thread::sleep(KNOCK_PATIENCE / 50);
-            taken = taken.max(used().unwrap_or(before).saturating_sub(before));
+        let deadline = Instant::now() + ACCEPT_TIMEOUT;
+        let mut accepted = 0;
+        while accepted < u64::from(attempts) && Instant::now() < deadline {
+            thread::sleep(ACCEPT_TIMEOUT / 50);
+            accepted = accepted.max(used().unwrap_or(before).saturating_sub(before));
         }
         drop(connections);
-        Ok(Knocked { tried: often, waiting: often.saturating_sub(taken as u32) })
+        Ok(AcceptProbe { tried: attempts, waiting: attempts.saturating_sub(accepted as u32) })
     }
 }

@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use duress_clock::{ClockError, HostClock};
-use duress_deploy_api::clocks::{Change, Clock, Clocks, Enough, State, Watch};
+use duress_deploy_api::clocks::{Change, Clock, ClockSamples, ClockState, Clocks, SamplingGoal};
 use duress_deploy_api::{Error, ProcessId};
 
 use super::executable::{THIS_PROGRAM, program_name};
@@ -41,12 +41,18 @@ impl Clocks for HostClocks {
         self.get()?.skew(changes).map_err(backend_error)
     }
 
-    fn read(&self, _host: &str, process: ProcessId) -> Result<State, Error> {
+    fn read(&self, _host: &str, process: ProcessId) -> Result<ClockState, Error> {
         self.get()?.read(pid(process)?).map_err(backend_error)
     }
 
-    fn watch(&self, _host: &str, process: ProcessId, within: Duration, enough: &[Enough]) -> Result<Watch, Error> {
-        self.get()?.watch(pid(process)?, within, |seen| seen.shows(enough)).map_err(backend_error)
+    fn watch(
+        &self,
+        _host: &str,
+        process: ProcessId,
+        timeout: Duration,
+        goals: &[SamplingGoal],
+    ) -> Result<ClockSamples, Error> {
+        self.get()?.watch(pid(process)?, timeout, |samples| samples.meets(goals)).map_err(backend_error)
     }
 
     fn verify(&self, _host: &str) -> Result<Option<usize>, Error> {

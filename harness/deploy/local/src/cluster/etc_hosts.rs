@@ -15,18 +15,18 @@ const FILE: &str = "/etc/hosts";
 
 /// The unlinked file that is bind-mounted over `/etc/hosts`.
 #[derive(Debug)]
-pub(super) struct Names(File);
+pub(super) struct EtcHosts(File);
 
-impl Names {
+impl EtcHosts {
     /// Mounts a file with these entries over `/etc/hosts`.
     ///
     /// # Errors
     /// If the file cannot be created or mounted. Nothing is left behind.
-    pub(super) fn publish<'h>(hosts: impl Iterator<Item = (Ipv4Addr, &'h str)>) -> io::Result<Names> {
+    pub(super) fn install<'h>(hosts: impl Iterator<Item = (Ipv4Addr, &'h str)>) -> io::Result<EtcHosts> {
         // A bind mount needs a path. Prefer the sandbox's private /dev/shm, so that a kill before the unlink leaks
         // nothing.
         let (path, file) = create(Path::new("/dev/shm")).or_else(|_| create(&env::temp_dir()))?;
-        let mut names = Names(file);
+        let mut names = EtcHosts(file);
         let nothing = None::<&str>;
         let mounted =
             names.write(hosts).and_then(|()| Ok(mount(Some(&path), FILE, nothing, MsFlags::MS_BIND, nothing)?));

@@ -11,14 +11,14 @@ use std::thread;
 use duress_deploy_api::HostSpec;
 use nix::sched::{CloneFlags, setns, unshare};
 
-use crate::netlink::{Batch, FIRST_INDEX, Mac, VethEnd};
+use crate::netlink::{FIRST_INDEX, Mac, NetlinkBatch, VethEnd};
 use crate::{DeployError, advice};
 
 /// The limit follows from the addresses: a host starts at 10.86.0.(index + 1), and renumbering increments the third
 /// octet.
-const MOST_HOSTS: usize = 250;
+const MAX_HOSTS: usize = 250;
 /// The longest label of a domain name (RFC 1035, section 2.3.4).
-const LONGEST_NAME: usize = 63;
+const MAX_NAME_LENGTH: usize = 63;
 /// The interface of every host.
 pub(super) const INTERFACE: &str = "eth0";
 /// The interface's index in the host's namespace.
@@ -36,7 +36,7 @@ pub struct HostNamespace {
 
 impl HostNamespace {
     /// A handle for a host that shares this process's network namespace.
-    pub(super) fn here(host: &str) -> HostNamespace {
+    pub(super) fn current(host: &str) -> HostNamespace {
         HostNamespace { host: host.into(), descriptor: None }
     }
 
@@ -77,44 +77,44 @@ impl HostNamespace {
 
 /// A host that is up.
 #[derive(Debug)]
-pub(super) struct Host {
+pub(super) struct NamespaceHost {
     pub(super) name: String,
     address: Mutex<Ipv4Addr>,
     /// The proxy's own address, if this is the proxy of a remote host.
-    stand_in: Option<Ipv4Addr>,
+    proxy_address: Option<Ipv4Addr>,
     pub(super) mac: Mac,
     /// The switch's end of its veth pair, in the sandbox's network namespace.
     pub(super) port: String,
     pub(super) namespace: HostNamespace,
 }
 
-impl Host {
+impl NamespaceHost {
     /// The host's address on the fabric.
     pub(super) fn address(&self) -> Ipv4Addr {
         *self.address.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The address at which sockets in its namespace are reached.
-    pub(super) fn reached_at(&self) -> Ipv4Addr {
-        self.stand_in.unwrap_or_else(|| self.address())
+    pub(super) fn probe_address(&self) -> Ipv4Addr {
+        self.proxy_address.unwrap_or_else(|| self.address())
     }
 }
 
 /// Moves the host at `index` to its next address.
-pub(super) fn renumber(hosts: &[Host], place: usize) -> Result<Ipv4Addr, DeployError> {
-    let host = &hosts[place];
+pub(super) fn renumber(hosts: &[NamespaceHost], index: usize) -> Result<Ipv4Addr, DeployError> {
+    let host = &hosts[index];
     let old = host.address();
     let [a, b, moves, own] = old.octets();
     let moves = moves.checked_add(1).ok_or_else(|| {
         DeployError::Hosts(format!("{} has had {} addresses, and there are no more", host.name, u16::from(moves) + 1))
     })?;
     let new = Ipv4Addr::new(a, b, moves, own);
-    let others = || hosts.iter().enumerate().filter(|(other, _)| *other != place).map(|(_, other)| other);
-    if host.stand_in.is_none() {
+    let others = || hosts.iter().enumerate().filter(|(other, _)| *other != index).map(|(_, other)| other);
+    if host.proxy_address.is_none() {
         let neighbours: Vec<_> = others().map(|other| (other.address(), other.mac)).collect();
         super::run_in(host, || readdress(old, new, neighbours))??;
     }
-    others().try_for_each(|other| super::run_in(other, || introduce(place, new))?)?;
+    others().try_for_each(|other| super::run_in(other, || add_arp_entry(index, new))?)?;
     *host.address.lock().unwrap_or_else(PoisonError::into_inner) = new;
     Ok(new)
 }
@@ -122,7 +122,7 @@ pub(super) fn renumber(hosts: &[Host], place: usize) -> Result<Ipv4Addr, DeployE
 /// Changes the address in the calling thread's network namespace. Removing the old address flushes the ARP entries, so
 /// they are added again.
 pub(super) fn readdress(old: Ipv4Addr, new: Ipv4Addr, neighbours: Vec<(Ipv4Addr, Mac)>) -> Result<(), DeployError> {
-    let mut batch = Batch::default();
+    let mut batch = NetlinkBatch::default();
     batch.remove_address(INTERFACE_INDEX, old, PREFIX);
     batch.add_address(INTERFACE_INDEX, new, PREFIX);
     neighbours.iter().for_each(|(address, mac)| batch.add_neighbour(INTERFACE_INDEX, *address, *mac));
@@ -130,85 +130,91 @@ pub(super) fn readdress(old: Ipv4Addr, new: Ipv4Addr, neighbours: Vec<(Ipv4Addr,
 }
 
 /// Adds a static ARP entry for a host in the calling thread's network namespace.
-pub(super) fn introduce(place: usize, address: Ipv4Addr) -> Result<(), DeployError> {
-    let mut batch = Batch::default();
-    batch.add_neighbour(INTERFACE_INDEX, address, mac(place, 0));
+pub(super) fn add_arp_entry(index: usize, address: Ipv4Addr) -> Result<(), DeployError> {
+    let mut batch = NetlinkBatch::default();
+    batch.add_neighbour(INTERFACE_INDEX, address, mac(index, 0));
     batch.send()
 }
 
 /// Creates all hosts, in order. A remote host gets a proxy: a port on the fabric with its own address, which sends and
 /// receives probes.
-pub(super) fn make_all(specs: &[HostSpec], elsewhere: &[bool]) -> Result<Vec<Host>, DeployError> {
+pub(super) fn create_all(specs: &[HostSpec], is_remote: &[bool]) -> Result<Vec<NamespaceHost>, DeployError> {
     check(specs)?;
     let switch = own_namespace().map_err(|e| DeployError::kernel("open the sandbox's network namespace", e))?;
     // One after the other: the kernel does the work under one lock (rtnl) anyway.
     let hosts = specs
         .iter()
         .enumerate()
-        .map(|(place, spec)| make(&spec.name, place, elsewhere, elsewhere[place], &switch))
+        .map(|(index, spec)| create(&spec.name, index, is_remote, is_remote[index], &switch))
         .collect::<Result<Vec<_>, _>>()?;
-    let mut batch = Batch::default();
-    (0..hosts.len()).for_each(|place| batch.link_up(port_index(place)));
+    let mut batch = NetlinkBatch::default();
+    (0..hosts.len()).for_each(|index| batch.link_up(port_index(index)));
     batch.send()?;
     Ok(hosts)
 }
 
 /// Creates a single host whose fabric is on another machine.
-pub(super) fn make_one(name: &str, place: usize, elsewhere: &[bool]) -> Result<Host, DeployError> {
+pub(super) fn create_one(name: &str, index: usize, is_remote: &[bool]) -> Result<NamespaceHost, DeployError> {
     let switch = own_namespace().map_err(|e| DeployError::kernel("open the sandbox's network namespace", e))?;
-    let host = make(name, place, elsewhere, false, &switch)?;
-    let mut batch = Batch::default();
-    batch.link_up(port_index(place));
+    let host = create(name, index, is_remote, false, &switch)?;
+    let mut batch = NetlinkBatch::default();
+    batch.link_up(port_index(index));
     batch.send()?;
     Ok(host)
 }
 
 fn check(specs: &[HostSpec]) -> Result<(), DeployError> {
-    if specs.len() > MOST_HOSTS {
-        return Err(DeployError::Hosts(format!("there are {}, and at most {MOST_HOSTS} fit", specs.len())));
+    if specs.len() > MAX_HOSTS {
+        return Err(DeployError::Hosts(format!("there are {}, and at most {MAX_HOSTS} fit", specs.len())));
     }
-    for (place, HostSpec { name, .. }) in specs.iter().enumerate() {
+    for (index, HostSpec { name, .. }) in specs.iter().enumerate() {
         let legal = name.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-');
-        if name.is_empty() || name.len() > LONGEST_NAME || !legal {
+        if name.is_empty() || name.len() > MAX_NAME_LENGTH || !legal {
             return Err(DeployError::Hosts(format!(
-                "{name:?} is no host name: use letters, digits and hyphens, 1 to {LONGEST_NAME} of them"
+                "{name:?} is no host name: use letters, digits and hyphens, 1 to {MAX_NAME_LENGTH} of them"
             )));
         }
-        if specs[..place].iter().any(|other| other.name == *name) {
+        if specs[..index].iter().any(|other| other.name == *name) {
             return Err(DeployError::Hosts(format!("two are named {name:?}")));
         }
     }
     Ok(())
 }
 
-pub(super) fn address(place: usize) -> Ipv4Addr {
-    Ipv4Addr::new(10, 86, 0, place as u8 + 1)
+pub(super) fn address(index: usize) -> Ipv4Addr {
+    Ipv4Addr::new(10, 86, 0, index as u8 + 1)
 }
 
 /// The address prefix of proxies.
-const STAND_INS: [u8; 2] = [10, 87];
+const PROXY_PREFIX: [u8; 2] = [10, 87];
 
-fn stand_in(place: usize) -> Ipv4Addr {
-    Ipv4Addr::new(STAND_INS[0], STAND_INS[1], 0, place as u8 + 1)
+fn proxy_address(index: usize) -> Ipv4Addr {
+    Ipv4Addr::new(PROXY_PREFIX[0], PROXY_PREFIX[1], 0, index as u8 + 1)
 }
 
 /// Whether an address belongs to a proxy. Frames sent to it are not tunnelled.
-pub fn is_stand_in(address: Ipv4Addr) -> bool {
-    address.octets().starts_with(&STAND_INS)
+pub fn is_proxy_address(address: Ipv4Addr) -> bool {
+    address.octets().starts_with(&PROXY_PREFIX)
 }
 
 /// A locally administered MAC address. `side` is 0 for the host's end and 1 for the switch's.
-pub(super) fn mac(place: usize, side: u8) -> Mac {
-    [0x02, 0x64, 0x75, 0x72, side, place as u8 + 1]
+pub(super) fn mac(index: usize, side: u8) -> Mac {
+    [0x02, 0x64, 0x75, 0x72, side, index as u8 + 1]
 }
 
 /// The index of the switch's end in the sandbox's namespace.
-fn port_index(place: usize) -> u32 {
-    FIRST_INDEX + place as u32
+fn port_index(index: usize) -> u32 {
+    FIRST_INDEX + index as u32
 }
 
-fn make(name: &str, place: usize, elsewhere: &[bool], stands_in: bool, switch: &File) -> Result<Host, DeployError> {
-    let port = format!("p{place}");
+fn create(
+    name: &str,
+    index: usize,
+    is_remote: &[bool],
+    is_proxy: bool,
+    switch: &File,
+) -> Result<NamespaceHost, DeployError> {
+    let port = format!("p{index}");
     // `unshare` moves the calling thread into the new namespace, so use a temporary thread.
     let descriptor = thread::scope(|scope| {
         thread::Builder::new()
@@ -220,38 +226,44 @@ fn make(name: &str, place: usize, elsewhere: &[bool], stands_in: bool, switch: &
                 })?;
                 let own = own_namespace()
                     .map_err(|e| DeployError::kernel(format!("open the network namespace of {name}"), e))?;
-                wire(&port, place, elsewhere, stands_in, switch)?;
+                configure_namespace(&port, index, is_remote, is_proxy, switch)?;
                 Ok::<_, DeployError>(OwnedFd::from(own))
             })
             .map_err(|e| DeployError::kernel("start a thread", e))?
             .join()
             .unwrap_or_else(|panic| resume_unwind(panic))
     })?;
-    Ok(Host {
+    Ok(NamespaceHost {
         name: name.into(),
-        address: Mutex::new(address(place)),
-        stand_in: stands_in.then(|| stand_in(place)),
-        mac: mac(place, 0),
+        address: Mutex::new(address(index)),
+        proxy_address: is_proxy.then(|| proxy_address(index)),
+        mac: mac(index, 0),
         port,
         namespace: HostNamespace { host: name.into(), descriptor: Some(Arc::new(descriptor)) },
     })
 }
 
 /// Sets up the network namespace the calling thread is in.
-fn wire(port: &str, place: usize, elsewhere: &[bool], stands_in: bool, switch: &File) -> Result<(), DeployError> {
-    switch_off_ipv6()?;
-    switch_off_forwarding()?;
-    let mut batch = Batch::default();
+fn configure_namespace(
+    port: &str,
+    index: usize,
+    is_remote: &[bool],
+    is_proxy: bool,
+    switch: &File,
+) -> Result<(), DeployError> {
+    disable_ipv6()?;
+    disable_forwarding()?;
+    let mut batch = NetlinkBatch::default();
     batch.loopback_up();
     batch.add_veth(
-        &VethEnd { name: INTERFACE, mac: mac(place, 0), index: INTERFACE_INDEX, namespace: None },
-        &VethEnd { name: port, mac: mac(place, 1), index: port_index(place), namespace: Some(switch.as_fd()) },
+        &VethEnd { name: INTERFACE, mac: mac(index, 0), index: INTERFACE_INDEX, namespace: None },
+        &VethEnd { name: port, mac: mac(index, 1), index: port_index(index), namespace: Some(switch.as_fd()) },
     );
-    batch.add_address(INTERFACE_INDEX, if stands_in { stand_in(place) } else { address(place) }, PREFIX);
-    for other in (0..elsewhere.len()).filter(|other| *other != place) {
+    batch.add_address(INTERFACE_INDEX, if is_proxy { proxy_address(index) } else { address(index) }, PREFIX);
+    for other in (0..is_remote.len()).filter(|other| *other != index) {
         batch.add_neighbour(INTERFACE_INDEX, address(other), mac(other, 0));
-        if elsewhere[other] {
-            batch.add_neighbour(INTERFACE_INDEX, stand_in(other), mac(other, 0));
+        if is_remote[other] {
+            batch.add_neighbour(INTERFACE_INDEX, proxy_address(other), mac(other, 0));
         }
     }
     batch.send()
@@ -264,7 +276,7 @@ fn own_namespace() -> io::Result<File> {
 
 /// Disables IPv4 forwarding in the calling thread's network namespace, which inherits the machine's setting. A proxy
 /// sees its remote node's packets, and as a router it would answer them with ICMP errors.
-fn switch_off_forwarding() -> Result<(), DeployError> {
+fn disable_forwarding() -> Result<(), DeployError> {
     const PATH: &str = "/proc/sys/net/ipv4/ip_forward";
     if std::fs::read_to_string(PATH).is_ok_and(|setting| setting.trim() != "0") {
         std::fs::write(PATH, "0").map_err(|e| DeployError::kernel(format!("turn forwarding off by {PATH}"), e))?;
@@ -274,7 +286,7 @@ fn switch_off_forwarding() -> Result<(), DeployError> {
 
 /// Disables IPv6 for current and future interfaces in the calling thread's network namespace, because neighbour
 /// discovery would add traffic to the links.
-pub(crate) fn switch_off_ipv6() -> Result<(), DeployError> {
+pub(crate) fn disable_ipv6() -> Result<(), DeployError> {
     for which in ["all", "default"] {
         let path = format!("/proc/sys/net/ipv6/conf/{which}/disable_ipv6");
         match std::fs::write(&path, "1") {
@@ -308,10 +320,10 @@ mod tests {
 
     #[test]
     fn every_host_has_an_address() {
-        let many: Vec<_> = (0..=MOST_HOSTS).map(|n| HostSpec::new(format!("n{n}"))).collect();
-        check(&many[..MOST_HOSTS]).expect("that many fit");
+        let many: Vec<_> = (0..=MAX_HOSTS).map(|n| HostSpec::new(format!("n{n}"))).collect();
+        check(&many[..MAX_HOSTS]).expect("that many fit");
         assert!(check(&many).expect_err("one too many").to_string().contains("at most 250"));
-        assert_eq!(address(MOST_HOSTS - 1), Ipv4Addr::new(10, 86, 0, 250));
+        assert_eq!(address(MAX_HOSTS - 1), Ipv4Addr::new(10, 86, 0, 250));
         assert_ne!(mac(3, 0), mac(3, 1));
     }
 }

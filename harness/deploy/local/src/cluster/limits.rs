@@ -12,7 +12,7 @@ use nix::errno::Errno;
 use procfs_core::FromBufRead;
 use procfs_core::process::{LimitValue, Limits, Status};
 
-fn number(resource: Resource) -> libc::__rlimit_resource_t {
+fn rlimit_id(resource: Resource) -> libc::__rlimit_resource_t {
     match resource {
         Resource::Memory => libc::RLIMIT_DATA,
         Resource::Descriptors => libc::RLIMIT_NOFILE,
@@ -35,8 +35,8 @@ pub(super) fn with_spare(pid: u32, resource: Resource, spare: u64) -> io::Result
         Resource::Descriptors => {
             let open = descriptors(pid)?;
             let mut free = 0;
-            let numbers = (0..u64::MAX).take_while(|number| {
-                free += u64::from(!open.contains(number));
+            let numbers = (0..u64::MAX).take_while(|fd| {
+                free += u64::from(!open.contains(fd));
                 free <= spare
             });
             Ok(numbers.last().map_or(0, |last| last + 1))
@@ -48,15 +48,15 @@ pub(super) fn with_spare(pid: u32, resource: Resource, spare: u64) -> io::Result
 pub(super) fn set(pid: u32, resource: Resource, limit: u64) -> io::Result<u64> {
     let mut old = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
     // SAFETY: the pointer is to a live rlimit; a null pointer means that nothing is set.
-    Errno::result(unsafe { libc::prlimit(pid as i32, number(resource), std::ptr::null(), &raw mut old) })?;
+    Errno::result(unsafe { libc::prlimit(pid as i32, rlimit_id(resource), std::ptr::null(), &raw mut old) })?;
     let new = libc::rlimit { rlim_cur: limit.min(old.rlim_max), rlim_max: old.rlim_max };
     // SAFETY: both pointers are to live rlimits.
-    Errno::result(unsafe { libc::prlimit(pid as i32, number(resource), &raw const new, &raw mut old) })?;
+    Errno::result(unsafe { libc::prlimit(pid as i32, rlimit_id(resource), &raw const new, &raw mut old) })?;
     Ok(old.rlim_cur)
 }
 
 /// The current soft limit according to `/proc`, or `u64::MAX` if there is none.
-pub(super) fn in_force(pid: u32, resource: Resource) -> io::Result<u64> {
+pub(super) fn soft_limit(pid: u32, resource: Resource) -> io::Result<u64> {
     let limits: Limits = parse(pid, "limits")?;
     let limit = match resource {
         Resource::Memory => limits.max_data_size,
@@ -95,11 +95,11 @@ mod tests {
         let own = std::process::id();
         for resource in [Resource::Memory, Resource::Descriptors] {
             let used = used(own, resource).expect("/proc");
-            let limit = in_force(own, resource).expect("/proc");
+            let limit = soft_limit(own, resource).expect("/proc");
             assert!(0 < used && used <= limit, "{resource:?}: {used} of {limit}");
             // Setting the current limit changes nothing.
             assert_eq!(set(own, resource, limit).expect("prlimit"), limit);
-            assert_eq!(in_force(own, resource).expect("/proc"), limit);
+            assert_eq!(soft_limit(own, resource).expect("/proc"), limit);
         }
         assert!(with_spare(own, Resource::Descriptors, 3).expect("/proc") >= 3);
     }

@@ -17,59 +17,59 @@ use nix::errno::Errno;
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 
-use self::throttle::Slow;
+use self::throttle::Throttler;
 use super::hosts::HostNamespace;
 use super::limits;
-use super::process_tree::Family;
+use super::process_tree::ProcessTree;
 use super::procfs;
 use crate::DeployError;
 use crate::pidfd::PidFd;
 
 /// How long a process may take to stop, resume or die. Only a slow disk can delay that.
-const PATIENCE: Duration = Duration::from_secs(10);
+const STATE_CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a process's descendants may take to die.
-const LEFTOVERS: Duration = Duration::from_secs(1);
+const DESCENDANT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A process on a host. Dropping it kills it.
 #[derive(Debug)]
-pub struct Process {
-    pub(super) held: Arc<Held>,
+pub struct LocalProcess {
+    pub(super) target: Arc<SignalTarget>,
     namespace: HostNamespace,
     control: Mutex<Option<UnixStream>>,
-    state: Mutex<State>,
-    slow: Mutex<Option<Slow>>,
+    state: Mutex<ChildState>,
+    throttler: Mutex<Option<Throttler>>,
     /// The host's clock, if its supervisor traces this process.
     clock: Option<Arc<HostClock>>,
 }
 
 /// The identity of a process and the means to signal it, shared with the throttling thread.
 #[derive(Debug)]
-pub(super) struct Held {
+pub(super) struct SignalTarget {
     pub(super) host: String,
     pid: u32,
     handle: PidFd,
     /// All descendants, regardless of process group or session.
-    family: Family,
+    tree: ProcessTree,
     /// Whether the process is paused. The lock serializes SIGSTOP and SIGCONT.
     paused: Mutex<bool>,
 }
 
 /// The mutable state of a child process.
 #[derive(Debug)]
-struct State {
+struct ChildState {
     child: Child,
     /// The soft limits before the first change, of those that were changed.
     limits_before: BTreeMap<Resource, u64>,
-    ended: Option<Ended>,
+    ended: Option<ExitRecord>,
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Ended {
+struct ExitRecord {
     status: ExitStatus,
     cpu_time: Duration,
 }
 
-impl Process {
+impl LocalProcess {
     /// Takes ownership of a child that has just been started. If that fails, the child is killed.
     pub(super) fn adopt(
         mut child: Child,
@@ -77,32 +77,32 @@ impl Process {
         namespace: &HostNamespace,
         control: Option<UnixStream>,
         clock: Option<Arc<HostClock>>,
-    ) -> io::Result<Process> {
+    ) -> io::Result<LocalProcess> {
         let pid = child.id();
         let handle = PidFd::open(pid).inspect_err(|_| {
             // A failure to kill it would be one more symptom of the error that is returned.
             let _ = child.kill().and_then(|()| child.wait());
         })?;
-        let (family, paused) = (Family::of(pid), Mutex::new(false));
-        Ok(Process {
-            held: Arc::new(Held { host: host.into(), pid, handle, family, paused }),
+        let (tree, paused) = (ProcessTree::new(pid), Mutex::new(false));
+        Ok(LocalProcess {
+            target: Arc::new(SignalTarget { host: host.into(), pid, handle, tree, paused }),
             namespace: namespace.clone(),
             control: Mutex::new(control),
-            state: Mutex::new(State { child, limits_before: BTreeMap::new(), ended: None }),
-            slow: Mutex::default(),
+            state: Mutex::new(ChildState { child, limits_before: BTreeMap::new(), ended: None }),
+            throttler: Mutex::default(),
             clock,
         })
     }
 }
 
-impl Held {
+impl SignalTarget {
     /// Signals the process and all its descendants.
     fn signal(&self, signal: Signal) -> Result<(), DeployError> {
         match self.handle.send(signal) {
             // The process was still unreaped, so its PID cannot name another process group.
             Ok(()) => {
                 let _ = killpg(Pid::from_raw(self.pid as i32), signal);
-                self.family.signal(signal);
+                self.tree.signal(signal);
                 Ok(())
             }
             Err(Errno::ESRCH) => Ok(()),
@@ -112,32 +112,32 @@ impl Held {
 
     /// Kills the descendants and waits briefly for them to exit, because the next incarnation may need their ports or
     /// file locks.
-    fn sweep(&self) {
-        let deadline = Instant::now() + LEFTOVERS;
-        while self.family.signal(Signal::SIGKILL) > 0 && Instant::now() < deadline {
+    fn kill_descendants(&self) {
+        let deadline = Instant::now() + DESCENDANT_TIMEOUT;
+        while self.tree.signal(Signal::SIGKILL) > 0 && Instant::now() < deadline {
             thread::sleep(Duration::from_millis(1));
         }
     }
 
-    /// Stops or resumes the process for throttling, without waiting. A [paused](Process::pause) process stays paused.
-    pub(super) fn doze(&self, asleep: bool) -> Result<(), DeployError> {
+    /// Stops or resumes the process for throttling, without waiting. A [paused](LocalProcess::pause) process stays paused.
+    pub(super) fn set_stopped(&self, stopped: bool) -> Result<(), DeployError> {
         let paused = lock(&self.paused);
         if *paused {
             return Ok(());
         }
-        self.signal(if asleep { Signal::SIGSTOP } else { Signal::SIGCONT })
+        self.signal(if stopped { Signal::SIGSTOP } else { Signal::SIGCONT })
     }
 }
 
-impl Process {
+impl LocalProcess {
     /// The process id, as numbered inside the sandbox.
     pub fn pid(&self) -> u32 {
-        self.held.pid
+        self.target.pid
     }
 
     /// The name of the process's host.
     pub fn host(&self) -> &str {
-        &self.held.host
+        &self.target.host
     }
 
     /// The host's network namespace.
@@ -158,8 +158,8 @@ impl Process {
         if lock(&self.state).ended.is_some() {
             return Ok(());
         }
-        self.held.signal(Signal::SIGKILL)?;
-        match self.wait(PATIENCE)? {
+        self.target.signal(Signal::SIGKILL)?;
+        match self.wait(STATE_CHANGE_TIMEOUT)? {
             Some(_) => Ok(()),
             None => Err(self.wrong_state(ProcessState::Gone)),
         }
@@ -170,7 +170,7 @@ impl Process {
     /// # Errors
     /// If the kernel refuses.
     pub fn send(&self, signal: Signal) -> Result<(), DeployError> {
-        match self.held.handle.send(signal) {
+        match self.target.handle.send(signal) {
             Ok(()) | Err(Errno::ESRCH) => Ok(()),
             Err(e) => Err(DeployError::kernel(format!("send {signal} to process {}", self.pid()), e)),
         }
@@ -198,18 +198,18 @@ impl Process {
             false => (Signal::SIGCONT, ProcessState::Running),
         };
         // Hold the lock so that the throttling thread cannot interfere before the state is confirmed.
-        let mut paused = lock(&self.held.paused);
+        let mut paused = lock(&self.target.paused);
         *paused = pause;
-        self.held.signal(signal)?;
-        self.until(wanted)
+        self.target.signal(signal)?;
+        self.wait_for_state(wanted)
     }
 
-    /// Stops or resumes the process for throttling, without waiting. A [paused](Process::pause) process stays paused.
+    /// Stops or resumes the process for throttling, without waiting. A [paused](LocalProcess::pause) process stays paused.
     ///
     /// # Errors
     /// If the kernel refuses.
-    pub fn doze(&self, asleep: bool) -> Result<(), DeployError> {
-        self.held.doze(asleep)
+    pub fn set_stopped(&self, stopped: bool) -> Result<(), DeployError> {
+        self.target.set_stopped(stopped)
     }
 
     /// The current usage of a resource.
@@ -217,7 +217,7 @@ impl Process {
     /// # Errors
     /// If the process has exited, or /proc cannot be read.
     pub fn used(&self, resource: Resource) -> Result<u64, DeployError> {
-        let used = self.alive(|_, pid| limits::used(pid, resource));
+        let used = self.with_pid(|_, pid| limits::used(pid, resource));
         used.map_err(|e| DeployError::kernel(format!("read what process {} uses", self.pid()), e))
     }
 
@@ -226,7 +226,7 @@ impl Process {
     /// # Errors
     /// If the process has exited, or /proc cannot be read.
     pub fn listening(&self) -> Result<Vec<SocketAddrV4>, DeployError> {
-        let found = self.alive(|_, _| procfs::listening(&self.held.family.all()));
+        let found = self.with_pid(|_, _| procfs::listening(&self.target.tree.all()));
         found.map_err(|e| DeployError::kernel(format!("read the sockets of process {}", self.pid()), e))
     }
 
@@ -235,7 +235,7 @@ impl Process {
     /// # Errors
     /// If the process has exited, or /proc cannot be read.
     pub fn limit(&self, resource: Resource) -> Result<u64, DeployError> {
-        let limit = self.alive(|_, pid| limits::in_force(pid, resource));
+        let limit = self.with_pid(|_, pid| limits::soft_limit(pid, resource));
         limit.map_err(|e| DeployError::kernel(format!("read the limits of process {}", self.pid()), e))
     }
 
@@ -244,7 +244,7 @@ impl Process {
     /// # Errors
     /// If the process has exited, or /proc cannot be read.
     pub fn limit_with_spare(&self, resource: Resource, spare: u64) -> Result<u64, DeployError> {
-        let limit = self.alive(|_, pid| limits::with_spare(pid, resource, spare));
+        let limit = self.with_pid(|_, pid| limits::with_spare(pid, resource, spare));
         limit.map_err(|e| DeployError::kernel(format!("read what process {} uses", self.pid()), e))
     }
 
@@ -254,7 +254,7 @@ impl Process {
     /// # Errors
     /// If the process has exited, or the kernel refuses.
     pub fn set_limit(&self, resource: Resource, limit: Option<u64>) -> Result<(), DeployError> {
-        let set = self.alive(|state, pid| {
+        let set = self.with_pid(|state, pid| {
             let Some(limit) = limit.or_else(|| state.limits_before.get(&resource).copied()) else { return Ok(()) };
             let old = limits::set(pid, resource, limit)?;
             state.limits_before.entry(resource).or_insert(old);
@@ -264,7 +264,7 @@ impl Process {
     }
 
     /// Calls `f` while the process is unreaped, so that its PID cannot be reused.
-    fn alive<T>(&self, f: impl FnOnce(&mut State, u32) -> io::Result<T>) -> io::Result<T> {
+    fn with_pid<T>(&self, f: impl FnOnce(&mut ChildState, u32) -> io::Result<T>) -> io::Result<T> {
         let mut state = lock(&self.state);
         if state.ended.is_some() { Err(io::ErrorKind::NotFound.into()) } else { f(&mut state, self.pid()) }
     }
@@ -294,12 +294,12 @@ impl Process {
     ///
     /// # Errors
     /// If waiting fails.
-    pub fn wait(&self, within: Duration) -> Result<Option<ExitStatus>, DeployError> {
+    pub fn wait(&self, timeout: Duration) -> Result<Option<ExitStatus>, DeployError> {
         if let Some(ended) = lock(&self.state).ended {
             return Ok(Some(ended.status));
         }
         let failed = |e| DeployError::kernel("wait for a process", e);
-        if !self.held.handle.ended(within).map_err(failed)? {
+        if !self.target.handle.wait_for_exit(timeout).map_err(failed)? {
             return Ok(None);
         }
         let mut state = lock(&self.state);
@@ -310,8 +310,8 @@ impl Process {
         // Reaping destroys the CPU clock, so read it first.
         let cpu_time = procfs::cpu_time(self.pid()).unwrap_or_default();
         let status = state.child.wait().map_err(failed)?;
-        self.held.sweep();
-        state.ended = Some(Ended { status, cpu_time });
+        self.target.kill_descendants();
+        state.ended = Some(ExitRecord { status, cpu_time });
         Ok(Some(status))
     }
 
@@ -325,31 +325,30 @@ impl Process {
     }
 
     /// Polls /proc with exponential backoff until it shows `wanted`. No event covers all threads.
-    fn until(&self, wanted: ProcessState) -> Result<(), DeployError> {
-        let deadline = Instant::now() + PATIENCE;
-        let mut pause = Duration::from_micros(20);
+    fn wait_for_state(&self, wanted: ProcessState) -> Result<(), DeployError> {
+        let deadline = Instant::now() + STATE_CHANGE_TIMEOUT;
+        let mut backoff = Duration::from_micros(20);
         loop {
             let seen = self.state();
-            if seen == wanted
-                && (wanted != ProcessState::Stopped || self.held.family.stands_still(self.clock.as_deref()))
+            if seen == wanted && (wanted != ProcessState::Stopped || self.target.tree.is_stopped(self.clock.as_deref()))
             {
                 return Ok(());
             }
             if seen == ProcessState::Gone || Instant::now() >= deadline {
                 return Err(self.wrong_state(wanted));
             }
-            thread::sleep(pause);
-            pause = (pause * 2).min(Duration::from_millis(5));
+            thread::sleep(backoff);
+            backoff = (backoff * 2).min(Duration::from_millis(5));
         }
     }
 
     fn wrong_state(&self, wanted: ProcessState) -> DeployError {
         let (pid, host, seen) = (self.pid(), self.host().into(), self.state());
-        DeployError::State { pid, host, wanted, seen, within: PATIENCE }
+        DeployError::State { pid, host, wanted, seen, within: STATE_CHANGE_TIMEOUT }
     }
 }
 
-impl Drop for Process {
+impl Drop for LocalProcess {
     fn drop(&mut self) {
         if let Err(e) = self.kill() {
             tracing::warn!(host = self.host(), pid = self.pid(), error = %e, "a process outlives its owner");

@@ -14,61 +14,61 @@ use nix::unistd::Pid;
 use super::procfs;
 
 /// The maximum number of scans for processes forked while others were being signalled.
-const ROUNDS: usize = 20;
+const MAX_SCANS: usize = 20;
 
 /// A process and its descendants.
 #[derive(Debug)]
-pub(super) struct Family {
-    first: i32,
+pub(super) struct ProcessTree {
+    root: i32,
     /// `None` if the process exited before its namespace could be opened.
     namespace: Option<File>,
 }
 
-impl Family {
+impl ProcessTree {
     /// The tree of an unreaped process that has already entered its host.
-    pub(super) fn of(pid: u32) -> Family {
-        Family { first: pid as i32, namespace: File::open(format!("/proc/{pid}/ns/uts")).ok() }
+    pub(super) fn new(pid: u32) -> ProcessTree {
+        ProcessTree { root: pid as i32, namespace: File::open(format!("/proc/{pid}/ns/uts")).ok() }
     }
 
     /// The PIDs of the root and its live descendants.
     pub(super) fn all(&self) -> Vec<u32> {
-        std::iter::once(self.first as u32).chain(self.others().iter().map(|pid| pid.as_raw() as u32)).collect()
+        std::iter::once(self.root as u32).chain(self.descendants().iter().map(|pid| pid.as_raw() as u32)).collect()
     }
 
     /// The live descendants.
-    fn others(&self) -> Vec<Pid> {
+    fn descendants(&self) -> Vec<Pid> {
         let Some(Ok(own)) = self.namespace.as_ref().map(File::metadata) else { return Vec::new() };
         let numbers = fs::read_dir("/proc").into_iter().flatten().flatten();
         let pids = numbers.filter_map(|entry| entry.file_name().to_str()?.parse::<i32>().ok());
         // A process that has exited has no namespace.
         let shares =
             |pid: &i32| fs::metadata(format!("/proc/{pid}/ns/uts")).is_ok_and(|found| found.ino() == own.ino());
-        pids.filter(|pid| *pid != self.first).filter(shares).map(Pid::from_raw).collect()
+        pids.filter(|pid| *pid != self.root).filter(shares).map(Pid::from_raw).collect()
     }
 
     /// Signals all descendants, and returns their number.
     pub(super) fn signal(&self, signal: Signal) -> usize {
-        let mut told: Vec<Pid> = Vec::new();
-        for _ in 0..ROUNDS {
-            let news: Vec<Pid> = self.others().into_iter().filter(|pid| !told.contains(pid)).collect();
-            if news.is_empty() {
+        let mut signalled: Vec<Pid> = Vec::new();
+        for _ in 0..MAX_SCANS {
+            let unsignalled: Vec<Pid> = self.descendants().into_iter().filter(|pid| !signalled.contains(pid)).collect();
+            if unsignalled.is_empty() {
                 break;
             }
-            for pid in &news {
+            for pid in &unsignalled {
                 // The process may have exited meanwhile.
                 let _ = kill(*pid, signal);
             }
-            told.extend(news);
+            signalled.extend(unsignalled);
         }
-        told.len()
+        signalled.len()
     }
 
     /// Whether all descendants are stopped.
-    pub(super) fn stands_still(&self, clock: Option<&HostClock>) -> bool {
+    pub(super) fn is_stopped(&self, clock: Option<&HostClock>) -> bool {
         let stopped = |pid: &Pid| {
             let state = procfs::state(pid.as_raw() as u32, clock);
             matches!(state, Ok(ProcessState::Stopped | ProcessState::Gone) | Err(_))
         };
-        self.others().iter().all(stopped)
+        self.descendants().iter().all(stopped)
     }
 }

@@ -20,7 +20,7 @@ use nix::errno::Errno;
 use super::clocks::HostClocks;
 use super::executable::{THIS_PROGRAM, program_name};
 use super::hosts::HostNamespace;
-use super::process::{Process, lock};
+use super::process::{LocalProcess, lock};
 use super::tmp::{Mounts, PrivateTmp};
 use crate::{DeployError, advice};
 
@@ -43,11 +43,11 @@ impl Spawner {
         host: &str,
         namespace: &HostNamespace,
         spec: ProcessSpec,
-    ) -> Result<Process, DeployError> {
+    ) -> Result<LocalProcess, DeployError> {
         let log = open_log(&spec.log)?;
         if let Some(data) = &spec.data_dir {
             // A faulty disk may be mounted there already, and a caller must be able to die while it waits for that.
-            duress_disk::apart(|| fs::create_dir_all(data))
+            duress_disk::on_isolated_thread(|| fs::create_dir_all(data))
                 .map_err(|e| DeployError::kernel(format!("make {}", data.display()), e))?;
             self.has_node.store(true, Ordering::Relaxed);
         }
@@ -57,8 +57,8 @@ impl Spawner {
         let mounts =
             self.mounts(&spec).map_err(|e| DeployError::kernel(format!("make a private /tmp for {host}"), e))?;
         // The node monitor is part of the harness. Its timeouts and polls must follow the true clock.
-        let is_attendant = spec.program.is_none() && spec.data_dir.is_none() && self.has_node.load(Ordering::Relaxed);
-        let clock = self.clocks.started().filter(|_| !is_attendant);
+        let is_monitor = spec.program.is_none() && spec.data_dir.is_none() && self.has_node.load(Ordering::Relaxed);
+        let clock = self.clocks.started().filter(|_| !is_monitor);
 
         let program = spec.program.as_deref().unwrap_or(Path::new(THIS_PROGRAM));
         let mut command = Command::new(program);
@@ -88,7 +88,7 @@ impl Spawner {
                 command.spawn()
             }
         };
-        let process = child.and_then(|child| Process::adopt(child, host, namespace, ours, clock.cloned()));
+        let process = child.and_then(|child| LocalProcess::adopt(child, host, namespace, ours, clock.cloned()));
         let process = process.map_err(|source| spawn_error(program, host, source))?;
         tracing::debug!(host, pid = process.pid(), program = %program.display(), "process started");
         Ok(process)

@@ -9,13 +9,13 @@ use duress_deploy_api::Network;
 use nix::errno::Errno;
 
 use crate::DeployError;
-use crate::netlink::{Batch, VethEnd, acknowledgements};
+use crate::netlink::{NetlinkBatch, VethEnd, acknowledgements};
 use crate::sandbox::{GO, namespaces};
 
 /// A preflight step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
-pub(super) enum Step {
+pub(super) enum PreflightStep {
     Namespaces,
     Users,
     PrivateMounts,
@@ -32,39 +32,39 @@ pub(super) enum Step {
 }
 
 /// The steps that the child reports, in order.
-const REPORTED: [Step; 10] = [
-    Step::PrivateMounts,
-    Step::Proc,
-    Step::HostName,
-    Step::PacketSocket,
-    Step::WholeFrames,
-    Step::Veth,
-    Step::HostNamespace,
-    Step::ProcessHandles,
-    Step::Fuse,
-    Step::Finished,
+const REPORTED: [PreflightStep; 10] = [
+    PreflightStep::PrivateMounts,
+    PreflightStep::Proc,
+    PreflightStep::HostName,
+    PreflightStep::PacketSocket,
+    PreflightStep::WholeFrames,
+    PreflightStep::Veth,
+    PreflightStep::HostNamespace,
+    PreflightStep::ProcessHandles,
+    PreflightStep::Fuse,
+    PreflightStep::Finished,
 ];
 
 /// Bytes of a report: the step and an error number, 0 for success.
 const REPORT: usize = 5;
 
 /// The result of a step.
-pub(super) struct Outcome {
-    pub(super) step: Step,
+pub(super) struct StepOutcome {
+    pub(super) step: PreflightStep,
     pub(super) result: Result<(), Errno>,
 }
 
 /// Runs all steps.
-pub(super) fn run() -> Vec<Outcome> {
+pub(super) fn run() -> Vec<StepOutcome> {
     let mut outcomes = Vec::new();
     let mut note = |step, result: Result<(), Errno>| {
-        outcomes.push(Outcome { step, result });
+        outcomes.push(StepOutcome { step, result });
         result.is_ok()
     };
     let (mut ours, theirs) = match UnixStream::pair() {
         Ok(pair) => pair,
         Err(e) => {
-            note(Step::Finished, Err(Errno::from_raw(e.raw_os_error().unwrap_or(libc::EIO))));
+            note(PreflightStep::Finished, Err(Errno::from_raw(e.raw_os_error().unwrap_or(libc::EIO))));
             return outcomes;
         }
     };
@@ -76,14 +76,14 @@ pub(super) fn run() -> Vec<Outcome> {
     let (pid, user_namespace) = match cloned {
         Ok(child) => child,
         Err(errno) => {
-            note(Step::Namespaces, Err(errno));
+            note(PreflightStep::Namespaces, Err(errno));
             return outcomes;
         }
     };
-    note(Step::Namespaces, Ok(()));
+    note(PreflightStep::Namespaces, Ok(()));
     let mapped = if user_namespace { namespaces::map_users(pid).map_err(errno_of) } else { Ok(()) };
     // Without ID mappings, every later step would fail with a misleading error.
-    if note(Step::Users, mapped) {
+    if note(PreflightStep::Users, mapped) {
         let mut reports = Vec::new();
         // An I/O error shows up below as a missing report.
         let _ = ours.write_all(&[GO]).and_then(|()| ours.read_to_end(&mut reports));
@@ -91,13 +91,13 @@ pub(super) fn run() -> Vec<Outcome> {
         for report in reports.chunks_exact(REPORT) {
             let errno = i32::from_ne_bytes([report[1], report[2], report[3], report[4]]);
             match REPORTED.into_iter().find(|step| *step as u8 == report[0]) {
-                Some(Step::Finished) => finished = true,
+                Some(PreflightStep::Finished) => finished = true,
                 Some(step) => drop(note(step, if errno == 0 { Ok(()) } else { Err(Errno::from_raw(errno)) })),
                 None => {}
             }
         }
         if !finished {
-            note(Step::Finished, Err(Errno::EIO));
+            note(PreflightStep::Finished, Err(Errno::EIO));
         }
     }
     // If the child is still waiting for its ID mappings, EOF makes it exit.
@@ -116,20 +116,20 @@ fn errno_of(e: DeployError) -> Errno {
 
 fn veth_request() -> Vec<u8> {
     let end = |name, last| VethEnd { name, mac: [2, 0, 0, 0, 0, last], index: 0, namespace: None };
-    let mut batch = Batch::default();
+    let mut batch = NetlinkBatch::default();
     batch.add_veth(&end("try0", 1), &end("try1", 2));
     batch.bytes()
 }
 
 /// The child's work; returns its exit code. Async-signal-safe calls only.
 fn in_namespaces(outside: RawFd, own: RawFd, veth: &[u8]) -> i32 {
-    let report = |step: Step, errno: i32| {
+    let report = |step: PreflightStep, errno: i32| {
         let [a, b, c, d] = errno.to_ne_bytes();
         let bytes = [step as u8, a, b, c, d];
         // SAFETY: a system call on an array that lives until it returns.
         unsafe { libc::write(own, bytes.as_ptr().cast(), bytes.len()) };
     };
-    let attempt = |step: Step, result: i64| report(step, if result < 0 { Errno::last_raw() } else { 0 });
+    let attempt = |step: PreflightStep, result: i64| report(step, if result < 0 { Errno::last_raw() } else { 0 });
     // SAFETY: system calls (or their thin wrappers) on constants, on borrowed memory that outlives
     // them and on descriptors this process owns; null pointers where the kernel takes them.
     unsafe {
@@ -142,29 +142,29 @@ fn in_namespaces(outside: RawFd, own: RawFd, veth: &[u8]) -> i32 {
         }
         let null = std::ptr::null::<libc::c_char>();
         let private = libc::MS_REC | libc::MS_PRIVATE;
-        attempt(Step::PrivateMounts, libc::mount(null, c"/".as_ptr(), null, private, null.cast()).into());
+        attempt(PreflightStep::PrivateMounts, libc::mount(null, c"/".as_ptr(), null, private, null.cast()).into());
         let flags = libc::MS_NOSUID | libc::MS_NODEV | libc::MS_NOEXEC;
         let proc = c"proc".as_ptr();
-        attempt(Step::Proc, libc::mount(proc, c"/proc".as_ptr(), proc, flags, null.cast()).into());
-        attempt(Step::HostName, libc::sethostname(c"try".as_ptr(), 3).into());
+        attempt(PreflightStep::Proc, libc::mount(proc, c"/proc".as_ptr(), proc, flags, null.cast()).into());
+        attempt(PreflightStep::HostName, libc::sethostname(c"try".as_ptr(), 3).into());
         let packets = libc::socket(libc::AF_PACKET, libc::SOCK_RAW, 0);
-        attempt(Step::PacketSocket, packets.into());
+        attempt(PreflightStep::PacketSocket, packets.into());
         if packets >= 0 {
             let on: libc::c_int = 1;
             let set = |option| {
                 libc::setsockopt(packets, libc::SOL_PACKET, option, (&raw const on).cast(), size_of_val(&on) as u32)
             };
             let both = set(libc::PACKET_VNET_HDR).min(set(libc::PACKET_IGNORE_OUTGOING));
-            attempt(Step::WholeFrames, both.into());
+            attempt(PreflightStep::WholeFrames, both.into());
         }
-        report(Step::Veth, ask_rtnetlink(veth));
-        attempt(Step::HostNamespace, libc::unshare(libc::CLONE_NEWNET).into());
+        report(PreflightStep::Veth, rtnetlink_request(veth));
+        attempt(PreflightStep::HostNamespace, libc::unshare(libc::CLONE_NEWNET).into());
         let handle = libc::syscall(libc::SYS_pidfd_open, libc::getpid(), 0);
         let range = || libc::syscall(libc::SYS_close_range, u32::MAX, u32::MAX, libc::CLOSE_RANGE_CLOEXEC);
-        attempt(Step::ProcessHandles, if handle < 0 { handle } else { range() });
-        attempt(Step::Fuse, mount_fuse());
+        attempt(PreflightStep::ProcessHandles, if handle < 0 { handle } else { range() });
+        attempt(PreflightStep::Fuse, mount_fuse());
     }
-    report(Step::Finished, 0);
+    report(PreflightStep::Finished, 0);
     0
 }
 
@@ -187,18 +187,18 @@ fn mount_fuse() -> i64 {
 }
 
 /// Sends one request and returns the errno of its acknowledgement. Async-signal-safe.
-fn ask_rtnetlink(request: &[u8]) -> i32 {
-    let mut answer = [0_u8; 1024];
+fn rtnetlink_request(request: &[u8]) -> i32 {
+    let mut reply = [0_u8; 1024];
     // SAFETY: system calls on memory that is borrowed or local and outlives them.
     let length = unsafe {
         let socket = libc::socket(libc::AF_NETLINK, libc::SOCK_RAW, libc::NETLINK_ROUTE);
         if socket < 0 || libc::send(socket, request.as_ptr().cast(), request.len(), 0) < 0 {
             return Errno::last_raw();
         }
-        libc::recv(socket, answer.as_mut_ptr().cast(), answer.len(), libc::MSG_DONTWAIT)
+        libc::recv(socket, reply.as_mut_ptr().cast(), reply.len(), libc::MSG_DONTWAIT)
     };
     if length < 0 {
         return Errno::last_raw();
     }
-    acknowledgements(&answer[..length as usize]).next().unwrap_or(libc::EIO)
+    acknowledgements(&reply[..length as usize]).next().unwrap_or(libc::EIO)
 }

@@ -17,7 +17,7 @@ use nix::sys::signal::{SigSet, Signal};
 
 use super::{INFRASTRUCTURE, LIFELINE, namespaces};
 use crate::pidfd::PidFd;
-use crate::{DeployError, Identity, MARK, advice};
+use crate::{CONTROLLER_VARIABLE, DeployError, ProcessIdentity, advice};
 
 /// The sandbox's init, seen from outside. Dropping it ends the sandbox.
 #[derive(Debug)]
@@ -32,7 +32,7 @@ pub struct SandboxProcess {
 /// Re-executes this program with `args` as the init of a new sandbox. The sandbox has its own network namespace unless
 /// `network` is the host's.
 ///
-/// The new process inherits the working directory, standard streams and environment, plus [`MARK`]. It has its own
+/// The new process inherits the working directory, standard streams and environment, plus [`CONTROLLER_VARIABLE`]. It has its own
 /// session, so Ctrl-C reaches only the caller. It must call [`prepare_inside`](super::prepare_inside) before anything
 /// else.
 ///
@@ -41,18 +41,18 @@ pub struct SandboxProcess {
 /// # Errors
 /// If the namespaces cannot be created or the program cannot be executed. The message includes a remedy.
 pub fn enter(args: &[OsString], network: Network) -> Result<SandboxProcess, DeployError> {
-    let image = Image::new(args)?;
+    let image = ExecArgs::new(args)?;
     let pair = || UnixStream::pair().map_err(|e| DeployError::kernel("make a socket pair", e));
     let (mut ours, start) = pair()?;
     let (lifeline, lifeline_inside) = pair()?;
     // Move the descriptors away from the numbers that the child reserves.
-    let start = aside(start)?;
-    let lifeline_inside = aside(lifeline_inside)?;
+    let start = move_to_high_fd(start)?;
+    let lifeline_inside = move_to_high_fd(lifeline_inside)?;
 
     let (args, env) = (pointers(&image.args), pointers(&image.env));
     // SAFETY: `first_process` makes only system calls on memory prepared above.
     let cloned = unsafe {
-        namespaces::clone(network, || first_process(&args, &env, start.as_raw_fd(), lifeline_inside.as_raw_fd()))
+        namespaces::clone(network, || exec_init(&args, &env, start.as_raw_fd(), lifeline_inside.as_raw_fd()))
     };
     let (pid, user_namespace) = cloned.map_err(|e| {
         DeployError::kernel("make user, mount, PID, network, UTS and IPC namespaces", e)
@@ -151,13 +151,13 @@ pub(super) fn interrupting_signals() -> SigSet {
 }
 
 /// The arguments of execve(2), prepared in advance because the child must not allocate.
-struct Image {
+struct ExecArgs {
     args: Vec<CString>,
     env: Vec<CString>,
 }
 
-impl Image {
-    fn new(args: &[OsString]) -> Result<Image, DeployError> {
+impl ExecArgs {
+    fn new(args: &[OsString]) -> Result<ExecArgs, DeployError> {
         let zero = |e| DeployError::kernel("pass an argument with a zero byte in it", io::Error::other(e));
         let own_name = std::env::args_os().next().unwrap_or_else(|| "duress".into());
         let args = std::iter::once(own_name.as_os_str())
@@ -165,14 +165,14 @@ impl Image {
             .map(|arg| CString::new(arg.as_bytes()))
             .collect::<Result<_, _>>()
             .map_err(zero)?;
-        let controller = Identity::own().map_err(|e| DeployError::kernel("tell who this process is", e))?;
+        let controller = ProcessIdentity::current().map_err(|e| DeployError::kernel("tell who this process is", e))?;
         let env = std::env::vars_os()
-            .filter(|(name, _)| name != MARK)
-            .chain(std::iter::once((MARK.into(), controller.to_string().into())))
+            .filter(|(name, _)| name != CONTROLLER_VARIABLE)
+            .chain(std::iter::once((CONTROLLER_VARIABLE.into(), controller.to_string().into())))
             .map(|(name, value)| CString::new([name.as_bytes(), b"=", value.as_bytes()].concat()))
             .collect::<Result<_, _>>()
             .map_err(zero)?;
-        Ok(Image { args, env })
+        Ok(ExecArgs { args, env })
     }
 }
 
@@ -182,7 +182,7 @@ fn pointers(strings: &[CString]) -> Vec<*const c_char> {
 }
 
 /// Moves a socket to a descriptor number of at least 10.
-fn aside(descriptor: UnixStream) -> Result<OwnedFd, DeployError> {
+fn move_to_high_fd(descriptor: UnixStream) -> Result<OwnedFd, DeployError> {
     let raw = fcntl(&descriptor, FcntlArg::F_DUPFD_CLOEXEC(10))
         .map_err(|e| DeployError::kernel("duplicate a descriptor", e))?;
     // SAFETY: the kernel has just made this descriptor, and nothing else knows its number.
@@ -194,7 +194,7 @@ pub(crate) const GO: u8 = 1;
 
 /// Runs in the child between clone and exec, and returns an exit code only on failure. It must be async-signal-safe,
 /// because the parent may be multithreaded.
-fn first_process(args: &[*const c_char], env: &[*const c_char], start: RawFd, lifeline: RawFd) -> i32 {
+fn exec_init(args: &[*const c_char], env: &[*const c_char], start: RawFd, lifeline: RawFd) -> i32 {
     // SAFETY: every call below is a plain system call (or its thin, async-signal-safe wrapper) on
     // descriptors this process owns and on memory that lives until exec replaces it.
     unsafe {

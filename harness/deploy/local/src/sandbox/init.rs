@@ -19,7 +19,7 @@ use nix::unistd::{ForkResult, Pid, fork, getpid, sethostname};
 
 use super::enter::interrupting_signals;
 use super::{INFRASTRUCTURE, LIFELINE};
-use crate::cluster::switch_off_ipv6;
+use crate::cluster::disable_ipv6;
 use crate::netlink;
 use crate::{DeployError, advice};
 
@@ -57,8 +57,8 @@ pub fn prepare_inside(network: Network) -> Result<(), DeployError> {
     }
     sethostname("duress").map_err(|e| DeployError::kernel("name the sandbox", e).advise(advice::inside(e)))?;
     if network == Network::Overlay {
-        switch_off_ipv6()?;
-        let mut batch = netlink::Batch::default();
+        disable_ipv6()?;
+        let mut batch = netlink::NetlinkBatch::default();
         batch.loopback_up();
         batch.send()?;
     }
@@ -75,7 +75,7 @@ pub fn prepare_inside(network: Network) -> Result<(), DeployError> {
             unsafe { libc::_exit(code) }
         }
         Ok(ForkResult::Child) => {
-            hold_the_number(lifeline)?;
+            reserve_descriptor(lifeline)?;
             catch_interrupts()
         }
     }
@@ -97,10 +97,10 @@ fn mount_own_shared_memory() -> io::Result<()> {
     let covered = File::open(shared)?;
     mount(Some("tmpfs"), shared, Some("tmpfs"), MsFlags::MS_NOSUID | MsFlags::MS_NODEV, Some("mode=1777"))?;
     for entry in fs::read_dir(format!("/proc/self/fd/{}", covered.as_raw_fd()))?.flatten() {
-        let place = shared.join(entry.file_name());
-        if entry.file_type().is_ok_and(|kind| kind.is_dir()) && fs::create_dir(&place).is_ok() {
+        let target = shared.join(entry.file_name());
+        if entry.file_type().is_ok_and(|kind| kind.is_dir()) && fs::create_dir(&target).is_ok() {
             // Another program may have removed the directory meanwhile.
-            let _ = mount(Some(&entry.path()), &place, nothing, MsFlags::MS_BIND | MsFlags::MS_REC, nothing);
+            let _ = mount(Some(&entry.path()), &target, nothing, MsFlags::MS_BIND | MsFlags::MS_REC, nothing);
         }
     }
     Ok(())
@@ -110,13 +110,13 @@ fn mount_own_shared_memory() -> io::Result<()> {
 ///
 /// The descriptor number must stay in use. Spawning a process overwrites it with the control channel between fork and
 /// exec, which would clobber any descriptor that std had allocated there.
-fn hold_the_number(lifeline: OwnedFd) -> Result<(), DeployError> {
+fn reserve_descriptor(lifeline: OwnedFd) -> Result<(), DeployError> {
     let null = File::open("/dev/null").map_err(|e| DeployError::kernel("open /dev/null", e))?;
-    let mut place = lifeline;
-    nix::unistd::dup3(&null, &mut place, nix::fcntl::OFlag::O_CLOEXEC)
+    let mut target = lifeline;
+    nix::unistd::dup3(&null, &mut target, nix::fcntl::OFlag::O_CLOEXEC)
         .map_err(|e| DeployError::kernel("let go of init's lifeline", e))?;
     // Left open for as long as this program runs.
-    let _ = place.into_raw_fd();
+    let _ = target.into_raw_fd();
     Ok(())
 }
 
@@ -136,10 +136,10 @@ fn catch_interrupts() -> Result<(), DeployError> {
 
 /// Init's main loop: reaps children and forwards interrupts to `inner`. Returns the exit code once the inner or outer
 /// process has exited.
-fn reap(inside: Pid, lifeline: BorrowedFd<'_>) -> i32 {
+fn reap(inner: Pid, lifeline: BorrowedFd<'_>) -> i32 {
     // The name is only for process listings.
     let _ = prctl::set_name(c"duress-init");
-    match watch(inside, lifeline) {
+    match watch(inner, lifeline) {
         Ok(code) => code,
         Err(e) => {
             eprintln!("duress: the sandbox's init failed: {e}");
@@ -148,14 +148,14 @@ fn reap(inside: Pid, lifeline: BorrowedFd<'_>) -> i32 {
     }
 }
 
-fn watch(inside: Pid, lifeline: BorrowedFd<'_>) -> Result<i32, Errno> {
+fn watch(inner: Pid, lifeline: BorrowedFd<'_>) -> Result<i32, Errno> {
     let mut signals = interrupting_signals();
     signals.add(Signal::SIGCHLD);
     signals.thread_block()?;
     let received = SignalFd::with_flags(&signals, SfdFlags::SFD_CLOEXEC | SfdFlags::SFD_NONBLOCK)?;
     loop {
         // Before the first wait, too: a child may have ended before its signal was blocked.
-        if let Some(code) = reap_all(inside)? {
+        if let Some(code) = reap_all(inner)? {
             return Ok(code);
         }
         let mut events = [PollFd::new(received.as_fd(), PollFlags::POLLIN), PollFd::new(lifeline, PollFlags::POLLIN)];
@@ -169,7 +169,7 @@ fn watch(inside: Pid, lifeline: BorrowedFd<'_>) -> Result<i32, Errno> {
         }
         while let Some(signal) = received.read_signal()? {
             if signal.ssi_signo != Signal::SIGCHLD as u32 {
-                match kill(inside, Signal::SIGINT) {
+                match kill(inner, Signal::SIGINT) {
                     Ok(()) | Err(Errno::ESRCH) => {}
                     Err(e) => return Err(e),
                 }
@@ -179,11 +179,11 @@ fn watch(inside: Pid, lifeline: BorrowedFd<'_>) -> Result<i32, Errno> {
 }
 
 /// Reaps all exited children. Returns the exit code of `inner` if it is among them.
-fn reap_all(inside: Pid) -> Result<Option<i32>, Errno> {
+fn reap_all(inner: Pid) -> Result<Option<i32>, Errno> {
     loop {
         match waitpid(None, Some(WaitPidFlag::WNOHANG)) {
-            Ok(WaitStatus::Exited(pid, code)) if pid == inside => return Ok(Some(code)),
-            Ok(WaitStatus::Signaled(pid, signal, _)) if pid == inside => return Ok(Some(128 + signal as i32)),
+            Ok(WaitStatus::Exited(pid, code)) if pid == inner => return Ok(Some(code)),
+            Ok(WaitStatus::Signaled(pid, signal, _)) if pid == inner => return Ok(Some(128 + signal as i32)),
             Ok(WaitStatus::StillAlive) => return Ok(None),
             Ok(_) | Err(Errno::EINTR) => {}
             Err(e) => return Err(e),

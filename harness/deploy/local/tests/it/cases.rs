@@ -23,12 +23,12 @@ pub(crate) struct Case {
 
 /// Every case.
 pub(crate) const ALL: &[Case] = &[
-    Case { name: "preflight_passes", run: preflight_finds_all_there },
+    Case { name: "preflight_passes", run: preflight_passes },
     Case { name: "reports_missing_prerequisites", run: || succeeds("missing", &[]) },
     Case { name: "root_does_without_a_user_namespace", run: || succeeds("without_user_namespace", &[]) },
     Case { name: "sandbox_is_isolated", run: || succeeds("own_world", &[]) },
     Case { name: "orphans_are_reaped_and_children_are_not_stolen", run: || succeeds("orphans", &[]) },
-    Case { name: "exit_codes_propagate", run: exit_codes_come_out },
+    Case { name: "exit_codes_propagate", run: exit_codes_propagate },
     Case { name: "an_interrupt_is_never_lost", run: an_interrupt_is_never_lost },
     Case { name: "a_dropped_sandbox_is_gone", run: a_dropped_sandbox_is_gone },
     Case { name: "hosts_reach_each_other_through_the_fabric", run: || succeeds("hosts", &[]) },
@@ -49,25 +49,25 @@ pub(crate) fn find(name: &str) -> Option<&'static Case> {
 /// An environment variable whose value identifies the processes of one test.
 pub(crate) const MARK: &str = "DURESS_TEST_MARK";
 
-fn enter(what: &str, rest: &[&str]) -> SandboxProcess {
-    let args: Vec<OsString> = ["inside", what].iter().chain(rest).map(Into::into).collect();
+fn enter(name: &str, rest: &[&str]) -> SandboxProcess {
+    let args: Vec<OsString> = ["inside", name].iter().chain(rest).map(Into::into).collect();
     sandbox::enter(&args, Network::Overlay).expect("a sandbox")
 }
 
-fn exit_code(what: &str, rest: &[&str]) -> i32 {
-    enter(what, rest).wait().expect("a status").code().expect("an exit code")
+fn exit_code(name: &str, rest: &[&str]) -> i32 {
+    enter(name, rest).wait().expect("a status").code().expect("an exit code")
 }
 
-fn succeeds(what: &str, rest: &[&str]) {
-    assert_eq!(exit_code(what, rest), 0, "inside {what} failed");
+fn succeeds(name: &str, rest: &[&str]) {
+    assert_eq!(exit_code(name, rest), 0, "inside {name} failed");
 }
 
-fn with_directory(what: &str) {
+fn with_directory(name: &str) {
     let directory = tempfile::tempdir().expect("a directory");
-    succeeds(what, &[directory.path().to_str().expect("a readable path")]);
+    succeeds(name, &[directory.path().to_str().expect("a readable path")]);
 }
 
-fn preflight_finds_all_there() {
+fn preflight_passes() {
     let began = Instant::now();
     let preflight = duress_local::preflight();
     println!("measured: preflight in {:?}", began.elapsed());
@@ -75,7 +75,7 @@ fn preflight_finds_all_there() {
     assert_eq!(preflight.checks.len(), 11, "{preflight}");
 }
 
-fn exit_codes_come_out() {
+fn exit_codes_propagate() {
     assert_eq!(exit_code("exit", &["42"]), 42);
     assert_eq!(exit_code("exit", &["0"]), 0);
     // By SIGKILL, which is 9.
@@ -112,7 +112,7 @@ fn sigkill_at_any_moment_leaves_nothing() {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("a clock after 1970");
     let seed = Seed(now.as_nanos() as u64);
     println!("seed {seed:?}");
-    let before = traces();
+    let before = mounts_and_interfaces();
     let mut until_up = Duration::ZERO;
     let mut found_alive = 0;
     // Round 0 and the last rounds let startup complete, and measure how long it takes.
@@ -125,10 +125,10 @@ fn sigkill_at_any_moment_leaves_nothing() {
             .env(MARK, &mark)
             .stdout(Stdio::piped())
             .spawn();
-        let mut outside = Killed(outside.expect("this program can be started"));
+        let mut outside = KillOnDrop(outside.expect("this program can be started"));
         if round == 0 || round >= ROUNDS - 3 {
-            let said = BufReader::new(outside.0.stdout.take().expect("piped")).lines().next();
-            assert_eq!(said.expect("a line").expect("text"), "up");
+            let line = BufReader::new(outside.0.stdout.take().expect("piped")).lines().next();
+            assert_eq!(line.expect("a line").expect("text"), "up");
             until_up = until_up.max(began.elapsed());
             // Expect the outer, init and inner processes, plus a process and its orphan on each of three hosts. A
             // process shows no environment during execve(2), so poll.
@@ -164,14 +164,14 @@ fn sigkill_at_any_moment_leaves_nothing() {
             thread::yield_now();
         }
     }
-    assert_eq!(traces(), before, "mounts or interfaces are left");
+    assert_eq!(mounts_and_interfaces(), before, "mounts or interfaces are left");
     println!("measured: {found_alive} processes found alive at {ROUNDS} moments, none afterwards; up in {until_up:?}");
 }
 
 /// A child that is killed by SIGKILL and reaped when dropped, by a failed assertion too.
-struct Killed(Child);
+struct KillOnDrop(Child);
 
-impl Drop for Killed {
+impl Drop for KillOnDrop {
     fn drop(&mut self) {
         self.0.kill().expect("the victim can be killed");
         self.0.wait().expect("the victim can be reaped");
@@ -179,7 +179,7 @@ impl Drop for Killed {
 }
 
 /// Mounts and interfaces, as seen from here.
-fn traces() -> (BTreeSet<String>, BTreeSet<String>) {
+fn mounts_and_interfaces() -> (BTreeSet<String>, BTreeSet<String>) {
     let mounts = fs::read_to_string("/proc/self/mounts").expect("/proc can be read");
     let interfaces = fs::read_to_string("/proc/net/dev").expect("/proc can be read");
     let names = interfaces.lines().filter_map(|line| line.split_once(':')).map(|(name, _)| name.trim().to_string());

@@ -13,20 +13,20 @@ use std::time::{Duration, Instant};
 
 use duress_core::seed::Seed;
 use duress_deploy_api::{HostSpec, Network, ProcessSpec, ProcessState, Resource};
-use duress_local::{DeployError, Local, Process, cpu_time_self, sandbox};
+use duress_local::{DeployError, LocalCluster, LocalProcess, cpu_time_self, sandbox};
 use duress_network::Rule;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::{getpid, getppid};
 
 /// The timeout for events that should be immediate.
-const BOUND: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
-pub(crate) fn main(what: &str, rest: &[&str]) -> ExitCode {
+pub(crate) fn main(name: &str, rest: &[&str]) -> ExitCode {
     sandbox::prepare_inside(Network::Overlay).expect("the sandbox can be prepared");
-    match (what, rest) {
+    match (name, rest) {
         ("missing", []) => missing(),
         ("without_user_namespace", []) => without_user_namespace(),
-        ("own_world", []) => own_world(),
+        ("own_world", []) => isolation(),
         ("orphans", []) => orphans(),
         ("exit", ["killed"]) => kill(getpid(), Signal::SIGKILL).expect("a process may kill itself"),
         ("exit", [code]) => return ExitCode::from(code.parse::<u8>().expect("a code")),
@@ -35,7 +35,7 @@ pub(crate) fn main(what: &str, rest: &[&str]) -> ExitCode {
         ("cut", []) => cut(),
         ("process", [directory]) => process(Path::new(directory)),
         ("signals", [directory]) => signals(Path::new(directory)),
-        ("dozes", [directory]) => dozes(Path::new(directory)),
+        ("dozes", [directory]) => throttling(Path::new(directory)),
         ("limits", [directory]) => limits(Path::new(directory)),
         ("refused", [directory]) => refused(Path::new(directory)),
         ("seven", []) => seven(),
@@ -46,34 +46,34 @@ pub(crate) fn main(what: &str, rest: &[&str]) -> ExitCode {
 }
 
 /// Polls until `check` succeeds, and panics on timeout.
-fn eventually<T>(what: &str, mut seen: impl FnMut() -> Result<T, String>) -> T {
+fn eventually<T>(name: &str, mut check: impl FnMut() -> Result<T, String>) -> T {
     let began = Instant::now();
     loop {
-        match seen() {
+        match check() {
             Ok(value) => return value,
-            Err(last) => assert!(began.elapsed() < BOUND, "not {what}; last seen: {last}"),
+            Err(last) => assert!(began.elapsed() < TIMEOUT, "not {name}; last seen: {last}"),
         }
         thread::yield_now();
     }
 }
 
-fn local(names: &[&str]) -> Local {
+fn local(names: &[&str]) -> LocalCluster {
     let specs: Vec<_> = names.iter().map(|name| HostSpec::new(*name)).collect();
-    Local::new(&specs, Seed(1)).expect("hosts")
+    LocalCluster::new(&specs, Seed(1)).expect("hosts")
 }
 
 fn missing() {
     // The user namespace is optional for root, but the network namespace never is.
     fs::write("/proc/sys/user/max_net_namespaces", "0").expect("a limit can be set");
-    let told = duress_local::preflight();
-    assert!(!told.ok(), "{told}");
-    let text = told.to_string();
+    let report = duress_local::preflight();
+    assert!(!report.ok(), "{report}");
+    let text = report.to_string();
     assert!(text.contains("MISSING") && text.contains("No space left") && text.contains("user.max_"), "{text}");
     let error = sandbox::enter(&["inside".into(), "exit".into(), "0".into()], Network::Overlay)
         .expect_err("no sandbox")
         .to_string();
     assert!(error.contains("could not make user, mount") && error.contains("user.max_"), "{error}");
-    let error = Local::new(&[HostSpec::new("n1")], Seed(1)).expect_err("no host").to_string();
+    let error = LocalCluster::new(&[HostSpec::new("n1")], Seed(1)).expect_err("no host").to_string();
     assert!(error.contains("network namespace for n1"), "{error}");
 }
 
@@ -86,11 +86,11 @@ fn without_user_namespace() {
     let theirs = fs::read_link(format!("/proc/{}/ns/user", nested.pid())).expect("a user namespace");
     assert_eq!(theirs, own);
     assert_eq!(nested.wait().expect("a status").code(), Some(0));
-    let told = duress_local::preflight();
-    assert!(told.ok(), "{told}");
+    let report = duress_local::preflight();
+    assert!(report.ok(), "{report}");
 }
 
-fn own_world() {
+fn isolation() {
     assert_eq!((getpid().as_raw(), getppid().as_raw()), (2, 1));
     let processes =
         fs::read_dir("/proc").expect("/proc").filter_map(|entry| entry.ok()?.file_name().into_string().ok());
@@ -149,7 +149,7 @@ fn hosts() {
     let socket = |name: &str| {
         let address = local.address(name).expect("an address");
         let socket = local.in_host(name, || UdpSocket::bind((address, 4000))).expect("a host").expect("a socket");
-        socket.set_read_timeout(Some(BOUND)).expect("a timeout");
+        socket.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
         socket
     };
     let sockets = names.map(socket);
@@ -182,14 +182,14 @@ fn hosts() {
     assert!(UdpSocket::bind((Ipv4Addr::new(10, 86, 0, 2), 4002)).is_err());
     // A host that moves is found at its new address only, and its links are probed there.
     let (old, silence) = (Ipv4Addr::new(10, 86, 0, 2), Duration::from_millis(100));
-    assert!(local.answers("n1", old, BOUND).expect("a host"));
+    assert!(local.is_reachable("n1", old, TIMEOUT).expect("a host"));
     let new = local.renumber("n2").expect("another address");
     assert_eq!((new, local.address("n2")), (Ipv4Addr::new(10, 86, 1, 2), Some(new)));
     for other in ["n1", "client-1"] {
-        assert!(local.answers(other, new, BOUND).expect("a host"), "{other} doesn't find n2 at {new}");
-        assert!(!local.answers(other, old, silence).expect("a host"), "{other} still finds n2 at {old}");
+        assert!(local.is_reachable(other, new, TIMEOUT).expect("a host"), "{other} doesn't find n2 at {new}");
+        assert!(!local.is_reachable(other, old, silence).expect("a host"), "{other} still finds n2 at {old}");
     }
-    let matrix = local.prober().matrix(BOUND);
+    let matrix = local.prober().matrix(TIMEOUT);
     assert!(matrix.links().all(|(from, to)| matrix.reached(from, to)));
 }
 
@@ -197,20 +197,20 @@ fn cut() {
     let local = local(&["n1", "n2", "n3"]);
     let links = local.links();
     let port = |name| links.port(name).expect("a port");
-    let whole = local.prober().matrix(BOUND);
+    let whole = local.prober().matrix(TIMEOUT);
     assert_eq!(whole.compare(&|_, _| false), [], "{whole:?}");
     links.set(port("n1"), port("n2"), Rule { drop: true, ..Rule::default() });
     let cut = local.prober().matrix(Duration::from_millis(100));
     assert_eq!(cut.compare(&|from, to| (from, to) == (0, 1)), [], "{cut:?}");
     assert!(links.counters(port("n1"), port("n2")).dropped > 0);
     links.heal_all();
-    let healed = local.prober().matrix(BOUND);
+    let healed = local.prober().matrix(TIMEOUT);
     assert_eq!(healed.compare(&|_, _| false), [], "{healed:?}");
 }
 
-fn ask(control: &UnixStream, question: &str) -> String {
-    let mut asking = control;
-    writeln!(asking, "{question}").expect("the process listens");
+fn query(control: &UnixStream, question: &str) -> String {
+    let mut writer = control;
+    writeln!(writer, "{question}").expect("the process listens");
     let mut answer = String::new();
     BufReader::new(control).read_line(&mut answer).expect("an answer in time");
     answer.trim().into()
@@ -231,29 +231,29 @@ fn process(directory: &Path) {
     let process = local.spawn("n2", spec).expect("a process");
     assert_eq!(process.host(), "n2");
     let control = process.take_control().expect("a control channel");
-    control.set_read_timeout(Some(BOUND)).expect("a timeout");
+    control.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
     assert!(process.take_control().is_none());
-    assert_eq!(ask(&control, "host name"), "n2");
-    assert_eq!(ask(&control, "interfaces"), "lo eth0");
-    assert_eq!(ask(&control, "descriptors"), "0 1 2 3");
-    assert_eq!(ask(&control, "session"), "true");
-    assert_eq!(ask(&control, "directory"), directory.display().to_string());
-    assert_eq!(ask(&control, "variable"), "value");
-    assert_eq!(ask(&control, "input"), "0");
-    assert_eq!(ask(&control, "say"), "said");
+    assert_eq!(query(&control, "host name"), "n2");
+    assert_eq!(query(&control, "interfaces"), "lo eth0");
+    assert_eq!(query(&control, "descriptors"), "0 1 2 3");
+    assert_eq!(query(&control, "session"), "true");
+    assert_eq!(query(&control, "directory"), directory.display().to_string());
+    assert_eq!(query(&control, "variable"), "value");
+    assert_eq!(query(&control, "input"), "0");
+    assert_eq!(query(&control, "say"), "said");
     assert_eq!(fs::read_to_string(&log).expect("the log"), "before\non standard output\non standard error\n");
     // The sandbox's own host name is unchanged.
     assert_eq!(fs::read_to_string("/proc/sys/kernel/hostname").expect("a name"), "duress\n");
     // The channel has no other holders, so closing it gives the process EOF.
     assert_eq!(process.try_wait().expect("a status"), None);
     drop(control);
-    let status = process.wait(BOUND).expect("a status").expect("the process ends with its control channel");
+    let status = process.wait(TIMEOUT).expect("a status").expect("the process ends with its control channel");
     assert_eq!(status.code(), Some(7));
     assert_eq!(process.state(), ProcessState::Gone);
 }
 
-fn start(local: &Local, what: &str, directory: &Path) -> Process {
-    local.spawn("n1", ProcessSpec::this_program(["node", what], directory.join("log"))).expect("a process")
+fn start(local: &LocalCluster, name: &str, directory: &Path) -> LocalProcess {
+    local.spawn("n1", ProcessSpec::this_program(["node", name], directory.join("log"))).expect("a process")
 }
 
 fn signals(directory: &Path) {
@@ -322,7 +322,7 @@ fn refused(directory: &Path) {
     assert!(error.contains("open the log") && error.contains("no/log"), "{error}");
     let error = local.spawn("n2", ProcessSpec::program("true", none, &log)).map(drop).expect_err("no such host");
     assert!(matches!(error, DeployError::UnknownHost { .. }), "{error}");
-    let twice = Local::new(&[HostSpec::new("n1")], Seed(1)).expect_err("p0 is taken").to_string();
+    let twice = LocalCluster::new(&[HostSpec::new("n1")], Seed(1)).expect_err("p0 is taken").to_string();
     assert!(twice.contains("veth pair eth0 – p0") && twice.contains("exists"), "{twice}");
 }
 
@@ -332,7 +332,7 @@ fn seven() {
     let took = began.elapsed();
     println!("measured: 7 hosts in {took:?}");
     assert!(took < Duration::from_secs(1), "7 hosts took {took:?}");
-    let whole = local.prober().matrix(BOUND);
+    let whole = local.prober().matrix(TIMEOUT);
     assert_eq!(whole.compare(&|_, _| false), [], "{whole:?}");
 }
 
@@ -357,71 +357,71 @@ fn victim(directory: &Path) {
     }
 }
 
-fn dozes(directory: &Path) {
+fn throttling(directory: &Path) {
     let local = local(&["n1"]);
     let process = start(&local, "spin", directory);
-    let state = |process: &Process, wanted| {
+    let state = |process: &LocalProcess, wanted| {
         eventually("in the wanted state", || match process.state() {
             seen if seen == wanted => Ok(()),
             other => Err(other.to_string()),
         });
     };
     for _ in 0..20 {
-        process.doze(true).expect("it can be stopped");
+        process.set_stopped(true).expect("it can be stopped");
         state(&process, ProcessState::Stopped);
-        process.doze(false).expect("it can be continued");
+        process.set_stopped(false).expect("it can be continued");
         state(&process, ProcessState::Running);
     }
     // Pausing overrides throttling, and resuming also ends a throttling stop.
     process.pause().expect("it can be paused");
-    process.doze(false).expect("this does nothing");
+    process.set_stopped(false).expect("this does nothing");
     assert_eq!(process.state(), ProcessState::Stopped);
     process.resume().expect("it can be resumed");
-    process.doze(true).expect("it can be stopped");
+    process.set_stopped(true).expect("it can be stopped");
     process.pause().expect("it can be paused");
     process.resume().expect("it can be resumed");
     assert_eq!(process.state(), ProcessState::Running);
     process.kill().expect("it can be killed");
-    process.doze(true).expect("stopping an exited process does nothing");
+    process.set_stopped(true).expect("stopping an exited process does nothing");
 }
 
 fn limits(directory: &Path) {
     let local = local(&["n1"]);
     let spec = ProcessSpec { control: true, ..ProcessSpec::this_program(["node", "hungry"], directory.join("log")) };
     let process = local.spawn("n1", spec).expect("a process");
-    let mut ask = process.take_control().expect("a control channel");
-    let mut answers = BufReader::new(ask.try_clone().expect("a duplicate"));
-    let mut say = |wish: &str| {
-        writeln!(ask, "{wish}").expect("it listens");
+    let mut control = process.take_control().expect("a control channel");
+    let mut answers = BufReader::new(control.try_clone().expect("a duplicate"));
+    let mut request = |command: &str| {
+        writeln!(control, "{command}").expect("it listens");
         let mut answer = String::new();
         answers.read_line(&mut answer).expect("it answers");
         answer.trim().to_owned()
     };
     // Free descriptor numbers below the highest one count as spare.
-    for wish in ["open", "open", "open", "close first"] {
-        assert_eq!(say(wish), "ok", "{wish}");
+    for command in ["open", "open", "open", "close first"] {
+        assert_eq!(request(command), "ok", "{command}");
     }
     let (open, before) = (Resource::Descriptors, process.limit(Resource::Descriptors).expect("a limit"));
     let used = process.used(open).expect("a number");
     let limit = process.limit_with_spare(open, 2).expect("a number");
     process.set_limit(open, Some(limit)).expect("it can be limited");
     assert_eq!(process.limit(open).expect("a limit"), limit);
-    assert_eq!([say("open"), say("open")], ["ok", "ok"]);
-    let refused = say("open");
+    assert_eq!([request("open"), request("open")], ["ok", "ok"]);
+    let refused = request("open");
     assert!(refused.contains("Too many open files"), "{refused}");
     assert_eq!(process.used(open).expect("a number"), used + 2);
     process.set_limit(open, None).expect("the limit can be lifted");
-    assert_eq!((process.limit(open).expect("a limit"), say("open").as_str()), (before, "ok"));
+    assert_eq!((process.limit(open).expect("a limit"), request("open").as_str()), (before, "ok"));
 
     let memory = Resource::Memory;
     let limit = process.limit_with_spare(memory, 8 << 20).expect("a number");
     process.set_limit(memory, Some(limit)).expect("it can be limited");
     assert_eq!(process.limit(memory).expect("a limit"), limit);
-    assert_eq!(say("take 4000000"), "ok");
-    let refused = say("take 8000000");
+    assert_eq!(request("take 4000000"), "ok");
+    let refused = request("take 8000000");
     assert!(refused.contains("memory allocation failed"), "{refused}");
     process.set_limit(memory, None).expect("the limit can be lifted");
-    assert_eq!((process.limit(memory).expect("a limit"), say("take 8000000").as_str()), (u64::MAX, "ok"));
+    assert_eq!((process.limit(memory).expect("a limit"), request("take 8000000").as_str()), (u64::MAX, "ok"));
     process.kill().expect("it can be killed");
     assert!(process.used(memory).is_err() && process.set_limit(memory, Some(1)).is_err());
 }

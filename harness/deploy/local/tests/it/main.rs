@@ -18,14 +18,14 @@ use nix::unistd::{alarm, geteuid};
 /// The user that owns nothing, by convention (user_namespaces(7)).
 const NOBODY: u32 = 65534;
 /// The timeout of a case, in seconds.
-const BOUND: u32 = 60;
+const TIMEOUT_SECS: u32 = 60;
 
 fn main() -> ExitCode {
     let args: Vec<String> = env::args().skip(1).collect();
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
     match args.as_slice() {
         ["case", name] => {
-            alarm::set(BOUND);
+            alarm::set(TIMEOUT_SECS);
             (cases::find(name).expect("a case by that name").run)();
             ExitCode::SUCCESS
         }
@@ -33,8 +33,8 @@ fn main() -> ExitCode {
             print!("{}", duress_local::preflight());
             ExitCode::from(u8::from(!duress_local::preflight().ok()))
         }
-        ["inside", what, rest @ ..] => inside::main(what, rest),
-        ["node", what] => node::main(what),
+        ["inside", mode, rest @ ..] => inside::main(mode, rest),
+        ["node", mode] => node::main(mode),
         ["victim", path] => cases::victim(path),
         _ => run_all(),
     }
@@ -43,37 +43,37 @@ fn main() -> ExitCode {
 fn run_all() -> ExitCode {
     let users: &[(&str, Option<u32>)] =
         if geteuid().is_root() { &[("", None), ("::as_nobody", Some(NOBODY))] } else { &[("", None)] };
-    let mut trials = Vec::new();
+    let mut tests = Vec::new();
     for &(suffix, user) in users {
-        let missing = missing(user).map(|what| {
-            let who = user.map_or("this user", |_| "nobody");
-            format!("what runs as {who} needs more than there is here:\n{what}")
+        let missing = missing(user).map(|report| {
+            let user_name = user.map_or("this user", |_| "nobody");
+            format!("what runs as {user_name} needs more than there is here:\n{report}")
         });
         for case in cases::ALL {
             let run = move || {
-                let (status, said) = run_one(case.name, user);
+                let (status, output) = run_one(case.name, user);
                 if !status.success() {
-                    return Err(format!("{status}\n{said}"));
+                    return Err(format!("{status}\n{output}"));
                 }
                 // Show measurements even when the case passes.
-                said.lines().filter(|line| line.starts_with("measured: ")).for_each(|line| println!("     {line}"));
+                output.lines().filter(|line| line.starts_with("measured: ")).for_each(|line| println!("     {line}"));
                 Ok(())
             };
-            trials.push(Case::new(format!("{}{suffix}", case.name), run).lacking(missing.clone()));
+            tests.push(Case::new(format!("{}{suffix}", case.name), run).lacking(missing.clone()));
         }
     }
-    duress_testkit::run_cases(trials)
+    duress_testkit::run_cases(tests)
 }
 
 /// Runs a case and returns its status and output. The output goes to a file, because a pipe would stay open as long as
 /// any leaked process.
 fn run_one(case: &str, user: Option<u32>) -> (ExitStatus, String) {
-    let mut said = tempfile::tempfile().expect("a file");
-    let copy = || said.try_clone().expect("a file can be opened twice");
+    let mut output = tempfile::tempfile().expect("a file");
+    let copy = || output.try_clone().expect("a file can be opened twice");
     let mut command = this_program(&["case", case], user);
     let status = command.stdin(Stdio::null()).stdout(copy()).stderr(copy()).status();
     let mut text = Vec::new();
-    said.rewind().and_then(|()| said.read_to_end(&mut text)).expect("the output is readable");
+    output.rewind().and_then(|()| output.read_to_end(&mut text)).expect("the output is readable");
     (status.expect("this program can be started"), String::from_utf8_lossy(&text).into_owned())
 }
 

@@ -8,11 +8,11 @@ use std::os::unix::net::UnixStream;
 use std::process::{Command, ExitCode, Stdio};
 use std::thread;
 
-pub(crate) fn main(what: &str) -> ExitCode {
-    match what {
+pub(crate) fn main(name: &str) -> ExitCode {
+    match name {
         "describe" => describe(),
         "spin" => spin(),
-        "hungry" => hungry(),
+        "hungry" => consume_resources(),
         "with_orphan" => with_orphan(),
         "sleep" => loop {
             thread::park();
@@ -24,11 +24,11 @@ pub(crate) fn main(what: &str) -> ExitCode {
 /// Answers questions on the control channel until that closes.
 #[expect(unsafe_code, reason = "the control channel is inherited as a bare number")]
 fn describe() -> ExitCode {
-    // SAFETY: `Local::spawn` put the channel there, and nothing else in this program uses it.
+    // SAFETY: `LocalCluster::spawn` put the channel there, and nothing else in this program uses it.
     let control = unsafe { UnixStream::from_raw_fd(3) };
     let mut answer = control.try_clone().expect("the control channel can be duplicated");
     for question in BufReader::new(control).lines() {
-        let said = match question.expect("a question").as_str() {
+        let reply = match question.expect("a question").as_str() {
             "host name" => fs::read_to_string("/proc/sys/kernel/hostname").expect("a name").trim().to_string(),
             "interfaces" => {
                 let devices = fs::read_to_string("/proc/net/dev").expect("interfaces");
@@ -57,20 +57,20 @@ fn describe() -> ExitCode {
             }
             other => panic!("no such question: {other}"),
         };
-        writeln!(answer, "{said}").expect("the other side listens");
+        writeln!(answer, "{reply}").expect("the other side listens");
     }
     ExitCode::from(7)
 }
 
 /// Acquires descriptors or memory on request and reports each result, until the control channel closes.
 #[expect(unsafe_code, reason = "the control channel is inherited as a bare number")]
-fn hungry() -> ExitCode {
-    // SAFETY: `Local::spawn` put the channel there, and nothing else in this program uses it.
+fn consume_resources() -> ExitCode {
+    // SAFETY: `LocalCluster::spawn` put the channel there, and nothing else in this program uses it.
     let control = unsafe { UnixStream::from_raw_fd(3) };
     let mut answer = control.try_clone().expect("the control channel can be duplicated");
     let (mut files, mut memory) = (Vec::new(), Vec::new());
-    for wish in BufReader::new(control).lines() {
-        let went = match wish.expect("a command").split_once(' ') {
+    for command in BufReader::new(control).lines() {
+        let result = match command.expect("a command").split_once(' ') {
             None => fs::File::open("/dev/null").map(|file| files.push(file)).map_err(|e| e.to_string()),
             Some(("close", _)) => {
                 files.remove(0);
@@ -78,11 +78,11 @@ fn hungry() -> ExitCode {
             }
             Some((_, bytes)) => {
                 let mut taken: Vec<u8> = Vec::new();
-                let room = taken.try_reserve_exact(bytes.parse().expect("a number"));
-                room.map(|()| memory.push(taken)).map_err(|e| e.to_string())
+                let reserved = taken.try_reserve_exact(bytes.parse().expect("a number"));
+                reserved.map(|()| memory.push(taken)).map_err(|e| e.to_string())
             }
         };
-        writeln!(answer, "{}", went.err().unwrap_or_else(|| "ok".into())).expect("the other side listens");
+        writeln!(answer, "{}", result.err().unwrap_or_else(|| "ok".into())).expect("the other side listens");
     }
     ExitCode::SUCCESS
 }

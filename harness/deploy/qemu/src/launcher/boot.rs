@@ -6,11 +6,11 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
-use duress_agent::command::setting;
-use duress_agent::executable::Carried;
+use duress_agent::command::env_setting;
+use duress_agent::executable::ExecutableBundle;
 use duress_agent::{broker, lock};
 
-use super::{FOLDER, KERNEL, MODULES, NEEDED, make_disk};
+use super::{BASE_MODULES, INSTALL_DIR, KERNEL_VARIABLE, MODULES, make_disk};
 
 /// A kernel image and its module directory.
 pub(super) struct Kernel {
@@ -21,21 +21,22 @@ pub(super) struct Kernel {
 impl Kernel {
     /// Finds the configured kernel, or else the newest readable one.
     pub(super) fn find() -> Result<Kernel, String> {
-        let how = format!("install one (Debian: linux-image-cloud-amd64), or name one by {KERNEL}=/boot/vmlinuz-…");
-        let named = setting(KERNEL).map(PathBuf::from);
+        let hint =
+            format!("install one (Debian: linux-image-cloud-amd64), or name one by {KERNEL_VARIABLE}=/boot/vmlinuz-…");
+        let named = env_setting(KERNEL_VARIABLE).map(PathBuf::from);
         let found = || {
             let boot = fs::read_dir("/boot").ok()?;
             let all = boot.flatten().map(|entry| entry.path());
             all.filter(|path| version(path).is_some() && fs::File::open(path).is_ok()).max()
         };
-        let image = named.or_else(found).ok_or_else(|| format!("no kernel can be read in /boot; {how}"))?;
+        let image = named.or_else(found).ok_or_else(|| format!("no kernel can be read in /boot; {hint}"))?;
         let version = version(&image).ok_or_else(|| format!("{} is not called vmlinuz-…", image.display()))?;
         // The modules are under the parent of the image's directory.
         let root = image.parent().and_then(Path::parent).unwrap_or(Path::new("/"));
         let modules = root.join("lib/modules").join(version);
         match modules.join("modules.dep").is_file() {
             true => Ok(Kernel { image, modules }),
-            false => Err(format!("the kernel {} has no modules in {}; {how}", image.display(), modules.display())),
+            false => Err(format!("the kernel {} has no modules in {}; {hint}", image.display(), modules.display())),
         }
     }
 
@@ -46,16 +47,16 @@ impl Kernel {
     }
 
     /// The module files to load, in dependency order. Unlisted modules are assumed to be built in.
-    fn needed(&self, for_disks: &[&str]) -> Result<Vec<PathBuf>, String> {
+    fn required_modules(&self, disk_modules: &[&str]) -> Result<Vec<PathBuf>, String> {
         let list = fs::read_to_string(self.modules.join("modules.dep")).map_err(|e| e.to_string())?;
         let mut files: Vec<PathBuf> = Vec::new();
-        for name in NEEDED.iter().chain(for_disks) {
-            let is_it = |path: &str| {
+        for name in BASE_MODULES.iter().chain(disk_modules) {
+            let is_match = |path: &str| {
                 let file = path.rsplit('/').next().unwrap_or_default();
                 file.split('.').next().is_some_and(|found| found.replace('-', "_") == *name)
             };
             let Some((file, needs)) =
-                list.lines().filter_map(|line| line.split_once(':')).find(|(file, _)| is_it(file))
+                list.lines().filter_map(|line| line.split_once(':')).find(|(file, _)| is_match(file))
             else {
                 continue;
             };
@@ -76,56 +77,56 @@ fn version(image: &Path) -> Option<&str> {
 }
 
 /// The root file system that VMs boot from.
-pub(super) enum Root {
+pub(super) enum RootFileSystem {
     /// A disk image, which is read on demand.
     Disk(PathBuf),
     /// An initramfs, which works with any kernel but is in memory twice while being unpacked.
     Archive(PathBuf),
 }
 
-impl Root {
+impl RootFileSystem {
     /// Builds the root file system, including `disk_modules`. It is cached in the broker's directory for the lifetime
     /// of this process.
-    pub(super) fn of(kernel: &Kernel, for_disks: &[&str]) -> Result<Root, String> {
+    pub(super) fn build(kernel: &Kernel, disk_modules: &[&str]) -> Result<RootFileSystem, String> {
         static MAKING: Mutex<()> = Mutex::new(());
         let _making = lock(&MAKING);
-        let tree = broker::own_folder().map_err(|e| e.to_string())?.join(format!("root-{}", for_disks.len()));
+        let tree = broker::own_directory().map_err(|e| e.to_string())?.join(format!("root-{}", disk_modules.len()));
         let (disk, archive) = (tree.with_extension("ext4"), tree.with_extension("cpio"));
         if !disk.is_file() && !archive.is_file() {
-            let entries = entries(kernel, for_disks)?;
+            let entries = entries(kernel, disk_modules)?;
             // Also fall back to an initramfs if `mke2fs` is missing.
-            if !kernel.boots_from_disks() || on_disk(&entries, &tree, &disk).is_err() {
+            if !kernel.boots_from_disks() || build_disk(&entries, &tree, &disk).is_err() {
                 let mut all = Archive::default();
                 for (name, content) in &entries {
                     let mode = if content.is_some() { 0o100_755 } else { 0o40_755 };
                     all.add(name, mode, content.as_deref().unwrap_or_default());
                 }
-                fs::write(&archive, all.end()).map_err(|e| format!("can't write {}: {e}", archive.display()))?;
+                fs::write(&archive, all.finish()).map_err(|e| format!("can't write {}: {e}", archive.display()))?;
             }
         }
-        Ok(if archive.is_file() { Root::Archive(archive) } else { Root::Disk(disk) })
+        Ok(if archive.is_file() { RootFileSystem::Archive(archive) } else { RootFileSystem::Disk(disk) })
     }
 }
 
 /// A path and the file's content, or `None` for a directory.
 type Entry = (String, Option<Vec<u8>>);
 
-fn entries(kernel: &Kernel, for_disks: &[&str]) -> Result<Vec<Entry>, String> {
-    let (folder, modules) = (&FOLDER[1..], &MODULES[1..]);
+fn entries(kernel: &Kernel, disk_modules: &[&str]) -> Result<Vec<Entry>, String> {
+    let (folder, modules) = (&INSTALL_DIR[1..], &MODULES[1..]);
     let mut all =
         Vec::from(["dev", "proc", "sys", "tmp", "etc", "run", folder, modules].map(|name| (name.into(), None)));
-    let program = Carried::own()?.in_folder(FOLDER).files;
+    let program = ExecutableBundle::current()?.relocate(INSTALL_DIR).files;
     all.extend(program.into_iter().map(|(name, bytes)| (format!("{folder}/{name}"), Some(bytes))));
-    for (place, path) in kernel.needed(for_disks)?.iter().enumerate() {
+    for (index, path) in kernel.required_modules(disk_modules)?.iter().enumerate() {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
         let bytes = fs::read(path).map_err(|e| format!("can't read {}: {e}", path.display()))?;
-        all.push((format!("{modules}/{place:03}-{name}"), Some(bytes)));
+        all.push((format!("{modules}/{index:03}-{name}"), Some(bytes)));
     }
     Ok(all)
 }
 
 /// Builds a disk image from the entries, staging them in `tree`.
-fn on_disk(entries: &[Entry], tree: &Path, disk: &Path) -> io::Result<()> {
+fn build_disk(entries: &[Entry], tree: &Path, disk: &Path) -> io::Result<()> {
     for (name, content) in entries {
         let path = tree.join(name);
         content.as_ref().map_or_else(|| fs::create_dir_all(&path), |bytes| fs::write(&path, bytes))?;
@@ -161,7 +162,7 @@ impl Archive {
         self.bytes.resize(self.bytes.len().next_multiple_of(4), 0);
     }
 
-    fn end(mut self) -> Vec<u8> {
+    fn finish(mut self) -> Vec<u8> {
         self.add("TRAILER!!!", 0, &[]);
         self.bytes
     }

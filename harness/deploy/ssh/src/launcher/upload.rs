@@ -6,55 +6,55 @@ use std::collections::BTreeMap;
 use std::process::Command;
 use std::sync::{Arc, Mutex, OnceLock};
 
-use duress_agent::command::{fed, printed};
-use duress_agent::executable::{Carried, PROGRAM, THIS_PROGRAM};
+use duress_agent::command::{capture_output, run_with_input};
+use duress_agent::executable::{ExecutableBundle, PROGRAM, THIS_PROGRAM};
 use duress_agent::{lock, now};
 
 use super::{client, in_sh};
 
 /// A script that prints the host's architecture, an executable directory and the cached copies. It removes copies
 /// unused for a week.
-const LOOK: &str = include_str!("inspect.sh");
+const INSPECT_SCRIPT: &str = include_str!("inspect.sh");
 
 /// Computes a value once per key. Concurrent callers wait and share the result. Failures are not cached.
-type Once<K, T> = Mutex<BTreeMap<K, Arc<OnceLock<Result<T, String>>>>>;
+type OnceMap<K, T> = Mutex<BTreeMap<K, Arc<OnceLock<Result<T, String>>>>>;
 
 fn once<K: Ord + Clone, T: Clone>(
-    all: &Once<K, T>,
+    all: &OnceMap<K, T>,
     key: K,
     make: impl FnOnce() -> Result<T, String>,
 ) -> Result<T, String> {
-    let one = lock(all).entry(key.clone()).or_default().clone();
-    one.get_or_init(|| make().inspect_err(|_| drop(lock(all).remove(&key)))).clone()
+    let cell = lock(all).entry(key.clone()).or_default().clone();
+    cell.get_or_init(|| make().inspect_err(|_| drop(lock(all).remove(&key)))).clone()
 }
 
 /// Ensures that the program is on a host, and returns its directory. With `run`, the copy is private to that run.
 ///
 /// # Errors
 /// The reason and a remedy, if the upload fails.
-pub(super) fn on(destination: &str, run: Option<i64>) -> Result<String, String> {
-    static FOLDERS: Once<(String, Option<i64>), String> = Mutex::new(BTreeMap::new());
-    static PROGRAMS: Once<String, Arc<(String, Carried)>> = Mutex::new(BTreeMap::new());
+pub(super) fn ensure_installed(destination: &str, run: Option<i64>) -> Result<String, String> {
+    static FOLDERS: OnceMap<(String, Option<i64>), String> = Mutex::new(BTreeMap::new());
+    static PROGRAMS: OnceMap<String, Arc<(String, ExecutableBundle)>> = Mutex::new(BTreeMap::new());
     once(&FOLDERS, (destination.into(), run), || {
-        let seen = fed(client(destination).arg("sh"), LOOK.as_bytes())?;
-        let said = |what: &'static str| seen.lines().filter_map(move |line| Some(line.split_once(what)?.1));
+        let output = run_with_input(client(destination).arg("sh"), INSPECT_SCRIPT.as_bytes())?;
+        let values = |key: &'static str| output.lines().filter_map(move |line| Some(line.split_once(key)?.1));
         let is_word = |kind: &&str| kind.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
-        let kind = said("duress processor ").find(is_word).ok_or("it doesn't say what its processor is")?;
+        let kind = values("duress processor ").find(is_word).ok_or("it doesn't say what its processor is")?;
         let nowhere = "no program may be put into and run from TMPDIR, /var/tmp or the home folder there";
-        let place = said("duress place ").next().ok_or(nowhere)?;
-        let read = || Carried::for_processor(kind).map(|program| Arc::new((program.hash(), program)));
+        let prefix = values("duress place ").next().ok_or(nowhere)?;
+        let read = || ExecutableBundle::for_architecture(kind).map(|program| Arc::new((program.hash(), program)));
         let (hash, program) = &*once(&PROGRAMS, kind.into(), read)?;
         // Two destinations may be one host.
-        let folder = if run.is_some() { format!("{place}{hash}-{}", now()) } else { format!("{place}{hash}") };
-        if !said("duress copy ").any(|copy| copy == folder) {
-            put(destination, &folder, &program.clone().in_folder(&folder))?;
+        let folder = if run.is_some() { format!("{prefix}{hash}-{}", now()) } else { format!("{prefix}{hash}") };
+        if !values("duress copy ").any(|copy| copy == folder) {
+            upload(destination, &folder, &program.clone().relocate(&folder))?;
         }
         Ok(folder)
     })
 }
 
 /// Uploads the program, and verifies that it runs and has the same version.
-fn put(destination: &str, folder: &str, program: &Carried) -> Result<(), String> {
+fn upload(destination: &str, folder: &str, program: &ExecutableBundle) -> Result<(), String> {
     // Uploads may race. The loser just moves its copy into the existing directory, which is harmless.
     let new = format!("{folder}.{}", now());
     let line = format!(
@@ -63,16 +63,16 @@ fn put(destination: &str, folder: &str, program: &Carried) -> Result<(), String>
          then echo {folder} is no folder of this user >&2; exit 1; fi; \
          {folder}/{PROGRAM} --version 2>&1 || true"
     );
-    let there = fed(client(destination).arg(in_sh(&line)), &program.archive("", &[])?)?;
-    let here = printed(Command::new(THIS_PROGRAM).arg("--version"))?;
+    let remote = run_with_input(client(destination).arg(in_sh(&line)), &program.archive("", &[])?)?;
+    let local = capture_output(Command::new(THIS_PROGRAM).arg("--version"))?;
     // The first word is the program's name, which may differ.
-    let version = here.split_once(' ').map_or("", |(_, version)| version);
-    if there.lines().any(|line| line.ends_with(version)) {
+    let version = local.split_once(' ').map_or("", |(_, version)| version);
+    if remote.lines().any(|line| line.ends_with(version)) {
         return Ok(());
     }
-    printed(client(destination).arg(format!("rm -rf {folder}")))?;
-    let there = there.lines().last().unwrap_or_default();
-    Err(format!("this is version {version}, and its copy says {there:?}; `cargo xtask dist` makes one that fits"))
+    capture_output(client(destination).arg(format!("rm -rf {folder}")))?;
+    let remote = remote.lines().last().unwrap_or_default();
+    Err(format!("this is version {version}, and its copy says {remote:?}; `cargo xtask dist` makes one that fits"))
 }
 
 #[cfg(test)]
@@ -80,8 +80,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_failed_is_tried_again_and_nothing_else() {
-        let all = Once::default();
+    fn only_failures_are_retried() {
+        let all = OnceMap::default();
         assert!(once(&all, "host", || Err("it is down".into())).is_err());
         assert_eq!(once(&all, "host", || Ok(1)), Ok(1));
         assert_eq!(once(&all, "host", || Ok(2)), Ok(1));

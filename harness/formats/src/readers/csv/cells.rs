@@ -5,7 +5,7 @@
 
 use csv_core::{Reader, ReaderBuilder};
 use duress_core::history::Value;
-use duress_core::history::syntax::Fault;
+use duress_core::history::syntax::SyntaxError;
 
 use crate::record;
 
@@ -25,22 +25,22 @@ impl Splitter {
 
     /// Returns the value and byte offset of each cell of a row that starts at byte `start`. Quotes do not affect a
     /// value's type, because some writers quote every cell.
-    pub(super) fn split(&mut self, row: &str, start: usize) -> Result<Vec<(Value, usize)>, Fault> {
+    pub(super) fn split(&mut self, row: &str, start: usize) -> Result<Vec<(Value, usize)>, SyntaxError> {
         let offset = |rest: &str| start + row.len() - rest.len();
         let (mut cells, mut rest) = (Vec::new(), row);
         loop {
             let trimmed = rest.trim_start_matches(' ');
             let (text, after) = if trimmed.starts_with('"') {
-                self.unquote(trimmed).ok_or_else(|| Fault::new(offset(rest), "this quote is never closed"))?
+                self.unquote(trimmed).ok_or_else(|| SyntaxError::new(offset(rest), "this quote is never closed"))?
             } else {
                 rest.split_at(rest.find(self.separator).unwrap_or(rest.len()))
             };
-            cells.push((record::plain(text), offset(rest)));
+            cells.push((record::parse_untyped(text), offset(rest)));
             if after.is_empty() {
                 return Ok(cells);
             }
             let next = after.strip_prefix(self.separator);
-            rest = next.ok_or_else(|| Fault::new(offset(after), "there is something after the closing quote"))?;
+            rest = next.ok_or_else(|| SyntaxError::new(offset(after), "there is something after the closing quote"))?;
         }
     }
 
@@ -75,7 +75,7 @@ mod tests {
             (',', r#""a" b,c"#, Err((14, "there is something after the closing quote"))),
         ] {
             let expected =
-                expected.map(|cells| cells.into_iter().map(|(text, at)| (record::plain(text), at)).collect());
+                expected.map(|cells| cells.into_iter().map(|(text, at)| (record::parse_untyped(text), at)).collect());
             let found = Splitter::new(separator).split(row, 10).map_err(|fault| (fault.at, fault.message));
             assert_eq!(found, expected.map_err(|(at, message)| (at, message.to_string())), "{row}");
         }

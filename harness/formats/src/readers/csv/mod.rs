@@ -5,7 +5,7 @@ mod cells;
 use std::io::Read;
 
 use duress_core::history::Value;
-use duress_core::history::syntax::Fault;
+use duress_core::history::syntax::SyntaxError;
 use smol_str::{SmolStr, format_smolstr};
 
 use self::cells::Splitter;
@@ -13,7 +13,7 @@ use crate::error::ReadError;
 use crate::input::source::Source;
 use crate::pairing::Pairing;
 use crate::record::{self, Columns, Field, Record};
-use crate::timestamp::Stamp;
+use crate::timestamp::ParsedTimestamp;
 
 /// The supported column separators.
 const SEPARATORS: [char; 3] = [',', ';', '\t'];
@@ -58,7 +58,7 @@ pub(crate) fn read<R: Read>(source: &mut Source<R>, columns: &Columns, pairing: 
         if titles > 0 {
             titles -= 1;
             if !is_empty_row(first) && !first.starts_with('#') {
-                pairing.remark("lines above the heading, left out", source.place(start).line);
+                pairing.remark("lines above the heading, left out", source.position(start).line);
             }
             continue;
         }
@@ -67,7 +67,7 @@ pub(crate) fn read<R: Read>(source: &mut Source<R>, columns: &Columns, pairing: 
         let mut open = quotes(first) && !first.starts_with('#');
         while open {
             let length = end - start;
-            let Some(longer) = source.longer(start)? else { break };
+            let Some(longer) = source.extend_line(start)? else { break };
             (start, end) = longer;
             open ^= quotes(&source.window()[start + length..end]);
         }
@@ -81,22 +81,22 @@ pub(crate) fn read<R: Read>(source: &mut Source<R>, columns: &Columns, pairing: 
                     && !comment.starts_with([' ', '#'])
             });
             if known {
-                let words = "this may be an operation or a comment: put the # in quotes, or a blank behind it";
-                return Err(source.locate(Fault::new(start, words)));
+                let message = "this may be an operation or a comment: put the # in quotes, or a blank behind it";
+                return Err(source.locate(SyntaxError::new(start, message)));
             }
             continue;
         }
         let is_first = layout.is_none();
         let layout = layout.get_or_insert_with(|| layout_of(line, declared, columns));
         if is_first && layout.columns.iter().all(|(_, field)| field.is_none()) {
-            return Err(source.locate(Fault::new(
+            return Err(source.locate(SyntaxError::new(
                 start,
                 "this names no column that is known; --map says which is which, as in --map \
                  process=1,f=2,value=3,call=4,return=5",
             )));
         }
         if is_first && let Some(missing) = columns.missing(&cells_of(line, layout.separator)) {
-            return Err(source.locate(Fault::new(start, missing)));
+            return Err(source.locate(SyntaxError::new(start, missing)));
         }
         if is_first && layout.has_heading {
             continue;
@@ -106,12 +106,12 @@ pub(crate) fn read<R: Read>(source: &mut Source<R>, columns: &Columns, pairing: 
         if record.is_err()
             && (is_short() || ends_within_time(line, layout))
             && source.is_unterminated(start)
-            && pairing.cut_line(source.place(start))
+            && pairing.cut_line(source.position(start))
         {
             break;
         }
-        let record = record.map_err(|fault| source.locate(fault))?;
-        pairing.record(record, source.place(start))?;
+        let record = record.map_err(|error| source.locate(error))?;
+        pairing.record(record, source.position(start))?;
     }
     Ok(())
 }
@@ -146,18 +146,19 @@ pub(crate) fn title_lines(text: &str) -> usize {
 }
 
 fn layout_of(line: &str, declared: Option<char>, columns: &Columns) -> Layout {
-    let often = |separator: &char| line.matches(*separator).count();
-    let separator = declared.or(heading(line)).or(SEPARATORS.into_iter().max_by_key(often)).unwrap_or(',');
+    let occurrences = |separator: &char| line.matches(*separator).count();
+    let separator = declared.or(heading(line)).or(SEPARATORS.into_iter().max_by_key(occurrences)).unwrap_or(',');
     let cells = cells_of(line, separator);
-    let fields: Vec<_> = cells.iter().enumerate().map(|(place, name)| columns.field(Some(name), place)).collect();
+    let fields: Vec<_> = cells.iter().enumerate().map(|(index, name)| columns.field(Some(name), index)).collect();
     // A heading has no times in the columns of times.
     let mut times = cells.iter().zip(&fields).filter(|(_, field)| matches!(field, Some(Field::Call | Field::Return)));
-    let has_heading = times.all(|(cell, _)| Stamp::of(&with_decimal_point(record::plain(cell))).is_none());
-    let name = |place: usize| match cells[place] {
+    let has_heading =
+        times.all(|(cell, _)| ParsedTimestamp::from_value(&with_decimal_point(record::parse_untyped(cell))).is_none());
+    let name = |index: usize| match cells[index] {
         name if has_heading && !name.is_empty() => name.into(),
-        _ => format_smolstr!("{}", place + 1),
+        _ => format_smolstr!("{}", index + 1),
     };
-    let columns = fields.into_iter().enumerate().map(|(place, field)| (name(place), field)).collect();
+    let columns = fields.into_iter().enumerate().map(|(index, field)| (name(index), field)).collect();
     Layout { separator, splitter: Splitter::new(separator), columns, has_heading }
 }
 
@@ -166,7 +167,7 @@ fn with_decimal_point(value: Value) -> Value {
     let is_digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
     match value.as_text().and_then(|text| text.split_once(',')) {
         Some((whole, fraction)) if is_digits(whole.strip_prefix('-').unwrap_or(whole)) && is_digits(fraction) => {
-            record::plain(&format!("{whole}.{fraction}"))
+            record::parse_untyped(&format!("{whole}.{fraction}"))
         }
         _ => value,
     }
@@ -178,28 +179,28 @@ fn cells_of(line: &str, separator: char) -> Vec<&str> {
 }
 
 /// The operation of a line that begins at byte `at`.
-fn row(line: &str, at: usize, layout: &mut Layout, columns: &Columns) -> Result<Record, Fault> {
+fn row(line: &str, at: usize, layout: &mut Layout, columns: &Columns) -> Result<Record, SyntaxError> {
     let meanings = &layout.columns;
     let mut cells = layout.splitter.split(line, at)?;
     while cells.len() > meanings.len() && cells.last().is_some_and(|(value, _)| value.is_nil()) {
         cells.pop();
     }
     if cells.len() > meanings.len() {
-        return Err(Fault::new(cells[meanings.len()].1, "there are more columns than in the first line"));
+        return Err(SyntaxError::new(cells[meanings.len()].1, "there are more columns than in the first line"));
     }
     // Missing cells may be truncated, so they cannot be assumed empty.
     if cells.len() < meanings.len() {
         let (here, there) = (cells.len(), meanings.len());
-        return Err(Fault::new(at, format!("there are {here} columns, and {there} in the first line")));
+        return Err(SyntaxError::new(at, format!("there are {here} columns, and {there} in the first line")));
     }
     let (mut fields, mut unused) = (Vec::new(), Vec::new());
-    for ((value, spot), (name, field)) in cells.into_iter().zip(meanings) {
+    for ((value, offset), (name, field)) in cells.into_iter().zip(meanings) {
         let is_time = matches!(field, Some(Field::Call | Field::Return));
         let has_decimal_comma = layout.separator == ';' || (is_time && layout.separator != ',');
         let value = if has_decimal_comma { with_decimal_point(value) } else { value };
         match field {
-            Some(field) => fields.push((*field, value, spot)),
-            None => unused.push((name.clone(), value, spot)),
+            Some(field) => fields.push((*field, value, offset)),
+            None => unused.push((name.clone(), value, offset)),
         }
     }
     Record::with_unused(fields, unused, columns, at)

@@ -14,21 +14,21 @@ use duress_checker_api::{Bar, FaultSpan, Report, Run, Verdict};
 use duress_core::history::{EventKind, Host, Operation, Outcome, Stage, Time, Value};
 use serde::Serialize;
 
-use self::axis::{Clock, micros};
+use self::axis::{TimeAxis, micros};
 use self::lanes::Lanes;
 use self::rates::{Rates, round_width};
 use self::source::Source;
 
 /// The number of operations listed individually.
-const DRAWN: usize = 16_000;
+const MAX_LISTED_OPERATIONS: usize = 16_000;
 /// The maximum number of cells for aggregated operations.
-const CELLS: i64 = 60_000;
+const MAX_CELLS: i64 = 60_000;
 /// The maximum number of facts, role changes or faults. The report states how many were omitted.
-const MARKS: usize = 5_000;
+const MAX_MARKS: usize = 5_000;
 /// The maximum length of an operation's label, in characters.
-const WORDS: usize = 140;
+const MAX_LABEL_CHARS: usize = 140;
 /// The maximum number of anomalies in the navigation.
-const ANOMALIES: usize = 100;
+const MAX_ANOMALIES: usize = 100;
 
 /// The timeline data. Times are in µs since the start.
 #[derive(Serialize)]
@@ -41,7 +41,7 @@ pub(super) struct Chart {
     lanes: Vec<String>,
     operations: Operations,
     /// The aggregated operations.
-    counted: Option<Counted>,
+    counted: Option<AggregatedOperations>,
     faults: Vec<Band>,
     /// The roles of each node over time.
     roles: BTreeMap<Host, Vec<Span>>,
@@ -75,7 +75,7 @@ struct Operations {
 }
 
 #[derive(Serialize)]
-struct Counted {
+struct AggregatedOperations {
     width: i64,
     /// Lane, span, and how many ended ok, fail, info.
     cells: Vec<[u32; 5]>,
@@ -120,16 +120,16 @@ struct Anomaly {
 
 impl Chart {
     /// `None` without operations. They are taken from `source`, and everything else from `run`. O(n log n).
-    pub(super) fn of(run: &Run<'_>, source: Source<'_>, reports: &[Report]) -> Option<Chart> {
-        let clock = Clock::of(run, source);
+    pub(super) fn new(run: &Run<'_>, source: Source<'_>, reports: &[Report]) -> Option<Chart> {
+        let clock = TimeAxis::new(run, source);
         let moments = source.outlines().flat_map(|o| [Some(o.invoked), o.completed]).flatten();
         let end = moments.map(|moment| clock.at(moment)).max()?;
         let end = if run.foreign { end } else { end.max(micros(run.end)) }.max(1);
-        let lanes = Lanes::of(source);
-        let chosen = Chosen::of(run, source, reports);
+        let lanes = Lanes::by_process(source);
+        let chosen = ListedSelection::new(run, source, reports);
         let mut left_out = Vec::new();
         let operations = operations(source, clock, &lanes, &chosen);
-        let (mut facts, clocks) = stated(run);
+        let (mut facts, clocks) = facts_and_clocks(run);
         clip(&mut facts, "facts that nodes stated", &mut left_out);
         let mut faults: Vec<Band> = run.faults.iter().filter_map(band).collect();
         clip(&mut faults, "faults", &mut left_out);
@@ -137,7 +137,7 @@ impl Chart {
             (micros(*time), format!("{phase:?}").to_lowercase())
         };
         Some(Chart {
-            timed: matches!(clock, Clock::Time),
+            timed: matches!(clock, TimeAxis::Time),
             end,
             phases: if run.foreign { Vec::new() } else { run.phases.iter().map(phase).collect() },
             counted: counted(source, clock, &lanes, &chosen, end),
@@ -148,47 +148,48 @@ impl Chart {
             roles: roles(run, end, &mut left_out),
             facts,
             clocks,
-            rates: Rates::of(source, clock, end),
+            rates: Rates::new(source, clock, end),
             syncs: syncs(run, end),
             left_out,
         })
     }
 }
 
-fn clip<T>(list: &mut Vec<T>, what: &str, left_out: &mut Vec<String>) {
-    if list.len() > MARKS {
-        left_out.push(format!("{} of {} {what}", list.len() - MARKS, list.len()));
-        list.truncate(MARKS);
+fn clip<T>(list: &mut Vec<T>, noun: &str, left_out: &mut Vec<String>) {
+    if list.len() > MAX_MARKS {
+        left_out.push(format!("{} of {} {noun}", list.len() - MAX_MARKS, list.len()));
+        list.truncate(MAX_MARKS);
     }
 }
 
 /// The operations to list individually: those of counterexamples, and those around the first violation.
-struct Chosen {
+struct ListedSelection {
     /// A contiguous range of operation indices.
     range: std::ops::Range<usize>,
     /// Further indices, sorted.
     more: Vec<usize>,
 }
 
-impl Chosen {
-    fn of(run: &Run<'_>, source: Source<'_>, reports: &[Report]) -> Chosen {
+impl ListedSelection {
+    fn new(run: &Run<'_>, source: Source<'_>, reports: &[Report]) -> ListedSelection {
         let count = source.len();
         let invalid = || reports.iter().filter(|report| report.verdict == Verdict::Invalid);
-        let place = |time: Time| source.outlines().take_while(|o| o.invoked.time() < time).count();
+        let position = |time: Time| source.outlines().take_while(|o| o.invoked.time() < time).count();
         let last = invalid().find_map(|report| report.core.last().copied());
         let middle = last
-            .or_else(|| invalid().find_map(|report| Some(place(report.bars.last()?.from))))
-            .or_else(|| Some(place(run.faults.first()?.start?)))
+            .or_else(|| invalid().find_map(|report| Some(position(report.bars.last()?.from))))
+            .or_else(|| Some(position(run.faults.first()?.start?)))
             .unwrap_or(0);
         // Show more context before the violation than after it.
-        let from = middle.saturating_sub(DRAWN * 2 / 3).min(count.saturating_sub(DRAWN));
-        let range = from..(from + DRAWN).min(count);
+        let from =
+            middle.saturating_sub(MAX_LISTED_OPERATIONS * 2 / 3).min(count.saturating_sub(MAX_LISTED_OPERATIONS));
+        let range = from..(from + MAX_LISTED_OPERATIONS).min(count);
         let mut more: Vec<usize> = invalid().flat_map(|report| report.core.iter().copied()).collect();
         more.retain(|at| *at < count && !range.contains(at));
         more.sort_unstable();
         more.dedup();
-        more.truncate(DRAWN);
-        Chosen { range, more }
+        more.truncate(MAX_LISTED_OPERATIONS);
+        ListedSelection { range, more }
     }
 
     fn all(&self) -> impl Iterator<Item = usize> {
@@ -198,18 +199,20 @@ impl Chosen {
     }
 
     /// The index of an operation within the selection.
-    fn place(&self, at: usize) -> Option<usize> {
+    fn position(&self, at: usize) -> Option<usize> {
         let before = self.more.partition_point(|other| *other < self.range.start);
         if self.range.contains(&at) {
             return Some(before + at - self.range.start);
         }
-        let place = self.more.binary_search(&at).ok()?;
-        Some(if place < before { place } else { place + self.range.len() })
+        let position = self.more.binary_search(&at).ok()?;
+        Some(if position < before { position } else { position + self.range.len() })
     }
 }
 
-fn operations(source: Source<'_>, clock: Clock, lanes: &Lanes, chosen: &Chosen) -> Operations {
-    let at = |place: usize| if place < source.len() { clock.at(source.outline(place).invoked) } else { i64::MAX >> 12 };
+fn operations(source: Source<'_>, clock: TimeAxis, lanes: &Lanes, chosen: &ListedSelection) -> Operations {
+    let at = |position: usize| {
+        if position < source.len() { clock.at(source.outline(position).invoked) } else { i64::MAX >> 12 }
+    };
     let whole = (if chosen.range.start == 0 { 0 } else { at(chosen.range.start) }, at(chosen.range.end));
     let mut all = Operations { total: source.len(), whole, ..Operations::default() };
     for at in chosen.all() {
@@ -220,43 +223,49 @@ fn operations(source: Source<'_>, clock: Clock, lanes: &Lanes, chosen: &Chosen) 
         all.lane.push(lanes.lane(operation.process));
         all.process.push(operation.process.0);
         all.outcome.push(operation.outcome as u8);
-        all.words.push(words(operation));
+        all.words.push(label(operation));
     }
     all
 }
 
 /// Describes an operation's request, result and responding node.
-fn words(operation: &Operation) -> String {
+fn label(operation: &Operation) -> String {
     let answer = match (operation.outcome, &operation.result, operation.error_name()) {
         // A write-only operation echoes its argument as its result.
-        (Outcome::Ok, Some(result), _) if *result != operation.op.value => operation.op.answer(result),
+        (Outcome::Ok, Some(result), _) if *result != operation.op.value => operation.op.render_result(result),
         (Outcome::Ok, ..) => "ok".into(),
         (_, _, Some(error)) => error.to_string(),
         (_, _, None) => operation.error.as_ref().map_or_else(|| "no answer".into(), Value::to_string),
     };
     let by = operation.node.as_ref().map_or_else(String::new, |node| format!(" by {node}"));
     let term = operation.term.filter(|term| *term > 0).map_or_else(String::new, |term| format!(" in term {term}"));
-    let words = format!("{} → {answer}{by}{term}", operation.op);
-    if words.len() <= WORDS { words } else { words.chars().take(WORDS).chain(['…']).collect() }
+    let label = format!("{} → {answer}{by}{term}", operation.op);
+    if label.len() <= MAX_LABEL_CHARS { label } else { label.chars().take(MAX_LABEL_CHARS).chain(['…']).collect() }
 }
 
-fn counted(source: Source<'_>, clock: Clock, lanes: &Lanes, chosen: &Chosen, end: i64) -> Option<Counted> {
+fn counted(
+    source: Source<'_>,
+    clock: TimeAxis,
+    lanes: &Lanes,
+    chosen: &ListedSelection,
+    end: i64,
+) -> Option<AggregatedOperations> {
     if source.len() == chosen.range.len() {
         return None;
     }
-    let width = round_width(end, (CELLS / lanes.names.len().max(1) as i64).clamp(20, 1_000));
+    let width = round_width(end, (MAX_CELLS / lanes.names.len().max(1) as i64).clamp(20, 1_000));
     let spans = (end / width) as usize + 1;
     let mut counts = vec![[0u32; 3]; spans * lanes.names.len()];
     for (at, operation) in source.outlines().enumerate() {
-        if chosen.place(at).is_none() {
+        if chosen.position(at).is_none() {
             let span = (clock.at(operation.invoked) / width) as usize;
             counts[lanes.lane(operation.process) as usize * spans + span][operation.outcome as usize] += 1;
         }
     }
-    let cell = |(place, [ok, fail, info]): (usize, [u32; 3])| {
-        (ok + fail + info > 0).then_some([(place / spans) as u32, (place % spans) as u32, ok, fail, info])
+    let cell = |(position, [ok, fail, info]): (usize, [u32; 3])| {
+        (ok + fail + info > 0).then_some([(position / spans) as u32, (position % spans) as u32, ok, fail, info])
     };
-    Some(Counted { width, cells: counts.into_iter().enumerate().filter_map(cell).collect() })
+    Some(AggregatedOperations { width, cells: counts.into_iter().enumerate().filter_map(cell).collect() })
 }
 
 fn band(fault: &FaultSpan) -> Option<Band> {
@@ -311,7 +320,7 @@ fn roles(run: &Run<'_>, end: i64, left_out: &mut Vec<String>) -> BTreeMap<Host, 
 type Clocks = BTreeMap<String, Vec<(i64, f64)>>;
 
 /// Collects the reported facts and the measured clock offsets.
-fn stated(run: &Run<'_>) -> (Vec<(i64, String)>, Clocks) {
+fn facts_and_clocks(run: &Run<'_>) -> (Vec<(i64, String)>, Clocks) {
     let (mut facts, mut clocks) = (Vec::new(), Clocks::new());
     for event in run.events {
         let at = micros(event.time);
@@ -334,10 +343,10 @@ fn stated(run: &Run<'_>) -> (Vec<(i64, String)>, Clocks) {
 }
 
 /// The minimum bucket width in µs. It spans at least two disk samples, so that no bucket looks idle by chance.
-const SYNCS: i64 = 500_000;
+const MIN_SYNC_BUCKET_US: i64 = 500_000;
 
 fn syncs(run: &Run<'_>, end: i64) -> Option<Syncs> {
-    let width = round_width(end, 400).max(SYNCS);
+    let width = round_width(end, 400).max(MIN_SYNC_BUCKET_US);
     let spans = (end / width) as usize + 1;
     let mut nodes: BTreeMap<Host, Vec<u32>> = BTreeMap::new();
     let mut known: BTreeMap<&Host, f64> = BTreeMap::new();
@@ -355,7 +364,13 @@ fn syncs(run: &Run<'_>, end: i64) -> Option<Syncs> {
 }
 
 /// The navigation targets: checker findings and unverified faults.
-fn anomalies(run: &Run<'_>, source: Source<'_>, clock: Clock, reports: &[Report], chosen: &Chosen) -> Vec<Anomaly> {
+fn anomalies(
+    run: &Run<'_>,
+    source: Source<'_>,
+    clock: TimeAxis,
+    reports: &[Report],
+    chosen: &ListedSelection,
+) -> Vec<Anomaly> {
     let mut found: Vec<Anomaly> = Vec::new();
     for report in reports.iter().filter(|report| report.verdict != Verdict::Valid) {
         let core = report.core.iter().filter(|at| **at < source.len()).map(|at| source.outline(*at));
@@ -363,7 +378,7 @@ fn anomalies(run: &Run<'_>, source: Source<'_>, clock: Clock, reports: &[Report]
         let bars = report.bars.iter().flat_map(|Bar { from, to, .. }| [micros(*from), micros(*to)]);
         let times: Vec<i64> = times.chain(bars).collect();
         if let (Some(from), Some(to)) = (times.iter().min(), times.iter().max()) {
-            let operations = report.core.iter().filter_map(|at| chosen.place(*at)).collect();
+            let operations = report.core.iter().filter_map(|at| chosen.position(*at)).collect();
             found.push(Anomaly {
                 from: *from,
                 to: *to,
@@ -377,6 +392,6 @@ fn anomalies(run: &Run<'_>, source: Source<'_>, clock: Clock, reports: &[Report]
         let what = format!("not proven: {}", fault.what);
         found.push(Anomaly { from: micros(from), to: micros(end), what, operations: Vec::new() });
     }
-    found.truncate(ANOMALIES);
+    found.truncate(MAX_ANOMALIES);
     found
 }

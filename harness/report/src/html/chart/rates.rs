@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use duress_core::history::{Host, Outcome};
 use serde::Serialize;
 
-use super::axis::Clock;
+use super::axis::TimeAxis;
 use super::source::Source;
 
 /// The maximum number of points per curve.
-const MOST: i64 = 400;
+const MAX_POINTS: i64 = 400;
 
 /// The latency quantiles, in parts per 10,000.
 const QUANTILES: [usize; 5] = [5_000, 9_000, 9_900, 9_990, 10_000];
@@ -29,12 +29,12 @@ pub(super) struct Rates {
 
 impl Rates {
     /// O(n log n).
-    pub(super) fn of(source: Source<'_>, clock: Clock, end: i64) -> Rates {
-        let width = round_width(end, MOST);
+    pub(super) fn new(source: Source<'_>, clock: TimeAxis, end: i64) -> Rates {
+        let width = round_width(end, MAX_POINTS);
         let spans = (end / width) as usize + 1;
         let mut outcomes = [(); 3].map(|()| vec![0; spans]);
         let mut nodes: BTreeMap<Host, Vec<u32>> = BTreeMap::new();
-        let mut took: Vec<(u32, i64)> = Vec::new();
+        let mut samples: Vec<(u32, i64)> = Vec::new();
         for (at, operation) in source.outlines().enumerate() {
             let Some(ended) = operation.completed.map(|moment| clock.at(moment)) else { continue };
             let span = ((ended / width).max(0) as usize).min(spans - 1);
@@ -42,7 +42,7 @@ impl Rates {
             if operation.outcome != Outcome::Ok {
                 continue;
             }
-            took.push((span as u32, (ended - clock.at(operation.invoked)).max(0)));
+            samples.push((span as u32, (ended - clock.at(operation.invoked)).max(0)));
             if let Some(node) = source.with_hosts(at).and_then(|full| full.node.as_ref()) {
                 match nodes.get_mut(node) {
                     Some(counts) => counts[span] += 1,
@@ -54,9 +54,9 @@ impl Rates {
                 }
             }
         }
-        took.sort_unstable();
+        samples.sort_unstable();
         let mut latencies = [(); 5].map(|()| vec![-1; spans]);
-        for span in took.chunk_by(|a, b| a.0 == b.0) {
+        for span in samples.chunk_by(|a, b| a.0 == b.0) {
             for (curve, share) in latencies.iter_mut().zip(QUANTILES) {
                 let rank = (span.len() * share).div_ceil(10_000).max(1);
                 curve[span[0].0 as usize] = span[rank - 1].1;
@@ -67,10 +67,11 @@ impl Rates {
 }
 
 /// The smallest round width (1, 2 or 5 times a power of ten) that fits fewer than `max_buckets` times into `length`.
-pub(super) fn round_width(length: i64, most: i64) -> i64 {
+pub(super) fn round_width(length: i64, max_buckets: i64) -> i64 {
     let mut decade = 1;
     loop {
-        if let Some(width) = [1, 2, 5].map(|step| step * decade).into_iter().find(|width| length / width < most) {
+        if let Some(width) = [1, 2, 5].map(|step| step * decade).into_iter().find(|width| length / width < max_buckets)
+        {
             return width;
         }
         decade *= 10;

@@ -3,13 +3,13 @@
 use std::borrow::Cow;
 
 use duress_core::history::Operation;
-use duress_core::history::packed::{Compact, Outline};
+use duress_core::history::packed::{CompactHistory, OperationOutline};
 
 /// The operations of a history, in the order of their invocations.
 #[derive(Clone, Copy)]
 pub(crate) enum Source<'a> {
     Full(&'a [Operation]),
-    Packed(&'a Compact),
+    Packed(&'a CompactHistory),
 }
 
 impl<'a> Source<'a> {
@@ -21,14 +21,14 @@ impl<'a> Source<'a> {
     }
 
     #[inline]
-    pub(super) fn outline(self, at: usize) -> Outline {
+    pub(super) fn outline(self, at: usize) -> OperationOutline {
         match self {
-            Source::Full(operations) => Outline::from(&operations[at]),
+            Source::Full(operations) => OperationOutline::from(&operations[at]),
             Source::Packed(history) => history.outline(at),
         }
     }
 
-    pub(super) fn outlines(self) -> impl Iterator<Item = Outline> + 'a {
+    pub(super) fn outlines(self) -> impl Iterator<Item = OperationOutline> + 'a {
         (0..self.len()).map(move |at| self.outline(at))
     }
 

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use duress_core::history::Host;
 use duress_deploy_api::disks::LossReport;
-use duress_scheduler::Found;
+use duress_scheduler::FaultFindings;
 
-use super::super::{InForce, Nemesis, blocking};
-use super::Force;
+use super::super::{InjectedFault, Nemesis, blocking};
+use super::DiskFaultState;
 use crate::RunError;
 
 /// After this many successful operations a target that stores anything has written to its disks.
@@ -17,12 +17,12 @@ impl Nemesis {
     /// Makes everything that the nodes wrote during their startup durable, as it would be on a cluster that has
     /// been running for a while.
     pub(crate) async fn prepare_disks(self: &Arc<Self>) -> Result<(), RunError> {
-        let mut force = self.force.lock().await;
+        let mut state = self.state.lock().await;
         for node in 0..self.cluster.node_names.len() {
             let Some(disk) = self.cluster.disk(node).cloned() else { continue };
             blocking(move || disk.checkpoint()).await??;
         }
-        force.disks.at_start = self.modifications();
+        state.disks.at_start = self.modifications();
         Ok(())
     }
 
@@ -35,12 +35,12 @@ impl Nemesis {
     /// Rejects a fault whose disks hold none of the target's data: our probes would show it, but it tests nothing.
     pub(super) fn check_usage(
         &self,
-        in_force: &InForce,
+        active: &InjectedFault,
         power_loss: bool,
-        force: &Force,
-        found: &mut Found,
+        state: &DiskFaultState,
+        findings: &mut FaultFindings,
     ) -> Result<(), RunError> {
-        let hosts = &in_force.resolved.hosts;
+        let hosts = &active.resolved.hosts;
         let mut unused = Vec::new();
         for host in hosts {
             let disk = self.disk(host)?;
@@ -54,37 +54,37 @@ impl Nemesis {
         } else if power_loss
             && scheduled
             && self.progress.snapshot().ok >= MIN_OPERATIONS
-            && self.modifications() == force.at_start
+            && self.modifications() == state.at_start
         {
             unused.extend(hosts.iter().map(Host::as_str));
             "no node has written to its faulty disk since the workload started".into()
         } else {
             return Ok(());
         };
-        found
-            .wrong
+        findings
+            .problems
             .push(format!("{why}; the disk covers only a node's data directory ({{data}}, or a Compose volume)"));
-        found.figures.insert("unused_disks".into(), unused.len() as f64);
+        findings.metrics.insert("unused_disks".into(), unused.len() as f64);
         Ok(())
     }
 }
 
 /// Appends the paths that a power loss changed to its evidence. The checker `faults-proven` quotes them.
-pub(super) fn report_losses(in_force: &InForce, force: &Force, found: &mut Found) {
-    let report_of = |host: &Host| force.losses.get(&(in_force.number, host.clone()));
+pub(super) fn report_losses(active: &InjectedFault, state: &DiskFaultState, findings: &mut FaultFindings) {
+    let report_of = |host: &Host| state.losses.get(&(active.number, host.clone()));
     let reports: Vec<(&Host, &LossReport)> =
-        in_force.resolved.hosts.iter().filter_map(|host| Some((host, report_of(host)?))).collect();
-    let total = |of: fn(&LossReport) -> u64| reports.iter().map(|(_, report)| of(report)).sum::<u64>() as f64;
-    found.figures.insert("bytes_reordered".into(), total(|report| report.reordered));
+        active.resolved.hosts.iter().filter_map(|host| Some((host, report_of(host)?))).collect();
+    let total = |field: fn(&LossReport) -> u64| reports.iter().map(|(_, report)| field(report)).sum::<u64>() as f64;
+    findings.metrics.insert("bytes_reordered".into(), total(|report| report.reordered));
     let describe = |(host, report): &(&Host, &LossReport)| {
         let mut paths: Vec<String> = report.paths.iter().map(ToString::to_string).collect();
         paths.extend((report.omitted > 0).then(|| format!("and {} more", report.omitted)));
         (!paths.is_empty()).then(|| format!("{host}: {}", paths.join(", ")))
     };
     let lost: Vec<String> = reports.iter().filter_map(describe).collect();
-    let claims = if found.wrong.is_empty() { &mut found.seen } else { &mut found.wrong };
+    let claims = if findings.problems.is_empty() { &mut findings.confirmed } else { &mut findings.problems };
     if let Some(last) = claims.last_mut().filter(|_| !lost.is_empty()) {
         last.push_str(&format!("; unsynced changes lost: {}", lost.join("; ")));
-        found.figures.insert("paths_lost".into(), total(|report| report.paths.len() as u64 + report.omitted));
+        findings.metrics.insert("paths_lost".into(), total(|report| report.paths.len() as u64 + report.omitted));
     }
 }

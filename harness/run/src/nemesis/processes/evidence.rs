@@ -4,19 +4,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use duress_core::history::{Host, Stage};
-use duress_deploy_api::{Knocked, ProcessState, Resource};
-use duress_fault::{HostHarm, Resolved};
+use duress_deploy_api::{AcceptProbe, ProcessState, Resource};
+use duress_fault::{HostFault, ResolvedFault};
 use tokio::time::Instant;
 
-use super::{Ended, Force, spare};
+use super::{HealedFault, ProcessFaultState, spare};
 use crate::RunError;
 use crate::nemesis::throttle;
-use crate::nemesis::{Found, InForce, Nemesis, blocking};
+use crate::nemesis::{FaultFindings, InjectedFault, Nemesis, blocking};
 
 /// How many connections to open beyond a node's free descriptors.
-const KNOCKS: u32 = 4;
+const EXTRA_CONNECTIONS: u32 = 4;
 /// How long a node may take to acknowledge a tamper command.
-const ANSWERS: Duration = Duration::from_secs(2);
+const ACK_TIMEOUT: Duration = Duration::from_secs(2);
 /// How many times to try a measurement before accepting that it failed. Time slices can be late on a busy machine.
 const ATTEMPTS: usize = 4;
 /// With more spare descriptors than this, no connections are opened and the limit itself is the evidence.
@@ -24,67 +24,67 @@ const MAX_SPARE: u32 = 64;
 
 impl Nemesis {
     /// Lists problems with the processes that a fault is about to affect.
-    pub(in crate::nemesis) async fn wrong_processes(
+    pub(in crate::nemesis) async fn process_problems(
         &self,
-        resolved: &Resolved,
-        force: &crate::nemesis::Force,
+        resolved: &ResolvedFault,
+        faults: &crate::nemesis::FaultState,
     ) -> Vec<String> {
-        let mut wrong = Vec::new();
+        let mut problems = Vec::new();
         for host in &resolved.hosts {
             // The process must be running unless another fault keeps it down.
-            let (claim, ok) = self.measure_state(host, &force.processes);
+            let (claim, ok) = self.measure_state(host, &faults.processes);
             if !ok {
-                wrong.push(claim);
+                problems.push(claim);
             }
         }
-        wrong
+        problems
     }
 
     pub(in crate::nemesis) async fn measure_processes(
         self: &Arc<Self>,
-        in_force: &InForce,
-        harm: HostHarm,
-        force: &crate::nemesis::Force,
+        active: &InjectedFault,
+        fault: HostFault,
+        faults: &crate::nemesis::FaultState,
         stage: Stage,
-    ) -> Found {
-        let force = &force.processes;
-        if let HostHarm::Slow(_) = harm {
-            return self.measure_shares(&in_force.resolved.hosts, force, stage).await;
+    ) -> FaultFindings {
+        let faults = &faults.processes;
+        if let HostFault::Slow(_) = fault {
+            return self.measure_shares(&active.resolved.hosts, faults, stage).await;
         }
-        let mut found = Found::default();
-        for host in &in_force.resolved.hosts {
-            let claim = match (harm, stage) {
-                (HostHarm::CrashLoop { .. }, _) => self.measure_lives(host, force, stage, &mut found).await,
-                (HostHarm::Memory { .. } | HostHarm::Descriptors { .. }, _) => {
-                    self.measure_limit(host, harm, force, stage, &mut found).await
+        let mut findings = FaultFindings::default();
+        for host in &active.resolved.hosts {
+            let claim = match (fault, stage) {
+                (HostFault::CrashLoop { .. }, _) => self.measure_crash_loop(host, faults, stage, &mut findings).await,
+                (HostFault::Memory { .. } | HostFault::Descriptors { .. }, _) => {
+                    self.measure_limit(host, fault, faults, stage, &mut findings).await
                 }
-                (HostHarm::Lie(_) | HostHarm::Stall(_), _) => {
-                    self.measure_tampering(host, harm, force, stage, &mut found).await
+                (HostFault::Lie(_) | HostFault::Stall(_), _) => {
+                    self.measure_tampering(host, fault, faults, stage, &mut findings).await
                 }
-                (HostHarm::Shutdown, Stage::Start) => {
-                    let (state, ok) = self.measure_state(host, force);
-                    (force.stopped.get(host).map_or(state.clone(), |how| format!("{how}; {state}")), ok)
+                (HostFault::Shutdown, Stage::Start) => {
+                    let (state, ok) = self.measure_state(host, faults);
+                    (faults.stopped.get(host).map_or(state.clone(), |outcome| format!("{outcome}; {state}")), ok)
                 }
-                (HostHarm::Stop, Stage::End) => self.or_excused(host, self.measure_state(host, force)),
-                (_, Stage::Start) => self.measure_state(host, force),
-                (_, Stage::End) => self.measure_return(host, force).await,
+                (HostFault::Stop, Stage::End) => self.or_excused(host, self.measure_state(host, faults)),
+                (_, Stage::Start) => self.measure_state(host, faults),
+                (_, Stage::End) => self.measure_return(host, faults).await,
             };
-            found.claim(claim);
+            findings.record(claim);
         }
-        found
+        findings
     }
 
     /// Compares the state of a process with its expected state.
-    fn measure_state(&self, host: &Host, force: &Force) -> (String, bool) {
+    fn measure_state(&self, host: &Host, faults: &ProcessFaultState) -> (String, bool) {
         let state = self.cluster.process_state(host);
-        let ok = if force.looping.contains_key(host) {
+        let ok = if faults.looping.contains_key(host) {
             // Any state is possible in a crash loop.
             true
-        } else if force.crashed.contains_key(host) || self.is_halted(host) {
+        } else if faults.crashed.contains_key(host) || self.is_halted(host) {
             state == ProcessState::Gone
-        } else if force.paused.contains_key(host) {
+        } else if faults.paused.contains_key(host) {
             state == ProcessState::Stopped
-        } else if force.slowed.contains_key(host) {
+        } else if faults.slowed.contains_key(host) {
             matches!(state, ProcessState::Running | ProcessState::Stopped)
         } else {
             state == ProcessState::Running
@@ -98,22 +98,22 @@ impl Nemesis {
     }
 
     /// Accepts a failed measurement after a heal if the node is down for another recorded reason.
-    fn or_excused(&self, host: &Host, (words, ok): (String, bool)) -> (String, bool) {
+    fn or_excused(&self, host: &Host, (description, ok): (String, bool)) -> (String, bool) {
         let node = self.cluster.node_index(host).filter(|_| !ok);
-        match node.and_then(|node| self.cluster.why_down(node)) {
+        match node.and_then(|node| self.cluster.down_reason(node)) {
             Some(why) => (format!("{host} has no process, for {why}"), true),
-            None => (words, ok),
+            None => (description, ok),
         }
     }
 
     /// Verifies that a healed node becomes ready.
-    async fn measure_return(&self, host: &Host, force: &Force) -> (String, bool) {
-        if force.down().any(|down| down == host) {
-            return self.or_excused(host, self.measure_state(host, force));
+    async fn measure_return(&self, host: &Host, faults: &ProcessFaultState) -> (String, bool) {
+        if faults.down().any(|down| down == host) {
+            return self.or_excused(host, self.measure_state(host, faults));
         }
         let began = Instant::now();
         let ready = match self.cluster.node_index(host) {
-            Some(node) => self.cluster.wait_ready(node, self.cluster.patience).await,
+            Some(node) => self.cluster.wait_ready(node, self.cluster.ready_timeout).await,
             None => Err(RunError::Harness(format!("{host} is no node"))),
         };
         match ready {
@@ -126,143 +126,154 @@ impl Nemesis {
     async fn measure_tampering(
         &self,
         host: &Host,
-        harm: HostHarm,
-        force: &Force,
+        fault: HostFault,
+        faults: &ProcessFaultState,
         stage: Stage,
-        found: &mut Found,
+        findings: &mut FaultFindings,
     ) -> (String, bool) {
-        let (Ok(node), Some((_, order))) = (self.node(host), force.tampered.get(host)) else {
+        let (Ok(node), Some((_, sequence))) = (self.node(host), faults.tampered.get(host)) else {
             return (format!("{host} was not asked to harm its messages"), false);
         };
-        let (began, mut said) = (Instant::now(), self.cluster.tampered(node));
-        while said.order < *order && began.elapsed() < ANSWERS {
-            if force.down().any(|down| down == host) {
-                return self.measure_state(host, force);
+        let (began, mut reported) = (Instant::now(), self.cluster.tampered(node));
+        while reported.order < *sequence && began.elapsed() < ACK_TIMEOUT {
+            if faults.down().any(|down| down == host) {
+                return self.measure_state(host, faults);
             }
-            tokio::time::sleep(ANSWERS / 100).await;
-            said = self.cluster.tampered(node);
+            tokio::time::sleep(ACK_TIMEOUT / 100).await;
+            reported = self.cluster.tampered(node);
         }
-        let (figure, count, words) = match harm {
-            HostHarm::Lie(_) => ("forged", said.forged, "were forged"),
-            _ => ("stalled", said.stalled, "had to wait"),
+        let (metric, count, description) = match fault {
+            HostFault::Lie(_) => ("forged", reported.forged, "were forged"),
+            _ => ("stalled", reported.stalled, "had to wait"),
         };
-        found.figure(figure, host, count as f64);
-        let does = *order > 0 && said.order >= *order;
-        let so_far = format!("{count} of its messages {words}");
+        findings.add_metric(metric, host, count as f64);
+        let acknowledged = *sequence > 0 && reported.order >= *sequence;
+        let so_far = format!("{count} of its messages {description}");
         (
-            match (does, stage) {
+            match (acknowledged, stage) {
                 (false, _) => format!("{host} doesn't confirm what is done to its messages; {so_far}"),
                 (true, Stage::Start) => format!("{host} confirms what is done to its messages"),
                 (true, Stage::End) => format!("{host} treats its messages as before; {so_far}"),
             },
-            does,
+            acknowledged,
         )
     }
 
     /// Measures the share of time for which the processes of a fault's hosts run.
-    async fn measure_shares(self: &Arc<Self>, hosts: &[Host], force: &Force, stage: Stage) -> Found {
-        let judged = |host, claim| if stage == Stage::End { self.or_excused(host, claim) } else { claim };
-        let mut found = Found::default();
+    async fn measure_shares(
+        self: &Arc<Self>,
+        hosts: &[Host],
+        faults: &ProcessFaultState,
+        stage: Stage,
+    ) -> FaultFindings {
+        let excuse = |host, claim| if stage == Stage::End { self.or_excused(host, claim) } else { claim };
+        let mut findings = FaultFindings::default();
         for _ in 0..ATTEMPTS {
             let processes: Vec<_> = hosts.iter().map(|host| self.cluster.process(host)).collect();
             let watched = match blocking(move || throttle::watch(&processes)).await {
                 Ok(watched) => watched,
-                Err(e) => return Found { wrong: vec![e.to_string()], ..Found::default() },
+                Err(e) => return FaultFindings { problems: vec![e.to_string()], ..FaultFindings::default() },
             };
-            found = Found::default();
+            findings = FaultFindings::default();
             for (host, seen) in hosts.iter().zip(watched) {
-                if force.down().any(|down| down == host) {
-                    found.claim(judged(host, self.measure_state(host, force)));
+                if faults.down().any(|down| down == host) {
+                    findings.record(excuse(host, self.measure_state(host, faults)));
                     continue;
                 }
-                found.figure("stopped_share", host, seen.stopped);
-                found.figure("processor_share", host, seen.used);
+                findings.add_metric("stopped_share", host, seen.stopped);
+                findings.add_metric("processor_share", host, seen.used);
                 let (stopped, used) = (seen.stopped * 100.0, seen.used * 100.0);
-                let words =
+                let description =
                     format!("{host} was stopped in {stopped:.0} % of the looks, and used {used:.0} % of a processor");
-                found.claim(judged(host, (words, throttle::fits(&seen, force.share(host)))));
+                findings.record(excuse(host, (description, throttle::fits(&seen, faults.share(host)))));
             }
-            if found.wrong.is_empty() {
+            if findings.problems.is_empty() {
                 break;
             }
         }
-        found
+        findings
     }
 
     /// Verifies a crash loop by its number of kills.
-    async fn measure_lives(&self, host: &Host, force: &Force, stage: Stage, found: &mut Found) -> (String, bool) {
+    async fn measure_crash_loop(
+        &self,
+        host: &Host,
+        faults: &ProcessFaultState,
+        stage: Stage,
+        findings: &mut FaultFindings,
+    ) -> (String, bool) {
         if stage == Stage::Start {
-            let ended = match force.looping.get(host) {
-                Some(lives) => lives.begun().await,
+            let ended = match faults.looping.get(host) {
+                Some(crash_loop) => crash_loop.wait_for_first_kill().await,
                 None => 0,
             };
             return (format!("{host} was killed and seen gone {} so far", times(ended)), ended >= 1);
         }
-        let ended = force.ended.get(host).copied().unwrap_or_default().lives;
-        found.figure("lives", host, ended as f64);
-        let (again, well) = self.measure_return(host, force).await;
+        let ended = faults.ended.get(host).copied().unwrap_or_default().kills;
+        findings.add_metric("lives", host, ended as f64);
+        let (recovery, recovered) = self.measure_return(host, faults).await;
         // A node whose disk prevents it from starting can be killed only once.
-        let halted = self.cluster.node_index(host).is_some_and(|node| self.cluster.conducting.lock().is_halted(node));
+        let halted = self.cluster.node_index(host).is_some_and(|node| self.cluster.scheduler.lock().is_halted(node));
         let enough = if halted { 1 } else { 2 };
-        (format!("{host} was killed and seen gone {}; {again}", times(ended)), well && ended >= enough)
+        (format!("{host} was killed and seen gone {}; {recovery}", times(ended)), recovered && ended >= enough)
     }
 
     /// Compares the limit that the kernel reports with the expected one.
     async fn measure_limit(
         self: &Arc<Self>,
         host: &Host,
-        harm: HostHarm,
-        force: &Force,
+        fault: HostFault,
+        faults: &ProcessFaultState,
         stage: Stage,
-        found: &mut Found,
+        findings: &mut FaultFindings,
     ) -> (String, bool) {
-        let Some((resource, spare)) = spare(harm) else { return (format!("{host} was not limited"), false) };
+        let Some((resource, spare)) = spare(fault) else { return (format!("{host} was not limited"), false) };
         if stage == Stage::End {
-            let Ended { lives: died, limit: before } = force.ended.get(host).copied().unwrap_or_default();
-            found.figure("deaths", host, died as f64);
-            let (again, well) = self.measure_return(host, force).await;
-            let words =
-                if died > 0 { format!("{host} died of it; {again}") } else { format!("{host} lived through it") };
-            let lifted = match (self.limit_of(host, resource).0, force.limit(host, resource)) {
+            let HealedFault { kills: died, limit: before } = faults.ended.get(host).copied().unwrap_or_default();
+            findings.add_metric("deaths", host, died as f64);
+            let (recovery, recovered) = self.measure_return(host, faults).await;
+            let description =
+                if died > 0 { format!("{host} died of it; {recovery}") } else { format!("{host} lived through it") };
+            let lifted = match (self.limit_of(host, resource).0, faults.limit(host, resource)) {
                 (None, _) => true,
                 (Some(limit), Some(others)) => limit == others,
                 (Some(limit), None) => limit > before,
             };
             return match lifted {
-                true => (words, well),
-                false => (format!("{host} is still limited; {words}"), false),
+                true => (description, recovered),
+                false => (format!("{host} is still limited; {description}"), false),
             };
         }
-        let Some(claimed) = force.limit(host, resource) else { return (format!("{host} was not limited"), false) };
+        let Some(claimed) = faults.limit(host, resource) else { return (format!("{host} was not limited"), false) };
         let (limit, used) = self.limit_of(host, resource);
         let (Some(limit), Some(used)) = (limit, used) else {
             // The limit may kill the node immediately.
             let died = self.cluster.process_state(host) == ProcessState::Gone && claimed < u64::MAX;
             return (format!("the process of {host} is gone"), died);
         };
-        found.figure("limit", host, limit as f64);
-        found.figure("used", host, used as f64);
-        let most = if limit == u64::MAX { "any number of".into() } else { format!("at most {limit}") };
-        let claim = format!("{host} uses {used} of {most} {}", unit(resource));
+        findings.add_metric("limit", host, limit as f64);
+        findings.add_metric("used", host, used as f64);
+        let bound = if limit == u64::MAX { "any number of".into() } else { format!("at most {limit}") };
+        let claim = format!("{host} uses {used} of {bound} {}", unit(resource));
         if limit != claimed || resource != Resource::Descriptors || spare > MAX_SPARE.into() {
             return (claim, limit == claimed);
         }
-        let mut knocked = Knocked { tried: 0, waiting: 0 };
+        let mut probe = AcceptProbe { tried: 0, waiting: 0 };
         for _ in 0..ATTEMPTS {
             let Some(process) = self.cluster.process(host) else { return (claim, false) };
             // The node may have closed descriptors since the limit was set, and may do so again.
             let room = limit.saturating_sub(self.limit_of(host, resource).1.unwrap_or(used));
-            let often = room.clamp(spare, MAX_SPARE.into()) as u32 + KNOCKS;
-            knocked = match blocking(move || Ok(process.knock(often)?)).await.and_then(|knocked| knocked) {
-                Ok(knocked) => knocked,
+            let connections = room.clamp(spare, MAX_SPARE.into()) as u32 + EXTRA_CONNECTIONS;
+            probe = match blocking(move || Ok(process.knock(connections)?)).await.and_then(|probe| probe) {
+                Ok(probe) => probe,
                 Err(e) => return (format!("{claim}; {e}"), false),
             };
-            if knocked.waiting > 0 {
+            if probe.waiting > 0 {
                 break;
             }
         }
-        let Knocked { tried, waiting } = knocked;
-        found.figure("connections_waiting", host, f64::from(waiting));
+        let AcceptProbe { tried, waiting } = probe;
+        findings.add_metric("connections_waiting", host, f64::from(waiting));
         (format!("{claim}; of {tried} connections to it {waiting} were not taken in"), waiting > 0)
     }
 

@@ -8,14 +8,14 @@ use duress_kv::paxos::{Config, Paxos};
 use duress_runtime::run_machine;
 use serde_json::{Value, json};
 
-use crate::support::{Layout, eventually, http, spawn_toy};
+use crate::support::{LoopbackLayout, eventually, http, spawn_toy};
 
 /// Starts a cluster of one node, and waits until it serves.
 fn paxos() -> (tempfile::TempDir, SocketAddr) {
     let directory = tempfile::tempdir().unwrap();
-    let layout = Layout::new(1, directory.path());
-    let place = layout.place(0, "paxos");
-    std::thread::spawn(move || run_machine::<Paxos>(place, &Config::new(1, Seed(1)), None));
+    let layout = LoopbackLayout::new(1, directory.path());
+    let settings = layout.settings(0, "paxos");
+    std::thread::spawn(move || run_machine::<Paxos>(settings, &Config::new(1, Seed(1)), None));
     eventually("a leader", || match http(layout.http[0], "GET /kv/ready", "") {
         Ok((200, ..)) => Ok(()),
         other => Err(other),
@@ -125,7 +125,7 @@ fn rpc_speaks_the_released_json() {
 #[test]
 fn a_follower_redirects_and_an_unknown_outcome_is_not_definite() {
     let directory = tempfile::tempdir().unwrap();
-    let layout = Layout::new(2, directory.path());
+    let layout = LoopbackLayout::new(2, directory.path());
     let _follower = spawn_toy(&layout, 1, None);
     let (status, head, body) = eventually("a response", || http(layout.http[1], "PUT /kv/k", r#"{"value": "2"}"#));
     assert_eq!((status, &body["error"], &body["leader"]), (307, &"not-leader".into(), &"n1".into()));

@@ -69,7 +69,7 @@ impl Session for Http {
         let (head, body) = self.exchange(request, &mut call.may_take_effect).await?;
         let (status, body) = (head.status.as_u16(), String::from_utf8_lossy(&body));
         call.log_reply(format_args!("{status} {body}"));
-        match redirect(&head, op.f.reads()).filter(|_| !template.rules.fails.contains(&status)) {
+        match redirect(&head, op.f.is_read()).filter(|_| !template.rules.fails.contains(&status)) {
             Some(redirect) => {
                 let message = format!("status-{status}: redirect to {}", redirect.host);
                 Err(Failure { redirect: Some(Box::new(redirect)), ..Failure::definite(message) })

@@ -1,7 +1,7 @@
 //! The HTTP request that a scenario declares for an operation.
 
 use duress_core::history::{Op, Value};
-use duress_core::plugin::{Opts, Problem};
+use duress_core::plugin::{OptionError, Opts};
 use http_body_util::Full;
 use hyper::Method;
 use hyper::body::Bytes;
@@ -10,7 +10,7 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::response::Rules;
+use super::response::ResponseRules;
 use crate::placeholders::Context;
 use crate::template::{Argument, Escape, Kind, render, sample, verbatim};
 
@@ -21,14 +21,15 @@ pub(crate) struct Request {
     pub(super) path: String,
     pub(super) body: Option<String>,
     pub(super) headers: Vec<(String, String)>,
-    pub(super) rules: Rules,
+    pub(super) rules: ResponseRules,
 }
 
 impl Request {
     /// Validates the options of one operation, which are at `path` in the scenario.
-    pub(crate) fn parse(options: &Opts, path: &str) -> Result<Request, Problem> {
-        let invalid =
-            |name: &str, why: String| Problem::at(format!("{path}.{name}"), format!("target.{path}.{name}: {why}"));
+    pub(crate) fn parse(options: &Opts, path: &str) -> Result<Request, OptionError> {
+        let invalid = |name: &str, reason: String| {
+            OptionError::at(format!("{path}.{name}"), format!("target.{path}.{name}: {reason}"))
+        };
         let example = "write it like `GET /kv/{key}`";
         let line =
             options.maybe_text("request").ok_or_else(|| invalid("request", "it is missing".into()).suggest(example))?;
@@ -38,13 +39,13 @@ impl Request {
             .ok_or_else(|| invalid("request", format!("{line:?} is not a method and a path")).suggest(example))?;
         let mut request = Request { method: method.into(), path: target.trim().into(), ..Request::default() };
         // Building after each part attributes an error to that part.
-        request.build(&sample()).map_err(|why| invalid("request", why))?;
+        request.build(&sample()).map_err(|reason| invalid("request", reason))?;
         request.headers =
             options.pairs("headers").iter().map(|(name, text)| (name.to_string(), text.to_string())).collect();
-        request.build(&sample()).map_err(|why| invalid("headers", why))?;
+        request.build(&sample()).map_err(|reason| invalid("headers", reason))?;
         request.body = options.maybe_text("body").map(ToString::to_string);
-        request.build(&sample()).map_err(|why| invalid("body", why))?;
-        request.rules = Rules::parse(options, &invalid)?;
+        request.build(&sample()).map_err(|reason| invalid("body", reason))?;
+        request.rules = ResponseRules::parse(options, &invalid)?;
         Ok(request)
     }
 

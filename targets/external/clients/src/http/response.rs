@@ -3,12 +3,12 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use duress_core::history::{Function, Op, Value};
-use duress_core::plugin::{Opts, Problem};
+use duress_core::plugin::{OptionError, Opts};
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
 use crate::failure::Failure;
-use crate::values::{Shape, boolean};
+use crate::values::{ResultShape, boolean};
 
 /// In place of a JSON pointer, the whole body.
 const BODY: &str = "body";
@@ -16,7 +16,7 @@ const NO_CONTENT: u16 = 204;
 
 /// The scenario's rules for interpreting a response.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(super) struct Rules {
+pub(super) struct ResponseRules {
     /// The location of the result: a JSON pointer, or `body`.
     pub(super) value: Option<String>,
     pub(super) base64: bool,
@@ -30,9 +30,12 @@ pub(super) struct Rules {
     pub(super) done: Option<String>,
 }
 
-impl Rules {
+impl ResponseRules {
     /// Validates the options. `invalid` makes the error for the option of a name.
-    pub(super) fn parse(options: &Opts, invalid: &dyn Fn(&str, String) -> Problem) -> Result<Rules, Problem> {
+    pub(super) fn parse(
+        options: &Opts,
+        invalid: &dyn Fn(&str, String) -> OptionError,
+    ) -> Result<ResponseRules, OptionError> {
         let location = |name| match options.maybe_text(name) {
             Some(text) if text != BODY && !text.starts_with('/') => {
                 Err(invalid(name, format!("{text:?} is not a JSON pointer"))
@@ -46,7 +49,7 @@ impl Rules {
         };
         let absent = options.words("absent");
         let statuses = absent.iter().filter(|word| *word != "missing").map(|word| status("absent", word));
-        Ok(Rules {
+        Ok(ResponseRules {
             value: location("value")?,
             base64: options.choice("as") == "base64",
             absent: if absent.is_empty() { vec![404] } else { statuses.collect::<Result<_, _>>()? },
@@ -57,15 +60,15 @@ impl Rules {
     }
 
     /// The result of `op`, given the response's status and body.
-    pub(super) fn interpret(&self, op: &Op, shape: Shape, status: u16, body: &str) -> Result<Value, Failure> {
+    pub(super) fn interpret(&self, op: &Op, shape: ResultShape, status: u16, body: &str) -> Result<Value, Failure> {
         let message =
             || if body.trim().is_empty() { format!("status-{status}") } else { format!("status-{status}: {body}") };
         if self.fails.contains(&status) {
             return Err(Failure::definite(message()));
         }
         let may_be_absent =
-            shape != Shape::Nothing && !matches!(op.f, Function::Acquire | Function::Generate | Function::Txn);
-        if may_be_absent && self.absent.contains(&status) && (self.value.is_some() || shape == Shape::Boolean) {
+            shape != ResultShape::Nothing && !matches!(op.f, Function::Acquire | Function::Generate | Function::Txn);
+        if may_be_absent && self.absent.contains(&status) && (self.value.is_some() || shape == ResultShape::Boolean) {
             return shape.decode(op, &Value::Nil);
         }
         if !(200..300).contains(&status) {
@@ -75,9 +78,9 @@ impl Rules {
             check_done(location, body)?;
         }
         let reply = match (self.value.as_deref(), shape) {
-            (_, Shape::Nothing) => return Ok(Value::Nil),
-            (None, Shape::Boolean) => return Ok(true.into()),
-            (None, _) if op.is_probe() || op.only_changes() || op.name() == "assign" => return Ok(Value::Nil),
+            (_, ResultShape::Nothing) => return Ok(Value::Nil),
+            (None, ResultShape::Boolean) => return Ok(true.into()),
+            (None, _) if op.is_probe() || op.is_write_only() || op.name() == "assign" => return Ok(Value::Nil),
             (None, _) => return Err(Failure::indeterminate("no-value: the request does not declare `value`")),
             (Some(BODY), _) if status == NO_CONTENT && op.f == Function::Dequeue => Json::Null,
             (Some(BODY), _) => body.into(),
@@ -139,16 +142,17 @@ mod tests {
 
     #[test]
     fn only_declared_failures_are_definite() {
-        let rules = |value: Option<&str>, done: Option<&str>| Rules {
+        let rules = |value: Option<&str>, done: Option<&str>| ResponseRules {
             value: value.map(Into::into),
             done: done.map(Into::into),
             absent: vec![404],
             fails: vec![409],
-            ..Rules::default()
+            ..ResponseRules::default()
         };
         let op = |name: &str| Op::on(Function::named(name), "k", 1);
         let (read, whole, bare) = (rules(Some("/n/0/v"), None), rules(Some(BODY), Some(BODY)), rules(None, None));
-        let (etcd, flagged) = (Rules { missing: true, base64: true, ..read.clone() }, rules(None, Some("/done")));
+        let (etcd, flagged) =
+            (ResponseRules { missing: true, base64: true, ..read.clone() }, rules(None, Some("/done")));
         let (fail, info) = (Err(true), Err(false));
         for (name, rules, status, body, expected) in [
             ("read", &read, 200, r#"{"n": [{"v": 3}]}"#, Ok("3")),
@@ -176,7 +180,7 @@ mod tests {
             ("contains", &bare, 200, "", Ok("true")),
             ("contains", &bare, 404, "", Ok("false")),
         ] {
-            let result = rules.interpret(&op(name), Shape::of(&op(name), "register"), status, body);
+            let result = rules.interpret(&op(name), ResultShape::for_op(&op(name), "register"), status, body);
             assert_eq!(result.map_err(|failure| failure.definite), expected.map(json), "{name} {status} {body}");
         }
     }

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::process::Command;
 
-use super::response::Rules;
+use super::response::ResponseRules;
 use super::*;
 use crate::config::Config;
 use crate::test_servers::{Client, Server, block_on, certificates, config, free_address};
@@ -48,7 +48,7 @@ fn store(folder: &Path, host: u8, port: u16) -> Server {
     Server::start_at(address, command)
 }
 
-fn post(body: &str, rules: Rules) -> Request {
+fn post(body: &str, rules: ResponseRules) -> Request {
     Request { method: "POST".into(), path: "/{key}".into(), body: Some(body.into()), headers: Vec::new(), rules }
 }
 
@@ -60,23 +60,32 @@ fn values_survive_json_tls_and_redirects() {
     tls.names.push(tls.names[0].clone());
     let port = free_address().port();
     let (n1, n2) = (store(folder.path(), 1, port), store(folder.path(), 2, port));
-    let write = post(r#"{"to": {value}}"#, Rules::default());
+    let write = post(r#"{"to": {value}}"#, ResponseRules::default());
     let redirected = |status: &str| Request { headers: vec![("X-Redirect".into(), status.into())], ..write.clone() };
     let templates = [
-        ("read", post("{}", Rules { value: Some("/value".into()), absent: vec![404], ..Rules::default() })),
-        ("cas", post(r#"{"from": {from}, "to": {to}}"#, Rules { done: Some("body".into()), ..Rules::default() })),
+        (
+            "read",
+            post("{}", ResponseRules { value: Some("/value".into()), absent: vec![404], ..ResponseRules::default() }),
+        ),
+        (
+            "cas",
+            post(
+                r#"{"from": {from}, "to": {to}}"#,
+                ResponseRules { done: Some("body".into()), ..ResponseRules::default() },
+            ),
+        ),
         ("put", redirected("302")),
-        ("add", Request { rules: Rules { fails: vec![307], ..Rules::default() }, ..write.clone() }),
+        ("add", Request { rules: ResponseRules { fails: vec![307], ..ResponseRules::default() }, ..write.clone() }),
         ("write", write),
     ];
     let config = Config { tls: Some(tls), ..config(&n1, "", &templates) };
     block_on(async {
-        let client = Client::<Http>::of(&[&n1, &n2], "register", config.clone());
+        let client = Client::<Http>::with_config(&[&n1, &n2], "register", config.clone());
         client.check_register().await;
         assert_eq!(client.check("write k 1", "ok").await, Some(1));
         assert_eq!(client.check("put k 1", r#"info status-302: "not the leader""#).await, Some(0));
         assert_eq!(client.check("add k 1", "fail status-307").await, Some(0));
-        let without_n2 = Client::<Http>::of(&[&n1], "register", config);
+        let without_n2 = Client::<Http>::with_config(&[&n1], "register", config);
         without_n2.check("write k 1", "fail status-307: redirect to 127.0.0.2 (not a node of the cluster)").await;
     });
 }

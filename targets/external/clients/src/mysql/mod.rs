@@ -44,22 +44,22 @@ pub(crate) struct Mysql {
 }
 
 /// The fields with which a result ends.
-struct End {
+struct ResultTrailer {
     count: u64,
     status: u64,
     warnings: u64,
 }
 
-impl End {
-    fn of_ok(packet: &[u8]) -> io::Result<End> {
+impl ResultTrailer {
+    fn from_ok(packet: &[u8]) -> io::Result<ResultTrailer> {
         let mut fields = Fields(&packet[1..]);
         let (count, _last_insert_id) = (fields.length()?.unwrap_or_default(), fields.length()?);
-        Ok(End { count, status: fields.integer(2)?, warnings: fields.integer(2)? })
+        Ok(ResultTrailer { count, status: fields.integer(2)?, warnings: fields.integer(2)? })
     }
 
-    fn of_eof(packet: &[u8], count: usize) -> io::Result<End> {
+    fn from_eof(packet: &[u8], count: usize) -> io::Result<ResultTrailer> {
         let mut fields = Fields(&packet[1..]);
-        Ok(End { count: count as u64, warnings: fields.integer(2)?, status: fields.integer(2)? })
+        Ok(ResultTrailer { count: count as u64, warnings: fields.integer(2)?, status: fields.integer(2)? })
     }
 }
 
@@ -95,11 +95,13 @@ impl Mysql {
     }
 
     /// Receives the result of one statement.
-    async fn result(&mut self, budget: &mut usize) -> io::Result<Result<(Rows, End), Failure>> {
+    async fn result(&mut self, budget: &mut usize) -> io::Result<Result<(Rows, ResultTrailer), Failure>> {
         let first = self.receive(budget).await?;
         match first.first() {
             Some(&ERROR) => return failure(&first).map(Err),
-            Some(&OK) => return End::of_ok(&first).map(|end| Ok((Rows { table: None, count: end.count }, end))),
+            Some(&OK) => {
+                return ResultTrailer::from_ok(&first).map(|end| Ok((Rows { table: None, count: end.count }, end)));
+            }
             _ => {}
         }
         // The column definitions.
@@ -111,7 +113,7 @@ impl Mysql {
                 return failure(&packet).map(Err);
             }
             if is_eof(&packet) {
-                let end = End::of_eof(&packet, table.len())?;
+                let end = ResultTrailer::from_eof(&packet, table.len())?;
                 return Ok(Ok((Rows { table: Some(table), count: end.count }, end)));
             }
             table.push(parse_row(&packet)?);
@@ -177,7 +179,7 @@ impl Session for Mysql {
 
     async fn open(endpoint: &Endpoint<'_>) -> io::Result<Mysql> {
         let (packets, ok) = login::log_in(endpoint).await?;
-        Ok(Mysql { packets, status: End::of_ok(&ok)?.status })
+        Ok(Mysql { packets, status: ResultTrailer::from_ok(&ok)?.status })
     }
 
     async fn run(&mut self, call: &mut Call<'_, String>) -> Result<Value, Failure> {

@@ -148,7 +148,7 @@ async fn check_logins(suite: &mut Suite<'_, Mysql>, identified: &str, tls: TlsOp
         ("user=secure password='a secret'", None, denied),
     ] {
         let config = Config { tls, ..config(suite.server, login, &[("echo", "SELECT {value}")]) };
-        Client::<Mysql>::of(&[suite.server], "echo", config).check("echo - 1", expected).await;
+        Client::<Mysql>::with_config(&[suite.server], "echo", config).check("echo - 1", expected).await;
     }
 }
 

@@ -87,12 +87,15 @@ async fn check_logins(suite: &mut Suite<'_, Postgres>, tls: TlsOptions) {
         (format!("{secure} sslmode=require"), None, "ok 1"),
     ] {
         let config = crate::config::Config { tls, ..test_servers::config(server, &login, &echo) };
-        Client::<Postgres>::of(&[server], "echo", config).check("echo - 1", expected).await;
+        Client::<Postgres>::with_config(&[server], "echo", config).check("echo - 1", expected).await;
     }
     // The operation is assigned to n1, which is down, and the login lets the client go on to n2.
     let down = Server::absent(([127, 0, 0, 1], server.address.port()).into());
     let config = test_servers::config(server, &format!("{LOGIN} host=127.0.0.1,127.0.0.2"), &echo);
-    assert_eq!(Client::<Postgres>::of(&[&down, server], "echo", config).check("echo - 1", "ok 1").await, Some(1));
+    assert_eq!(
+        Client::<Postgres>::with_config(&[&down, server], "echo", config).check("echo - 1", "ok 1").await,
+        Some(1)
+    );
     let escapes = format!("{LOGIN} options='-c standard_conforming_strings=off'");
     Client::<Postgres>::new(server, &escapes, "echo", &echo).check(r#"echo - "a\\'b""#, r#"ok "a\\'b""#).await;
 }

@@ -6,7 +6,7 @@ use super::resp::Reply;
 use crate::failure::{Failure, Redirect};
 use crate::placeholders::{Context, words};
 use crate::template::{Argument, Kind, render, verbatim};
-use crate::values::{Shape, boolean, is_conditional};
+use crate::values::{ResultShape, boolean, is_conditional};
 
 /// Errors with which a server rejects a command or a script before it changes anything. The tests provoke each one.
 pub(super) const REJECTIONS: &[&str] = &[
@@ -80,17 +80,17 @@ impl Command {
     }
 
     /// The result of `op`, given this command's reply.
-    pub(super) fn interpret(&self, op: &Op, shape: Shape, reply: Value) -> Result<Value, Failure> {
+    pub(super) fn interpret(&self, op: &Op, shape: ResultShape, reply: Value) -> Result<Value, Failure> {
         let conditional_set = self.is_set_with(&["NX", "XX", "IFEQ", "IFNE"]);
         let returns_old_value = self.is(&["GETSET"]) || self.is_set_with(&["GET"]);
-        let is_change = shape == Shape::Nothing || op.f == Function::Acquire;
+        let is_change = shape == ResultShape::Nothing || op.f == Function::Acquire;
         let reply = match (shape, reply) {
-            (Shape::Nothing, reply) if returns_old_value && (conditional_set || is_conditional(op)) => {
+            (ResultShape::Nothing, reply) if returns_old_value && (conditional_set || is_conditional(op)) => {
                 return Err(Failure::unexpected("OK or nil, without the option GET", reply));
             }
-            (Shape::Nothing, _) if returns_old_value => Value::Nil,
+            (ResultShape::Nothing, _) if returns_old_value => Value::Nil,
             (_, Value::Nil) if is_change && conditional_set => return Err(Failure::not_done()),
-            (Shape::Nothing, Value::Nil) if self.succeeds_by_ending(op) => Value::Nil,
+            (ResultShape::Nothing, Value::Nil) if self.succeeds_by_ending(op) => Value::Nil,
             // Lua's `false` and a missing `return` are both nil.
             (_, Value::Nil) if is_change => return Err(Failure::unexpected("1 if applied and 0 if not", "nil")),
             (_, Value::Int(0)) if is_change && self.is(&["SETNX", "HSETNX", "MSETNX"]) && op.f != Function::Add => {
@@ -105,11 +105,13 @@ impl Command {
                 return Err(Failure::unexpected("1 if applied and 0 if not", reply));
             }
             // These return the element's position or data, which may be 0.
-            (Shape::Boolean, reply) if self.is(&["LPOS", "ZRANK", "ZSCORE", "HGET", "GET"]) => (!reply.is_nil()).into(),
-            (Shape::Scalar, Value::Vector(mut key_and_element)) if self.is(&["BLPOP", "BRPOP"]) => {
+            (ResultShape::Boolean, reply) if self.is(&["LPOS", "ZRANK", "ZSCORE", "HGET", "GET"]) => {
+                (!reply.is_nil()).into()
+            }
+            (ResultShape::Scalar, Value::Vector(mut key_and_element)) if self.is(&["BLPOP", "BRPOP"]) => {
                 key_and_element.pop().unwrap_or_default()
             }
-            (Shape::Map, Value::Vector(flat)) if self.is(&["HGETALL"]) => {
+            (ResultShape::Map, Value::Vector(flat)) if self.is(&["HGETALL"]) => {
                 Value::Vector(flat.chunks(2).map(|pair| pair.to_vec().into()).collect())
             }
             (_, reply) => reply,

@@ -109,10 +109,10 @@ async fn check_cluster(folder: &Path) -> Vec<&'static str> {
     eventually(async || send(&n2, &["GET x"]).await).await;
     proven.push(rejected(&n2, &["MGET x y"], "CROSSSLOT").await);
 
-    let client = Client::<Redis>::of(&[&n1, &n2], "register", config(&n1, "", REGISTER));
+    let client = Client::<Redis>::with_config(&[&n1, &n2], "register", config(&n1, "", REGISTER));
     assert_eq!(client.check("write {a}old 1", "ok").await, Some(1));
     assert_eq!(client.check(r#"txn - [["w","x",2],["r","x",null]]"#, r#"ok [["w","x",2],["r","x",2]]"#).await, Some(1));
-    let without_n2 = Client::<Redis>::of(&[&n1], "register", config(&n1, "", REGISTER));
+    let without_n2 = Client::<Redis>::with_config(&[&n1], "register", config(&n1, "", REGISTER));
     without_n2.check("write x 1", "fail MOVED").await;
 
     // While the slot migrates to n1, its old keys are on n2 and its new keys on n1.
@@ -204,7 +204,7 @@ fn the_master_is_found_through_a_sentinel() {
                 login: String::new(),
                 timeout,
             };
-            Client::<Redis>::of(
+            Client::<Redis>::with_config(
                 &[&n1, &n2],
                 "register",
                 Config { sentinel: Some(sentinel), ..config(&n1, "", REGISTER) },
@@ -242,7 +242,7 @@ fn tls_verifies_the_server_and_presents_a_certificate() {
             (TlsOptions { identity: None, ..tls }, "fail unreachable"),
         ] {
             let config = Config { tls: Some(tls), ..config(&server, "PING", REGISTER) };
-            Client::<Redis>::of(&[&server], "register", config).check("write k 1", expected).await;
+            Client::<Redis>::with_config(&[&server], "register", config).check("write k 1", expected).await;
         }
     });
 }

@@ -5,10 +5,10 @@ use duress_core::history::{Function, Op, Value};
 use super::Rows;
 use super::syntax::{Dialect, Statement};
 use crate::failure::Failure;
-use crate::values::{Shape, boolean, decode, is_conditional};
+use crate::values::{ResultShape, boolean, decode, is_conditional};
 
 /// The evidence in the results of one batch.
-struct Evidence<'a> {
+struct BatchEvidence<'a> {
     /// The row counts of the statements that change data.
     counts: Vec<u64>,
     /// The last result set, and the statement that produced it.
@@ -21,9 +21,9 @@ struct Evidence<'a> {
     procedure_returned: bool,
 }
 
-impl<'a> Evidence<'a> {
-    fn of(results: &'a [(Statement, Rows)], dialect: Dialect) -> Evidence<'a> {
-        let mut evidence = Evidence {
+impl<'a> BatchEvidence<'a> {
+    fn new(results: &'a [(Statement, Rows)], dialect: Dialect) -> BatchEvidence<'a> {
+        let mut evidence = BatchEvidence {
             counts: Vec::new(),
             table: None,
             changed_after_table: false,
@@ -73,12 +73,12 @@ impl<'a> Evidence<'a> {
 /// The result of `op`, given the statements in `sql` and their results.
 pub(super) fn interpret(
     op: &Op,
-    shape: Shape,
+    shape: ResultShape,
     sql: &str,
     results: &[(Statement, Rows)],
     dialect: Dialect,
 ) -> Result<Value, Failure> {
-    let evidence = Evidence::of(results, dialect);
+    let evidence = BatchEvidence::new(results, dialect);
     if op.f == Function::Cas {
         return match compare_and_set(op, &evidence) {
             Some(true) => Ok(Value::Nil),
@@ -86,7 +86,7 @@ pub(super) fn interpret(
             None => Err(Failure::unexpected("true, false or one row count", evidence.describe())),
         };
     }
-    if shape == Shape::Nothing {
+    if shape == ResultShape::Nothing {
         return change(op, &evidence).map(|()| Value::Nil);
     }
     let Some((_, table)) = evidence.table else { return Err(Failure::unexpected("a result set", evidence.describe())) };
@@ -95,13 +95,15 @@ pub(super) fn interpret(
     }
     let first = |row: &Vec<Value>| row.first().cloned().unwrap_or_default();
     let reply = match (shape, table) {
-        (Shape::Map, [row, ..]) if row.len() == 2 => Value::Vector(table.iter().cloned().map(Value::Vector).collect()),
+        (ResultShape::Map, [row, ..]) if row.len() == 2 => {
+            Value::Vector(table.iter().cloned().map(Value::Vector).collect())
+        }
         (_, []) => Value::Nil,
         (_, [row]) => first(row),
-        (Shape::List, rows) => Value::Vector(rows.iter().map(first).filter(|cell| !cell.is_nil()).collect()),
+        (ResultShape::List, rows) => Value::Vector(rows.iter().map(first).filter(|cell| !cell.is_nil()).collect()),
         (_, rows) => Value::Vector(rows.iter().map(first).collect()),
     };
-    if shape == Shape::Boolean && is_value(&reply, &op.value) && op.value == Value::Int(0) {
+    if shape == ResultShape::Boolean && is_value(&reply, &op.value) && op.value == Value::Int(0) {
         // `SELECT count(*)` returns 0 if the element 0 is absent, and `SELECT element` if it is present.
         let sql = sql.to_ascii_lowercase();
         if !sql.contains("count(") && !sql.contains("exists") {
@@ -122,7 +124,7 @@ fn explicit_boolean(cell: &Value) -> Option<bool> {
 }
 
 /// Whether a compare-and-set was applied, or `None` if the evidence is missing or contradictory.
-fn compare_and_set(op: &Op, evidence: &Evidence<'_>) -> Option<bool> {
+fn compare_and_set(op: &Op, evidence: &BatchEvidence<'_>) -> Option<bool> {
     let new = op.value.as_sequence().and_then(<[Value]>::last).unwrap_or(&Value::Nil);
     let by_count = match &evidence.counts[..] {
         _ if evidence.changed_nothing() => Some(false),
@@ -149,7 +151,7 @@ fn compare_and_set(op: &Op, evidence: &Evidence<'_>) -> Option<bool> {
 }
 
 /// Checks that an operation without a result, other than a compare-and-set, was applied.
-fn change(op: &Op, evidence: &Evidence<'_>) -> Result<(), Failure> {
+fn change(op: &Op, evidence: &BatchEvidence<'_>) -> Result<(), Failure> {
     // Adding a present element to a set, or removing an absent one, succeeds without changing a row.
     let idempotent = matches!(op.name(), "remove" | "delete") || (op.f == Function::Add && op.key.is_some());
     let changed = evidence.counts.iter().chain(&evidence.opaque).any(|count| *count > 0);

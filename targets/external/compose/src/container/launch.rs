@@ -166,7 +166,7 @@ impl Launch {
         mounts::apply(self.mounts, image_volumes, &self.disk, working_dir.as_ref(), self.process.read_only)?;
 
         let user = self.process.user.unwrap_or(image.user);
-        let identity = Identity::of(&user, &self.process.groups)?;
+        let identity = Identity::lookup(&user, &self.process.groups)?;
         let mut environment = vec![("HOSTNAME".to_owned(), Some(self.hostname))];
         if !image.env.iter().flatten().any(|variable| variable.starts_with("HOME=")) {
             environment.push(("HOME".into(), Some(identity.home.clone())));

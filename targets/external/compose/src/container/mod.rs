@@ -1,6 +1,6 @@
 //! The code that runs inside a node's container.
 //!
-//! A [`Launch`] becomes the service's process; a [`Watch`] runs beside it until the service is ready. Containers
+//! A [`Launch`] becomes the service's process; a [`ReadinessWatch`] runs beside it until the service is ready. Containers
 //! coordinate their start through marker files on a volume that all of them mount, which no fault applies to.
 
 mod launch;
@@ -14,9 +14,9 @@ use std::time::Duration;
 use std::{fs, io};
 
 pub(crate) use launch::{Dependency, Launch, Stage};
-pub(crate) use mounts::{Backing, Mounted, Seed, add_host_names, disk_name};
+pub(crate) use mounts::{Backing, Mounted, VolumeSeed, add_host_names, disk_name};
 pub(crate) use routes::Routes;
-pub(crate) use watch::{Readiness, Watch};
+pub(crate) use watch::{Readiness, ReadinessWatch};
 
 /// The volume that the container back end mounts into all containers of a run.
 pub(crate) const SHARED: &str = "/.duress/shared";

@@ -31,19 +31,19 @@ pub(crate) enum Backing {
     /// The content of an archive, unpacked where no disk fault applies.
     Private(PathBuf),
     /// `subpath` of a directory on the node's disk or on the shared volume.
-    Directory { path: PathBuf, subpath: PathBuf, seed: Seed },
+    Directory { path: PathBuf, subpath: PathBuf, seed: VolumeSeed },
 }
 
 /// The initial content of a directory.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) enum Seed {
+pub(crate) enum VolumeSeed {
     Empty,
     /// The image's files at the mount's target.
     Image,
     Archive(PathBuf),
 }
 
-impl Seed {
+impl VolumeSeed {
     /// The name of the top entry of an archive.
     pub(crate) const ARCHIVE_ROOT: &str = "root";
 }
@@ -84,7 +84,7 @@ pub(super) fn apply(
     for target in image_volumes.map(|target| Path::new("/").join(target).components().collect::<PathBuf>()) {
         if mounts.iter().all(|mount| mount.target != target) {
             let backing =
-                Backing::Directory { path: disk.join(disk_name(&target)), subpath: "".into(), seed: Seed::Image };
+                Backing::Directory { path: disk.join(disk_name(&target)), subpath: "".into(), seed: VolumeSeed::Image };
             mounts.push(Mounted { target, read_only: false, backing });
         }
     }
@@ -120,11 +120,11 @@ impl Mounted {
         lock.as_ref().map_or(Ok(()), File::lock)?;
         // Like the engine, fill a shared volume from the image of any container that finds it empty.
         let is_unused =
-            || Ok::<_, io::Error>(lock.is_some() && *seed == Seed::Image && fs::read_dir(path)?.next().is_none());
+            || Ok::<_, io::Error>(lock.is_some() && *seed == VolumeSeed::Image && fs::read_dir(path)?.next().is_none());
         if !path.exists() || is_unused()? {
             match seed {
-                Seed::Image if self.target.is_dir() => copy(&self.target.canonicalize()?, path)?,
-                Seed::Archive(archive) => copy(&unpack(archive)?, path)?,
+                VolumeSeed::Image if self.target.is_dir() => copy(&self.target.canonicalize()?, path)?,
+                VolumeSeed::Archive(archive) => copy(&unpack(archive)?, path)?,
                 _ => fs::create_dir_all(path)?,
             }
             path.parent().map_or(Ok(()), |parent| File::open(parent)?.sync_all())?;
@@ -166,7 +166,7 @@ fn unpack(archive: &Path) -> io::Result<PathBuf> {
         archive.set_preserve_ownerships(true);
         archive.unpack(&directory)?;
     }
-    Ok(directory.join(Seed::ARCHIVE_ROOT))
+    Ok(directory.join(VolumeSeed::ARCHIVE_ROOT))
 }
 
 /// Copies a tree with its owners and modes, and makes the copy durable. Sockets and devices are left out.
@@ -204,7 +204,7 @@ mod tests {
         fs::write(target.join("a/file"), "text").unwrap();
         fs::set_permissions(target.join("a"), fs::Permissions::from_mode(0o700)).unwrap();
         symlink("a/file", target.join("link")).unwrap();
-        let backing = Backing::Directory { path: path.clone(), subpath: "".into(), seed: Seed::Image };
+        let backing = Backing::Directory { path: path.clone(), subpath: "".into(), seed: VolumeSeed::Image };
         let mount = Mounted { target, read_only: false, backing };
         mount.open().unwrap();
         assert_eq!(fs::read_to_string(path.join("link")).unwrap(), "text");

@@ -19,7 +19,7 @@ pub(super) struct Identity {
 
 impl Identity {
     /// Looks up `USER[:GROUP]`, by name or number; an empty text means root. `extra_groups` are added to the user's own.
-    pub(super) fn of(text: &str, extra_groups: &[String]) -> io::Result<Identity> {
+    pub(super) fn lookup(text: &str, extra_groups: &[String]) -> io::Result<Identity> {
         let (name, group) = text.split_once(':').unwrap_or((text, ""));
         let (uid, user) = match if name.is_empty() { Ok(0) } else { name.parse() } {
             // A number needs no entry, nor even an /etc/passwd.

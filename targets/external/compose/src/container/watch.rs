@@ -33,7 +33,7 @@ const HOOK_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Waits for one incarnation of a node to become ready.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Watch {
+pub(crate) struct ReadinessWatch {
     pub(crate) node: String,
     pub(crate) incarnation: u32,
     pub(crate) address: Ipv4Addr,
@@ -42,7 +42,7 @@ pub(crate) struct Watch {
     pub(crate) post_start: Vec<Hook>,
     pub(crate) readiness: Readiness,
     /// The configuration of the node monitor, which takes over once the service is ready.
-    pub(crate) attendant: serde_json::Value,
+    pub(crate) monitor: serde_json::Value,
 }
 
 /// The sign that a service is ready. A health check replaces all but `Completion`.
@@ -56,7 +56,7 @@ pub(crate) enum Readiness {
     Settled(Duration),
 }
 
-impl Watch {
+impl ReadinessWatch {
     pub(crate) fn wait_until_ready(&self) -> io::Result<()> {
         let started = Marker::Context(self.incarnation);
         while !started.is_set(&self.node) {
@@ -133,8 +133,9 @@ impl Watch {
         }
         let Some((command, timeout)) = &context.health else { return Ok(()) };
         let check = Hook { command: command.clone(), ..Hook::default() };
-        let check =
-            || runtime.block_on(run(context, &check, *timeout)).map_err(|why| format!("its health check {why}"));
+        let check = || {
+            runtime.block_on(run(context, &check, *timeout)).map_err(|failure| format!("its health check {failure}"))
+        };
         self.retry(log, HEALTH_INTERVAL, check)
     }
 }
@@ -142,7 +143,7 @@ impl Watch {
 /// Runs a command with the service's user, directory and environment, unless it has its own.
 async fn run(context: &Context, hook: &Hook, timeout: Duration) -> Result<(), String> {
     let unstartable = |error: io::Error| format!("can't be started: {error}");
-    let identity = Identity::of(hook.user.as_ref().unwrap_or(&context.user), &[]).map_err(unstartable)?;
+    let identity = Identity::lookup(hook.user.as_ref().unwrap_or(&context.user), &[]).map_err(unstartable)?;
     let [program, args @ ..] = &hook.command[..] else { return Ok(()) };
     let mut command = Command::new(program);
     command.args(args).current_dir(hook.working_dir.as_ref().unwrap_or(&context.working_dir));

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::Report;
+use super::ComposeDiagnostics;
 use crate::field::Field;
 use crate::yaml::Result;
 
@@ -21,7 +21,7 @@ pub(super) fn default_image(project: &str, service: &str) -> String {
 
 /// The arguments of `docker build`, without the tag. An inline Dockerfile is passed as the value of `--file`, which the
 /// container back end recognizes by its line break.
-pub(super) fn arguments(build: &Field<'_>, report: &mut Report) -> Result<Vec<String>> {
+pub(super) fn arguments(build: &Field<'_>, report: &mut ComposeDiagnostics) -> Result<Vec<String>> {
     if build.is_null() {
         return Ok(Vec::new());
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::mounts::MAX_MOUNTS;
-use super::{Mount, Report, Service, Source};
+use super::{ComposeDiagnostics, Mount, Service, Source};
 use crate::field::Field;
 use crate::yaml::Result;
 
@@ -37,7 +37,7 @@ pub(super) fn inherit_mounts(services: &mut [Service], root: &Field<'_>) -> Resu
 }
 
 /// Checks the top-level `networks`, and the names and addresses that must be unique.
-pub(super) fn check_networks(services: &[Service], root: &Field<'_>, report: &mut Report) -> Result<()> {
+pub(super) fn check_networks(services: &[Service], root: &Field<'_>, report: &mut ComposeDiagnostics) -> Result<()> {
     for (_, network) in root.at("networks").map()? {
         for (key, field) in network.attributes()? {
             match key {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::Report;
+use super::ComposeDiagnostics;
 use crate::field::{Field, is_name};
 use crate::yaml::Result;
 
@@ -79,7 +79,7 @@ pub(super) fn read(key: &str, field: &Field<'_>, options: &mut BTreeMap<String, 
 pub(super) fn read_resources(
     field: &Field<'_>,
     options: &mut BTreeMap<String, String>,
-    report: &mut Report,
+    report: &mut ComposeDiagnostics,
 ) -> Result<()> {
     field.allow(&["limits", "reservations"])?;
     let (limits, reservations) = (field.at("limits"), field.at("reservations"));
@@ -99,7 +99,11 @@ pub(super) fn read_resources(
 }
 
 /// The capabilities in a service's `cap_drop` and not in its `cap_add`. A node has all others, in its own user namespace.
-pub(super) fn dropped_capabilities(name: &str, service: &Field<'_>, report: &mut Report) -> Result<Vec<u8>> {
+pub(super) fn dropped_capabilities(
+    name: &str,
+    service: &Field<'_>,
+    report: &mut ComposeDiagnostics,
+) -> Result<Vec<u8>> {
     let known = |text: &str| {
         let text = text.to_uppercase();
         CAPABILITIES.into_iter().chain(["ALL"]).find(|known| *known == text.trim_start_matches("CAP_"))

@@ -23,12 +23,12 @@ const MAX_ERRORS: usize = 10;
 #[derive(Debug, Default)]
 pub(crate) struct Project {
     pub(crate) services: Vec<Service>,
-    pub(crate) report: Report,
+    pub(crate) report: ComposeDiagnostics,
 }
 
 /// The findings of reading a project.
 #[derive(Debug, Default)]
-pub(crate) struct Report {
+pub(crate) struct ComposeDiagnostics {
     /// Invalid and unsupported keys. A project with errors can't run.
     pub(crate) errors: Vec<String>,
     /// Keys that were accepted without effect.
@@ -37,8 +37,8 @@ pub(crate) struct Report {
     differences: BTreeMap<String, BTreeSet<String>>,
 }
 
-impl Report {
-    fn check(&mut self, read: impl FnOnce(&mut Report) -> Result<()>) {
+impl ComposeDiagnostics {
+    fn check(&mut self, read: impl FnOnce(&mut ComposeDiagnostics) -> Result<()>) {
         if self.errors.len() < MAX_ERRORS
             && let Err(error) = read(self)
         {
@@ -69,7 +69,7 @@ impl Report {
 impl Project {
     /// Reads a [loaded](super::load::load) document. Errors are collected in the report.
     pub(crate) fn read(document: &Node) -> Project {
-        let (root, mut report, mut services) = (Field::root(document), Report::default(), Vec::new());
+        let (root, mut report, mut services) = (Field::root(document), ComposeDiagnostics::default(), Vec::new());
         report.check(|_| {
             root.allow(&["name", "version", "services", "volumes", "networks", "configs", "secrets", "models"])
         });

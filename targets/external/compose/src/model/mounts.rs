@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::{Component, Path, PathBuf};
 
-use super::Report;
+use super::ComposeDiagnostics;
 use crate::field::{Field, bytes, is_name};
 use crate::yaml::Result;
 
@@ -32,7 +32,12 @@ pub(crate) enum Source {
 }
 
 /// Reads the mounts under one of a service's keys.
-pub(super) fn read(key: &str, field: &Field<'_>, root: &Field<'_>, report: &mut Report) -> Result<Vec<Mount>> {
+pub(super) fn read(
+    key: &str,
+    field: &Field<'_>,
+    root: &Field<'_>,
+    report: &mut ComposeDiagnostics,
+) -> Result<Vec<Mount>> {
     if key == "shm_size" {
         let source = field.bytes()?.filter(|size| *size > 0).map(|size| Source::Tmpfs(vec![format!("size={size}")]));
         return Ok(source
@@ -60,7 +65,7 @@ fn target(path: &str, field: &Field<'_>) -> Result<PathBuf> {
     }
 }
 
-fn volume(item: &Field<'_>, root: &Field<'_>, report: &mut Report) -> Result<Mount> {
+fn volume(item: &Field<'_>, root: &Field<'_>, report: &mut ComposeDiagnostics) -> Result<Mount> {
     item.allow(&["type", "source", "target", "read_only", "consistency", "bind", "volume", "tmpfs", "image"])?;
     item.at("bind").allow(&["create_host_path", "propagation", "recursive", "selinux"])?;
     item.at("volume").allow(&["nocopy", "subpath", "labels"])?;
@@ -90,7 +95,7 @@ fn bind(path: String, create: bool, field: &Field<'_>) -> Result<Source> {
     Ok(Source::Bind { path, create })
 }
 
-fn named_volume(item: &Field<'_>, root: &Field<'_>, report: &mut Report) -> Result<Source> {
+fn named_volume(item: &Field<'_>, root: &Field<'_>, report: &mut ComposeDiagnostics) -> Result<Source> {
     let copy = !item.at("volume").at("nocopy").flag_or(false)?;
     let subpath = item.at("volume").at("subpath").convert("a relative path inside the volume", |text| {
         let path = PathBuf::from(text);
@@ -151,7 +156,7 @@ fn tmpfs(item: &Field<'_>) -> Result<Mount> {
 }
 
 /// Reads an item of `configs` or `secrets`.
-fn config(section: &str, item: &Field<'_>, root: &Field<'_>, report: &mut Report) -> Result<Mount> {
+fn config(section: &str, item: &Field<'_>, root: &Field<'_>, report: &mut ComposeDiagnostics) -> Result<Mount> {
     item.allow(&["source", "target", "uid", "gid", "mode"])?;
     let name = item.at("source").text()?;
     let definition = definition(section, &name, item, root)?;

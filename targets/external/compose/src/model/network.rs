@@ -3,7 +3,7 @@
 use std::net::{IpAddr, Ipv4Addr};
 use std::ops::RangeInclusive;
 
-use super::Report;
+use super::ComposeDiagnostics;
 use crate::field::{Field, is_name};
 use crate::yaml::Result;
 
@@ -33,7 +33,13 @@ pub(crate) struct Networking {
 
 impl Networking {
     /// Reads one key of the service `name`. Returns false if the key is not about the network.
-    pub(super) fn read_key(&mut self, key: &str, field: &Field<'_>, name: &str, report: &mut Report) -> Result<bool> {
+    pub(super) fn read_key(
+        &mut self,
+        key: &str,
+        field: &Field<'_>,
+        name: &str,
+        report: &mut ComposeDiagnostics,
+    ) -> Result<bool> {
         let host_name =
             || (!field.optional_text()?.unwrap_or_default().is_empty()).then(|| field.host_name()).transpose();
         match key {
@@ -85,7 +91,7 @@ impl Networking {
         Ok(true)
     }
 
-    fn read_attachment(&mut self, attachment: &Field<'_>, name: &str, report: &mut Report) -> Result<()> {
+    fn read_attachment(&mut self, attachment: &Field<'_>, name: &str, report: &mut ComposeDiagnostics) -> Result<()> {
         for (key, field) in attachment.attributes()? {
             match key {
                 "aliases" => {

@@ -8,7 +8,7 @@ use nix::sys::signal::Signal;
 use serde::{Deserialize, Serialize};
 
 use super::network::Networking;
-use super::{Mount, Report, build, limits, mounts};
+use super::{ComposeDiagnostics, Mount, build, limits, mounts};
 use crate::field::{Field, is_name};
 use crate::shell_words;
 use crate::yaml::Result;
@@ -107,7 +107,7 @@ const KEYS: &[&str] = &[
 ];
 
 impl Service {
-    pub(super) fn read(name: &str, field: &Field<'_>, root: &Field<'_>, report: &mut Report) -> Service {
+    pub(super) fn read(name: &str, field: &Field<'_>, root: &Field<'_>, report: &mut ComposeDiagnostics) -> Service {
         let mut service = Service { name: name.into(), replicas: 1, ..Service::default() };
         report.check(|report| {
             if !is_name(name) {
@@ -130,7 +130,13 @@ impl Service {
         service
     }
 
-    fn read_key(&mut self, key: &str, field: &Field<'_>, root: &Field<'_>, report: &mut Report) -> Result<()> {
+    fn read_key(
+        &mut self,
+        key: &str,
+        field: &Field<'_>,
+        root: &Field<'_>,
+        report: &mut ComposeDiagnostics,
+    ) -> Result<()> {
         let process = &mut self.process;
         match key {
             "image" => self.image = field.convert("an image name", build::image_name)?.unwrap_or_default(),
@@ -217,7 +223,7 @@ impl Service {
         self.depends_on.push(Dependency { service, condition: Condition::Started, required: true });
     }
 
-    fn read_dependencies(&mut self, field: &Field<'_>, report: &mut Report) -> Result<()> {
+    fn read_dependencies(&mut self, field: &Field<'_>, report: &mut ComposeDiagnostics) -> Result<()> {
         for (service, field) in field.map()? {
             field.allow(&["condition", "required", "restart"])?;
             if field.at("restart").flag_or(false)? {
@@ -235,7 +241,7 @@ impl Service {
         Ok(())
     }
 
-    fn read_deploy(&mut self, deploy: &Field<'_>, report: &mut Report) -> Result<()> {
+    fn read_deploy(&mut self, deploy: &Field<'_>, report: &mut ComposeDiagnostics) -> Result<()> {
         for (key, field) in deploy.attributes()? {
             match key {
                 "replicas" => self.replicas = field.parse("a number of containers")?.unwrap_or(self.replicas),
@@ -265,7 +271,7 @@ impl Service {
 }
 
 /// A list of arguments, or a string to split. Null keeps the image's.
-fn command(field: &Field<'_>, service: &str, report: &mut Report) -> Result<Option<Vec<String>>> {
+fn command(field: &Field<'_>, service: &str, report: &mut ComposeDiagnostics) -> Result<Option<Vec<String>>> {
     if !field.is_text() {
         return (!field.is_null()).then(|| field.texts()).transpose();
     }
@@ -284,7 +290,7 @@ fn environment(field: &Field<'_>) -> Result<Vec<(String, Option<String>)>> {
     field.map()?.into_iter().map(variable).collect()
 }
 
-fn healthcheck(field: &Field<'_>, report: &mut Report) -> Result<Healthcheck> {
+fn healthcheck(field: &Field<'_>, report: &mut ComposeDiagnostics) -> Result<Healthcheck> {
     field.allow(&["test", "disable", "timeout", "interval", "start_interval", "start_period", "retries"])?;
     for key in ["interval", "start_interval", "start_period"] {
         if field.at(key).duration()?.is_some() {
@@ -320,7 +326,7 @@ impl Healthcheck {
     }
 }
 
-fn hook(field: &Field<'_>, service: &str, report: &mut Report) -> Result<Hook> {
+fn hook(field: &Field<'_>, service: &str, report: &mut ComposeDiagnostics) -> Result<Hook> {
     field.allow(&["command", "user", "working_dir", "environment", "privileged"])?;
     if field.at("privileged").flag_or(false)? {
         field.at("privileged").unsupported("nodes are isolated from the host")?;

@@ -1,6 +1,6 @@
 //! Variables, anchors, `extends`, `include`, override files and profiles.
 
-use duress_adapter::AsPrograms;
+use duress_adapter::ProgramAdapter;
 
 use super::*;
 use crate::model::Source;
@@ -43,7 +43,7 @@ x-b: &b {<<: *a, user: b}\r
 x-c: &c {user: c, hostname: c}\r
 services:\r
   db: {<<: [*b, *c], working_dir: /own}\r\n";
-    let db = &Fixture::of(file).services()[0];
+    let db = &Fixture::from_text(file).services()[0];
     let (user, directory) = (db.process.user.as_deref(), db.process.working_dir.as_deref());
     assert_eq!(
         (&*db.image, user, directory, db.network.hostname.as_deref()),
@@ -107,23 +107,25 @@ fn only_services_of_active_profiles_run() {
   web: {image: x, profiles: [front], depends_on: [cache]}
   cache: {image: x, profiles: [front]}
   debug: {image: x, profiles: [debug], pid: host, env_file: absent.env}";
-    assert_eq!(Fixture::of(file).names(), ["db"]);
-    assert!(Fixture::of(file).services()[0].depends_on.is_empty());
-    assert_eq!(Fixture::of(file).option("profiles", &["maintenance"]).names(), ["db", "wipe"]);
+    assert_eq!(Fixture::from_text(file).names(), ["db"]);
+    assert!(Fixture::from_text(file).services()[0].depends_on.is_empty());
+    assert_eq!(Fixture::from_text(file).option("profiles", &["maintenance"]).names(), ["db", "wipe"]);
     assert_eq!(
-        Fixture::of(file).variable("COMPOSE_PROFILES", "front,maintenance").names(),
+        Fixture::from_text(file).variable("COMPOSE_PROFILES", "front,maintenance").names(),
         ["db", "wipe", "web", "cache"]
     );
-    assert_eq!(Fixture::of(file).option("asks", &["web"]).names(), ["db", "web", "cache"]);
-    assert!(Fixture::of(file).option("profiles", &["frnt"]).error().ends_with("no service has the profile `frnt`"));
-    assert!(Fixture::of(file).option("profiles", &["*"]).error().contains("can't read app/absent.env"));
+    assert_eq!(Fixture::from_text(file).option("asks", &["web"]).names(), ["db", "web", "cache"]);
+    assert!(
+        Fixture::from_text(file).option("profiles", &["frnt"]).error().ends_with("no service has the profile `frnt`")
+    );
+    assert!(Fixture::from_text(file).option("profiles", &["*"]).error().contains("can't read app/absent.env"));
 }
 
 #[test]
 fn a_stored_project_with_an_unsupported_key_stays_readable_but_does_not_run() {
-    let mut fixture = Fixture::of("");
+    let mut fixture = Fixture::from_text("");
     fixture.options.set("file", Value::Text("services: {db: {image: x, ports: [1], ipc: host}}\n".into())).unwrap();
     let options = fixture.resolved().unwrap();
-    assert_eq!(Layout::of(&options).unwrap().nodes.len(), 1);
+    assert_eq!(ComposeLayout::from_options(&options).unwrap().nodes.len(), 1);
     assert!(Compose.images(&options).unwrap_err().contains("services.db.ipc"));
 }

@@ -9,9 +9,9 @@ use std::fs;
 use duress_core::plugin::{Opts, Value};
 use tempfile::TempDir;
 
-use crate::layout::Layout;
+use crate::layout::ComposeLayout;
 use crate::model::Service;
-use crate::options::COMPOSED;
+use crate::options::COMPOSE_OPTIONS;
 use crate::resolve::resolve;
 
 /// A directory with a scenario's files. The first is the Compose file.
@@ -29,12 +29,12 @@ impl Fixture {
             fs::create_dir_all(path.parent().unwrap()).unwrap();
             fs::write(path, text).unwrap();
         }
-        let options = Opts::with(COMPOSED, &[("file", Value::Text(files[0].0.into()))]);
+        let options = Opts::with(COMPOSE_OPTIONS, &[("file", Value::Text(files[0].0.into()))]);
         Fixture { directory, options, environment: Default::default() }
     }
 
     /// A project `app` whose only file has this text.
-    fn of(text: &str) -> Fixture {
+    fn from_text(text: &str) -> Fixture {
         Fixture::new(&[("app/compose.yaml", text)])
     }
 
@@ -59,8 +59,8 @@ impl Fixture {
         Ok(options)
     }
 
-    fn layout(&self) -> Layout {
-        Layout::runnable(&self.resolved().unwrap()).unwrap()
+    fn layout(&self) -> ComposeLayout {
+        ComposeLayout::runnable(&self.resolved().unwrap()).unwrap()
     }
 
     fn services(&self) -> Vec<Service> {
@@ -73,7 +73,7 @@ impl Fixture {
     }
 
     fn error(&self) -> String {
-        self.resolved().and_then(|options| Layout::runnable(&options)).map(drop).unwrap_err()
+        self.resolved().and_then(|options| ComposeLayout::runnable(&options)).map(drop).unwrap_err()
     }
 }
 

@@ -4,7 +4,7 @@ use std::net::Ipv4Addr;
 use std::path::Path;
 use std::time::Duration;
 
-use duress_adapter::AsPrograms;
+use duress_adapter::ProgramAdapter;
 use nix::sys::signal::Signal;
 
 use super::*;
@@ -29,31 +29,33 @@ fn serving_nodes_come_first_and_each_has_its_own_port() {
         };
         layout.nodes.iter().enumerate().map(node).collect::<Vec<_>>().join(" ")
     };
-    assert_eq!(nodes(Fixture::of(file)), "n1=b:80 n2=b:80 n3=c:7002 lb1=lb-1:0 lb2=lb-2:0 servicea1=a:0");
-    let asked = Fixture::of(file).option("asks", &["a", "b"]);
-    assert_eq!(nodes(asked), "n1=a:81 n2=b:81 n3=b:81 lb1=lb-1:0 lb2=lb-2:0 servicec1=c:0");
-    assert_eq!(Fixture::of(file).option("asks", &["d"]).error(), "there is no service \"d\"");
-    assert!(Fixture::of("services: {a: {image: x}}").error().starts_with("no running service publishes a port"));
+    assert_eq!(nodes(Fixture::from_text(file)), "n1=b:80 n2=b:80 n3=c:7002 lb1=lb-1:0 lb2=lb-2:0 servicea1=a:0");
+    let selected = Fixture::from_text(file).option("asks", &["a", "b"]);
+    assert_eq!(nodes(selected), "n1=a:81 n2=b:81 n3=b:81 lb1=lb-1:0 lb2=lb-2:0 servicec1=c:0");
+    assert_eq!(Fixture::from_text(file).option("asks", &["d"]).error(), "there is no service \"d\"");
+    assert!(Fixture::from_text("services: {a: {image: x}}").error().starts_with("no running service publishes a port"));
 }
 
 #[test]
 fn clients_use_the_port_of_each_service() {
-    let options = Fixture::of("services: {a: {image: x, ports: [7001]}, b: {image: x, ports: [7002]}}").resolved();
+    let options =
+        Fixture::from_text("services: {a: {image: x, ports: [7001]}, b: {image: x, ports: [7002]}}").resolved();
     let mut options = options.unwrap();
-    let duress_core::plugin::Kind::Group(client) = COMPOSED.iter().find(|option| option.name == "client").unwrap().kind
+    let duress_core::plugin::OptionKind::Group(client) =
+        COMPOSE_OPTIONS.iter().find(|option| option.name == "client").unwrap().kind
     else {
         panic!("`client` is a group of options")
     };
     let redis = Value::Pairs(vec![("read".into(), "GET {key}".into())]);
     options.set("client", Value::Group(Opts::with(client, &[("redis", redis)]))).unwrap();
     let nodes = [("n1".into(), Ipv4Addr::LOCALHOST), ("n2".into(), Ipv4Addr::LOCALHOST)];
-    let host = Compose.clients(&options, &duress_adapter::Hosts { nodes: &nodes, clients: &[] }).unwrap();
+    let host = Compose.clients(&options, &duress_adapter::HostAddresses { nodes: &nodes, clients: &[] }).unwrap();
     assert_eq!(host["clients"]["protocol"]["Redis"]["node_ports"], serde_json::json!([7001, 7002]));
 }
 
 #[test]
-fn jobs_are_told_from_servers() {
-    let fixture = Fixture::of(
+fn distinguishes_jobs_from_servers() {
+    let fixture = Fixture::from_text(
         "services:
   db: {image: x, ports: [1], depends_on: {certs: {condition: service_completed_successfully}}}
   certs: {image: x, ports: [1]}
@@ -77,7 +79,7 @@ fn jobs_are_told_from_servers() {
 
 #[test]
 fn process_keys_and_limits_are_read() {
-    let fixture = Fixture::of(
+    let fixture = Fixture::from_text(
         "services:
   a:
     image: x
@@ -115,7 +117,7 @@ fn process_keys_and_limits_are_read() {
 
 #[test]
 fn names_resolve_to_static_addresses() {
-    let layout = Fixture::of(
+    let layout = Fixture::from_text(
         "services:
   db:
     image: x
@@ -172,6 +174,7 @@ secrets: {key: {environment: KEY}}";
         format!("disk faults do not apply to storage that several containers share: both, d+0, {}", certs.display());
     assert_eq!(storage::warnings(&layout), [warning]);
 
-    let missing = Fixture::of("services: {a: {image: x, ports: [1], volumes: [{type: bind, source: no, target: /a}]}}");
+    let missing =
+        Fixture::from_text("services: {a: {image: x, ports: [1], volumes: [{type: bind, source: no, target: /a}]}}");
     assert!(Compose.images(&missing.resolved().unwrap()).unwrap_err().starts_with("services.a: can't mount"));
 }

@@ -44,7 +44,7 @@ fn a_bad_key_of_a_service_is_refused_with_its_line() {
         ("extends: a", "extends: the service `a` extends itself"),
         ("user: [me]", "user: expected a string"),
     ] {
-        let error = Fixture::of(&format!("services:\n  a:\n    image: x\n    {line}\n")).error();
+        let error = Fixture::from_text(&format!("services:\n  a:\n    image: x\n    {line}\n")).error();
         assert!(error.starts_with(&format!("app/compose.yaml:4: services.a.{expected}")), "{line}: {error}");
     }
 }
@@ -76,10 +76,10 @@ fn a_bad_project_is_refused_with_its_line() {
         (format!("{a}}}\nnetworks:\n  n: {{drivers: x}}"), "4: networks.n.drivers: unknown key"),
         (format!("{a}}}\ninclude: [absent.yaml]"), "3: include: can't read app/absent.yaml"),
     ] {
-        let error = Fixture::of(&text).error();
+        let error = Fixture::from_text(&text).error();
         assert!(error.starts_with(&format!("app/compose.yaml:{expected}")), "{text}: {error}");
     }
-    let several = Fixture::of("services:\n  a: {image: x, pid: host}\n  b: {image: x, ipc: host}").error();
+    let several = Fixture::from_text("services:\n  a: {image: x, pid: host}\n  b: {image: x, ipc: host}").error();
     assert_eq!(several.lines().count(), 2, "{several}");
     let conflict =
         [("a.yaml", "include: [b.yaml]\nservices: {s: {image: x}}"), ("b.yaml", "services: {s: {image: y}}")];
@@ -98,7 +98,7 @@ fn hostile_files_hit_a_limit() {
         ("#".repeat(2 << 20), "larger than 1 MiB"),
         ("services: {a: {image: x, ports: [1], scale: 65535}}".into(), "at most 32"),
     ] {
-        let error = Fixture::of(&text).error();
+        let error = Fixture::from_text(&text).error();
         assert!(error.contains(expected) && error.len() < 500, "{expected}: {error}");
     }
     let cycle = [("a.yaml", "include: [b.yaml]"), ("b.yaml", "include: [./a.yaml]")];

@@ -7,16 +7,16 @@ pub(super) mod quorum;
 
 use std::time::Duration;
 
-use duress_target_api::Reading;
+use duress_target_api::ClockReading;
 
 use crate::api::Op;
 use crate::store::Command;
 
 /// A dummy reading, since these machines' status does not depend on the clock.
-const NOW: Reading = Reading { wall: Duration::ZERO, monotonic: Duration::ZERO };
+const NOW: ClockReading = ClockReading { wall: Duration::ZERO, monotonic: Duration::ZERO };
 
 /// Describes an operation for a trace.
-fn operation_words(op: &Op) -> String {
+fn describe_operation(op: &Op) -> String {
     match op {
         Op::Read { .. } => "read".into(),
         Op::Write { value, .. } => format!("write {value}"),
@@ -26,12 +26,12 @@ fn operation_words(op: &Op) -> String {
 }
 
 /// Describes commands for a trace.
-fn command_words<'a>(commands: impl Iterator<Item = &'a Command>) -> String {
-    let words: Vec<String> = commands
+fn describe_commands<'a>(commands: impl Iterator<Item = &'a Command>) -> String {
+    let descriptions: Vec<String> = commands
         .map(|command| match command {
             Command::Noop => "nothing".into(),
-            Command::Request { request, .. } | Command::Transaction { request, .. } => operation_words(&request.op),
+            Command::Request { request, .. } | Command::Transaction { request, .. } => describe_operation(&request.op),
         })
         .collect();
-    words.join(", ")
+    descriptions.join(", ")
 }

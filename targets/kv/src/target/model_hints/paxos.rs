@@ -1,25 +1,25 @@
 //! Multi-Paxos as a model checker sees it.
 
-use duress_target_api::{Explored, Machine, Pace, Role};
+use duress_target_api::{Machine, ModelHints, Role, TimerDelay};
 
-use super::{NOW, command_words};
+use super::{NOW, describe_commands};
 use crate::paxos::{Ballot, Config, Message, Paxos, Timer};
 
-pub(in crate::target) fn explored() -> Explored<Paxos> {
-    Explored { paces, round, message, timer, ..Explored::default() }
+pub(in crate::target) fn hints() -> ModelHints<Paxos> {
+    ModelHints { paces: timer_delays, round, message, timer, ..ModelHints::default() }
 }
 
 fn round(config: &Config, term: u64) -> u64 {
     term / u64::from(config.nodes.max(1))
 }
 
-fn paces(node: &Paxos, _: &Config, timer: Timer) -> &'static [Pace] {
+fn timer_delays(node: &Paxos, _: &Config, timer: Timer) -> &'static [TimerDelay] {
     let leads = node.status(NOW).role == Role::Leader;
     match timer {
         // An election timer that fires before its deadline only reschedules itself.
-        Timer::Election => &[Pace::Late],
+        Timer::Election => &[TimerDelay::Late],
         // On time, the leader sends heartbeats. Late, it steps down for lack of a quorum.
-        Timer::Tick if leads => &[Pace::OnTime, Pace::Late],
+        Timer::Tick if leads => &[TimerDelay::OnTime, TimerDelay::Late],
         // A candidate's retransmission is equivalent to late delivery of the original.
         Timer::Tick => &[],
     }
@@ -38,7 +38,7 @@ fn message(_: &Config, message: &Message) -> String {
         Message::Promise { ballot, first, entries, .. } => format!(
             "promise of {}, accepted from slot {first} on: {}",
             name(ballot),
-            command_words(entries.iter().map(|(_, command)| command))
+            describe_commands(entries.iter().map(|(_, command)| command))
         ),
         Message::Reject { ballot, promised } => format!("no to {}: {} is promised", name(ballot), name(promised)),
         Message::Accept { ballot, commit, commands, .. } if commands.is_empty() => {
@@ -47,7 +47,7 @@ fn message(_: &Config, message: &Message) -> String {
         Message::Accept { ballot, commit, first, commands, .. } => format!(
             "accept in {} from slot {first} on: {}; chosen up to {commit}",
             name(ballot),
-            command_words(commands.iter())
+            describe_commands(commands.iter())
         ),
         Message::Accepted { ballot, through, .. } => format!("accepted in {} up to slot {through}", name(ballot)),
         Message::Snapshot { index, .. } => format!("snapshot up to slot {index}"),
@@ -57,11 +57,11 @@ fn message(_: &Config, message: &Message) -> String {
     }
 }
 
-fn timer(_: &Paxos, timer: Timer, pace: Pace) -> String {
-    let words = match (timer, pace) {
+fn timer(_: &Paxos, timer: Timer, delay: TimerDelay) -> String {
+    let description = match (timer, delay) {
         (Timer::Election, _) => "has heard from no leader",
-        (Timer::Tick, Pace::OnTime) => "sends heartbeats",
-        (Timer::Tick, Pace::Late) => "asks itself who still follows",
+        (Timer::Tick, TimerDelay::OnTime) => "sends heartbeats",
+        (Timer::Tick, TimerDelay::Late) => "asks itself who still follows",
     };
-    words.into()
+    description.into()
 }

@@ -1,27 +1,27 @@
 //! Primary-backup as a model checker sees it.
 
-use duress_target_api::{Explored, Machine, Pace};
+use duress_target_api::{Machine, ModelHints, TimerDelay};
 
-use super::{NOW, command_words};
+use super::{NOW, describe_commands};
 use crate::primary_backup::{Config, Failover, Message, PrimaryBackup, Ruling, Tick};
 
-pub(in crate::target) fn explored() -> Explored<PrimaryBackup> {
+pub(in crate::target) fn hints() -> ModelHints<PrimaryBackup> {
     // Backups need a heartbeat to learn that their current incarnation is in sync.
-    Explored { tamed, paces, wound_up: true, message, timer, ..Explored::default() }
+    ModelHints { tamed: coarsen_timing, paces: timer_delays, wound_up: true, message, timer, ..ModelHints::default() }
 }
 
 /// Makes the tick as long as the longest timeout, so that every tick triggers it. Shorter ticks would add many
 /// intermediate states.
-fn tamed(config: &Config) -> Config {
+fn coarsen_timing(config: &Config) -> Config {
     Config { heartbeat: config.failover_timeout * 2, ..config.clone() }
 }
 
-fn paces(node: &PrimaryBackup, config: &Config, _: Tick) -> &'static [Pace] {
+fn timer_delays(node: &PrimaryBackup, config: &Config, _: Tick) -> &'static [TimerDelay] {
     let leads = node.status(NOW).role.leads();
     match config.failover {
         // A primary that ticks late resets its timeouts and retransmits.
-        Failover::Vote | Failover::Fenced | Failover::Oracle if leads => &[Pace::OnTime, Pace::Late],
-        _ => &[Pace::OnTime],
+        Failover::Vote | Failover::Fenced | Failover::Oracle if leads => &[TimerDelay::OnTime, TimerDelay::Late],
+        _ => &[TimerDelay::OnTime],
     }
 }
 
@@ -33,7 +33,7 @@ fn message(_: &Config, message: &Message) -> String {
         Message::Append { view, previous, entries, commit, .. } => format!(
             "append in term {view} from {} on: {}; committed up to {commit}",
             previous.index + 1,
-            command_words(entries.iter().map(|entry| &entry.command))
+            describe_commands(entries.iter().map(|entry| &entry.command))
         ),
         Message::Ack { view, matched, .. } => format!("I have everything up to {matched} in term {view}"),
         Message::Reject { view, last, .. } => format!("your log of term {view} doesn't join mine at {last}"),
@@ -58,11 +58,11 @@ fn message(_: &Config, message: &Message) -> String {
     }
 }
 
-fn timer(node: &PrimaryBackup, _: Tick, pace: Pace) -> String {
-    let words = match (node.status(NOW).role.leads(), pace) {
-        (true, Pace::OnTime) => "ticks, and gives the silent up",
-        (true, Pace::Late) => "ticks late, and sends again",
+fn timer(node: &PrimaryBackup, _: Tick, delay: TimerDelay) -> String {
+    let description = match (node.status(NOW).role.leads(), delay) {
+        (true, TimerDelay::OnTime) => "ticks, and gives the silent up",
+        (true, TimerDelay::Late) => "ticks late, and sends again",
         (false, _) => "has heard from no primary",
     };
-    words.into()
+    description.into()
 }

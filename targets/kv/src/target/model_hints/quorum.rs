@@ -1,16 +1,16 @@
 //! Quorums as a model checker sees them.
 
-use duress_target_api::{Explored, Pace};
+use duress_target_api::{ModelHints, TimerDelay};
 
 use crate::quorum::{Answer, Ask, Config, Message, Quorum, Tick};
 
-pub(in crate::target) fn explored() -> Explored<Quorum> {
-    Explored { paces, message, timer, ..Explored::default() }
+pub(in crate::target) fn hints() -> ModelHints<Quorum> {
+    ModelHints { paces: timer_delays, message, timer, ..ModelHints::default() }
 }
 
-fn paces(_: &Quorum, _: &Config, _: Tick) -> &'static [Pace] {
+fn timer_delays(_: &Quorum, _: &Config, _: Tick) -> &'static [TimerDelay] {
     // A retransmission is equivalent to late delivery of the original, so only the timeout matters.
-    &[Pace::Late]
+    &[TimerDelay::Late]
 }
 
 fn message(_: &Config, message: &Message) -> String {
@@ -32,6 +32,6 @@ fn message(_: &Config, message: &Message) -> String {
     }
 }
 
-fn timer(_: &Quorum, _: Tick, _: Pace) -> String {
+fn timer(_: &Quorum, _: Tick, _: TimerDelay) -> String {
     "gives up on what took too long".into()
 }

@@ -7,17 +7,17 @@ use std::time::Duration;
 use duress_core::seed::Seed;
 use duress_kv::api::{ClientId, LockName, Op, Reply, Token};
 use duress_target_api::NodeId;
-use duress_target_api::client::Policy;
+use duress_target_api::client::RetryPolicy;
 
 use crate::cluster::{
-    Call, Clock, Cluster, Replies, Service, Settings, Storm, Workload, check_registers, mixed_workload, patient,
-    reading_workload,
+    Call, Clock, Cluster, RandomFaults, Replies, Service, Settings, Workload, check_registers, mixed_workload,
+    reading_workload, retrying_policy,
 };
 
 /// The lease that clients of the lock load ask for.
 const LEASE: Duration = Duration::from_millis(150);
 /// The time allowed after healing for the cluster to become available and stable.
-const RECOVERY: Duration = Duration::from_secs(12);
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(12);
 
 pub(crate) fn millis(n: u64) -> Duration {
     Duration::from_millis(n)
@@ -33,28 +33,36 @@ pub(crate) enum Load {
 }
 
 /// The parameters of a run.
-pub(crate) struct World<M: Service> {
+pub(crate) struct BugScenario<M: Service> {
     pub(crate) config: M::Config,
     pub(crate) settings: Settings,
-    pub(crate) storm: Storm,
+    pub(crate) storm: RandomFaults,
     pub(crate) load: Load,
     /// The clients' retry policy.
-    pub(crate) policy: Policy,
+    pub(crate) policy: RetryPolicy,
     /// The retry policy of read-only clients.
-    pub(crate) readers: Policy,
+    pub(crate) readers: RetryPolicy,
     /// Clock rates are drawn from `1 - drift` to `1 + drift`.
     pub(crate) drift: f64,
 }
 
-impl<M: Service> World<M> {
+impl<M: Service> BugScenario<M> {
     /// A register workload with accurate clocks.
-    pub(crate) fn new(config: M::Config, settings: Settings, storm: Storm) -> Self {
-        World { config, settings, storm, load: Load::Registers, policy: patient(), readers: patient(), drift: 0.0 }
+    pub(crate) fn new(config: M::Config, settings: Settings, storm: RandomFaults) -> Self {
+        BugScenario {
+            config,
+            settings,
+            storm,
+            load: Load::Registers,
+            policy: retrying_policy(),
+            readers: retrying_policy(),
+            drift: 0.0,
+        }
     }
 
     /// Starts the cluster and its clients.
     pub(crate) fn started(self) -> Cluster<M> {
-        let World { config, settings, load, policy, readers, drift, .. } = self;
+        let BugScenario { config, settings, load, policy, readers, drift, .. } = self;
         let (seed, nodes) = (settings.seed, settings.nodes);
         let mut cluster = Cluster::<M>::new(config, settings);
         for node in cluster.node_ids() {
@@ -77,18 +85,18 @@ impl<M: Service> World<M> {
 
     /// Runs the scenario and returns the violation, if any.
     pub(crate) fn run(self) -> Option<String> {
-        let World { storm, load, policy, .. } = self;
+        let BugScenario { storm, load, policy, .. } = self;
         let mut cluster = self.started();
         cluster.storm(storm);
         cluster.run_until(storm.until);
         cluster.stop_clients();
         let recovered = recover(&mut cluster, policy);
-        judge(&cluster, load).or(recovered.err())
+        find_violation(&cluster, load).or(recovered.err())
     }
 }
 
 /// Returns the cluster's safety violation, if any.
-pub(crate) fn judge<M: Service>(cluster: &Cluster<M>, load: Load) -> Option<String> {
+pub(crate) fn find_violation<M: Service>(cluster: &Cluster<M>, load: Load) -> Option<String> {
     if !cluster.violations.is_empty() {
         return Some(cluster.violations.join("; "));
     }
@@ -100,9 +108,9 @@ pub(crate) fn judge<M: Service>(cluster: &Cluster<M>, load: Load) -> Option<Stri
 }
 
 /// Heals repeatedly until every node accepts a write and the cluster is stable.
-fn recover<M: Service>(cluster: &mut Cluster<M>, policy: Policy) -> Result<(), String> {
-    cluster.settings = Settings::calm(cluster.settings.seed, cluster.settings.nodes);
-    let limit = cluster.now + RECOVERY;
+fn recover<M: Service>(cluster: &mut Cluster<M>, policy: RetryPolicy) -> Result<(), String> {
+    cluster.settings = Settings::reliable(cluster.settings.seed, cluster.settings.nodes);
+    let limit = cluster.now + RECOVERY_TIMEOUT;
     let terms = |cluster: &Cluster<M>| -> Vec<Option<u64>> {
         cluster.node_ids().into_iter().map(|node| Some(cluster.status(node)?.term)).collect()
     };
@@ -120,7 +128,7 @@ fn recover<M: Service>(cluster: &mut Cluster<M>, policy: Policy) -> Result<(), S
         }
     }
     Err(format!(
-        "not available and at rest {RECOVERY:?} after the heal: {:?}",
+        "not available and at rest {RECOVERY_TIMEOUT:?} after the heal: {:?}",
         cluster.node_ids().into_iter().map(|node| cluster.status(node)).collect::<Vec<_>>()
     ))
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use duress_core::seed::Seed;
 use duress_kv::api::{ClientId, Op, Reply, Request, Response};
-use duress_target_api::client::{self, Action, Outcome, Policy};
+use duress_target_api::client::{self, Action, Outcome, RetryPolicy};
 use duress_target_api::{Input, NodeId, RequestId};
 
 use super::{Cluster, Event, Service};
@@ -35,12 +35,12 @@ impl Call {
     }
 
     /// Whether the call definitely had no effect.
-    pub(crate) fn failed(&self) -> bool {
+    pub(crate) fn is_failed(&self) -> bool {
         matches!(self.completed, Some((_, Outcome::Failed { .. })))
     }
 
     /// Whether the outcome is indeterminate.
-    pub(crate) fn unknown(&self) -> bool {
+    pub(crate) fn is_unknown(&self) -> bool {
         !matches!(self.completed, Some((_, Outcome::Ok { .. } | Outcome::Failed { .. })))
     }
 }
@@ -50,7 +50,7 @@ pub(crate) type Replies = Rc<RefCell<BTreeMap<ClientId, Option<Reply>>>>;
 
 pub(crate) struct Client {
     id: ClientId,
-    policy: Policy,
+    policy: RetryPolicy,
     workload: Option<Workload>,
     think: Duration,
     calls: u64,
@@ -70,8 +70,8 @@ pub(super) enum ClientEvent {
 }
 
 /// A policy for tests: tries for up to two seconds.
-pub(crate) fn patient() -> Policy {
-    Policy {
+pub(crate) fn retrying_policy() -> RetryPolicy {
+    RetryPolicy {
         timeout: Duration::from_secs(2),
         attempt_timeout: Duration::from_millis(500),
         max_attempts: 50,
@@ -112,7 +112,7 @@ impl<M: Service> Cluster<M> {
     pub(crate) fn add_client(
         &mut self,
         first: NodeId,
-        policy: Policy,
+        policy: RetryPolicy,
         think: Duration,
         workload: Workload,
     ) -> ClientId {
@@ -128,12 +128,12 @@ impl<M: Service> Cluster<M> {
             current: None,
             attempt: 0,
         });
-        self.later(Duration::ZERO, Event::Client { client, attempt: 0, event: ClientEvent::Next });
+        self.schedule(Duration::ZERO, Event::Client { client, attempt: 0, event: ClientEvent::Next });
         id
     }
 
     /// Starts one call from a new client and returns its history index.
-    pub(crate) fn call(&mut self, node: NodeId, policy: Policy, op: Op) -> usize {
+    pub(crate) fn call(&mut self, node: NodeId, policy: RetryPolicy, op: Op) -> usize {
         let mut op = Some(op);
         let client = self.add_client(node, policy, Duration::ZERO, Box::new(move |_| op.take()));
         // Start the call now so that its history index is known.
@@ -142,11 +142,11 @@ impl<M: Service> Cluster<M> {
     }
 
     /// Makes one call and runs the cluster until it completes.
-    pub(crate) fn call_and_wait(&mut self, node: NodeId, policy: Policy, op: Op) -> Call {
-        let place = self.call(node, policy, op);
+    pub(crate) fn call_and_wait(&mut self, node: NodeId, policy: RetryPolicy, op: Op) -> Call {
+        let history_index = self.call(node, policy, op);
         let limit = self.now + policy.timeout + Duration::from_secs(1);
-        self.run_until_some(limit, |cluster| cluster.history[place].completed.is_some());
-        self.history[place].clone()
+        self.run_until_condition(limit, |cluster| cluster.history[history_index].completed.is_some());
+        self.history[history_index].clone()
     }
 
     /// Whether every client has ended.
@@ -203,24 +203,24 @@ impl<M: Service> Cluster<M> {
                 let Some((_, request, _)) = client.current.as_ref() else { return };
                 let request = request.clone();
                 let delay = self.decide(&[8]).between(self.settings.delay.0, self.settings.delay.1);
-                self.later(delay, Event::Request { node: to, client: index, attempt, request });
-                self.later(within, Event::Client { client: index, attempt, event: ClientEvent::TimedOut });
+                self.schedule(delay, Event::Request { node: to, client: index, attempt, request });
+                self.schedule(within, Event::Client { client: index, attempt, event: ClientEvent::TimedOut });
             }
             Action::Pause(time) => {
-                self.later(time, Event::Client { client: index, attempt, event: ClientEvent::Paused });
+                self.schedule(time, Event::Client { client: index, attempt, event: ClientEvent::Paused });
             }
             Action::Done(outcome) => {
-                if let Some((call, _, place)) = client.current.take() {
+                if let Some((call, _, history_index)) = client.current.take() {
                     client.first = call.node();
                     let answer = match &outcome {
                         Outcome::Ok { answer, .. } => answer.result.as_ref().ok().cloned(),
                         Outcome::Failed { .. } | Outcome::Unknown { .. } => None,
                     };
                     self.replies.borrow_mut().insert(client.id, answer);
-                    self.history[place].completed = Some((self.now, outcome));
+                    self.history[history_index].completed = Some((self.now, outcome));
                 }
                 let think = self.clients[index].think;
-                self.later(think, Event::Client { client: index, attempt, event: ClientEvent::Next });
+                self.schedule(think, Event::Client { client: index, attempt, event: ClientEvent::Next });
             }
         }
     }
@@ -228,7 +228,7 @@ impl<M: Service> Cluster<M> {
     pub(super) fn request_arrives(&mut self, node: NodeId, client: usize, attempt: u64, request: Request) {
         let delay = self.decide(&[9]).between(self.settings.delay.0, self.settings.delay.1);
         if self.machine(node).is_none() {
-            self.later(delay, Event::Client { client, attempt, event: ClientEvent::NotSent });
+            self.schedule(delay, Event::Client { client, attempt, event: ClientEvent::NotSent });
             return;
         }
         let id = RequestId(self.next_step());
@@ -237,12 +237,12 @@ impl<M: Service> Cluster<M> {
     }
 
     pub(super) fn respond(&mut self, node: NodeId, id: RequestId, response: Response) {
-        let Some((client, attempt, asked)) = self.waiting.remove(&id) else {
+        let Some((client, attempt, recipient)) = self.waiting.remove(&id) else {
             self.violations.push(format!("{node} answers request {id:?} twice or out of nowhere"));
             return;
         };
-        assert_eq!(asked, node, "{node} responded to a request sent to {asked}");
+        assert_eq!(recipient, node, "{node} responded to a request sent to {recipient}");
         let delay = self.decide(&[10]).between(self.settings.delay.0, self.settings.delay.1);
-        self.later(delay, Event::Client { client, attempt, event: ClientEvent::Answer(response) });
+        self.schedule(delay, Event::Client { client, attempt, event: ClientEvent::Answer(response) });
     }
 }

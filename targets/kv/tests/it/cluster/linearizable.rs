@@ -95,13 +95,13 @@ fn operation(call: &Call) -> Option<(Key, Operation)> {
         (Op::Cas { key, from, .. }, Some(Err(Refusal::CasMismatch { actual }))) => {
             (key, Step::Mismatch { from: from.clone(), actual: actual.clone() })
         }
-        _ if call.failed() => return None,
+        _ if call.is_failed() => return None,
         (Op::Write { key, value }, _) => (key, Step::Write(value.clone())),
         (Op::Cas { key, from, to }, _) => (key, Step::Cas { from: from.clone(), to: to.clone() }),
         // Reads without an answer, scans and locks.
         _ => return None,
     };
-    let completed = if call.unknown() { None } else { completed.map(|(at, _)| *at) };
+    let completed = if call.is_unknown() { None } else { completed.map(|(at, _)| *at) };
     Some((key.clone(), Operation { step, invoked: call.invoked, completed }))
 }
 

@@ -18,9 +18,9 @@ use duress_core::seed::Seed;
 use duress_kv::api::{Request, Response};
 use duress_target_api::{Effect, Effects, Input, Machine, NodeId, Observation, RequestId};
 
-pub(crate) use clients::{Call, Client, Replies, Workload, mixed_workload, patient, reading_workload};
+pub(crate) use clients::{Call, Client, Replies, Workload, mixed_workload, reading_workload, retrying_policy};
 pub(crate) use linearizable::{check_registers, stale_read};
-pub(crate) use nemesis::Storm;
+pub(crate) use nemesis::RandomFaults;
 pub(crate) use node::Clock;
 use node::Node;
 
@@ -29,7 +29,7 @@ pub(crate) trait Service: Machine<Timer: Ord, Request = Request, Response = Resp
 impl<M: Machine<Timer: Ord, Request = Request, Response = Response>> Service for M {}
 
 /// Checks an outgoing message and returns the violation, if any.
-pub(crate) type Watch<M> = fn(&Cluster<M>, NodeId, &<M as Machine>::Message) -> Option<String>;
+pub(crate) type MessageCheck<M> = fn(&Cluster<M>, NodeId, &<M as Machine>::Message) -> Option<String>;
 
 /// Network and disk parameters.
 #[derive(Clone, Debug)]
@@ -48,22 +48,22 @@ pub(crate) struct Settings {
 
 impl Settings {
     /// A quick network and disk without faults.
-    pub(crate) fn calm(seed: u64, nodes: u16) -> Self {
+    pub(crate) fn reliable(seed: u64, nodes: u16) -> Self {
         let delay = (Duration::from_micros(100), Duration::from_millis(2));
         let sync = (Duration::from_micros(200), Duration::from_millis(4));
         Settings { seed, nodes, delay, loss: 0.0, duplicate: 0.0, sync }
     }
 
     /// A network that loses, repeats and reorders.
-    pub(crate) fn rough(seed: u64, nodes: u16) -> Self {
-        let calm = Settings::calm(seed, nodes);
-        Settings { delay: (calm.delay.0, Duration::from_millis(20)), loss: 0.05, duplicate: 0.05, ..calm }
+    pub(crate) fn lossy(seed: u64, nodes: u16) -> Self {
+        let reliable = Settings::reliable(seed, nodes);
+        Settings { delay: (reliable.delay.0, Duration::from_millis(20)), loss: 0.05, duplicate: 0.05, ..reliable }
     }
 }
 
 enum Event<M: Service> {
     /// An input for one incarnation of a node.
-    Node { node: NodeId, life: u64, input: NodeInput<M> },
+    Node { node: NodeId, incarnation: u64, input: NodeInput<M> },
     /// A client's request arrives at a node.
     Request { node: NodeId, client: usize, attempt: u64, request: Request },
     /// An input for a client.
@@ -71,7 +71,7 @@ enum Event<M: Service> {
     /// The next random fault.
     Fault(nemesis::Fault),
     /// The controller fences a node at another's request.
-    Fence { asker: NodeId, life: u64, node: NodeId },
+    Fence { requester: NodeId, incarnation: u64, node: NodeId },
 }
 
 enum NodeInput<M: Service> {
@@ -105,7 +105,7 @@ pub(crate) struct Cluster<M: Service> {
     leaders: BTreeMap<u64, (NodeId, u64)>,
     digests: BTreeMap<u64, u64>,
     /// A check applied to every peer message when it is sent.
-    pub watch: Option<Watch<M>>,
+    pub message_check: Option<MessageCheck<M>>,
     /// Messages sent between nodes, for measuring a protocol's cost.
     pub messages: u64,
 }
@@ -130,7 +130,7 @@ impl<M: Service> Cluster<M> {
             observations: Vec::new(),
             leaders: BTreeMap::new(),
             digests: BTreeMap::new(),
-            watch: None,
+            message_check: None,
             messages: 0,
         }
     }
@@ -176,9 +176,9 @@ impl<M: Service> Cluster<M> {
     pub(crate) fn set_rate(&mut self, node: NodeId, rate: f64) {
         let now = self.now;
         let clock = &mut self.nodes[usize::from(node.0)].clock;
-        let shown = clock.read(now);
+        let reading = clock.read(now);
         let passed = now.mul_f64(rate);
-        *clock = Clock { wall: shown.wall - passed, monotonic: shown.monotonic - passed, rate };
+        *clock = Clock { wall: reading.wall - passed, monotonic: reading.monotonic - passed, rate };
     }
 
     /// The records on a node's disk, unsynced ones not included.
@@ -197,7 +197,7 @@ impl<M: Service> Cluster<M> {
         if state.machine.is_some() {
             return;
         }
-        state.life += 1;
+        state.incarnation += 1;
         state.machine = Some(M::new(&self.config, node));
         state.timers.clear();
         state.backlog.clear();
@@ -260,7 +260,7 @@ impl<M: Service> Cluster<M> {
 
     /// Runs until simulated time `until`.
     pub(crate) fn run_until(&mut self, until: Duration) {
-        self.run_until_some(until, |_| false);
+        self.run_until_condition(until, |_| false);
     }
 
     /// Runs for this much longer.
@@ -269,7 +269,7 @@ impl<M: Service> Cluster<M> {
     }
 
     /// Runs until `condition` holds or time reaches `until`. Returns whether the condition holds.
-    pub(crate) fn run_until_some(&mut self, until: Duration, mut condition: impl FnMut(&Self) -> bool) -> bool {
+    pub(crate) fn run_until_condition(&mut self, until: Duration, mut condition: impl FnMut(&Self) -> bool) -> bool {
         loop {
             if condition(self) {
                 return true;
@@ -301,37 +301,39 @@ impl<M: Service> Cluster<M> {
             }
         }
         match event {
-            Event::Node { node, life, input } => self.node_input(node, life, input),
+            Event::Node { node, incarnation, input } => self.node_input(node, incarnation, input),
             Event::Request { node, client, attempt, request } => self.request_arrives(node, client, attempt, request),
             Event::Client { client, attempt, event } => self.client_event(client, attempt, event),
             Event::Fault(fault) => self.fault(fault),
-            Event::Fence { asker, life, node } => {
+            Event::Fence { requester, incarnation, node } => {
                 self.crash(node);
-                self.node_later(asker, life, Duration::from_millis(1), NodeInput::Fenced { node });
+                self.schedule_input(requester, incarnation, Duration::from_millis(1), NodeInput::Fenced { node });
             }
         }
     }
 
-    fn node_input(&mut self, node: NodeId, life: u64, input: NodeInput<M>) {
+    fn node_input(&mut self, node: NodeId, incarnation: u64, input: NodeInput<M>) {
         let state = &mut self.nodes[usize::from(node.0)];
         if state.machine.is_none() {
             return;
         }
         // Messages reach any incarnation. Other inputs reach only the incarnation that requested them.
-        let same_life = state.life == life;
+        let same_incarnation = state.incarnation == incarnation;
         match input {
             NodeInput::Message { from, message } => self.step(node, Input::Message { from, message }),
             NodeInput::Timer { timer, generation } => {
-                if same_life && state.timers.get(&timer) == Some(&generation) {
+                if same_incarnation && state.timers.get(&timer) == Some(&generation) {
                     state.timers.remove(&timer);
                     self.step(node, Input::Timer(timer));
                 }
             }
-            NodeInput::Synced { through } if same_life => {
+            NodeInput::Synced { through } if same_incarnation => {
                 state.disk.synced(through);
                 self.step(node, Input::Durable { through });
             }
-            NodeInput::Fenced { node: off } if same_life => self.step(node, Input::Fenced { node: off }),
+            NodeInput::Fenced { node: fenced_node } if same_incarnation => {
+                self.step(node, Input::Fenced { node: fenced_node })
+            }
             NodeInput::Synced { .. } | NodeInput::Fenced { .. } => {}
         }
     }
@@ -343,32 +345,32 @@ impl<M: Service> Cluster<M> {
         let reading = state.clock.read(self.now);
         machine.step(input, reading, &mut effects);
         let status = machine.status(reading);
-        let life = state.life;
-        self.judge(node, life, status);
+        let incarnation = state.incarnation;
+        self.check_status(node, incarnation, status);
         for effect in effects.drain() {
-            self.effect(node, life, effect);
+            self.effect(node, incarnation, effect);
         }
     }
 
-    fn judge(&mut self, node: NodeId, life: u64, status: duress_target_api::Status) {
+    fn check_status(&mut self, node: NodeId, incarnation: u64, status: duress_target_api::Status) {
         if status.role.leads() {
-            let first = *self.leaders.entry(status.term).or_insert((node, life));
-            if first != (node, life) {
+            let first = *self.leaders.entry(status.term).or_insert((node, incarnation));
+            if first != (node, incarnation) {
                 self.violations.push(format!("{} and {node} both lead in term {}", first.0, status.term));
             }
         }
         if status.commit_index > 0 {
-            self.compare(node, status.commit_index, status.digest);
+            self.check_digest(node, status.commit_index, status.digest);
         }
     }
 
-    fn compare(&mut self, node: NodeId, index: u64, digest: u64) {
+    fn check_digest(&mut self, node: NodeId, index: u64, digest: u64) {
         if *self.digests.entry(index).or_insert(digest) != digest {
             self.violations.push(format!("{node}'s digest at index {index} differs from another node's"));
         }
     }
 
-    fn effect(&mut self, node: NodeId, life: u64, effect: Effect<M>) {
+    fn effect(&mut self, node: NodeId, incarnation: u64, effect: Effect<M>) {
         match effect {
             Effect::Send { to, message } => self.send(node, to, message),
             Effect::SetTimer { timer, after } => {
@@ -376,7 +378,7 @@ impl<M: Service> Cluster<M> {
                 let state = &mut self.nodes[usize::from(node.0)];
                 state.timers.insert(timer, generation);
                 let after = state.clock.true_time(after);
-                self.node_later(node, life, after, NodeInput::Timer { timer, generation });
+                self.schedule_input(node, incarnation, after, NodeInput::Timer { timer, generation });
             }
             Effect::CancelTimer { timer } => {
                 self.nodes[usize::from(node.0)].timers.remove(&timer);
@@ -384,22 +386,22 @@ impl<M: Service> Cluster<M> {
             Effect::Append { record } => self.nodes[usize::from(node.0)].disk.append(record),
             Effect::Rewrite { records } => self.nodes[usize::from(node.0)].disk.rewrite(records),
             Effect::Sync => {
-                let takes = self.decide(&[2]).between(self.settings.sync.0, self.settings.sync.1);
+                let latency = self.decide(&[2]).between(self.settings.sync.0, self.settings.sync.1);
                 let now = self.now;
                 let state = &mut self.nodes[usize::from(node.0)];
-                let (through, at) = state.disk.sync(now + takes);
-                self.node_later(node, life, at.saturating_sub(now), NodeInput::Synced { through });
+                let (through, at) = state.disk.sync(now + latency);
+                self.schedule_input(node, incarnation, at.saturating_sub(now), NodeInput::Synced { through });
             }
             Effect::Respond { id, response } => self.respond(node, id, response),
             Effect::Observe(observation) => {
                 if let Observation::Committed { index, digest } = observation {
-                    self.compare(node, index, digest);
+                    self.check_digest(node, index, digest);
                 }
                 self.observations.push((self.now, node, observation));
             }
-            Effect::Fence { node: off } => {
+            Effect::Fence { node: fenced_node } => {
                 let delay = self.decide(&[3]).between(Duration::from_millis(1), Duration::from_millis(20));
-                self.later(delay, Event::Fence { asker: node, life, node: off });
+                self.schedule(delay, Event::Fence { requester: node, incarnation, node: fenced_node });
             }
         }
     }
@@ -407,26 +409,26 @@ impl<M: Service> Cluster<M> {
     fn send(&mut self, from: NodeId, to: NodeId, message: M::Message) {
         assert_ne!(from, to, "{from} sends to itself: {message:?}");
         self.messages += 1;
-        if let Some(problem) = self.watch.and_then(|watch| watch(self, from, &message)) {
+        if let Some(problem) = self.message_check.and_then(|message_check| message_check(self, from, &message)) {
             self.violations.push(format!("{from} to {to}: {problem}"));
         }
         if self.cuts.contains(&(from, to)) || self.decide(&[4]).chance(self.settings.loss) {
             return;
         }
         if self.decide(&[5]).chance(self.settings.duplicate) {
-            let again = self.decide(&[6]).between(self.settings.delay.0, self.settings.delay.1);
+            let duplicate_delay = self.decide(&[6]).between(self.settings.delay.0, self.settings.delay.1);
             let message = message.clone();
-            self.node_later(to, 0, again, NodeInput::Message { from, message });
+            self.schedule_input(to, 0, duplicate_delay, NodeInput::Message { from, message });
         }
         let delay = self.decide(&[7]).between(self.settings.delay.0, self.settings.delay.1);
-        self.node_later(to, 0, delay, NodeInput::Message { from, message });
+        self.schedule_input(to, 0, delay, NodeInput::Message { from, message });
     }
 
-    fn node_later(&mut self, node: NodeId, life: u64, after: Duration, input: NodeInput<M>) {
-        self.later(after, Event::Node { node, life, input });
+    fn schedule_input(&mut self, node: NodeId, incarnation: u64, after: Duration, input: NodeInput<M>) {
+        self.schedule(after, Event::Node { node, incarnation, input });
     }
 
-    fn later(&mut self, after: Duration, event: Event<M>) {
+    fn schedule(&mut self, after: Duration, event: Event<M>) {
         let step = self.next_step();
         self.queue.insert((self.now + after, step), event);
     }
@@ -438,8 +440,8 @@ impl<M: Service> Cluster<M> {
 
     fn decide(&mut self, key: &[u64]) -> duress_core::seed::Decision {
         let step = self.next_step();
-        let mut whole = vec![step];
-        whole.extend_from_slice(key);
-        Seed(self.settings.seed).decide(&whole)
+        let mut full_key = vec![step];
+        full_key.extend_from_slice(key);
+        Seed(self.settings.seed).decide(&full_key)
     }
 }

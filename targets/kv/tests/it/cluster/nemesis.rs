@@ -8,7 +8,7 @@ use super::{Cluster, Event, Service};
 
 /// The kinds and timing of random faults.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Storm {
+pub(crate) struct RandomFaults {
     pub partitions: bool,
     pub crashes: bool,
     pub pauses: bool,
@@ -17,12 +17,12 @@ pub(crate) struct Storm {
     pub until: Duration,
 }
 
-pub(super) struct Fault(Storm);
+pub(super) struct Fault(RandomFaults);
 
 impl<M: Service> Cluster<M> {
     /// Injects random faults until `until`. Remaining faults stay active until [`heal`](Cluster::heal).
-    pub(crate) fn storm(&mut self, storm: Storm) {
-        self.later(storm.every, Event::Fault(Fault(storm)));
+    pub(crate) fn storm(&mut self, storm: RandomFaults) {
+        self.schedule(storm.every, Event::Fault(Fault(storm)));
     }
 
     pub(super) fn fault(&mut self, Fault(storm): Fault) {
@@ -90,6 +90,6 @@ impl<M: Service> Cluster<M> {
             _ => {}
         }
         let gap = self.decide(&[25]).between(Duration::ZERO, storm.every * 2);
-        self.later(gap, Event::Fault(Fault(storm)));
+        self.schedule(gap, Event::Fault(Fault(storm)));
     }
 }

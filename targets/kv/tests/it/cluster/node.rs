@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use duress_target_api::{Machine, Reading};
+use duress_target_api::{ClockReading, Machine};
 
 use super::{Event, Service};
 
 pub(super) struct Node<M: Service> {
     pub machine: Option<M>,
-    pub life: u64,
+    pub incarnation: u64,
     pub paused: bool,
     /// Events queued during a pause.
     pub backlog: Vec<Event<M>>,
@@ -22,7 +22,7 @@ impl<M: Service> Default for Node<M> {
     fn default() -> Self {
         Node {
             machine: None,
-            life: 0,
+            incarnation: 0,
             paused: false,
             backlog: Vec::new(),
             timers: BTreeMap::new(),
@@ -50,9 +50,9 @@ impl Default for Clock {
 }
 
 impl Clock {
-    pub(super) fn read(&self, now: Duration) -> Reading {
+    pub(super) fn read(&self, now: Duration) -> ClockReading {
         let passed = now.mul_f64(self.rate);
-        Reading { wall: self.wall + passed, monotonic: self.monotonic + passed }
+        ClockReading { wall: self.wall + passed, monotonic: self.monotonic + passed }
     }
 
     /// Converts a duration on this clock to simulated time.

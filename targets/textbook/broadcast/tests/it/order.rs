@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use duress_broadcast::{Broadcast, Config, Request};
-use duress_target_api::{Asker, Effect, Input, Machine, Network, Observation, RequestId};
+use duress_target_api::{Effect, Input, Machine, Observation, RequestId, RequestOrigin, TestNetwork};
 
 fn config(total: bool) -> Config {
     let second = Duration::from_secs(1);
@@ -12,15 +12,15 @@ fn config(total: bool) -> Config {
 
 /// Appends to one list from all nodes concurrently, `times` times. Returns each node's commit index and digest, and the
 /// message count.
-fn appended(total: bool, times: u64) -> (Vec<(u64, u64)>, usize) {
-    let mut network: Network<Broadcast> = Network::new(&config(total), 3);
+fn append_concurrently(total: bool, times: u64) -> (Vec<(u64, u64)>, usize) {
+    let mut network: TestNetwork<Broadcast> = TestNetwork::new(&config(total), 3);
     network.step((0..3).map(|node| (node, Input::Started { recovered: Vec::new() })));
     let mut sent = 0;
     for number in 0..times {
         let append = |node: usize| {
-            let who = Asker { client: node as u64, sequence: number + 1 };
+            let origin = RequestOrigin { client: node as u64, sequence: number + 1 };
             let element = (number * 3) as i64 + node as i64;
-            let request = Request { who, list: Some("l".into()), element: Some(element) };
+            let request = Request { who: origin, list: Some("l".into()), element: Some(element) };
             (node, Input::Request { id: RequestId(number), request })
         };
         let done = network.step((0..3).map(append));
@@ -32,33 +32,33 @@ fn appended(total: bool, times: u64) -> (Vec<(u64, u64)>, usize) {
 }
 
 #[test]
-fn copies_stay_the_same_in_one_order_only() {
-    let (total, sent) = appended(true, 40);
+fn replicas_converge_only_with_total_order() {
+    let (total, sent) = append_concurrently(true, 40);
     assert!(total.iter().all(|one| *one == total[0] && one.0 == 120), "{total:?}");
     // Two of the three requests are forwarded to the sequencer, which sends all three to two peers.
     assert_eq!(sent, 40 * (2 + 3 * 2));
-    let (fifo, _) = appended(false, 40);
+    let (fifo, _) = append_concurrently(false, 40);
     assert!(fifo.iter().all(|one| one.0 == 120) && fifo.iter().any(|one| one.1 != fifo[0].1), "{fifo:?}");
 }
 
 #[test]
-fn who_was_away_is_told_what_it_missed() {
-    let mut network: Network<Broadcast> = Network::new(&config(true), 3);
+fn restarted_node_catches_up() {
+    let mut network: TestNetwork<Broadcast> = TestNetwork::new(&config(true), 3);
     network.step((0..3).map(|node| (node, Input::Started { recovered: Vec::new() })));
     network.dead.insert(2);
     for number in 1..=300 {
-        let who = Asker { client: 1, sequence: number };
-        let request = Request { who, list: Some("l".into()), element: Some(number as i64) };
+        let origin = RequestOrigin { client: 1, sequence: number };
+        let request = Request { who: origin, list: Some("l".into()), element: Some(number as i64) };
         network.step([(1, Input::Request { id: RequestId(number), request })]);
     }
     network.dead.clear();
     network.nodes[2] = Broadcast::new(&config(true), duress_target_api::NodeId(2));
     let done = network.step([(2, Input::Started { recovered: Vec::new() })]);
-    let told = |(node, effect): &(usize, Effect<Broadcast>)| {
+    let is_checkpoint = |(node, effect): &(usize, Effect<Broadcast>)| {
         *node == 2 && matches!(effect, Effect::Observe(Observation::Committed { .. }))
     };
-    assert_eq!(done.iter().filter(|one| told(one)).count(), 300 / 32);
+    assert_eq!(done.iter().filter(|one| is_checkpoint(one)).count(), 300 / 32);
     let now = network.now();
-    let of = |node: usize| network.nodes[node].status(now).digest;
-    assert!(of(0) == of(1) && of(1) == of(2));
+    let digest = |node: usize| network.nodes[node].status(now).digest;
+    assert!(digest(0) == digest(1) && digest(1) == digest(2));
 }

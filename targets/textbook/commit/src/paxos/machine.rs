@@ -14,11 +14,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use duress_target_api::{
-    Effect, Effects, Input, Journal, Machine, NodeId, Observation, Reading, RequestId, Role, RoleName, Status,
+    ClockReading, Effect, Effects, Input, Journal, Machine, NodeId, Observation, RequestId, Role, RoleName, Status,
 };
 use serde::{Deserialize, Serialize};
 
-use crate::accounts::{Accounts, Way};
+use crate::accounts::{Accounts, LockDecision};
 use crate::{Refusal, Request, Response, Step, Transaction};
 
 /// The configuration of all nodes: first those with accounts, then the acceptors.
@@ -43,7 +43,7 @@ impl Config {
 }
 
 /// A participant's vote: its balances if prepared, or `None` to abort.
-pub type Word = Option<Vec<(u64, i64)>>;
+pub type ParticipantVote = Option<Vec<(u64, i64)>>;
 
 /// A message between nodes.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -51,25 +51,25 @@ pub struct Message {
     /// The transaction.
     pub transaction: Transaction,
     /// The payload.
-    pub say: Say,
+    pub say: Payload,
 }
 
 /// The payload of a message.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[expect(missing_docs, reason = "each variant's doc describes its fields")]
-pub enum Say {
+pub enum Payload {
     /// Requests a vote on `steps`. `parts` lists the participants.
     Prepare { steps: Vec<Step>, parts: Vec<NodeId> },
     /// A final no vote, because another transaction holds a lock.
     No,
     /// Phase 2a: proposes the votes in `words`. `parts` is the number of participants.
-    Accept { ballot: u64, words: BTreeMap<NodeId, Word>, parts: usize },
+    Accept { ballot: u64, words: BTreeMap<NodeId, ParticipantVote>, parts: usize },
     /// Phase 2b: the acceptor has accepted a vote from every participant.
-    Accepted { ballot: u64, words: BTreeMap<NodeId, Word> },
+    Accepted { ballot: u64, words: BTreeMap<NodeId, ParticipantVote> },
     /// Phase 1a: requests a promise for `ballot`.
     Ask { ballot: u64 },
     /// Phase 1b: a promise, with each accepted vote and its ballot.
-    Promise { ballot: u64, words: BTreeMap<NodeId, (u64, Word)> },
+    Promise { ballot: u64, words: BTreeMap<NodeId, (u64, ParticipantVote)> },
     /// A rejection: the acceptor has promised the higher `ballot`.
     Behind { ballot: u64 },
     /// The decision.
@@ -80,7 +80,7 @@ pub enum Say {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Kept {
     ballot: u64,
-    words: BTreeMap<NodeId, (u64, Word)>,
+    words: BTreeMap<NodeId, (u64, ParticipantVote)>,
 }
 
 /// A log record.
@@ -113,7 +113,7 @@ struct Promise {
 struct Ballot {
     number: u64,
     parts: Vec<NodeId>,
-    promises: BTreeMap<NodeId, BTreeMap<NodeId, (u64, Word)>>,
+    promises: BTreeMap<NodeId, BTreeMap<NodeId, (u64, ParticipantVote)>>,
     accepted: BTreeSet<NodeId>,
     /// The deadline for starting a higher ballot.
     until: Duration,
@@ -121,10 +121,10 @@ struct Ballot {
 
 /// A waiting client request and its steps per participant.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Client {
+struct PendingRequest {
     id: RequestId,
     parts: BTreeMap<NodeId, Vec<Step>>,
-    asked: Duration,
+    last_sent: Duration,
 }
 
 /// A node.
@@ -133,17 +133,17 @@ pub struct PaxosCommit {
     config: Config,
     me: NodeId,
     journal: Journal<Self>,
-    life: u32,
+    incarnation: u32,
     number: u32,
     accounts: Accounts,
     promises: BTreeMap<Transaction, Promise>,
-    over: BTreeMap<Transaction, bool>,
+    outcomes: BTreeMap<Transaction, bool>,
     /// Transactions waiting for locks, as (sender, steps, participants).
     parked: BTreeMap<Transaction, (NodeId, Vec<Step>, Vec<NodeId>)>,
-    clients: BTreeMap<Transaction, Client>,
+    clients: BTreeMap<Transaction, PendingRequest>,
     ballots: BTreeMap<Transaction, Ballot>,
-    kept: BTreeMap<Transaction, Kept>,
-    said: Option<Role>,
+    acceptor_state: BTreeMap<Transaction, Kept>,
+    reported_role: Option<Role>,
 }
 
 impl Machine for PaxosCommit {
@@ -159,26 +159,26 @@ impl Machine for PaxosCommit {
             config: config.clone(),
             me,
             journal: Journal::default(),
-            life: 0,
+            incarnation: 0,
             number: 0,
             accounts: Accounts::default(),
             promises: BTreeMap::new(),
-            over: BTreeMap::new(),
+            outcomes: BTreeMap::new(),
             parked: BTreeMap::new(),
             clients: BTreeMap::new(),
             ballots: BTreeMap::new(),
-            kept: BTreeMap::new(),
-            said: None,
+            acceptor_state: BTreeMap::new(),
+            reported_role: None,
         }
     }
 
-    fn step(&mut self, input: Input<Self>, now: Reading, effects: &mut Effects<Self>) {
+    fn step(&mut self, input: Input<Self>, now: ClockReading, effects: &mut Effects<Self>) {
         let at = now.monotonic;
         match input {
             Input::Started { recovered } => {
                 recovered.into_iter().for_each(|record| self.recover(record, at));
-                self.life += 1;
-                self.journal.append(Record::Began(self.life), effects);
+                self.incarnation += 1;
+                self.journal.append(Record::Began(self.incarnation), effects);
                 effects.set_timer(Tick, self.config.retry_after / 4);
             }
             Input::Message { from, message } => self.receive(from, message, at, effects),
@@ -193,14 +193,14 @@ impl Machine for PaxosCommit {
             Input::Durable { through } => self.journal.durable(through, effects),
             Input::Fenced { .. } => {}
         }
-        let said = self.role();
-        if self.said.replace(said) != Some(said) {
+        let role = self.role();
+        if self.reported_role.replace(role) != Some(role) {
             effects.observe(Observation::Status(self.status(now)));
         }
     }
 
-    fn status(&self, _: Reading) -> Status {
-        Status::of(self.role())
+    fn status(&self, _: ClockReading) -> Status {
+        Status::from_role(self.role())
     }
 }
 
@@ -209,22 +209,20 @@ impl PaxosCommit {
     fn role(&self) -> Role {
         Role::Own(RoleName(match () {
             () if self.me.0 >= self.config.nodes => "acceptor",
-            () if self.promises.keys().any(|name| self.ballots.get(name).is_some_and(|own| own.number > 0)) => {
-                "in-doubt"
-            }
+            () if self.promises.keys().any(|txn| self.ballots.get(txn).is_some_and(|own| own.number > 0)) => "in-doubt",
             () => "participant",
         }))
     }
 
     fn recover(&mut self, record: Record, at: Duration) {
         match record {
-            Record::Began(life) => self.life = life,
+            Record::Began(incarnation) => self.incarnation = incarnation,
             Record::Promised(transaction, steps, parts) => {
                 self.accounts.lock(&steps, transaction);
                 self.promises.insert(transaction, Promise { steps, parts, since: at });
             }
-            Record::Over(transaction, commit) => self.carry_out(transaction, commit),
-            Record::Kept(transaction, kept) => drop(self.kept.insert(transaction, kept)),
+            Record::Over(transaction, commit) => self.apply_decision(transaction, commit),
+            Record::Kept(transaction, acceptor_state) => drop(self.acceptor_state.insert(transaction, acceptor_state)),
         }
     }
 
@@ -234,8 +232,15 @@ impl PaxosCommit {
     }
 
     /// Sends a message once the log is durable. Messages to this node are handled directly.
-    fn tell(&mut self, to: NodeId, transaction: Transaction, say: Say, at: Duration, effects: &mut Effects<Self>) {
-        let message = Message { transaction, say };
+    fn send(
+        &mut self,
+        to: NodeId,
+        transaction: Transaction,
+        payload: Payload,
+        at: Duration,
+        effects: &mut Effects<Self>,
+    ) {
+        let message = Message { transaction, say: payload };
         if to == self.me {
             return self.receive(to, message, at, effects);
         }
@@ -243,9 +248,15 @@ impl PaxosCommit {
     }
 
     /// Sends a message to the first `count` acceptors.
-    fn tell_acceptors(&mut self, count: usize, transaction: Transaction, say: &Say, effects: &mut Effects<Self>) {
+    fn send_to_acceptors(
+        &mut self,
+        count: usize,
+        transaction: Transaction,
+        payload: &Payload,
+        effects: &mut Effects<Self>,
+    ) {
         for to in (self.config.nodes..).take(count).map(NodeId) {
-            let message = Message { transaction, say: say.clone() };
+            let message = Message { transaction, say: payload.clone() };
             self.journal.when_durable(Effect::Send { to, message }, effects);
         }
     }
@@ -259,23 +270,23 @@ impl PaxosCommit {
         effects: &mut Effects<Self>,
     ) {
         self.number += 1;
-        let transaction = Transaction { by: self.me, life: self.life, number: self.number };
+        let transaction = Transaction { by: self.me, life: self.incarnation, number: self.number };
         let (promises, accepted) = (BTreeMap::new(), BTreeSet::new());
         let until = at + self.config.wait;
         let first = Ballot { number: 0, parts: parts.keys().copied().collect(), promises, accepted, until };
         self.ballots.insert(transaction, first);
-        self.clients.insert(transaction, Client { id, parts, asked: at });
+        self.clients.insert(transaction, PendingRequest { id, parts, last_sent: at });
         self.prepare(transaction, at, effects);
     }
 
     /// Requests votes from all participants.
     fn prepare(&mut self, transaction: Transaction, at: Duration, effects: &mut Effects<Self>) {
-        let Some(Client { parts, .. }) = self.clients.get(&transaction).cloned() else { return };
+        let Some(PendingRequest { parts, .. }) = self.clients.get(&transaction).cloned() else { return };
         let all: Vec<NodeId> = parts.keys().copied().collect();
         for (to, steps) in parts {
             // This node's own no vote may already have aborted the transaction.
             if self.clients.contains_key(&transaction) {
-                self.tell(to, transaction, Say::Prepare { steps, parts: all.clone() }, at, effects);
+                self.send(to, transaction, Payload::Prepare { steps, parts: all.clone() }, at, effects);
             }
         }
     }
@@ -283,34 +294,36 @@ impl PaxosCommit {
     fn receive(
         &mut self,
         from: NodeId,
-        Message { transaction, say }: Message,
+        Message { transaction, say: payload }: Message,
         at: Duration,
         effects: &mut Effects<Self>,
     ) {
-        match say {
-            Say::Prepare { .. } if self.over.contains_key(&transaction) => {}
-            Say::Prepare { steps, parts } => self.promise(from, transaction, steps, parts, at, effects),
-            Say::No => self.decide(transaction, Err(Refusal::Locked), at, effects),
-            Say::Accept { .. } | Say::Ask { .. } => self.keep(from, transaction, say, effects),
-            Say::Accepted { ballot, words } => {
+        match payload {
+            Payload::Prepare { .. } if self.outcomes.contains_key(&transaction) => {}
+            Payload::Prepare { steps, parts } => self.promise(from, transaction, steps, parts, at, effects),
+            Payload::No => self.decide(transaction, Err(Refusal::Locked), at, effects),
+            Payload::Accept { .. } | Payload::Ask { .. } => {
+                self.on_acceptor_request(from, transaction, payload, effects)
+            }
+            Payload::Accepted { ballot, words: votes } => {
                 let majority = self.config.majority();
                 let Some(own) = self.ballots.get_mut(&transaction).filter(|own| own.number == ballot) else { return };
                 own.accepted.insert(from);
                 if own.accepted.len() >= majority {
-                    let held: Option<Vec<_>> = words.into_values().collect();
+                    let held: Option<Vec<_>> = votes.into_values().collect();
                     let held = held.map(|held| held.concat()).ok_or(Refusal::Unavailable);
                     self.decide(transaction, held, at, effects);
                 }
             }
-            Say::Promise { ballot, words } => self.promised(from, transaction, ballot, words, effects),
-            Say::Behind { ballot } => {
+            Payload::Promise { ballot, words: votes } => self.on_promise(from, transaction, ballot, votes, effects),
+            Payload::Behind { ballot } => {
                 let wait = self.config.retry_after / 2 * u32::from(self.me.0 + 1);
                 if let Some(own) = self.ballots.get_mut(&transaction).filter(|own| own.number < ballot) {
                     (own.number, own.until) = (ballot, at + wait);
                     own.promises.clear();
                 }
             }
-            Say::Decide { commit } => self.end(transaction, commit, at, effects),
+            Payload::Decide { commit } => self.end(transaction, commit, at, effects),
         }
     }
 
@@ -327,12 +340,12 @@ impl PaxosCommit {
         // The first attempt contacts only a majority. Retransmissions go to all acceptors in case one is down.
         let mut acceptors = self.config.acceptors.into();
         if !self.promises.contains_key(&transaction) {
-            match self.accounts.way(&steps, transaction) {
-                Way::Free => {}
-                Way::Wait => return drop(self.parked.insert(transaction, (from, steps, parts))),
-                Way::Never => {
+            match self.accounts.lock_decision(&steps, transaction) {
+                LockDecision::Free => {}
+                LockDecision::Wait => return drop(self.parked.insert(transaction, (from, steps, parts))),
+                LockDecision::Die => {
                     self.end(transaction, false, at, effects);
-                    return self.tell(from, transaction, Say::No, at, effects);
+                    return self.send(from, transaction, Payload::No, at, effects);
                 }
             }
             acceptors = self.config.majority();
@@ -341,43 +354,49 @@ impl PaxosCommit {
             self.promises.insert(transaction, promise);
             self.journal.append(Record::Promised(transaction, steps.clone(), parts.clone()), effects);
         }
-        let words = BTreeMap::from([(self.me, Some(self.accounts.held(&steps)))]);
-        let say = Say::Accept { ballot: 0, words, parts: parts.len() };
-        self.tell_acceptors(acceptors, transaction, &say, effects);
+        let votes = BTreeMap::from([(self.me, Some(self.accounts.held(&steps)))]);
+        let payload = Payload::Accept { ballot: 0, words: votes, parts: parts.len() };
+        self.send_to_acceptors(acceptors, transaction, &payload, effects);
     }
 
     /// Handles a phase 1a or 2a message on an acceptor.
-    fn keep(&mut self, from: NodeId, transaction: Transaction, say: Say, effects: &mut Effects<Self>) {
-        let before = self.kept.get(&transaction).cloned().unwrap_or_default();
-        let (Say::Accept { ballot, .. } | Say::Ask { ballot }) = say else { return };
+    fn on_acceptor_request(
+        &mut self,
+        from: NodeId,
+        transaction: Transaction,
+        payload: Payload,
+        effects: &mut Effects<Self>,
+    ) {
+        let before = self.acceptor_state.get(&transaction).cloned().unwrap_or_default();
+        let (Payload::Accept { ballot, .. } | Payload::Ask { ballot }) = payload else { return };
         if ballot < before.ballot {
-            let message = Message { transaction, say: Say::Behind { ballot: before.ballot } };
+            let message = Message { transaction, say: Payload::Behind { ballot: before.ballot } };
             return self.journal.when_durable(Effect::Send { to: from, message }, effects);
         }
-        let mut kept = Kept { ballot, ..before.clone() };
-        let answer = if let Say::Accept { words, parts, .. } = say {
-            kept.words.extend(words.into_iter().map(|(node, word)| (node, (ballot, word))));
-            let now = kept.words.iter().filter(|(_, (when, _))| *when == ballot);
-            let words: BTreeMap<NodeId, Word> = now.map(|(node, (_, word))| (*node, word.clone())).collect();
-            (words.len() == parts).then_some(Say::Accepted { ballot, words })
+        let mut acceptor_state = Kept { ballot, ..before.clone() };
+        let answer = if let Payload::Accept { words: votes, parts, .. } = payload {
+            acceptor_state.words.extend(votes.into_iter().map(|(node, vote)| (node, (ballot, vote))));
+            let now = acceptor_state.words.iter().filter(|(_, (accepted_ballot, _))| *accepted_ballot == ballot);
+            let votes: BTreeMap<NodeId, ParticipantVote> = now.map(|(node, (_, vote))| (*node, vote.clone())).collect();
+            (votes.len() == parts).then_some(Payload::Accepted { ballot, words: votes })
         } else {
-            Some(Say::Promise { ballot, words: kept.words.clone() })
+            Some(Payload::Promise { ballot, words: acceptor_state.words.clone() })
         };
-        if kept != before {
+        if acceptor_state != before {
             if self.config.durable {
-                self.journal.append(Record::Kept(transaction, kept.clone()), effects);
+                self.journal.append(Record::Kept(transaction, acceptor_state.clone()), effects);
             }
-            self.kept.insert(transaction, kept);
+            self.acceptor_state.insert(transaction, acceptor_state);
         }
-        if let Some(say) = answer {
+        if let Some(payload) = answer {
             // The coordinator leads ballot 0, although participants send its proposals.
             let to = if ballot == 0 { transaction.by } else { from };
-            self.journal.when_durable(Effect::Send { to, message: Message { transaction, say } }, effects);
+            self.journal.when_durable(Effect::Send { to, message: Message { transaction, say: payload } }, effects);
         }
     }
 
     /// Starts a ballot higher than `above`.
-    fn begin(
+    fn start_ballot(
         &mut self,
         transaction: Transaction,
         parts: Vec<NodeId>,
@@ -390,30 +409,30 @@ impl PaxosCommit {
         let until = at + self.config.retry_after * u32::from(self.me.0 + 1);
         let (promises, accepted) = (BTreeMap::new(), BTreeSet::new());
         self.ballots.insert(transaction, Ballot { number, parts, promises, accepted, until });
-        self.tell_acceptors(self.config.acceptors.into(), transaction, &Say::Ask { ballot: number }, effects);
+        self.send_to_acceptors(self.config.acceptors.into(), transaction, &Payload::Ask { ballot: number }, effects);
     }
 
     /// Handles an acceptor's promise.
-    fn promised(
+    fn on_promise(
         &mut self,
         from: NodeId,
         transaction: Transaction,
         ballot: u64,
-        words: BTreeMap<NodeId, (u64, Word)>,
+        votes: BTreeMap<NodeId, (u64, ParticipantVote)>,
         effects: &mut Effects<Self>,
     ) {
         let majority = self.config.majority();
         let Some(own) = self.ballots.get_mut(&transaction).filter(|own| own.number == ballot) else { return };
         // Propose exactly once, when the promises first reach a majority.
-        if own.promises.len() >= majority || own.promises.insert(from, words).is_some() || own.promises.len() < majority
+        if own.promises.len() >= majority || own.promises.insert(from, votes).is_some() || own.promises.len() < majority
         {
             return;
         }
-        let last = |node: &NodeId| own.promises.values().filter_map(|words| words.get(node)).max();
-        let words: BTreeMap<NodeId, Word> =
-            own.parts.iter().map(|node| (*node, last(node).and_then(|(_, word)| word.clone()))).collect();
-        let say = Say::Accept { ballot, parts: words.len(), words };
-        self.tell_acceptors(self.config.acceptors.into(), transaction, &say, effects);
+        let last = |node: &NodeId| own.promises.values().filter_map(|votes| votes.get(node)).max();
+        let votes: BTreeMap<NodeId, ParticipantVote> =
+            own.parts.iter().map(|node| (*node, last(node).and_then(|(_, vote)| vote.clone()))).collect();
+        let payload = Payload::Accept { ballot, parts: votes.len(), words: votes };
+        self.send_to_acceptors(self.config.acceptors.into(), transaction, &payload, effects);
     }
 
     /// Announces the outcome to the client and all participants.
@@ -429,12 +448,12 @@ impl PaxosCommit {
         if let Some(client) = self.clients.remove(&transaction) {
             self.respond(client.id, result, effects);
         }
-        parts.into_iter().for_each(|to| self.tell(to, transaction, Say::Decide { commit }, at, effects));
+        parts.into_iter().for_each(|to| self.send(to, transaction, Payload::Decide { commit }, at, effects));
     }
 
     /// Applies the decision and releases the locks.
-    fn carry_out(&mut self, transaction: Transaction, commit: bool) {
-        self.over.insert(transaction, commit);
+    fn apply_decision(&mut self, transaction: Transaction, commit: bool) {
+        self.outcomes.insert(transaction, commit);
         if let Some(promise) = self.promises.remove(&transaction) {
             self.accounts.unlock(&promise.steps, commit);
         }
@@ -442,37 +461,37 @@ impl PaxosCommit {
 
     /// Applies and logs an outcome, then retries the transactions waiting for locks.
     fn end(&mut self, transaction: Transaction, commit: bool, at: Duration, effects: &mut Effects<Self>) {
-        if self.over.contains_key(&transaction) {
+        if self.outcomes.contains_key(&transaction) {
             return;
         }
-        self.carry_out(transaction, commit);
+        self.apply_decision(transaction, commit);
         self.journal.append(Record::Over(transaction, commit), effects);
         if !self.clients.contains_key(&transaction) {
             self.ballots.remove(&transaction);
         }
         for (transaction, (from, steps, parts)) in std::mem::take(&mut self.parked) {
-            let prepare = Message { transaction, say: Say::Prepare { steps, parts } };
+            let prepare = Message { transaction, say: Payload::Prepare { steps, parts } };
             self.receive(from, prepare, at, effects);
         }
     }
 
     fn tick(&mut self, at: Duration, effects: &mut Effects<Self>) {
         let retry = self.config.retry_after;
-        let late = self.clients.iter_mut().filter(|(_, client)| at >= client.asked + retry);
-        let again: Vec<Transaction> = late
-            .map(|(name, client)| {
-                client.asked = at;
-                *name
+        let late = self.clients.iter_mut().filter(|(_, client)| at >= client.last_sent + retry);
+        let to_retry: Vec<Transaction> = late
+            .map(|(txn, client)| {
+                client.last_sent = at;
+                *txn
             })
             .collect();
-        again.into_iter().for_each(|transaction| self.prepare(transaction, at, effects));
-        let doubts = self.promises.iter().filter(|(_, promise)| at >= promise.since + retry * 3);
-        let doubts = doubts.filter(|(name, _)| !self.ballots.contains_key(name));
-        let doubts = doubts.map(|(name, promise)| (*name, promise.parts.clone(), 0));
-        let over = self.ballots.iter().filter(|(_, own)| at >= own.until);
-        let over = over.map(|(name, own)| (*name, own.parts.clone(), own.number));
-        for (transaction, parts, above) in doubts.chain(over).collect::<Vec<_>>() {
-            self.begin(transaction, parts, above, at, effects);
+        to_retry.into_iter().for_each(|transaction| self.prepare(transaction, at, effects));
+        let in_doubt = self.promises.iter().filter(|(_, promise)| at >= promise.since + retry * 3);
+        let in_doubt = in_doubt.filter(|(txn, _)| !self.ballots.contains_key(txn));
+        let in_doubt = in_doubt.map(|(txn, promise)| (*txn, promise.parts.clone(), 0));
+        let expired = self.ballots.iter().filter(|(_, own)| at >= own.until);
+        let expired = expired.map(|(txn, own)| (*txn, own.parts.clone(), own.number));
+        for (transaction, parts, above) in in_doubt.chain(expired).collect::<Vec<_>>() {
+            self.start_ballot(transaction, parts, above, at, effects);
         }
     }
 }

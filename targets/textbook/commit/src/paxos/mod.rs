@@ -3,16 +3,16 @@
 mod machine;
 
 use duress_core::history::Op;
-use duress_core::plugin::{Facts, Group, Opt, Opts, Problem, Rule, Target};
-use duress_target_api::{Asker, Protocol, Reply};
+use duress_core::plugin::{Group, Opt, OptionError, Opts, Rule, Target, TargetFacts};
+use duress_target_api::{Protocol, Reply, RequestOrigin};
 
-pub use machine::{Config, Kept, Message, PaxosCommit, Record, Say, Tick, Word};
+pub use machine::{Config, Kept, Message, ParticipantVote, PaxosCommit, Payload, Record, Tick};
 
 use crate::api::PING;
 use crate::{Request, Response};
 
 /// The target.
-struct Kit;
+struct PaxosCommitTarget;
 
 static OPTIONS: &[Opt] = &[
     Opt::nodes(2..=9, 3),
@@ -22,7 +22,7 @@ static OPTIONS: &[Opt] = &[
     Opt::attempt_timeout(500),
 ];
 
-impl Target for Kit {
+impl Target for PaxosCommitTarget {
     fn name(&self) -> &'static str {
         "paxos-commit"
     }
@@ -39,7 +39,7 @@ impl Target for Kit {
         OPTIONS
     }
 
-    fn facts(&self, options: &Opts) -> Result<Facts, Problem> {
+    fn facts(&self, options: &Opts) -> Result<TargetFacts, OptionError> {
         let acceptors = options.integer("acceptors") as u16;
         let mut rules = Vec::new();
         if !options.flag("durable") {
@@ -61,7 +61,7 @@ impl Target for Kit {
             serves: false,
             option: Some("acceptors"),
         };
-        Ok(Facts {
+        Ok(TargetFacts {
             groups: vec![Group::servers(options.integer("nodes") as u16), group],
             roles: &["participant", "in-doubt", "acceptor"],
             attempt_timeout: options.duration("attempt_timeout"),
@@ -70,14 +70,14 @@ impl Target for Kit {
             promises: "a transfer happens on all nodes that it touches, or on none, reads see either, and nobody waits for who is down unless it has an account that he wants".into(),
             assumes: "a majority of acceptors is there: until then accounts can stay locked".into(),
             rules,
-            ..Facts::default()
+            ..TargetFacts::default()
         })
     }
 }
 
 impl Protocol for PaxosCommit {
     fn target() -> &'static dyn Target {
-        &Kit
+        &PaxosCommitTarget
     }
 
     fn config(options: &Opts, _seed: u64) -> Config {
@@ -90,8 +90,8 @@ impl Protocol for PaxosCommit {
         }
     }
 
-    fn request(_who: Asker, op: &Op) -> Option<Request> {
-        Request::of(op)
+    fn request(_origin: RequestOrigin, op: &Op) -> Option<Request> {
+        Request::from_op(op)
     }
 
     fn reply(op: &Op, response: &Response) -> Reply {

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use duress_commit::{Ask, Commitment, Config, Message, Record, Refusal, Request, Tick};
-use duress_target_api::{Effect, Effects, Input, Machine, Network, NodeId, RequestId};
+use duress_commit::{Commitment, Config, Message, Record, Refusal, Request, RequestKind, Tick};
+use duress_target_api::{Effect, Effects, Input, Machine, NodeId, RequestId, TestNetwork};
 
 struct Cluster {
-    network: Network<Commitment>,
+    network: TestNetwork<Commitment>,
     logs: Vec<Vec<Record>>,
     sent: Vec<&'static str>,
     answers: Vec<Result<Vec<(u64, i64)>, Refusal>>,
@@ -20,7 +20,7 @@ fn config(unilateral: bool) -> Config {
 
 impl Cluster {
     fn new(unilateral: bool) -> Cluster {
-        let network = Network::new(&config(unilateral), 3);
+        let network = TestNetwork::new(&config(unilateral), 3);
         let mut cluster = Cluster { network, logs: vec![Vec::new(); 3], sent: Vec::new(), answers: Vec::new() };
         (0..3).for_each(|node| cluster.step(node, Input::Started { recovered: Vec::new() }));
         cluster
@@ -46,12 +46,12 @@ impl Cluster {
         }
     }
 
-    fn ask(&mut self, node: usize, ask: Ask) {
+    fn ask(&mut self, node: usize, ask: RequestKind) {
         self.step(node, Input::Request { id: RequestId(self.answers.len() as u64), request: Request(ask) });
     }
 
     /// Advances time and ticks all nodes.
-    fn pass(&mut self, time: Duration) {
+    fn advance(&mut self, time: Duration) {
         self.network.at += time;
         (0..3).for_each(|node| self.step(node, Input::Timer(Tick)));
     }
@@ -65,14 +65,14 @@ impl Cluster {
     }
 }
 
-const TRANSFER: Ask = Ask::Transfer { from: 1, to: 2, amount: 5 };
+const TRANSFER: RequestKind = RequestKind::Transfer { from: 1, to: 2, amount: 5 };
 
-fn all() -> Ask {
-    Ask::Read(vec![0, 1, 2])
+fn all() -> RequestKind {
+    RequestKind::Read(vec![0, 1, 2])
 }
 
 #[test]
-fn a_transfer_costs_four_messages_for_each_who_takes_part() {
+fn transfer_costs_four_messages_per_participant() {
     let mut cluster = Cluster::new(false);
     // Accounts 1 and 2 are on n2 and n3; n1 coordinates.
     cluster.ask(0, TRANSFER);
@@ -85,41 +85,41 @@ fn a_transfer_costs_four_messages_for_each_who_takes_part() {
 
 /// Runs a transfer in which one vote is delayed. Returns the result of the next read, and the final sum of the
 /// balances.
-fn blocked(unilateral: bool) -> (Result<Vec<(u64, i64)>, Refusal>, i64) {
+fn transfer_with_late_vote(unilateral: bool) -> (Result<Vec<(u64, i64)>, Refusal>, i64) {
     let mut cluster = Cluster::new(unilateral);
     // n3 coordinates, and n2 misses the first `Prepare`.
     cluster.network.dead = [1].into();
     cluster.ask(2, TRANSFER);
     cluster.network.dead.clear();
-    cluster.pass(RETRY);
+    cluster.advance(RETRY);
     cluster.answers.clear();
     cluster.sent.clear();
     cluster.ask(0, all());
-    let told = cluster.answers.remove(0);
-    cluster.pass(RETRY * 5);
+    let read_result = cluster.answers.remove(0);
+    cluster.advance(RETRY * 5);
     let sum = |cluster: &Cluster| match cluster.answers.last() {
         Some(Ok(held)) => held.iter().map(|(_, balance)| balance).sum(),
         other => panic!("{other:?}"),
     };
     cluster.ask(0, all());
-    (told, sum(&cluster))
+    (read_result, sum(&cluster))
 }
 
 #[test]
 fn nothing_is_lost_when_votes_are_late() {
-    let (told, sum) = blocked(false);
-    assert!(told.is_ok(), "{told:?}");
+    let (read_result, sum) = transfer_with_late_vote(false);
+    assert!(read_result.is_ok(), "{read_result:?}");
     assert_eq!(sum, 0);
 }
 
 #[test]
-fn a_dead_coordinator_blocks_until_it_is_back_unless_somebody_gives_up() {
+fn crashed_coordinator_blocks_unless_participant_aborts() {
     for (unilateral, expected) in [(false, 0), (true, 5)] {
         let mut cluster = Cluster::new(unilateral);
         // n1 coordinates and owns account 0. Both nodes vote, and n1 crashes after deciding but before notifying n2.
         let now = cluster.network.now();
         let mut effects = Effects::default();
-        let ask = Request(Ask::Transfer { from: 1, to: 0, amount: 5 });
+        let ask = Request(RequestKind::Transfer { from: 1, to: 0, amount: 5 });
         cluster.network.nodes[0].step(Input::Request { id: RequestId(9), request: ask }, now, &mut effects);
         let mut prepare = None;
         for effect in effects.drain() {
@@ -154,15 +154,15 @@ fn a_dead_coordinator_blocks_until_it_is_back_unless_somebody_gives_up() {
             }
         }
         cluster.answers.clear();
-        cluster.ask(2, Ask::Read(vec![1]));
+        cluster.ask(2, RequestKind::Read(vec![1]));
         assert_eq!(cluster.answers.pop(), Some(Err(Refusal::Locked)), "n2 has promised");
-        cluster.pass(RETRY);
-        cluster.pass(RETRY * 4);
-        cluster.ask(2, Ask::Read(vec![1]));
+        cluster.advance(RETRY);
+        cluster.advance(RETRY * 4);
+        cluster.ask(2, RequestKind::Read(vec![1]));
         assert_eq!(cluster.answers.pop().unwrap().is_ok(), unilateral, "n2 keeps its promise, or doesn't");
         cluster.restart(0, unilateral);
-        cluster.pass(RETRY * 2);
-        cluster.pass(RETRY * 2);
+        cluster.advance(RETRY * 2);
+        cluster.advance(RETRY * 2);
         cluster.answers.clear();
         cluster.ask(2, all());
         let sum: i64 = cluster.answers[0].as_ref().unwrap().iter().map(|(_, balance)| balance).sum();

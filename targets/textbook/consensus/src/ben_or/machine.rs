@@ -19,12 +19,12 @@ use std::time::Duration;
 
 use duress_core::seed::Seed;
 use duress_target_api::{
-    Effect, Effects, Input, Journal, Machine, NodeId, Observation, Reading, RequestId, Role, RoleName, Status,
+    ClockReading, Effect, Effects, Input, Journal, Machine, NodeId, Observation, RequestId, Role, RoleName, Status,
 };
 use serde::{Deserialize, Serialize};
 
-use crate::api::{Refusal, Request, Response, Thing, decided_in};
-use crate::waiting::Waiting;
+use crate::api::{InstanceId, Refusal, Request, Response, decided_in};
+use crate::waiting::DecisionWaiters;
 
 /// The configuration of all nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -42,11 +42,11 @@ pub struct Config {
 }
 
 /// The number of rounds that run at network speed before throttling starts.
-const SOON: u32 = 16;
+const UNTHROTTLED_ROUNDS: u32 = 16;
 
 /// The payload of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub enum Say {
+pub enum Payload {
     /// The sender's preference.
     Report(bool),
     /// The majority's preference, if the sender saw one.
@@ -59,11 +59,11 @@ pub enum Say {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Message {
     /// The consensus instance.
-    pub thing: Thing,
+    pub thing: InstanceId,
     /// The zero-based round.
     pub round: u32,
     /// The payload.
-    pub say: Say,
+    pub say: Payload,
     /// True if the sender is in this round and needs the receiver's votes for it. False in a catch-up response.
     pub asks: bool,
 }
@@ -74,18 +74,18 @@ pub struct Tick;
 
 /// The votes received in one round.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-struct Round {
+struct RoundVotes {
     reports: BTreeMap<NodeId, bool>,
     proposals: BTreeMap<NodeId, Option<bool>>,
 }
 
 /// The state of an undecided instance.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-struct Open {
+struct UndecidedInstance {
     /// Reference-counted because the adversary clones the node for each message, and the number of rounds is unbounded.
-    rounds: Vec<Arc<Round>>,
+    rounds: Vec<Arc<RoundVotes>>,
     /// The time of the last broadcast.
-    spoke: Duration,
+    last_sent: Duration,
 }
 
 /// A node.
@@ -94,9 +94,9 @@ pub struct BenOr {
     config: Config,
     me: NodeId,
     journal: Journal<Self>,
-    waiting: Waiting,
-    open: BTreeMap<Thing, Open>,
-    decided: BTreeMap<Thing, bool>,
+    waiting: DecisionWaiters,
+    open: BTreeMap<InstanceId, UndecidedInstance>,
+    decided: BTreeMap<InstanceId, bool>,
 }
 
 impl Machine for BenOr {
@@ -112,33 +112,33 @@ impl Machine for BenOr {
             config: config.clone(),
             me,
             journal: Journal::default(),
-            waiting: Waiting::default(),
+            waiting: DecisionWaiters::default(),
             open: BTreeMap::new(),
             decided: BTreeMap::new(),
         }
     }
 
-    fn step(&mut self, input: Input<Self>, now: Reading, effects: &mut Effects<Self>) {
+    fn step(&mut self, input: Input<Self>, now: ClockReading, effects: &mut Effects<Self>) {
         let at = now.monotonic;
         match input {
             Input::Started { recovered } => {
-                recovered.into_iter().for_each(|said| self.hears(self.me, &said));
+                recovered.into_iter().for_each(|record| self.record_vote(self.me, &record));
                 effects.observe(Observation::Status(self.status(now)));
-                effects.set_timer(Tick, self.tick_after());
+                effects.set_timer(Tick, self.tick_interval());
             }
             Input::Message { from, message } => self.receive(from, message, at, effects),
             Input::Timer(Tick) => {
                 self.tick(at, effects);
-                effects.set_timer(Tick, self.tick_after());
+                effects.set_timer(Tick, self.tick_interval());
             }
             Input::Request { id, request: Request::Ping } => self.respond(id, Ok(None), effects),
-            Input::Request { id, request: Request::Propose { thing, value } } => {
-                if let Some(value) = self.decided.get(&thing) {
+            Input::Request { id, request: Request::Propose { thing: instance, value } } => {
+                if let Some(value) = self.decided.get(&instance) {
                     return self.respond(id, Ok(Some(i64::from(*value))), effects);
                 }
-                self.waiting.add(id, &thing, at + self.config.wait);
-                self.prefer(&thing, value != 0, at, effects);
-                self.go_on(&thing, at, effects);
+                self.waiting.add(id, &instance, at + self.config.wait);
+                self.start_instance(&instance, value != 0, at, effects);
+                self.advance(&instance, at, effects);
             }
             Input::Durable { through } => self.journal.durable(through, effects),
             Input::Fenced { .. } => {}
@@ -146,16 +146,16 @@ impl Machine for BenOr {
     }
 
     fn decides(message: &Message) -> bool {
-        matches!(message.say, Say::Propose(Some(_)) | Say::Decided(_))
+        matches!(message.say, Payload::Propose(Some(_)) | Payload::Decided(_))
     }
 
-    fn status(&self, _: Reading) -> Status {
-        Status::of(Role::Own(RoleName("voter")))
+    fn status(&self, _: ClockReading) -> Status {
+        Status::from_role(Role::Own(RoleName("voter")))
     }
 }
 
 impl BenOr {
-    fn tick_after(&self) -> Duration {
+    fn tick_interval(&self) -> Duration {
         (self.config.retry_after / 4).min(Duration::from_millis(25))
     }
 
@@ -165,7 +165,7 @@ impl BenOr {
     }
 
     /// The number of tolerated failures.
-    fn faulty(&self) -> usize {
+    fn max_faulty(&self) -> usize {
         usize::from((self.config.nodes - 1) / 2)
     }
 
@@ -175,9 +175,9 @@ impl BenOr {
 
     /// Logs and broadcasts a message.
     fn say(&mut self, message: Message, at: Duration, effects: &mut Effects<Self>) {
-        self.hears(self.me, &message);
+        self.record_vote(self.me, &message);
         if let Some(open) = self.open.get_mut(&message.thing) {
-            open.spoke = at;
+            open.last_sent = at;
         }
         self.journal.append(message.clone(), effects);
         for to in self.peers() {
@@ -186,156 +186,169 @@ impl BenOr {
     }
 
     /// Records a vote. Only a node's first vote of each kind in a round counts.
-    fn hears(&mut self, who: NodeId, Message { thing, round, say, .. }: &Message) {
-        if let Say::Decided(value) = say {
-            self.open.remove(thing);
-            self.decided.insert(thing.clone(), *value);
+    fn record_vote(&mut self, from: NodeId, Message { thing: instance, round, say, .. }: &Message) {
+        if let Payload::Decided(value) = say {
+            self.open.remove(instance);
+            self.decided.insert(instance.clone(), *value);
         }
-        if self.decided.contains_key(thing) {
+        if self.decided.contains_key(instance) {
             return;
         }
-        let rounds = &mut self.open.entry(thing.clone()).or_default().rounds;
+        let rounds = &mut self.open.entry(instance.clone()).or_default().rounds;
         let round = *round as usize;
         if rounds.len() <= round {
             rounds.resize_with(round + 1, Arc::default);
         }
         let round = Arc::make_mut(&mut rounds[round]);
         match say {
-            Say::Report(value) => drop(round.reports.entry(who).or_insert(*value)),
-            Say::Propose(value) => drop(round.proposals.entry(who).or_insert(*value)),
-            Say::Decided(_) => {}
+            Payload::Report(value) => drop(round.reports.entry(from).or_insert(*value)),
+            Payload::Propose(value) => drop(round.proposals.entry(from).or_insert(*value)),
+            Payload::Decided(_) => {}
         }
     }
 
     /// Reports `value` in round 0, unless this node has already started the instance.
-    fn prefer(&mut self, thing: &Thing, value: bool, at: Duration, effects: &mut Effects<Self>) {
-        let begun = self.open.get(thing).is_some_and(|open| open.rounds[0].reports.contains_key(&self.me));
+    fn start_instance(&mut self, instance: &InstanceId, value: bool, at: Duration, effects: &mut Effects<Self>) {
+        let begun = self.open.get(instance).is_some_and(|open| open.rounds[0].reports.contains_key(&self.me));
         if !begun {
-            self.say(Message { thing: thing.clone(), round: 0, say: Say::Report(value), asks: true }, at, effects);
+            self.say(
+                Message { thing: instance.clone(), round: 0, say: Payload::Report(value), asks: true },
+                at,
+                effects,
+            );
         }
     }
 
     /// This node's latest message in its current round.
-    fn last(&self, thing: &Thing) -> Option<Message> {
-        let open = self.open.get(thing)?;
+    fn last_message(&self, instance: &InstanceId) -> Option<Message> {
+        let open = self.open.get(instance)?;
         let round = open.rounds.iter().rposition(|round| round.reports.contains_key(&self.me))?;
-        let Round { reports, proposals } = &*open.rounds[round];
+        let RoundVotes { reports, proposals } = &*open.rounds[round];
         let say = match proposals.get(&self.me) {
-            Some(proposal) => Say::Propose(*proposal),
-            None => Say::Report(reports[&self.me]),
+            Some(proposal) => Payload::Propose(*proposal),
+            None => Payload::Report(reports[&self.me]),
         };
-        Some(Message { thing: thing.clone(), round: round as u32, say, asks: true })
+        Some(Message { thing: instance.clone(), round: round as u32, say, asks: true })
     }
 
-    /// Advances as far as the received votes allow. Rounds after the first [`SOON`] are throttled.
-    fn go_on(&mut self, thing: &Thing, at: Duration, effects: &mut Effects<Self>) {
-        let (all, faulty) = (usize::from(self.config.nodes), self.faulty());
-        while let Some(Message { round, say, .. }) = self.last(thing) {
-            let Round { reports, proposals } = &*self.open[thing].rounds[round as usize];
+    /// Advances as far as the received votes allow. Rounds after the first [`UNTHROTTLED_ROUNDS`] are throttled.
+    fn advance(&mut self, instance: &InstanceId, at: Duration, effects: &mut Effects<Self>) {
+        let (all, max_faulty) = (usize::from(self.config.nodes), self.max_faulty());
+        while let Some(Message { round, say, .. }) = self.last_message(instance) {
+            let RoundVotes { reports, proposals } = &*self.open[instance].rounds[round as usize];
             let say = match say {
-                Say::Report(_) if reports.len() >= all - faulty => {
-                    let most = |value| reports.values().filter(|report| **report == value).count() * 2 > all;
+                Payload::Report(_) if reports.len() >= all - max_faulty => {
+                    let has_majority = |value| reports.values().filter(|report| **report == value).count() * 2 > all;
                     Message {
-                        thing: thing.clone(),
+                        thing: instance.clone(),
                         round,
-                        say: Say::Propose([false, true].into_iter().find(|v| most(*v))),
+                        say: Payload::Propose([false, true].into_iter().find(|v| has_majority(*v))),
                         asks: true,
                     }
                 }
-                Say::Propose(_) if proposals.len() >= all - faulty => {
+                Payload::Propose(_) if proposals.len() >= all - max_faulty => {
                     let proposed = proposals.values().flatten().copied().next();
                     let count = proposals.values().flatten().count();
                     let say = match proposed {
-                        Some(value) if count > faulty => Say::Decided(value),
-                        Some(value) => Say::Report(value),
-                        None if self.config.coin => Say::Report(self.toss(thing, round)),
-                        None => Say::Report(reports[&self.me]),
+                        Some(value) if count > max_faulty => Payload::Decided(value),
+                        Some(value) => Payload::Report(value),
+                        None if self.config.coin => Payload::Report(self.toss(instance, round)),
+                        None => Payload::Report(reports[&self.me]),
                     };
-                    Message { thing: thing.clone(), round: round + 1, say, asks: true }
+                    Message { thing: instance.clone(), round: round + 1, say, asks: true }
                 }
                 _ => return,
             };
-            if say.round >= SOON && say.round > round && at < self.open[thing].spoke + self.tick_after() {
+            if say.round >= UNTHROTTLED_ROUNDS
+                && say.round > round
+                && at < self.open[instance].last_sent + self.tick_interval()
+            {
                 return;
             }
-            let decided = matches!(say.say, Say::Decided(_));
+            let decided = matches!(say.say, Payload::Decided(_));
             if decided {
                 effects.observe(decided_in(say.round));
             }
             self.say(say, at, effects);
             if decided {
-                return self.tell(thing, effects);
+                return self.notify_clients(instance, effects);
             }
         }
     }
 
-    fn toss(&self, thing: &Thing, round: u32) -> bool {
-        Seed(self.config.seed).derive(thing).decide(&[self.me.0.into(), round.into()]).chance(0.5)
+    fn toss(&self, instance: &InstanceId, round: u32) -> bool {
+        Seed(self.config.seed).derive(instance).decide(&[self.me.0.into(), round.into()]).chance(0.5)
     }
 
     /// Sends the decision to the waiting clients.
-    fn tell(&mut self, thing: &Thing, effects: &mut Effects<Self>) {
-        let Some(value) = self.decided.get(thing).map(|value| i64::from(*value)) else { return };
-        for id in self.waiting.of(thing) {
+    fn notify_clients(&mut self, instance: &InstanceId, effects: &mut Effects<Self>) {
+        let Some(value) = self.decided.get(instance).map(|value| i64::from(*value)) else { return };
+        for id in self.waiting.take_for(instance) {
             self.respond(id, Ok(Some(value)), effects);
         }
     }
 
     fn receive(&mut self, from: NodeId, message: Message, at: Duration, effects: &mut Effects<Self>) {
-        let (thing, say) = (message.thing.clone(), message.say);
-        if let Some(value) = self.decided.get(&thing) {
-            if message.asks && !matches!(say, Say::Decided(_)) {
-                effects.send(from, Message { say: Say::Decided(*value), ..message });
+        let (instance, say) = (message.thing.clone(), message.say);
+        if let Some(value) = self.decided.get(&instance) {
+            if message.asks && !matches!(say, Payload::Decided(_)) {
+                effects.send(from, Message { say: Payload::Decided(*value), ..message });
             }
             return;
         }
-        self.hears(from, &message);
+        self.record_vote(from, &message);
         match say {
-            Say::Decided(_) => {
+            Payload::Decided(_) => {
                 self.journal.append(message, effects);
-                return self.tell(&thing, effects);
+                return self.notify_clients(&instance, effects);
             }
             // A node without a preference adopts the first value that it receives.
-            Say::Report(value) | Say::Propose(Some(value)) => self.prefer(&thing, value, at, effects),
-            Say::Propose(None) => {}
+            Payload::Report(value) | Payload::Propose(Some(value)) => {
+                self.start_instance(&instance, value, at, effects)
+            }
+            Payload::Propose(None) => {}
         }
-        self.go_on(&thing, at, effects);
+        self.advance(&instance, at, effects);
         // Send a lagging peer this node's votes for the peer's round.
-        if let Some(own) = self.last(&thing).filter(|_| message.asks)
+        if let Some(own) = self.last_message(&instance).filter(|_| message.asks)
             && own.round > message.round
-            && let Some(Round { reports, proposals }) =
-                self.open[&thing].rounds.get(message.round as usize).map(Arc::as_ref)
+            && let Some(RoundVotes { reports, proposals }) =
+                self.open[&instance].rounds.get(message.round as usize).map(Arc::as_ref)
         {
-            let said = [
-                reports.get(&self.me).map(|report| Say::Report(*report)),
-                proposals.get(&self.me).map(|proposal| Say::Propose(*proposal)),
+            let own_votes = [
+                reports.get(&self.me).map(|report| Payload::Report(*report)),
+                proposals.get(&self.me).map(|proposal| Payload::Propose(*proposal)),
             ];
-            for say in said.into_iter().flatten() {
-                let message = Message { thing: thing.clone(), round: message.round, say, asks: false };
+            for say in own_votes.into_iter().flatten() {
+                let message = Message { thing: instance.clone(), round: message.round, say, asks: false };
                 self.journal.when_durable(Effect::Send { to: from, message }, effects);
             }
         }
     }
 
     fn tick(&mut self, at: Duration, effects: &mut Effects<Self>) {
-        for id in self.waiting.over(at) {
+        for id in self.waiting.take_expired(at) {
             self.respond(id, Err(Refusal::Undecided), effects);
         }
         let retry = self.config.retry_after;
-        let late = self.open.iter().filter(|(_, open)| at >= open.spoke + retry).map(|(thing, _)| thing.clone());
-        for thing in late.collect::<Vec<_>>() {
-            let Some(message) = self.last(&thing) else { continue };
-            if let Some(open) = self.open.get_mut(&thing) {
-                open.spoke = at;
+        let late =
+            self.open.iter().filter(|(_, open)| at >= open.last_sent + retry).map(|(instance, _)| instance.clone());
+        for instance in late.collect::<Vec<_>>() {
+            let Some(message) = self.last_message(&instance) else { continue };
+            if let Some(open) = self.open.get_mut(&instance) {
+                open.last_sent = at;
             }
             for to in self.peers() {
                 self.journal.when_durable(Effect::Send { to, message: message.clone() }, effects);
             }
         }
-        let slow =
-            self.open.iter().filter(|(_, open)| open.rounds.len() as u32 >= SOON).map(|(thing, _)| thing.clone());
-        for thing in slow.collect::<Vec<_>>() {
-            self.go_on(&thing, at, effects);
+        let slow = self
+            .open
+            .iter()
+            .filter(|(_, open)| open.rounds.len() as u32 >= UNTHROTTLED_ROUNDS)
+            .map(|(instance, _)| instance.clone());
+        for instance in slow.collect::<Vec<_>>() {
+            self.advance(&instance, at, effects);
         }
     }
 }

@@ -3,15 +3,15 @@
 mod machine;
 
 use duress_core::history::Op;
-use duress_core::plugin::{Facts, Group, Opt, Opts, Problem, Rule, Target};
-use duress_target_api::{Asker, Protocol, Reply};
+use duress_core::plugin::{Group, Opt, OptionError, Opts, Rule, Target, TargetFacts};
+use duress_target_api::{Protocol, Reply, RequestOrigin};
 
-pub use machine::{BenOr, Config, Message, Say, Tick};
+pub use machine::{BenOr, Config, Message, Payload, Tick};
 
 use crate::api::{Request, Response, facts};
 
 /// The target.
-pub struct Kit;
+pub struct BenOrTarget;
 
 static OPTIONS: &[Opt] = &[
     Opt::nodes(2..=9, 4),
@@ -20,7 +20,7 @@ static OPTIONS: &[Opt] = &[
     Opt::attempt_timeout(1_000),
 ];
 
-impl Target for Kit {
+impl Target for BenOrTarget {
     fn name(&self) -> &'static str {
         "ben-or"
     }
@@ -37,7 +37,7 @@ impl Target for Kit {
         OPTIONS
     }
 
-    fn facts(&self, options: &Opts) -> Result<Facts, Problem> {
+    fn facts(&self, options: &Opts) -> Result<TargetFacts, OptionError> {
         let nodes = options.integer("nodes") as u16;
         let mut rules = Vec::new();
         if !options.flag("coin") {
@@ -46,7 +46,7 @@ impl Target for Kit {
                 "nothing makes them change their minds",
             ));
         }
-        Ok(Facts {
+        Ok(TargetFacts {
             groups: vec![Group::servers(nodes)],
             roles: &["voter"],
             quorum: Some(nodes / 2 + 1).filter(|_| options.flag("coin")),
@@ -59,7 +59,7 @@ impl Target for Kit {
 
 impl Protocol for BenOr {
     fn target() -> &'static dyn Target {
-        &Kit
+        &BenOrTarget
     }
 
     fn config(options: &Opts, seed: u64) -> Config {
@@ -72,8 +72,9 @@ impl Protocol for BenOr {
         }
     }
 
-    fn request(_who: Asker, op: &Op) -> Option<Request> {
-        Request::of(op).filter(|request| !matches!(request, Request::Propose { value, .. } if *value & 1 != *value))
+    fn request(_origin: RequestOrigin, op: &Op) -> Option<Request> {
+        Request::from_op(op)
+            .filter(|request| !matches!(request, Request::Propose { value, .. } if *value & 1 != *value))
     }
 
     fn reply(op: &Op, response: &Response) -> Reply {

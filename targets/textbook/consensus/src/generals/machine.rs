@@ -20,12 +20,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use duress_target_api::{
-    Effects, Input, Journal, Machine, NodeId, Observation, Reading, RequestId, Role, RoleName, Status,
+    ClockReading, Effects, Input, Journal, Machine, NodeId, Observation, RequestId, Role, RoleName, Status,
 };
 use serde::{Deserialize, Serialize};
 
-use crate::api::{Refusal, Request, Response, Thing, in_turn};
-use crate::waiting::Waiting;
+use crate::api::{InstanceId, Refusal, Request, Response, rotating_leader};
+use crate::waiting::DecisionWaiters;
 
 /// The configuration of all nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -48,16 +48,16 @@ pub struct Config {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Message {
     /// Forwards a client's proposal to the commander.
-    Ask {
+    RequestKind {
         /// The consensus instance.
-        thing: Thing,
+        thing: InstanceId,
         /// The proposal.
         value: i64,
     },
     /// An original or relayed order.
     Order {
         /// The consensus instance.
-        thing: Thing,
+        thing: InstanceId,
         /// The wall-clock time at which the commander issued the order.
         given: Duration,
         /// The ordered value, or `None` for no order.
@@ -73,12 +73,12 @@ pub struct Tick;
 
 /// The orders received for an instance.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Heard {
+struct ReceivedOrders {
     given: Duration,
     /// The orders by relay path.
     orders: BTreeMap<Vec<NodeId>, Option<i64>>,
     /// The signed orders already relayed.
-    passed: BTreeSet<i64>,
+    relayed: BTreeSet<i64>,
 }
 
 /// A node.
@@ -90,20 +90,20 @@ pub struct Generals {
     /// The node's start time on its wall clock.
     started: Duration,
     /// The instances that this node commanded in earlier incarnations.
-    forgotten: BTreeSet<Thing>,
+    previously_commanded: BTreeSet<InstanceId>,
     /// Orders to issue once durable, as (journal position, value).
-    intended: BTreeMap<Thing, (u64, i64)>,
-    waiting: Waiting,
+    pending_orders: BTreeMap<InstanceId, (u64, i64)>,
+    waiting: DecisionWaiters,
     /// Clients' proposals that the commander may not have heard of.
-    asked: BTreeMap<Thing, i64>,
-    heard: BTreeMap<Thing, Heard>,
-    decided: BTreeMap<Thing, Option<i64>>,
+    proposals: BTreeMap<InstanceId, i64>,
+    received: BTreeMap<InstanceId, ReceivedOrders>,
+    decided: BTreeMap<InstanceId, Option<i64>>,
 }
 
 impl Machine for Generals {
     type Config = Config;
     type Message = Message;
-    type Record = Thing;
+    type Record = InstanceId;
     type Timer = Tick;
     type Request = Request;
     type Response = Response;
@@ -114,57 +114,61 @@ impl Machine for Generals {
             me,
             journal: Journal::default(),
             started: Duration::ZERO,
-            forgotten: BTreeSet::new(),
-            intended: BTreeMap::new(),
-            waiting: Waiting::default(),
-            asked: BTreeMap::new(),
-            heard: BTreeMap::new(),
+            previously_commanded: BTreeSet::new(),
+            pending_orders: BTreeMap::new(),
+            waiting: DecisionWaiters::default(),
+            proposals: BTreeMap::new(),
+            received: BTreeMap::new(),
             decided: BTreeMap::new(),
         }
     }
 
-    fn step(&mut self, input: Input<Self>, now: Reading, effects: &mut Effects<Self>) {
+    fn step(&mut self, input: Input<Self>, now: ClockReading, effects: &mut Effects<Self>) {
         match input {
             Input::Started { recovered } => {
-                (self.started, self.forgotten) = (now.wall, recovered.into_iter().collect());
+                (self.started, self.previously_commanded) = (now.wall, recovered.into_iter().collect());
                 effects.observe(Observation::Status(self.status(now)));
                 effects.set_timer(Tick, self.config.round / 4);
             }
-            Input::Message { message: Message::Ask { thing, value }, .. } => self.intend(thing, value, effects),
-            Input::Message { from, message: Message::Order { thing, given, order, path } } => {
+            Input::Message { message: Message::RequestKind { thing: instance, value }, .. } => {
+                self.log_order(instance, value, effects)
+            }
+            Input::Message { from, message: Message::Order { thing: instance, given, order, path } } => {
                 if path.last() == Some(&from) {
-                    self.receive(thing, given, order, path, now, effects);
+                    self.receive(instance, given, order, path, now, effects);
                 }
             }
             Input::Timer(Tick) => {
                 self.tick(now, effects);
                 effects.set_timer(Tick, self.config.round / 4);
             }
-            Input::Request { id, .. } if self.lies() => self.respond(id, Err(Refusal::Unavailable), effects),
+            Input::Request { id, .. } if self.is_traitor() => self.respond(id, Err(Refusal::Unavailable), effects),
             Input::Request { id, request: Request::Ping } => self.respond(id, Ok(None), effects),
-            Input::Request { id, request: Request::Propose { thing, value } } => match self.decided.get(&thing) {
-                Some(order) => self.respond(id, Ok(*order), effects),
-                None => {
-                    self.waiting.add(id, &thing, now.monotonic + self.config.wait);
-                    self.ask(&thing, value, effects);
-                    self.asked.entry(thing).or_insert(value);
+            Input::Request { id, request: Request::Propose { thing: instance, value } } => {
+                match self.decided.get(&instance) {
+                    Some(order) => self.respond(id, Ok(*order), effects),
+                    None => {
+                        self.waiting.add(id, &instance, now.monotonic + self.config.wait);
+                        self.forward_proposal(&instance, value, effects);
+                        self.proposals.entry(instance).or_insert(value);
+                    }
                 }
-            },
+            }
             Input::Durable { through } => {
                 self.journal.durable(through, effects);
-                self.command(now, effects);
+                self.issue_orders(now, effects);
             }
             Input::Fenced { .. } => {}
         }
     }
 
-    fn status(&self, _: Reading) -> Status {
-        Status::of(Role::Own(RoleName(if self.lies() { "traitor" } else { "loyal" })))
+    fn status(&self, _: ClockReading) -> Status {
+        Status::from_role(Role::Own(RoleName(if self.is_traitor() { "traitor" } else { "loyal" })))
     }
 }
 
 impl Generals {
-    fn lies(&self) -> bool {
+    fn is_traitor(&self) -> bool {
         self.me.0 + self.config.traitors >= self.config.nodes
     }
 
@@ -173,92 +177,101 @@ impl Generals {
     }
 
     /// The commander of an instance.
-    fn commander(&self, thing: &Thing) -> NodeId {
-        in_turn(thing, 0, self.config.nodes)
+    fn commander(&self, instance: &InstanceId) -> NodeId {
+        rotating_leader(instance, 0, self.config.nodes)
     }
 
-    fn ask(&mut self, thing: &Thing, value: i64, effects: &mut Effects<Self>) {
-        let commander = self.commander(thing);
+    fn forward_proposal(&mut self, instance: &InstanceId, value: i64, effects: &mut Effects<Self>) {
+        let commander = self.commander(instance);
         if commander == self.me {
-            return self.intend(thing.clone(), value, effects);
+            return self.log_order(instance.clone(), value, effects);
         }
-        effects.send(commander, Message::Ask { thing: thing.clone(), value });
+        effects.send(commander, Message::RequestKind { thing: instance.clone(), value });
     }
 
     /// Logs the intent to issue an order, if the instance is new.
-    fn intend(&mut self, thing: Thing, value: i64, effects: &mut Effects<Self>) {
-        let known = self.intended.contains_key(&thing)
-            || self.heard.contains_key(&thing)
-            || self.decided.contains_key(&thing)
-            || self.forgotten.contains(&thing);
-        if self.commander(&thing) == self.me && !known {
-            self.journal.append(thing.clone(), effects);
+    fn log_order(&mut self, instance: InstanceId, value: i64, effects: &mut Effects<Self>) {
+        let known = self.pending_orders.contains_key(&instance)
+            || self.received.contains_key(&instance)
+            || self.decided.contains_key(&instance)
+            || self.previously_commanded.contains(&instance);
+        if self.commander(&instance) == self.me && !known {
+            self.journal.append(instance.clone(), effects);
             self.journal.sync(effects);
-            self.intended.insert(thing, (self.journal.written(), value));
+            self.pending_orders.insert(instance, (self.journal.written(), value));
         }
     }
 
     /// Issues the orders whose log records are durable.
-    fn command(&mut self, now: Reading, effects: &mut Effects<Self>) {
+    fn issue_orders(&mut self, now: ClockReading, effects: &mut Effects<Self>) {
         let durable = self.journal.durable_position();
-        let (ready, later) = std::mem::take(&mut self.intended).into_iter().partition(|(_, (at, _))| *at <= durable);
-        self.intended = later;
-        for (thing, (_, value)) in ready {
-            let heard = Heard {
+        let (ready, later) =
+            std::mem::take(&mut self.pending_orders).into_iter().partition(|(_, (at, _))| *at <= durable);
+        self.pending_orders = later;
+        for (instance, (_, value)) in ready {
+            let received = ReceivedOrders {
                 given: now.wall,
                 orders: BTreeMap::from([(vec![self.me], Some(value))]),
-                passed: BTreeSet::new(),
+                relayed: BTreeSet::new(),
             };
-            self.heard.insert(thing.clone(), heard);
-            self.pass(&thing, now.wall, Some(value), vec![self.me], effects);
+            self.received.insert(instance.clone(), received);
+            self.relay(&instance, now.wall, Some(value), vec![self.me], effects);
         }
     }
 
     /// Sends an order to every node that is not on its path. A traitor sends `None` to half of them.
-    fn pass(&self, thing: &Thing, given: Duration, order: Option<i64>, path: Vec<NodeId>, effects: &mut Effects<Self>) {
+    fn relay(
+        &self,
+        instance: &InstanceId,
+        given: Duration,
+        order: Option<i64>,
+        path: Vec<NodeId>,
+        effects: &mut Effects<Self>,
+    ) {
         for to in (0..self.config.nodes).map(NodeId).filter(|node| !path.contains(node)) {
-            let order = order.filter(|_| !self.lies() || to.0 % 2 == 1);
-            effects.send(to, Message::Order { thing: thing.clone(), given, order, path: path.clone() });
+            let order = order.filter(|_| !self.is_traitor() || to.0 % 2 == 1);
+            effects.send(to, Message::Order { thing: instance.clone(), given, order, path: path.clone() });
         }
     }
 
     fn receive(
         &mut self,
-        thing: Thing,
+        instance: InstanceId,
         given: Duration,
         order: Option<i64>,
         mut path: Vec<NodeId>,
-        now: Reading,
+        now: ClockReading,
         effects: &mut Effects<Self>,
     ) {
         let Config { rounds, round, signed, .. } = self.config;
-        let way: BTreeSet<NodeId> = path.iter().copied().collect();
-        let proper =
-            path.first() == Some(&self.commander(&thing)) && way.len() == path.len() && !way.contains(&self.me);
+        let path_nodes: BTreeSet<NodeId> = path.iter().copied().collect();
+        let valid_path = path.first() == Some(&self.commander(&instance))
+            && path_nodes.len() == path.len()
+            && !path_nodes.contains(&self.me);
         let late = now.wall > given + round * path.len() as u32;
-        if !proper
+        if !valid_path
             || late
             || given + round / 4 < self.started
             || path.len() > rounds.into()
-            || self.decided.contains_key(&thing)
+            || self.decided.contains_key(&instance)
         {
             return;
         }
-        let new = || Heard { given, orders: BTreeMap::new(), passed: BTreeSet::new() };
-        let heard = self.heard.entry(thing.clone()).or_insert_with(new);
-        if heard.orders.contains_key(&path) {
+        let new = || ReceivedOrders { given, orders: BTreeMap::new(), relayed: BTreeSet::new() };
+        let received = self.received.entry(instance.clone()).or_insert_with(new);
+        if received.orders.contains_key(&path) {
             return;
         }
-        heard.orders.insert(path.clone(), order);
+        received.orders.insert(path.clone(), order);
         // Two distinct signed orders make every node decide on none, so more need not be relayed.
-        let passes = match (signed, order) {
+        let should_relay = match (signed, order) {
             (false, _) => true,
-            (true, Some(order)) => heard.passed.len() < 2 && heard.passed.insert(order),
+            (true, Some(order)) => received.relayed.len() < 2 && received.relayed.insert(order),
             (true, None) => false,
         };
-        if passes && path.len() < rounds.into() {
+        if should_relay && path.len() < rounds.into() {
             path.push(self.me);
-            self.pass(&thing, given, order, path, effects);
+            self.relay(&instance, given, order, path, effects);
         }
     }
 
@@ -280,15 +293,19 @@ impl Generals {
         votes.into_iter().find(|(_, count)| count * 2 > all).and_then(|(order, _)| order)
     }
 
-    fn tick(&mut self, now: Reading, effects: &mut Effects<Self>) {
-        for id in self.waiting.over(now.monotonic) {
+    fn tick(&mut self, now: ClockReading, effects: &mut Effects<Self>) {
+        for id in self.waiting.take_expired(now.monotonic) {
             self.respond(id, Err(Refusal::Undecided), effects);
         }
         let all = self.config.round * u32::from(self.config.rounds);
-        let over = self.heard.iter().filter(|(_, heard)| now.wall > heard.given + all).map(|(thing, _)| thing.clone());
-        for thing in over.collect::<Vec<_>>() {
-            let Some(Heard { orders, .. }) = self.heard.remove(&thing) else { continue };
-            let commander = self.commander(&thing);
+        let finished = self
+            .received
+            .iter()
+            .filter(|(_, received)| now.wall > received.given + all)
+            .map(|(instance, _)| instance.clone());
+        for instance in finished.collect::<Vec<_>>() {
+            let Some(ReceivedOrders { orders, .. }) = self.received.remove(&instance) else { continue };
+            let commander = self.commander(&instance);
             let order = match () {
                 _ if commander == self.me => orders.values().flatten().next().copied(),
                 _ if self.config.signed => {
@@ -297,16 +314,16 @@ impl Generals {
                 }
                 _ => self.majority(&orders, &mut vec![commander]),
             };
-            for id in self.waiting.of(&thing) {
+            for id in self.waiting.take_for(&instance) {
                 self.respond(id, Ok(order), effects);
             }
-            self.asked.remove(&thing);
-            self.decided.insert(thing, order);
+            self.proposals.remove(&instance);
+            self.decided.insert(instance, order);
         }
         // Retransmit proposals that the commander may have missed.
-        let silent = self.asked.iter().filter(|(thing, _)| !self.heard.contains_key(*thing));
-        for (thing, value) in silent.map(|(thing, value)| (thing.clone(), *value)).collect::<Vec<_>>() {
-            self.ask(&thing, value, effects);
+        let silent = self.proposals.iter().filter(|(instance, _)| !self.received.contains_key(*instance));
+        for (instance, value) in silent.map(|(instance, value)| (instance.clone(), *value)).collect::<Vec<_>>() {
+            self.forward_proposal(&instance, value, effects);
         }
     }
 }

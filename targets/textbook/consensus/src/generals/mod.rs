@@ -3,15 +3,15 @@
 mod machine;
 
 use duress_core::history::Op;
-use duress_core::plugin::{Facts, Group, Opt, Opts, Problem, Rule, Target};
-use duress_target_api::{Asker, Protocol, Reply};
+use duress_core::plugin::{Group, Opt, OptionError, Opts, Rule, Target, TargetFacts};
+use duress_target_api::{Protocol, Reply, RequestOrigin};
 
 pub use machine::{Config, Generals, Message, Tick};
 
-use crate::api::{Request, Response, facts, with_traitors};
+use crate::api::{Request, Response, facts, node_and_traitor_counts};
 
 /// The target.
-pub struct Kit;
+pub struct GeneralsTarget;
 
 static OPTIONS: &[Opt] = &[
     Opt::nodes(2..=7, 4),
@@ -25,7 +25,7 @@ static OPTIONS: &[Opt] = &[
     Opt::attempt_timeout(2_000),
 ];
 
-impl Target for Kit {
+impl Target for GeneralsTarget {
     fn name(&self) -> &'static str {
         "generals"
     }
@@ -42,8 +42,8 @@ impl Target for Kit {
         OPTIONS
     }
 
-    fn facts(&self, options: &Opts) -> Result<Facts, Problem> {
-        let (nodes, traitors) = with_traitors(options)?;
+    fn facts(&self, options: &Opts) -> Result<TargetFacts, OptionError> {
+        let (nodes, traitors) = node_and_traitor_counts(options)?;
         let mut rules = Vec::new();
         if !options.flag("signed") && traitors > 0 && nodes <= 3 * traitors {
             rules.push(Rule::breaks(
@@ -57,7 +57,7 @@ impl Target for Kit {
                 "there are no more rounds than liars: the last of them can tell one node and not the other",
             ));
         }
-        Ok(Facts {
+        Ok(TargetFacts {
             groups: vec![Group::servers(nodes)],
             roles: &["loyal", "traitor"],
             synchronous: true,
@@ -73,7 +73,7 @@ impl Target for Kit {
 
 impl Protocol for Generals {
     fn target() -> &'static dyn Target {
-        &Kit
+        &GeneralsTarget
     }
 
     fn config(options: &Opts, _seed: u64) -> Config {
@@ -88,8 +88,8 @@ impl Protocol for Generals {
         }
     }
 
-    fn request(_who: Asker, op: &Op) -> Option<Request> {
-        Request::of(op)
+    fn request(_origin: RequestOrigin, op: &Op) -> Option<Request> {
+        Request::from_op(op)
     }
 
     fn reply(op: &Op, response: &Response) -> Reply {

@@ -24,12 +24,12 @@ use std::time::Duration;
 
 use duress_core::seed::Seed;
 use duress_target_api::{
-    Effect, Effects, Input, Journal, Machine, NodeId, Observation, Reading, RequestId, Role, RoleName, Status,
+    ClockReading, Effect, Effects, Input, Journal, Machine, NodeId, Observation, RequestId, Role, RoleName, Status,
 };
 use serde::{Deserialize, Serialize};
 
-use crate::api::{Refusal, Request, Response, Thing, decided_in, in_turn};
-use crate::waiting::Waiting;
+use crate::api::{InstanceId, Refusal, Request, Response, decided_in, rotating_leader};
+use crate::waiting::DecisionWaiters;
 
 /// The configuration of all nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -68,18 +68,18 @@ pub type Prepared = Option<(u32, Order)>;
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Message {
     /// The consensus instance.
-    pub thing: Thing,
+    pub thing: InstanceId,
     /// The view.
     pub view: u32,
     /// The payload.
-    pub say: Say,
+    pub say: Payload,
 }
 
 /// The payload of a message.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub enum Say {
+pub enum Payload {
     /// Forwards a client's proposal and requests retransmission of the receiver's messages.
-    Ask(Order),
+    RequestKind(Order),
     /// The primary's pre-prepare. After view 0, includes a quorum of view changes as proof.
     Propose(Order, Vec<(NodeId, Prepared)>),
     /// The sender accepted this pre-prepare.
@@ -107,7 +107,7 @@ pub struct Stand {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Record {
     /// The consensus instance.
-    pub thing: Thing,
+    pub thing: InstanceId,
     /// The persistent state.
     pub stand: Stand,
 }
@@ -118,50 +118,50 @@ pub struct Tick;
 
 /// A node's state for an instance.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-struct Matter {
+struct InstanceState {
     stand: Stand,
     /// The first client proposal received.
-    wanted: Order,
+    proposal: Order,
     /// The senders of each distinct vote.
-    heard: BTreeMap<(u32, Say), BTreeSet<NodeId>>,
+    votes: BTreeMap<(u32, Payload), BTreeSet<NodeId>>,
     /// Each node's latest view change: its view and prepared value.
     changes: BTreeMap<NodeId, (u32, Prepared)>,
     /// The view changes that justify this node's own pre-prepare.
-    because: Vec<(NodeId, Prepared)>,
+    proof: Vec<(NodeId, Prepared)>,
     /// The start of the view timeout. Reset until a quorum has entered the view.
     since: Duration,
     /// The time of the last retransmission.
-    spoke: Duration,
+    last_sent: Duration,
 }
 
-impl Matter {
+impl InstanceState {
     /// Records a received message.
-    fn hear(&mut self, who: NodeId, view: u32, say: &Say) {
-        let (view, say) = match say {
-            Say::Ask(order) => {
-                self.wanted = self.wanted.or(*order);
+    fn record(&mut self, from: NodeId, view: u32, payload: &Payload) {
+        let (view, payload) = match payload {
+            Payload::RequestKind(order) => {
+                self.proposal = self.proposal.or(*order);
                 return;
             }
-            Say::Change(prepared) => {
-                let known = self.changes.entry(who).or_default();
+            Payload::Change(prepared) => {
+                let known = self.changes.entry(from).or_default();
                 *known = (view, *prepared).max(*known);
                 return;
             }
-            Say::Propose(order, _) => (view, Say::Prepare(*order)),
-            Say::Decided(_) => (0, say.clone()),
-            Say::Prepare(_) | Say::Commit(_) => (view, say.clone()),
+            Payload::Propose(order, _) => (view, Payload::Prepare(*order)),
+            Payload::Decided(_) => (0, payload.clone()),
+            Payload::Prepare(_) | Payload::Commit(_) => (view, payload.clone()),
         };
-        self.heard.entry((view, say)).or_default().insert(who);
+        self.votes.entry((view, payload)).or_default().insert(from);
     }
 
     /// The view changes received for `view`.
-    fn arrived(&self, view: u32) -> Vec<(NodeId, Prepared)> {
+    fn view_changes(&self, view: u32) -> Vec<(NodeId, Prepared)> {
         let there = self.changes.iter().filter(|(_, (there, _))| *there == view);
         there.map(|(node, (_, prepared))| (*node, *prepared)).collect()
     }
 
     /// The highest view that more than `faulty` nodes have reached.
-    fn overtaken(&self, faulty: usize) -> Option<u32> {
+    fn highest_supported_view(&self, faulty: usize) -> Option<u32> {
         let mut views: Vec<u32> = self.changes.values().map(|(view, _)| *view).collect();
         views.sort_unstable_by(|a, b| b.cmp(a));
         views.get(faulty).copied()
@@ -169,8 +169,8 @@ impl Matter {
 }
 
 /// The value that a new primary must propose given these view changes, if any.
-fn bound(because: &[(NodeId, Prepared)]) -> Option<Order> {
-    because.iter().filter_map(|(_, prepared)| *prepared).max().map(|(_, order)| order)
+fn required_value(proof: &[(NodeId, Prepared)]) -> Option<Order> {
+    proof.iter().filter_map(|(_, prepared)| *prepared).max().map(|(_, order)| order)
 }
 
 /// A node.
@@ -179,8 +179,8 @@ pub struct Pbft {
     config: Config,
     me: NodeId,
     journal: Journal<Self>,
-    waiting: Waiting,
-    matters: BTreeMap<Thing, Matter>,
+    waiting: DecisionWaiters,
+    instances: BTreeMap<InstanceId, InstanceState>,
 }
 
 impl Machine for Pbft {
@@ -196,80 +196,84 @@ impl Machine for Pbft {
             config: config.clone(),
             me,
             journal: Journal::default(),
-            waiting: Waiting::default(),
-            matters: BTreeMap::new(),
+            waiting: DecisionWaiters::default(),
+            instances: BTreeMap::new(),
         }
     }
 
-    fn step(&mut self, input: Input<Self>, now: Reading, effects: &mut Effects<Self>) {
+    fn step(&mut self, input: Input<Self>, now: ClockReading, effects: &mut Effects<Self>) {
         let at = now.monotonic;
         match input {
             Input::Started { recovered } => {
-                for Record { thing, stand } in recovered {
-                    self.matter(&thing, at).stand = stand;
+                for Record { thing: instance, stand } in recovered {
+                    self.state(&instance, at).stand = stand;
                 }
                 effects.observe(Observation::Status(self.status(now)));
-                effects.set_timer(Tick, self.tick_after());
+                effects.set_timer(Tick, self.tick_interval());
             }
-            Input::Message { from, message } if self.lies() => self.lie(from, message, at, effects),
+            Input::Message { from, message } if self.is_traitor() => {
+                self.receive_as_traitor(from, message, at, effects)
+            }
             Input::Message { from, message } => self.receive(from, message, at, effects),
             Input::Timer(Tick) => {
-                if !self.lies() {
+                if !self.is_traitor() {
                     self.tick(at, effects);
                 }
-                effects.set_timer(Tick, self.tick_after());
+                effects.set_timer(Tick, self.tick_interval());
             }
-            Input::Request { id, .. } if self.lies() => self.respond(id, Err(Refusal::Unavailable), effects),
+            Input::Request { id, .. } if self.is_traitor() => self.respond(id, Err(Refusal::Unavailable), effects),
             Input::Request { id, request: Request::Ping } => self.respond(id, Ok(None), effects),
-            Input::Request { id, request: Request::Propose { thing, value } } => {
-                self.waiting.add(id, &thing, at + self.config.wait);
-                let matter = self.matter(&thing, at);
-                matter.wanted = matter.wanted.or(Some(value));
-                let (Stand { view, decided, .. }, order) = (matter.stand, matter.wanted);
-                let primary = in_turn(&thing, view, self.config.nodes);
+            Input::Request { id, request: Request::Propose { thing: instance, value } } => {
+                self.waiting.add(id, &instance, at + self.config.wait);
+                let state = self.state(&instance, at);
+                state.proposal = state.proposal.or(Some(value));
+                let (Stand { view, decided, .. }, order) = (state.stand, state.proposal);
+                let primary = rotating_leader(&instance, view, self.config.nodes);
                 if primary != self.me && decided.is_none() {
-                    effects.send(primary, Message { thing: thing.clone(), view, say: Say::Ask(order) });
+                    effects.send(primary, Message { thing: instance.clone(), view, say: Payload::RequestKind(order) });
                 }
-                self.go_on(&thing, at, effects);
+                self.advance(&instance, at, effects);
             }
             Input::Durable { through } => self.journal.durable(through, effects),
             Input::Fenced { .. } => {}
         }
     }
 
-    fn could_say(&self, Message { thing, view, say }: &Message) -> bool {
-        let Some(matter) = self.matters.get(thing) else { return false };
+    fn could_say(&self, Message { thing: instance, view, say: payload }: &Message) -> bool {
+        let Some(state) = self.instances.get(instance) else { return false };
         // Client proposals and prepared values are signed, so they cannot be forged.
         let proposed = |order: &Order| {
-            let said =
-                |(_, say): &(u32, Say)| matches!(say, Say::Prepare(o) | Say::Commit(o) | Say::Decided(o) if o == order);
-            order.is_none() || matter.wanted == *order || matter.heard.keys().any(said)
+            let votes_for_order = |(_, payload): &(u32, Payload)| matches!(payload, Payload::Prepare(o) | Payload::Commit(o) | Payload::Decided(o) if o == order);
+            order.is_none() || state.proposal == *order || state.votes.keys().any(votes_for_order)
         };
-        match say {
-            Say::Propose(order, because) => {
-                let there = matter.arrived(*view);
-                proposed(order) && because.iter().all(|one| there.contains(one))
+        match payload {
+            Payload::Propose(order, proof) => {
+                let there = state.view_changes(*view);
+                proposed(order) && proof.iter().all(|one| there.contains(one))
             }
-            Say::Ask(order) | Say::Prepare(order) | Say::Commit(order) | Say::Decided(order) => proposed(order),
-            Say::Change(prepared) => prepared.is_none() || *prepared == matter.stand.prepared,
+            Payload::RequestKind(order)
+            | Payload::Prepare(order)
+            | Payload::Commit(order)
+            | Payload::Decided(order) => proposed(order),
+            Payload::Change(prepared) => prepared.is_none() || *prepared == state.stand.prepared,
         }
     }
 
     fn decides(message: &Message) -> bool {
-        matches!(message.say, Say::Commit(_) | Say::Decided(_))
+        matches!(message.say, Payload::Commit(_) | Payload::Decided(_))
     }
 
-    fn status(&self, _: Reading) -> Status {
-        Status::of(Role::Own(RoleName(if self.lies() { "traitor" } else { "loyal" })))
+    fn status(&self, _: ClockReading) -> Status {
+        Status::from_role(Role::Own(RoleName(if self.is_traitor() { "traitor" } else { "loyal" })))
     }
 }
 
 impl Pbft {
-    fn tick_after(&self) -> Duration {
+    fn tick_interval(&self) -> Duration {
         (self.config.retry_after / 4).min(Duration::from_millis(25))
     }
 
-    fn lies(&self) -> bool {
+    fn is_traitor(&self) -> bool {
         self.me.0 + self.config.traitors >= self.config.nodes
     }
 
@@ -278,129 +282,133 @@ impl Pbft {
     }
 
     /// Returns an instance's state, creating it if necessary.
-    fn matter(&mut self, thing: &Thing, at: Duration) -> &mut Matter {
-        let new = || Matter { since: at, spoke: at, ..Matter::default() };
-        self.matters.entry(thing.clone()).or_insert_with(new)
+    fn state(&mut self, instance: &InstanceId, at: Duration) -> &mut InstanceState {
+        let new = || InstanceState { since: at, last_sent: at, ..InstanceState::default() };
+        self.instances.entry(instance.clone()).or_insert_with(new)
     }
 
     /// Broadcasts a message once the log is durable.
-    fn tell(&mut self, thing: &Thing, say: &Say, effects: &mut Effects<Self>) {
-        let view = self.matters[thing].stand.view;
+    fn broadcast(&mut self, instance: &InstanceId, payload: &Payload, effects: &mut Effects<Self>) {
+        let view = self.instances[instance].stand.view;
         for to in (0..self.config.nodes).map(NodeId).filter(|node| *node != self.me) {
-            let message = Message { thing: thing.clone(), view, say: say.clone() };
+            let message = Message { thing: instance.clone(), view, say: payload.clone() };
             self.journal.when_durable(Effect::Send { to, message }, effects);
         }
     }
 
     /// Persists a new state and broadcasts the corresponding message.
-    fn stand(&mut self, thing: &Thing, stand: Stand, say: &Say, effects: &mut Effects<Self>) {
-        if let Some(matter) = self.matters.get_mut(thing) {
-            matter.stand = stand;
-            matter.hear(self.me, stand.view, say);
+    fn stand(&mut self, instance: &InstanceId, stand: Stand, payload: &Payload, effects: &mut Effects<Self>) {
+        if let Some(state) = self.instances.get_mut(instance) {
+            state.stand = stand;
+            state.record(self.me, stand.view, payload);
         }
-        self.journal.append(Record { thing: thing.clone(), stand }, effects);
-        self.tell(thing, say, effects);
+        self.journal.append(Record { thing: instance.clone(), stand }, effects);
+        self.broadcast(instance, payload, effects);
     }
 
     /// This node's messages for an instance in its current view.
-    fn says(&self, thing: &Thing) -> Vec<Say> {
-        let Some(Matter { stand, because, .. }) = self.matters.get(thing) else { return Vec::new() };
-        let Stand { view, told, prepared, decided } = *stand;
-        let told = told.map(|order| match in_turn(thing, view, self.config.nodes) == self.me {
-            true => Say::Propose(order, because.clone()),
-            false => Say::Prepare(order),
+    fn current_messages(&self, instance: &InstanceId) -> Vec<Payload> {
+        let Some(InstanceState { stand, proof, .. }) = self.instances.get(instance) else { return Vec::new() };
+        let Stand { view, told: accepted, prepared, decided } = *stand;
+        let accepted = accepted.map(|order| match rotating_leader(instance, view, self.config.nodes) == self.me {
+            true => Payload::Propose(order, proof.clone()),
+            false => Payload::Prepare(order),
         });
-        let commit = prepared.filter(|(when, _)| *when == view).map(|(_, order)| Say::Commit(order));
-        let change = (view > 0).then_some(Say::Change(prepared));
-        [change, told, commit, decided.map(Say::Decided)].into_iter().flatten().collect()
+        let commit =
+            prepared.filter(|(prepared_view, _)| *prepared_view == view).map(|(_, order)| Payload::Commit(order));
+        let change = (view > 0).then_some(Payload::Change(prepared));
+        [change, accepted, commit, decided.map(Payload::Decided)].into_iter().flatten().collect()
     }
 
     fn receive(
         &mut self,
         from: NodeId,
-        Message { thing, view, say }: Message,
+        Message { thing: instance, view, say: payload }: Message,
         at: Duration,
         effects: &mut Effects<Self>,
     ) {
-        if let Say::Ask(_) = say {
-            for say in self.says(&thing) {
-                let message = Message { thing: thing.clone(), view: self.matters[&thing].stand.view, say };
+        if let Payload::RequestKind(_) = payload {
+            for payload in self.current_messages(&instance) {
+                let message =
+                    Message { thing: instance.clone(), view: self.instances[&instance].stand.view, say: payload };
                 self.journal.when_durable(Effect::Send { to: from, message }, effects);
             }
         }
-        let primary = in_turn(&thing, view, self.config.nodes);
+        let primary = rotating_leader(&instance, view, self.config.nodes);
         let quorum = quorum(self.config.nodes);
-        let matter = self.matter(&thing, at);
-        if let Say::Propose(order, because) = &say {
-            let stand = matter.stand;
+        let state = self.state(&instance, at);
+        if let Payload::Propose(order, proof) = &payload {
+            let stand = state.stand;
             let first = view > stand.view || view == stand.view && stand.told.is_none();
-            let who: BTreeSet<NodeId> = because.iter().map(|(node, _)| *node).collect();
-            let right = view == 0 || who.len() >= quorum && bound(because).is_none_or(|bound| bound == *order);
-            if from != primary || !first || !right {
+            let senders: BTreeSet<NodeId> = proof.iter().map(|(node, _)| *node).collect();
+            let justified = view == 0
+                || senders.len() >= quorum
+                    && required_value(proof).is_none_or(|required_value| required_value == *order);
+            if from != primary || !first || !justified {
                 return;
             }
             if view > stand.view {
-                matter.since = at;
+                state.since = at;
             }
-            matter.wanted = matter.wanted.or(*order);
-            self.stand(&thing, Stand { view, told: Some(*order), ..stand }, &Say::Prepare(*order), effects);
+            state.proposal = state.proposal.or(*order);
+            self.stand(&instance, Stand { view, told: Some(*order), ..stand }, &Payload::Prepare(*order), effects);
         }
-        self.matter(&thing, at).hear(from, view, &say);
-        self.go_on(&thing, at, effects);
+        self.state(&instance, at).record(from, view, &payload);
+        self.advance(&instance, at, effects);
     }
 
     /// Enters a later view.
-    fn enter(&mut self, thing: &Thing, view: u32, at: Duration, effects: &mut Effects<Self>) {
-        let matter = self.matter(thing, at);
-        matter.since = at;
-        let stand = Stand { view, told: None, ..matter.stand };
-        self.stand(thing, stand, &Say::Change(stand.prepared), effects);
+    fn enter_view(&mut self, instance: &InstanceId, view: u32, at: Duration, effects: &mut Effects<Self>) {
+        let state = self.state(instance, at);
+        state.since = at;
+        let stand = Stand { view, told: None, ..state.stand };
+        self.stand(instance, stand, &Payload::Change(stand.prepared), effects);
     }
 
     /// Takes every enabled step in order: view change, pre-prepare, commit and decision.
-    fn go_on(&mut self, thing: &Thing, at: Duration, effects: &mut Effects<Self>) {
+    fn advance(&mut self, instance: &InstanceId, at: Duration, effects: &mut Effects<Self>) {
         let (faulty, quorum) = (faulty(self.config.nodes), quorum(self.config.nodes));
-        let Some(matter) = self.matters.get(thing) else { return };
-        if let Some(view) = matter.overtaken(faulty).filter(|view| *view > matter.stand.view) {
-            self.enter(thing, view, at, effects);
+        let Some(state) = self.instances.get(instance) else { return };
+        if let Some(view) = state.highest_supported_view(faulty).filter(|view| *view > state.stand.view) {
+            self.enter_view(instance, view, at, effects);
         }
 
-        let Some(matter) = self.matters.get_mut(thing) else { return };
-        let view = matter.stand.view;
-        let because = matter.arrived(view);
-        let order = bound(&because).or(matter.wanted.map(Some));
-        if let (None, Some(order)) = (matter.stand.told, order)
-            && (view == 0 || because.len() >= quorum)
-            && in_turn(thing, view, self.config.nodes) == self.me
+        let Some(state) = self.instances.get_mut(instance) else { return };
+        let view = state.stand.view;
+        let proof = state.view_changes(view);
+        let order = required_value(&proof).or(state.proposal.map(Some));
+        if let (None, Some(order)) = (state.stand.told, order)
+            && (view == 0 || proof.len() >= quorum)
+            && rotating_leader(instance, view, self.config.nodes) == self.me
         {
-            matter.because = because.clone();
-            let stand = Stand { told: Some(order), ..matter.stand };
-            self.stand(thing, stand, &Say::Propose(order, because), effects);
+            state.proof = proof.clone();
+            let stand = Stand { told: Some(order), ..state.stand };
+            self.stand(instance, stand, &Payload::Propose(order, proof), effects);
         }
 
-        let Some(Matter { stand, heard, .. }) = self.matters.get(thing) else { return };
-        if let Some(order) = stand.told.filter(|_| stand.prepared.is_none_or(|(when, _)| when < view))
-            && heard.get(&(view, Say::Prepare(order))).is_some_and(|who| who.len() >= quorum)
+        let Some(InstanceState { stand, votes, .. }) = self.instances.get(instance) else { return };
+        if let Some(order) = stand.told.filter(|_| stand.prepared.is_none_or(|(prepared_view, _)| prepared_view < view))
+            && votes.get(&(view, Payload::Prepare(order))).is_some_and(|senders| senders.len() >= quorum)
         {
             let stand = Stand { prepared: Some((view, order)), ..*stand };
-            self.stand(thing, stand, &Say::Commit(order), effects);
+            self.stand(instance, stand, &Payload::Commit(order), effects);
         }
 
-        let Some(Matter { stand, heard, .. }) = self.matters.get_mut(thing) else { return };
+        let Some(InstanceState { stand, votes, .. }) = self.instances.get_mut(instance) else { return };
         if stand.decided.is_none() {
-            stand.decided = heard.iter().find_map(|((_, say), who)| match say {
-                Say::Commit(order) if who.len() >= quorum => Some(*order),
-                Say::Prepare(order) if who.len() >= quorum && !self.config.commit => Some(*order),
-                Say::Decided(order) if who.len() > faulty => Some(*order),
+            stand.decided = votes.iter().find_map(|((_, payload), senders)| match payload {
+                Payload::Commit(order) if senders.len() >= quorum => Some(*order),
+                Payload::Prepare(order) if senders.len() >= quorum && !self.config.commit => Some(*order),
+                Payload::Decided(order) if senders.len() > faulty => Some(*order),
                 _ => None,
             });
             if stand.decided.is_some() {
                 effects.observe(decided_in(view + 1));
-                self.journal.append(Record { thing: thing.clone(), stand: *stand }, effects);
+                self.journal.append(Record { thing: instance.clone(), stand: *stand }, effects);
             }
         }
         if let Some(order) = stand.decided {
-            for id in self.waiting.of(thing) {
+            for id in self.waiting.take_for(instance) {
                 let response = Response { node: self.me, result: Ok(order) };
                 self.journal.when_durable(Effect::Respond { id, response }, effects);
             }
@@ -409,64 +417,73 @@ impl Pbft {
 
     /// Retransmits, and changes view on a timeout. The timeout doubles with each view.
     fn tick(&mut self, at: Duration, effects: &mut Effects<Self>) {
-        for id in self.waiting.over(at) {
+        for id in self.waiting.take_expired(at) {
             self.respond(id, Err(Refusal::Undecided), effects);
         }
         let (retry, quorum) = (self.config.retry_after, quorum(self.config.nodes));
-        let (mut again, mut over) = (Vec::new(), Vec::new());
-        for (thing, matter) in self.matters.iter_mut().filter(|(_, matter)| matter.stand.decided.is_none()) {
-            let view = matter.stand.view;
-            if view > 0 && matter.changes.values().filter(|(there, _)| *there >= view).count() < quorum {
-                matter.since = at;
+        let (mut retransmissions, mut timed_out) = (Vec::new(), Vec::new());
+        for (instance, state) in self.instances.iter_mut().filter(|(_, state)| state.stand.decided.is_none()) {
+            let view = state.stand.view;
+            if view > 0 && state.changes.values().filter(|(there, _)| *there >= view).count() < quorum {
+                state.since = at;
             }
-            if at >= matter.since + retry * (2 << view.min(6)) {
-                over.push((thing.clone(), view.saturating_add(1)));
-            } else if at >= matter.spoke + retry {
-                matter.spoke = at;
-                again.push((thing.clone(), Say::Ask(matter.wanted)));
+            if at >= state.since + retry * (2 << view.min(6)) {
+                timed_out.push((instance.clone(), view.saturating_add(1)));
+            } else if at >= state.last_sent + retry {
+                state.last_sent = at;
+                retransmissions.push((instance.clone(), Payload::RequestKind(state.proposal)));
             }
         }
-        for (thing, view) in over {
-            self.enter(&thing, view, at, effects);
-            self.go_on(&thing, at, effects);
+        for (instance, view) in timed_out {
+            self.enter_view(&instance, view, at, effects);
+            self.advance(&instance, at, effects);
         }
-        for (thing, ask) in again {
-            self.says(&thing).iter().chain([&ask]).for_each(|say| self.tell(&thing, say, effects));
+        for (instance, ask) in retransmissions {
+            self.current_messages(&instance)
+                .iter()
+                .chain([&ask])
+                .for_each(|payload| self.broadcast(&instance, payload, effects));
         }
     }
 
     /// Handles a message as a traitor.
-    fn lie(&mut self, from: NodeId, Message { thing, view, say }: Message, at: Duration, effects: &mut Effects<Self>) {
+    fn receive_as_traitor(
+        &mut self,
+        from: NodeId,
+        Message { thing: instance, view, say: payload }: Message,
+        at: Duration,
+        effects: &mut Effects<Self>,
+    ) {
         let Config { nodes, seed, .. } = self.config;
         let quorum = quorum(nodes);
-        let primary = in_turn(&thing, view, nodes) == self.me;
-        let matter = self.matter(&thing, at);
-        if let Say::Propose(order, _) | Say::Prepare(order) | Say::Commit(order) = &say {
-            matter.wanted = matter.wanted.or(*order);
+        let primary = rotating_leader(&instance, view, nodes) == self.me;
+        let state = self.state(&instance, at);
+        if let Payload::Propose(order, _) | Payload::Prepare(order) | Payload::Commit(order) = &payload {
+            state.proposal = state.proposal.or(*order);
         }
-        matter.hear(from, view, &say);
-        if view > matter.stand.view {
-            self.stand(&thing, Stand { view, ..Stand::default() }, &Say::Change(None), effects);
+        state.record(from, view, &payload);
+        if view > state.stand.view {
+            self.stand(&instance, Stand { view, ..Stand::default() }, &Payload::Change(None), effects);
         }
-        let Some(matter) = self.matters.get_mut(&thing) else { return };
+        let Some(state) = self.instances.get_mut(&instance) else { return };
         // Prefer view changes without a prepared value, which leave the traitor free to choose.
-        let mut because = matter.arrived(view);
-        because.sort_by_key(|(_, prepared)| *prepared);
-        because.truncate(quorum);
-        let ready = !primary || view == 0 || because.len() == quorum;
-        if view < matter.stand.view || matter.stand.told.is_some() || matter.wanted.is_none() || !ready {
+        let mut proof = state.view_changes(view);
+        proof.sort_by_key(|(_, prepared)| *prepared);
+        proof.truncate(quorum);
+        let ready = !primary || view == 0 || proof.len() == quorum;
+        if view < state.stand.view || state.stand.told.is_some() || state.proposal.is_none() || !ready {
             return;
         }
-        matter.stand.told = Some(matter.wanted);
+        state.stand.told = Some(state.proposal);
         for to in (0..nodes).map(NodeId).filter(|node| *node != self.me) {
-            let order = match Seed(seed).derive(&thing).decide(&[view.into(), to.0.into()]).below(3) {
-                0 => matter.wanted,
+            let order = match Seed(seed).derive(&instance).decide(&[view.into(), to.0.into()]).below(3) {
+                0 => state.proposal,
                 1 => None,
                 _ => continue,
             };
-            let propose = primary.then(|| Say::Propose(order, because.clone()));
-            for say in propose.into_iter().chain([Say::Prepare(order), Say::Commit(order)]) {
-                effects.send(to, Message { thing: thing.clone(), view, say });
+            let propose = primary.then(|| Payload::Propose(order, proof.clone()));
+            for payload in propose.into_iter().chain([Payload::Prepare(order), Payload::Commit(order)]) {
+                effects.send(to, Message { thing: instance.clone(), view, say: payload });
             }
         }
     }

@@ -3,15 +3,15 @@
 mod machine;
 
 use duress_core::history::Op;
-use duress_core::plugin::{Facts, Group, Opt, Opts, Problem, Rule, Target};
-use duress_target_api::{Asker, Protocol, Reply};
+use duress_core::plugin::{Group, Opt, OptionError, Opts, Rule, Target, TargetFacts};
+use duress_target_api::{Protocol, Reply, RequestOrigin};
 
-pub use machine::{Config, Message, Order, Pbft, Prepared, Record, Say, Stand, Tick};
+pub use machine::{Config, Message, Order, Payload, Pbft, Prepared, Record, Stand, Tick};
 
-use crate::api::{Request, Response, facts, with_traitors};
+use crate::api::{Request, Response, facts, node_and_traitor_counts};
 
 /// The target.
-pub struct Kit;
+pub struct PbftTarget;
 
 static OPTIONS: &[Opt] = &[
     Opt::nodes(2..=9, 4),
@@ -30,7 +30,7 @@ static OPTIONS: &[Opt] = &[
     Opt::attempt_timeout(2_000),
 ];
 
-impl Target for Kit {
+impl Target for PbftTarget {
     fn name(&self) -> &'static str {
         "pbft"
     }
@@ -47,8 +47,8 @@ impl Target for Kit {
         OPTIONS
     }
 
-    fn facts(&self, options: &Opts) -> Result<Facts, Problem> {
-        let (nodes, traitors) = with_traitors(options)?;
+    fn facts(&self, options: &Opts) -> Result<TargetFacts, OptionError> {
+        let (nodes, traitors) = node_and_traitor_counts(options)?;
         let mut rules = Vec::new();
         if nodes <= 3 * traitors {
             rules.push(Rule::breaks(
@@ -62,7 +62,7 @@ impl Target for Kit {
                 "who was told the same by a quorum acts on it before anybody knows that it did, and the next primary asks others",
             ));
         }
-        Ok(Facts {
+        Ok(TargetFacts {
             groups: vec![Group::servers(nodes)],
             roles: &["loyal", "traitor"],
             // Traitors cannot be relied on to complete a quorum.
@@ -78,7 +78,7 @@ impl Target for Kit {
 
 impl Protocol for Pbft {
     fn target() -> &'static dyn Target {
-        &Kit
+        &PbftTarget
     }
 
     fn config(options: &Opts, seed: u64) -> Config {
@@ -92,8 +92,8 @@ impl Protocol for Pbft {
         }
     }
 
-    fn request(_who: Asker, op: &Op) -> Option<Request> {
-        Request::of(op)
+    fn request(_origin: RequestOrigin, op: &Op) -> Option<Request> {
+        Request::from_op(op)
     }
 
     fn reply(op: &Op, response: &Response) -> Reply {

@@ -17,12 +17,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use duress_target_api::{
-    Effect, Effects, Input, Journal, Machine, NodeId, Observation, Reading, RequestId, Role, RoleName, Status,
+    ClockReading, Effect, Effects, Input, Journal, Machine, NodeId, Observation, RequestId, Role, RoleName, Status,
 };
 use serde::{Deserialize, Serialize};
 
-use crate::api::{Refusal, Request, Response, Thing};
-use crate::waiting::Waiting;
+use crate::api::{InstanceId, Refusal, Request, Response};
+use crate::waiting::DecisionWaiters;
 
 /// The configuration of all nodes. Proposers come first, then acceptors, then learners.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -72,16 +72,16 @@ pub type Accepted = Option<(u64, i64)>;
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Message {
     /// The consensus instance.
-    pub thing: Thing,
+    pub thing: InstanceId,
     /// The ballot.
     pub ballot: u64,
     /// The payload.
-    pub say: Say,
+    pub say: Payload,
 }
 
 /// The payload of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub enum Say {
+pub enum Payload {
     /// Phase 1a: requests a promise.
     Prepare,
     /// Phase 1b: a promise, with the last accepted value.
@@ -101,7 +101,7 @@ pub enum Say {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Record {
     /// The consensus instance.
-    pub thing: Thing,
+    pub thing: InstanceId,
     /// The promised ballot.
     pub promised: u64,
     /// The last accepted ballot and value.
@@ -122,7 +122,7 @@ struct Ballot {
     /// Whether phase 2 has started.
     proposed: bool,
     /// The deadline for starting a new ballot.
-    again: Duration,
+    retry_at: Duration,
 }
 
 /// A node.
@@ -131,16 +131,16 @@ pub struct Synod {
     config: Config,
     me: NodeId,
     journal: Journal<Self>,
-    waiting: Waiting,
+    waiting: DecisionWaiters,
     /// The proposer's incarnation number.
-    lives: u64,
+    incarnation: u64,
     /// The proposer's current ballot for each instance.
-    ballots: BTreeMap<Thing, Ballot>,
+    ballots: BTreeMap<InstanceId, Ballot>,
     /// The acceptor's promised ballot and accepted value for each instance.
-    said: BTreeMap<Thing, (u64, Accepted)>,
+    acceptor_state: BTreeMap<InstanceId, (u64, Accepted)>,
     /// The learner's highest known ballot for each instance, and the acceptors that accepted in it.
-    heard: BTreeMap<Thing, (u64, BTreeSet<NodeId>)>,
-    decided: BTreeMap<Thing, i64>,
+    acceptances: BTreeMap<InstanceId, (u64, BTreeSet<NodeId>)>,
+    decided: BTreeMap<InstanceId, i64>,
 }
 
 impl Machine for Synod {
@@ -156,43 +156,45 @@ impl Machine for Synod {
             config: config.clone(),
             me,
             journal: Journal::default(),
-            waiting: Waiting::default(),
-            lives: 0,
+            waiting: DecisionWaiters::default(),
+            incarnation: 0,
             ballots: BTreeMap::new(),
-            said: BTreeMap::new(),
-            heard: BTreeMap::new(),
+            acceptor_state: BTreeMap::new(),
+            acceptances: BTreeMap::new(),
             decided: BTreeMap::new(),
         }
     }
 
-    fn step(&mut self, input: Input<Self>, now: Reading, effects: &mut Effects<Self>) {
+    fn step(&mut self, input: Input<Self>, now: ClockReading, effects: &mut Effects<Self>) {
         let at = now.monotonic;
         match input {
             Input::Started { recovered } => {
                 effects.observe(Observation::Status(self.status(now)));
                 if self.me.0 < self.config.proposers {
-                    self.lives = recovered.len() as u64 + 1;
-                    self.journal
-                        .append(Record { thing: Thing::default(), promised: self.lives, accepted: None }, effects);
-                    effects.set_timer(Tick, self.tick_after());
+                    self.incarnation = recovered.len() as u64 + 1;
+                    self.journal.append(
+                        Record { thing: InstanceId::default(), promised: self.incarnation, accepted: None },
+                        effects,
+                    );
+                    effects.set_timer(Tick, self.tick_interval());
                 } else {
-                    let said = |record: Record| (record.thing, (record.promised, record.accepted));
-                    self.said = recovered.into_iter().map(said).collect();
+                    let to_entry = |record: Record| (record.thing, (record.promised, record.accepted));
+                    self.acceptor_state = recovered.into_iter().map(to_entry).collect();
                 }
             }
             Input::Message { from, message } => self.receive(from, message, at, effects),
             Input::Timer(Tick) => {
                 self.tick(at, effects);
-                effects.set_timer(Tick, self.tick_after());
+                effects.set_timer(Tick, self.tick_interval());
             }
             Input::Request { id, request: Request::Ping } => self.respond(id, Ok(None), effects),
-            Input::Request { id, request: Request::Propose { thing, value } } => {
-                if let Some(value) = self.decided.get(&thing) {
+            Input::Request { id, request: Request::Propose { thing: instance, value } } => {
+                if let Some(value) = self.decided.get(&instance) {
                     return self.respond(id, Ok(Some(*value)), effects);
                 }
-                self.waiting.add(id, &thing, at + self.config.wait);
-                if !self.ballots.contains_key(&thing) {
-                    self.begin(thing, value, 0, at, effects);
+                self.waiting.add(id, &instance, at + self.config.wait);
+                if !self.ballots.contains_key(&instance) {
+                    self.start_ballot(instance, value, 0, at, effects);
                 }
             }
             Input::Durable { through } => self.journal.durable(through, effects),
@@ -201,12 +203,12 @@ impl Machine for Synod {
     }
 
     fn decides(message: &Message) -> bool {
-        matches!(message.say, Say::Accepted(_) | Say::Decided(_))
+        matches!(message.say, Payload::Accepted(_) | Payload::Decided(_))
     }
 
-    fn status(&self, _: Reading) -> Status {
+    fn status(&self, _: ClockReading) -> Status {
         let Config { proposers, acceptors, .. } = self.config;
-        Status::of(Role::Own(RoleName(match self.me.0 {
+        Status::from_role(Role::Own(RoleName(match self.me.0 {
             me if me < proposers => "proposer",
             me if me < proposers + acceptors => "acceptor",
             _ => "learner",
@@ -215,7 +217,7 @@ impl Machine for Synod {
 }
 
 impl Synod {
-    fn tick_after(&self) -> Duration {
+    fn tick_interval(&self) -> Duration {
         (self.config.retry_after / 4).min(Duration::from_millis(25))
     }
 
@@ -223,96 +225,125 @@ impl Synod {
         effects.respond(id, Response { node: self.me, result });
     }
 
-    fn tell(to: impl Iterator<Item = NodeId>, thing: &Thing, ballot: u64, say: Say, effects: &mut Effects<Self>) {
-        to.for_each(|to| effects.send(to, Message { thing: thing.clone(), ballot, say }));
+    fn send(
+        to: impl Iterator<Item = NodeId>,
+        instance: &InstanceId,
+        ballot: u64,
+        payload: Payload,
+        effects: &mut Effects<Self>,
+    ) {
+        to.for_each(|to| effects.send(to, Message { thing: instance.clone(), ballot, say: payload }));
     }
 
     /// Starts a ballot higher than `above`. Ballots are unique to a proposer and incarnation.
-    fn begin(&mut self, thing: Thing, value: i64, above: u64, at: Duration, effects: &mut Effects<Self>) {
+    fn start_ballot(
+        &mut self,
+        instance: InstanceId,
+        value: i64,
+        above: u64,
+        at: Duration,
+        effects: &mut Effects<Self>,
+    ) {
         let proposers = u64::from(self.config.proposers);
-        let round = (above / proposers + 1).max(self.lives << 32);
+        let round = (above / proposers + 1).max(self.incarnation << 32);
         let number = round * proposers + u64::from(self.me.0);
         for to in self.config.acceptors() {
-            let message = Message { thing: thing.clone(), ballot: number, say: Say::Prepare };
+            let message = Message { thing: instance.clone(), ballot: number, say: Payload::Prepare };
             self.journal.when_durable(Effect::Send { to, message }, effects);
         }
-        let again = at + self.config.retry_after;
-        self.ballots.insert(thing, Ballot { value, number, promises: BTreeMap::new(), proposed: false, again });
+        let retry_at = at + self.config.retry_after;
+        self.ballots.insert(instance, Ballot { value, number, promises: BTreeMap::new(), proposed: false, retry_at });
     }
 
     fn receive(
         &mut self,
         from: NodeId,
-        Message { thing, ballot, say }: Message,
+        Message { thing: instance, ballot, say: payload }: Message,
         at: Duration,
         effects: &mut Effects<Self>,
     ) {
-        match say {
-            Say::Prepare | Say::Accept(_) => self.accept(from, thing, ballot, say, effects),
-            Say::Promise(accepted) => self.promised(from, thing, ballot, accepted, effects),
-            Say::Behind => {
+        match payload {
+            Payload::Prepare | Payload::Accept(_) => self.accept(from, instance, ballot, payload, effects),
+            Payload::Promise(accepted) => self.promised(from, instance, ballot, accepted, effects),
+            Payload::Behind => {
                 let wait = if self.config.back_off {
                     self.config.retry_after / 2 * u32::from(self.me.0 + 1)
                 } else {
                     Duration::ZERO
                 };
-                if let Some(own) = self.ballots.get_mut(&thing).filter(|own| own.number < ballot) {
+                if let Some(own) = self.ballots.get_mut(&instance).filter(|own| own.number < ballot) {
                     // Messages in flight for the old ballot may still succeed, but no more are sent.
-                    (own.number, own.again) = (ballot, at + wait);
+                    (own.number, own.retry_at) = (ballot, at + wait);
                     own.promises.clear();
                     if !self.config.back_off {
                         let value = own.value;
-                        self.begin(thing, value, ballot, at, effects);
+                        self.start_ballot(instance, value, ballot, at, effects);
                     }
                 }
             }
-            Say::Accepted(value) => {
-                let (highest, who) = self.heard.entry(thing.clone()).or_default();
+            Payload::Accepted(value) => {
+                let (highest, acceptors) = self.acceptances.entry(instance.clone()).or_default();
                 if ballot > *highest {
-                    (*highest, *who) = (ballot, BTreeSet::new());
+                    (*highest, *acceptors) = (ballot, BTreeSet::new());
                 }
                 if ballot == *highest {
-                    who.insert(from);
-                    if who.len() >= self.config.majority() {
-                        self.decided.insert(thing.clone(), value);
-                        Synod::tell(self.config.proposers(), &thing, ballot, Say::Decided(value), effects);
+                    acceptors.insert(from);
+                    if acceptors.len() >= self.config.majority() {
+                        self.decided.insert(instance.clone(), value);
+                        Synod::send(self.config.proposers(), &instance, ballot, Payload::Decided(value), effects);
                     }
                 }
             }
-            Say::Decided(value) => {
-                self.ballots.remove(&thing);
-                for id in self.waiting.of(&thing) {
+            Payload::Decided(value) => {
+                self.ballots.remove(&instance);
+                for id in self.waiting.take_for(&instance) {
                     self.respond(id, Ok(Some(value)), effects);
                 }
-                self.decided.insert(thing, value);
+                self.decided.insert(instance, value);
             }
         }
     }
 
     /// Handles a phase 1a or 2a message on an acceptor.
-    fn accept(&mut self, from: NodeId, thing: Thing, ballot: u64, say: Say, effects: &mut Effects<Self>) {
-        let (promised, accepted) = self.said.get(&thing).copied().unwrap_or_default();
+    fn accept(
+        &mut self,
+        from: NodeId,
+        instance: InstanceId,
+        ballot: u64,
+        payload: Payload,
+        effects: &mut Effects<Self>,
+    ) {
+        let (promised, accepted) = self.acceptor_state.get(&instance).copied().unwrap_or_default();
         if ballot < promised {
-            return effects.send(from, Message { thing, ballot: promised, say: Say::Behind });
+            return effects.send(from, Message { thing: instance, ballot: promised, say: Payload::Behind });
         }
-        let accepted = if let Say::Accept(value) = say { Some((ballot, value)) } else { accepted };
-        if self.said.insert(thing.clone(), (ballot, accepted)) != Some((ballot, accepted)) && self.config.durable {
-            self.journal.append(Record { thing: thing.clone(), promised: ballot, accepted }, effects);
+        let accepted = if let Payload::Accept(value) = payload { Some((ballot, value)) } else { accepted };
+        if self.acceptor_state.insert(instance.clone(), (ballot, accepted)) != Some((ballot, accepted))
+            && self.config.durable
+        {
+            self.journal.append(Record { thing: instance.clone(), promised: ballot, accepted }, effects);
         }
-        let mut tell = |to, say| {
-            let message = Message { thing: thing.clone(), ballot, say };
+        let mut send = |to, payload| {
+            let message = Message { thing: instance.clone(), ballot, say: payload };
             self.journal.when_durable(Effect::Send { to, message }, effects);
         };
-        match say {
-            Say::Accept(value) => self.config.learners().for_each(|to| tell(to, Say::Accepted(value))),
-            _ => tell(from, Say::Promise(accepted)),
+        match payload {
+            Payload::Accept(value) => self.config.learners().for_each(|to| send(to, Payload::Accepted(value))),
+            _ => send(from, Payload::Promise(accepted)),
         }
     }
 
     /// Handles a promise on a proposer.
-    fn promised(&mut self, from: NodeId, thing: Thing, ballot: u64, accepted: Accepted, effects: &mut Effects<Self>) {
+    fn promised(
+        &mut self,
+        from: NodeId,
+        instance: InstanceId,
+        ballot: u64,
+        accepted: Accepted,
+        effects: &mut Effects<Self>,
+    ) {
         let majority = self.config.majority();
-        let Some(own) = self.ballots.get_mut(&thing).filter(|own| own.number == ballot && !own.proposed) else {
+        let Some(own) = self.ballots.get_mut(&instance).filter(|own| own.number == ballot && !own.proposed) else {
             return;
         };
         own.promises.insert(from, accepted);
@@ -321,21 +352,21 @@ impl Synod {
         }
         own.proposed = true;
         let value = own.promises.values().flatten().max().map_or(own.value, |(_, value)| *value);
-        Synod::tell(self.config.acceptors(), &thing, ballot, Say::Accept(value), effects);
+        Synod::send(self.config.acceptors(), &instance, ballot, Payload::Accept(value), effects);
     }
 
     fn tick(&mut self, at: Duration, effects: &mut Effects<Self>) {
-        for id in self.waiting.over(at) {
+        for id in self.waiting.take_expired(at) {
             self.respond(id, Err(Refusal::Undecided), effects);
         }
-        let late: Vec<(Thing, i64, u64)> = self
+        let late: Vec<(InstanceId, i64, u64)> = self
             .ballots
             .iter()
-            .filter(|(_, ballot)| ballot.again <= at)
-            .map(|(thing, ballot)| (thing.clone(), ballot.value, ballot.number))
+            .filter(|(_, ballot)| ballot.retry_at <= at)
+            .map(|(instance, ballot)| (instance.clone(), ballot.value, ballot.number))
             .collect();
-        for (thing, value, number) in late {
-            self.begin(thing, value, number, at, effects);
+        for (instance, value, number) in late {
+            self.start_ballot(instance, value, number, at, effects);
         }
     }
 }

@@ -3,15 +3,15 @@
 mod machine;
 
 use duress_core::history::Op;
-use duress_core::plugin::{Facts, Group, Opt, Opts, Problem, Rule, Target};
-use duress_target_api::{Asker, Protocol, Reply};
+use duress_core::plugin::{Group, Opt, OptionError, Opts, Rule, Target, TargetFacts};
+use duress_target_api::{Protocol, Reply, RequestOrigin};
 
-pub use machine::{Accepted, Config, Message, Record, Say, Synod, Tick};
+pub use machine::{Accepted, Config, Message, Payload, Record, Synod, Tick};
 
 use crate::api::{Request, Response, facts};
 
 /// The target.
-pub struct Kit;
+pub struct SynodTarget;
 
 static OPTIONS: &[Opt] = &[
     Opt::integer("nodes", 1..=5, 2, "How many proposers there are. Clients ask them."),
@@ -27,7 +27,7 @@ static OPTIONS: &[Opt] = &[
     Opt::attempt_timeout(1_000),
 ];
 
-impl Target for Kit {
+impl Target for SynodTarget {
     fn name(&self) -> &'static str {
         "synod"
     }
@@ -44,7 +44,7 @@ impl Target for Kit {
         OPTIONS
     }
 
-    fn facts(&self, options: &Opts) -> Result<Facts, Problem> {
+    fn facts(&self, options: &Opts) -> Result<TargetFacts, OptionError> {
         let [proposers, acceptors, learners] =
             ["nodes", "acceptors", "learners"].map(|name| options.integer(name) as u16);
         let group = |name: &'static str, prefix: &'static str, count| Group {
@@ -67,7 +67,7 @@ impl Target for Kit {
                 "each ballot ends the one before it",
             ));
         }
-        Ok(Facts {
+        Ok(TargetFacts {
             groups: vec![
                 Group::servers(proposers),
                 group("acceptors", "a", acceptors),
@@ -82,7 +82,7 @@ impl Target for Kit {
 
 impl Protocol for Synod {
     fn target() -> &'static dyn Target {
-        &Kit
+        &SynodTarget
     }
 
     fn config(options: &Opts, _seed: u64) -> Config {
@@ -97,8 +97,8 @@ impl Protocol for Synod {
         }
     }
 
-    fn request(_who: Asker, op: &Op) -> Option<Request> {
-        Request::of(op)
+    fn request(_origin: RequestOrigin, op: &Op) -> Option<Request> {
+        Request::from_op(op)
     }
 
     fn reply(op: &Op, response: &Response) -> Reply {

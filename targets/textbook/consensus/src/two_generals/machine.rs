@@ -11,11 +11,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use duress_target_api::{Effects, Input, Machine, NodeId, Observation, Reading, RequestId, Role, RoleName, Status};
+use duress_target_api::{
+    ClockReading, Effects, Input, Machine, NodeId, Observation, RequestId, Role, RoleName, Status,
+};
 use serde::{Deserialize, Serialize};
 
-use crate::api::{Refusal, Request, Response, Thing};
-use crate::waiting::Waiting;
+use crate::api::{InstanceId, Refusal, Request, Response};
+use crate::waiting::DecisionWaiters;
 
 /// The configuration of both nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -32,7 +34,7 @@ pub struct Config {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Message {
     /// The consensus instance.
-    pub thing: Thing,
+    pub thing: InstanceId,
     /// The proposal.
     pub value: i64,
     /// The position in the exchange. Zero is the proposal, and each later message acknowledges its predecessor.
@@ -48,10 +50,10 @@ pub struct Tick;
 pub struct TwoGenerals {
     config: Config,
     me: NodeId,
-    waiting: Waiting,
+    waiting: DecisionWaiters,
     /// The deadline of each open instance.
-    open: BTreeMap<Thing, Duration>,
-    decided: BTreeMap<Thing, Option<i64>>,
+    open: BTreeMap<InstanceId, Duration>,
+    decided: BTreeMap<InstanceId, Option<i64>>,
 }
 
 impl Machine for TwoGenerals {
@@ -63,63 +65,65 @@ impl Machine for TwoGenerals {
     type Response = Response;
 
     fn new(config: &Config, me: NodeId) -> Self {
-        let (waiting, open, decided) = (Waiting::default(), BTreeMap::new(), BTreeMap::new());
+        let (waiting, open, decided) = (DecisionWaiters::default(), BTreeMap::new(), BTreeMap::new());
         TwoGenerals { config: config.clone(), me, waiting, open, decided }
     }
 
-    fn step(&mut self, input: Input<Self>, now: Reading, effects: &mut Effects<Self>) {
+    fn step(&mut self, input: Input<Self>, now: ClockReading, effects: &mut Effects<Self>) {
         let at = now.monotonic;
         match input {
             Input::Started { .. } => {
                 effects.observe(Observation::Status(self.status(now)));
                 effects.set_timer(Tick, self.config.patience / 8);
             }
-            Input::Message { message: Message { thing, value, number }, .. } => {
-                self.open.entry(thing.clone()).or_insert(at + self.config.patience);
-                if self.decided.contains_key(&thing) {
+            Input::Message { message: Message { thing: instance, value, number }, .. } => {
+                self.open.entry(instance.clone()).or_insert(at + self.config.patience);
+                if self.decided.contains_key(&instance) {
                     return;
                 }
                 let last = self.config.acknowledgements;
                 if number < last {
-                    self.say(&thing, value, number + 1, effects);
+                    self.send(&instance, value, number + 1, effects);
                 }
                 // This is the last message that this node expects.
                 if number + 1 >= last {
-                    self.decide(thing, Some(value), effects);
+                    self.decide(instance, Some(value), effects);
                 }
             }
             Input::Timer(Tick) => {
-                let over = self.open.iter().filter(|(_, until)| **until <= at).map(|(thing, _)| thing.clone());
-                for thing in over.collect::<Vec<_>>() {
-                    self.open.remove(&thing);
-                    if !self.decided.contains_key(&thing) {
-                        self.decide(thing, None, effects);
+                let expired = self.open.iter().filter(|(_, until)| **until <= at).map(|(instance, _)| instance.clone());
+                for instance in expired.collect::<Vec<_>>() {
+                    self.open.remove(&instance);
+                    if !self.decided.contains_key(&instance) {
+                        self.decide(instance, None, effects);
                     }
                 }
                 effects.set_timer(Tick, self.config.patience / 8);
             }
             Input::Request { id, request: Request::Ping } => self.respond(id, Ok(None), effects),
-            Input::Request { id, request: Request::Propose { thing, value } } => match self.decided.get(&thing) {
-                Some(order) => self.respond(id, Ok(*order), effects),
-                None => {
-                    self.waiting.add(id, &thing, Duration::MAX);
-                    let new = !self.open.contains_key(&thing);
-                    self.open.entry(thing.clone()).or_insert(at + self.config.patience);
-                    // Only the first node proposes. The second only responds.
-                    if new && self.me == NodeId(0) {
-                        self.say(&thing, value, 0, effects);
-                        if self.config.acknowledgements == 0 {
-                            self.decide(thing, Some(value), effects);
+            Input::Request { id, request: Request::Propose { thing: instance, value } } => {
+                match self.decided.get(&instance) {
+                    Some(order) => self.respond(id, Ok(*order), effects),
+                    None => {
+                        self.waiting.add(id, &instance, Duration::MAX);
+                        let new = !self.open.contains_key(&instance);
+                        self.open.entry(instance.clone()).or_insert(at + self.config.patience);
+                        // Only the first node proposes. The second only responds.
+                        if new && self.me == NodeId(0) {
+                            self.send(&instance, value, 0, effects);
+                            if self.config.acknowledgements == 0 {
+                                self.decide(instance, Some(value), effects);
+                            }
                         }
                     }
                 }
-            },
+            }
             Input::Durable { .. } | Input::Fenced { .. } => {}
         }
     }
 
-    fn status(&self, _: Reading) -> Status {
-        Status::of(Role::Own(RoleName("general")))
+    fn status(&self, _: ClockReading) -> Status {
+        Status::from_role(Role::Own(RoleName("general")))
     }
 }
 
@@ -128,16 +132,16 @@ impl TwoGenerals {
         effects.respond(id, Response { node: self.me, result });
     }
 
-    fn say(&mut self, thing: &Thing, value: i64, number: u32, effects: &mut Effects<Self>) {
+    fn send(&mut self, instance: &InstanceId, value: i64, number: u32, effects: &mut Effects<Self>) {
         for _ in 0..self.config.copies {
-            effects.send(NodeId(1 - self.me.0), Message { thing: thing.clone(), value, number });
+            effects.send(NodeId(1 - self.me.0), Message { thing: instance.clone(), value, number });
         }
     }
 
-    fn decide(&mut self, thing: Thing, order: Option<i64>, effects: &mut Effects<Self>) {
-        for id in self.waiting.of(&thing) {
+    fn decide(&mut self, instance: InstanceId, order: Option<i64>, effects: &mut Effects<Self>) {
+        for id in self.waiting.take_for(&instance) {
             self.respond(id, Ok(order), effects);
         }
-        self.decided.insert(thing, order);
+        self.decided.insert(instance, order);
     }
 }

@@ -3,15 +3,15 @@
 mod machine;
 
 use duress_core::history::Op;
-use duress_core::plugin::{Facts, Group, Opt, Opts, Problem, Rule, Target};
-use duress_target_api::{Asker, Protocol, Reply};
+use duress_core::plugin::{Group, Opt, OptionError, Opts, Rule, Target, TargetFacts};
+use duress_target_api::{Protocol, Reply, RequestOrigin};
 
 pub use machine::{Config, Message, Tick, TwoGenerals};
 
 use crate::api::{Request, Response, facts};
 
 /// The target.
-pub struct Kit;
+pub struct TwoGeneralsTarget;
 
 static OPTIONS: &[Opt] = &[
     Opt::nodes(2..=2, 2),
@@ -31,7 +31,7 @@ static OPTIONS: &[Opt] = &[
     ),
 ];
 
-impl Target for Kit {
+impl Target for TwoGeneralsTarget {
     fn name(&self) -> &'static str {
         "two-generals"
     }
@@ -48,8 +48,8 @@ impl Target for Kit {
         OPTIONS
     }
 
-    fn facts(&self, options: &Opts) -> Result<Facts, Problem> {
-        Ok(Facts {
+    fn facts(&self, options: &Opts) -> Result<TargetFacts, OptionError> {
+        Ok(TargetFacts {
             groups: vec![Group::servers(2)],
             roles: &["general"],
             synchronous: true,
@@ -66,7 +66,7 @@ impl Target for Kit {
 
 impl Protocol for TwoGenerals {
     fn target() -> &'static dyn Target {
-        &Kit
+        &TwoGeneralsTarget
     }
 
     fn config(options: &Opts, _seed: u64) -> Config {
@@ -77,8 +77,8 @@ impl Protocol for TwoGenerals {
         }
     }
 
-    fn request(_who: Asker, op: &Op) -> Option<Request> {
-        Request::of(op)
+    fn request(_origin: RequestOrigin, op: &Op) -> Option<Request> {
+        Request::from_op(op)
     }
 
     fn reply(op: &Op, response: &Response) -> Reply {

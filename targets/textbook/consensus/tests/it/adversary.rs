@@ -8,28 +8,28 @@ use std::path::Path;
 use std::time::Duration;
 
 use duress_consensus::api::Request;
-use duress_consensus::ben_or::{BenOr, Config, Message, Say};
+use duress_consensus::ben_or::{BenOr, Config, Message, Payload};
 use duress_core::seed::Seed;
-use duress_target_api::{Effect, Effects, Input, Machine, NodeId, Reading, RequestId};
+use duress_target_api::{ClockReading, Effect, Effects, Input, Machine, NodeId, RequestId};
 
 /// The number of nodes. Three prefer 0, which is enough to decide in the first round.
 const NODES: u16 = 4;
 /// The round limit of a trial.
-const ROUNDS: u32 = 12;
+const MAX_ROUNDS: u32 = 12;
 /// The number of trials per data point.
-const VOTES: u64 = 400;
+const TRIALS: u64 = 400;
 
 /// The policy that chooses the next message to deliver.
 #[derive(Clone, Copy)]
-enum Order {
-    Chance,
+enum Scheduler {
+    Random,
     Adversary,
 }
 
 type Sent = (NodeId, NodeId, Message);
 
 fn step(node: &mut BenOr, input: Input<BenOr>) -> Vec<(NodeId, Message)> {
-    let now = Reading { wall: Duration::ZERO, monotonic: Duration::ZERO };
+    let now = ClockReading { wall: Duration::ZERO, monotonic: Duration::ZERO };
     let mut effects = Effects::default();
     node.step(input, now, &mut effects);
     // Syncs complete instantly.
@@ -39,73 +39,74 @@ fn step(node: &mut BenOr, input: Input<BenOr>) -> Vec<(NodeId, Message)> {
 }
 
 /// The round of the first decision, if it is within the limit.
-fn decided(coin: bool, order: Order, seed: u64) -> Option<u32> {
+fn decided(coin: bool, order: Scheduler, seed: u64) -> Option<u32> {
     let config = Config { nodes: NODES, coin, seed, retry_after: Duration::MAX, wait: Duration::from_secs(1) };
     let mut nodes: Vec<BenOr> = (0..NODES).map(|node| BenOr::new(&config, NodeId(node))).collect();
-    let mut under_way: Vec<Sent> = Vec::new();
+    let mut in_flight: Vec<Sent> = Vec::new();
     let send = |from, sent: Vec<(NodeId, Message)>| sent.into_iter().map(move |(to, message)| (from, to, message));
     for (number, node) in (0..).zip(&mut nodes) {
         let request = Request::Propose { thing: "d0".into(), value: i64::from(number == NODES - 1) };
-        under_way.extend(send(NodeId(number), step(node, Input::Request { id: RequestId(0), request })));
+        in_flight.extend(send(NodeId(number), step(node, Input::Request { id: RequestId(0), request })));
     }
     for turn in 0.. {
         let input = |(from, _, message): &Sent| Input::Message { from: *from, message: message.clone() };
         let decides = |sent: &Sent| {
-            let said = step(&mut nodes[usize::from(sent.1.0)].clone(), input(sent));
-            said.iter().any(|(_, message)| BenOr::decides(message))
+            let outgoing = step(&mut nodes[usize::from(sent.1.0)].clone(), input(sent));
+            outgoing.iter().any(|(_, message)| BenOr::decides(message))
         };
-        let any = Seed(seed).derive("order").decide(&[turn]).below(under_way.len() as u64) as usize;
+        let any = Seed(seed).derive("order").decide(&[turn]).below(in_flight.len() as u64) as usize;
         let next = match order {
-            Order::Chance => any,
-            Order::Adversary => under_way.iter().position(|sent| !decides(sent)).unwrap_or(any),
+            Scheduler::Random => any,
+            Scheduler::Adversary => in_flight.iter().position(|sent| !decides(sent)).unwrap_or(any),
         };
-        let sent = under_way.remove(next);
-        let said = step(&mut nodes[usize::from(sent.1.0)], input(&sent));
-        for (_, message) in &said {
+        let sent = in_flight.remove(next);
+        let outgoing = step(&mut nodes[usize::from(sent.1.0)], input(&sent));
+        for (_, message) in &outgoing {
             match message.say {
-                Say::Decided(_) => return Some(message.round),
-                _ if message.round > ROUNDS => return None,
+                Payload::Decided(_) => return Some(message.round),
+                _ if message.round > MAX_ROUNDS => return None,
                 _ => {}
             }
         }
-        under_way.extend(send(sent.1, said));
+        in_flight.extend(send(sent.1, outgoing));
     }
     None
 }
 
 /// The percentage of trials still undecided after each round.
-fn open(coin: bool, order: Order) -> Vec<f64> {
-    let decided: Vec<Option<u32>> = (0..VOTES).map(|seed| decided(coin, order, seed)).collect();
-    let open = |round| decided.iter().filter(|decided| decided.is_none_or(|when| when > round)).count();
-    (1..=ROUNDS).map(|round| open(round) as f64 * 100.0 / VOTES as f64).collect()
+fn undecided(coin: bool, order: Scheduler) -> Vec<f64> {
+    let decided: Vec<Option<u32>> = (0..TRIALS).map(|seed| decided(coin, order, seed)).collect();
+    let undecided = |round| decided.iter().filter(|decided| decided.is_none_or(|when| when > round)).count();
+    (1..=MAX_ROUNDS).map(|round| undecided(round) as f64 * 100.0 / TRIALS as f64).collect()
 }
 
 #[test]
 fn only_a_coin_beats_an_adversary() {
-    let bare = open(false, Order::Adversary);
-    assert!(bare.iter().all(|open| *open == 100.0), "{bare:?}");
-    let tossed = open(true, Order::Adversary);
+    let without_coin = undecided(false, Scheduler::Adversary);
+    assert!(without_coin.iter().all(|undecided| *undecided == 100.0), "{without_coin:?}");
+    let with_coin = undecided(true, Scheduler::Adversary);
     // All coins must agree. Otherwise the adversary can show every node a dissenting vote.
-    for (round, open) in (1..).zip(&tossed) {
+    for (round, undecided) in (1..).zip(&with_coin) {
         let expected = (1.0 - 0.5f64.powi(i32::from(NODES) - 1)).powi(round - 1) * 100.0;
-        let error = (expected * (100.0 - expected) / VOTES as f64).sqrt();
-        assert!((open - expected).abs() <= 4.0 * error, "round {round}: {open} %, and not {expected} %");
+        let error = (expected * (100.0 - expected) / TRIALS as f64).sqrt();
+        assert!((undecided - expected).abs() <= 4.0 * error, "round {round}: {undecided} %, and not {expected} %");
     }
-    let fair = open(false, Order::Chance);
+    let fair = undecided(false, Scheduler::Random);
 
     let shown = [1, 2, 3, 4, 6, 8, 12];
-    let row = |name: &str, open: &[f64]| {
-        let cells: String = shown.iter().map(|round| format!(" {:.0} % |", open[round - 1])).collect();
+    let row = |name: &str, undecided: &[f64]| {
+        let cells: String = shown.iter().map(|round| format!(" {:.0} % |", undecided[round - 1])).collect();
         format!("| {name} |{cells}\n")
     };
     let head: String = shown.iter().map(|round| format!(" {round} |")).collect();
     let table = format!("| undecided after round |{head}\n|---|{}\n", "---|".repeat(shown.len()))
         + &row("without a coin, messages come by chance", &fair)
-        + &row("without a coin, an adversary chooses", &bare)
-        + &row("with a coin, an adversary chooses", &tossed);
+        + &row("without a coin, an adversary chooses", &without_coin)
+        + &row("with a coin, an adversary chooses", &with_coin);
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/targets.md");
     let written = std::fs::read_to_string(&file).unwrap();
-    let fresh = duress_core::plugin::docs::filled(&written, "adversary", &table).expect("the marks of the table");
+    let fresh =
+        duress_core::plugin::docs::replace_generated(&written, "adversary", &table).expect("the marks of the table");
     if std::env::var_os("DURESS_WRITE_DOCS").is_some() {
         return std::fs::write(file, fresh).unwrap();
     }

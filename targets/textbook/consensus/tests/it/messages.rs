@@ -5,43 +5,43 @@ use std::time::Duration;
 use duress_consensus::api::{Request, Response};
 use duress_consensus::{ben_or, generals, pbft, synod, two_generals};
 use duress_core::seed::Seed;
-use duress_target_api::{Effect, Effects, Input, Machine, Network, NodeId, Reading, RequestId};
+use duress_target_api::{ClockReading, Effect, Effects, Input, Machine, NodeId, RequestId, TestNetwork};
 
 /// A started test cluster.
-struct Cluster<M: Machine>(Network<M>);
+struct Cluster<M: Machine>(TestNetwork<M>);
 
 impl<M: Machine<Request = Request, Response = Response>> Cluster<M> {
     fn new(config: &M::Config, nodes: u16) -> Cluster<M> {
-        let mut network = Network::new(config, nodes);
+        let mut network = TestNetwork::new(config, nodes);
         network.step((0..nodes.into()).map(|node| (node, Input::Started { recovered: Vec::new() })));
         Cluster(network)
     }
 
     /// Submits concurrent (node, value) proposals and returns the resulting effects.
-    fn propose(&mut self, thing: &str, proposals: &[(usize, i64)]) -> Vec<(usize, Effect<M>)> {
+    fn propose(&mut self, instance: &str, proposals: &[(usize, i64)]) -> Vec<(usize, Effect<M>)> {
         let input = |(node, value): &(usize, i64)| {
-            let request = Request::Propose { thing: thing.into(), value: *value };
+            let request = Request::Propose { thing: instance.into(), value: *value };
             (*node, Input::Request { id: RequestId(*node as u64), request })
         };
         self.0.step(proposals.iter().map(input).collect::<Vec<_>>())
     }
 
     /// Advances time and fires `timer` on all nodes.
-    fn later(&mut self, time: Duration, timer: M::Timer) -> Vec<(usize, Effect<M>)> {
+    fn advance(&mut self, time: Duration, timer: M::Timer) -> Vec<(usize, Effect<M>)> {
         self.0.at += time;
         self.0.step((0..self.0.nodes.len()).map(|node| (node, Input::Timer(timer))).collect::<Vec<_>>())
     }
 }
 
 /// The decisions returned to clients, sorted by node.
-fn told<M: Machine<Response = Response>>(done: &[(usize, Effect<M>)]) -> Vec<(usize, Option<i64>)> {
+fn decisions<M: Machine<Response = Response>>(done: &[(usize, Effect<M>)]) -> Vec<(usize, Option<i64>)> {
     let answer = |(node, effect): &(usize, Effect<M>)| match effect {
         Effect::Respond { response, .. } => response.result.ok().map(|order| (*node, order)),
         _ => None,
     };
-    let mut told: Vec<_> = done.iter().filter_map(answer).collect();
-    told.sort_unstable();
-    told
+    let mut decisions: Vec<_> = done.iter().filter_map(answer).collect();
+    decisions.sort_unstable();
+    decisions
 }
 
 fn sent<M: Machine>(done: &[(usize, Effect<M>)]) -> usize {
@@ -55,25 +55,25 @@ fn generals(nodes: u16, traitors: u16, signed: bool, rounds: u16) -> Cluster<gen
 }
 
 /// The loyal nodes' decisions for one instance per commander.
-fn obeyed(nodes: u16, traitors: u16, signed: bool, rounds: u16) -> Vec<Vec<Option<i64>>> {
+fn loyal_decisions(nodes: u16, traitors: u16, signed: bool, rounds: u16) -> Vec<Vec<Option<i64>>> {
     let mut cluster = generals(nodes, traitors, signed, rounds);
     let loyal = usize::from(nodes - traitors);
-    let about = |number| {
+    let run_instance = |number| {
         let mut done = cluster.propose(&format!("d{number}"), &(0..loyal).map(|node| (node, 7)).collect::<Vec<_>>());
-        done.extend(cluster.later(ROUND * u32::from(rounds + 1), generals::Tick));
-        let told = told(&done);
-        assert_eq!(told.len(), loyal, "{told:?} of d{number}");
-        told.into_iter().map(|(_, order)| order).collect()
+        done.extend(cluster.advance(ROUND * u32::from(rounds + 1), generals::Tick));
+        let decisions = decisions(&done);
+        assert_eq!(decisions.len(), loyal, "{decisions:?} of d{number}");
+        decisions.into_iter().map(|(_, order)| order).collect()
     };
-    (0..nodes).map(about).collect()
+    (0..nodes).map(run_instance).collect()
 }
 
-fn agree(told: &[Vec<Option<i64>>]) -> bool {
-    told.iter().all(|orders| orders.windows(2).all(|pair| pair[0] == pair[1]))
+fn agree(decisions: &[Vec<Option<i64>>]) -> bool {
+    decisions.iter().all(|orders| orders.windows(2).all(|pair| pair[0] == pair[1]))
 }
 
 #[test]
-fn oral_messages_are_as_many_as_the_paper_says() {
+fn oral_message_count_matches_paper() {
     // With m = 0 each node receives one message. Each further round relays every order to the nodes that are not on its
     // path.
     for (nodes, rounds, messages) in [(4, 1, 3), (4, 2, 9), (7, 3, 156)] {
@@ -85,24 +85,24 @@ fn oral_messages_are_as_many_as_the_paper_says() {
 #[test]
 fn loyal_generals_obey_one_order_if_more_than_two_thirds_are_loyal() {
     for (nodes, traitors) in [(4, 0), (4, 1), (5, 1), (7, 2)] {
-        let told = obeyed(nodes, traitors, false, traitors + 1);
-        assert!(agree(&told), "{nodes} with {traitors}: {told:?}");
+        let decisions = loyal_decisions(nodes, traitors, false, traitors + 1);
+        assert!(agree(&decisions), "{nodes} with {traitors}: {decisions:?}");
         // A loyal commander is obeyed.
-        for orders in &told[..usize::from(nodes - traitors)] {
-            assert!(orders.iter().all(|order| *order == Some(7)), "{nodes} with {traitors}: {told:?}");
+        for orders in &decisions[..usize::from(nodes - traitors)] {
+            assert!(orders.iter().all(|order| *order == Some(7)), "{nodes} with {traitors}: {decisions:?}");
         }
     }
-    assert!(!agree(&obeyed(3, 1, false, 2)));
-    assert!(!agree(&obeyed(6, 2, false, 3)));
+    assert!(!agree(&loyal_decisions(3, 1, false, 2)));
+    assert!(!agree(&loyal_decisions(6, 2, false, 3)));
 }
 
 #[test]
 fn with_signatures_one_round_more_than_liars_is_enough_and_needed() {
     for (nodes, traitors) in [(3, 1), (4, 2), (6, 3)] {
-        let told = obeyed(nodes, traitors, true, traitors + 1);
-        assert!(agree(&told), "{nodes} with {traitors}: {told:?}");
+        let decisions = loyal_decisions(nodes, traitors, true, traitors + 1);
+        assert!(agree(&decisions), "{nodes} with {traitors}: {decisions:?}");
     }
-    assert!(!agree(&obeyed(3, 1, true, 1)));
+    assert!(!agree(&loyal_decisions(3, 1, true, 1)));
 }
 
 /// If the first round started before the commander's sync completed, only the commander would obey the order.
@@ -113,11 +113,11 @@ fn a_slow_disk_takes_no_time_from_a_round() {
     let (now, request) = (cluster.0.now(), Request::Propose { thing: "d0".into(), value: 7 });
     cluster.0.nodes[0].step(Input::Request { id: RequestId(0), request }, now, &mut effects);
     assert!(effects.drain().all(|effect| matches!(effect, Effect::Append { .. } | Effect::Sync)));
-    let mut done = cluster.later(ROUND * 10, generals::Tick);
+    let mut done = cluster.advance(ROUND * 10, generals::Tick);
     done.extend(cluster.0.step([(0, Input::Durable { through: 1 })]));
     done.extend(cluster.propose("d0", &[(1, 8), (2, 9)]));
-    done.extend(cluster.later(ROUND * 3, generals::Tick));
-    assert_eq!(told(&done), [0, 1, 2].map(|node| (node, Some(7))));
+    done.extend(cluster.advance(ROUND * 3, generals::Tick));
+    assert_eq!(decisions(&done), [0, 1, 2].map(|node| (node, Some(7))));
 }
 
 fn pbft(nodes: u16, traitors: u16, seed: u64) -> Cluster<pbft::Pbft> {
@@ -126,24 +126,24 @@ fn pbft(nodes: u16, traitors: u16, seed: u64) -> Cluster<pbft::Pbft> {
 }
 
 /// Submits a distinct proposal to each loyal node, and returns their decisions once all have decided or time runs out.
-fn settled(cluster: &mut Cluster<pbft::Pbft>, thing: &str, loyal: &[usize]) -> Vec<Option<i64>> {
+fn run_to_decision(cluster: &mut Cluster<pbft::Pbft>, instance: &str, loyal: &[usize]) -> Vec<Option<i64>> {
     let proposals: Vec<(usize, i64)> = loyal.iter().map(|node| (*node, *node as i64)).collect();
-    let mut done = cluster.propose(thing, &proposals);
+    let mut done = cluster.propose(instance, &proposals);
     for _ in 0..200 {
-        if told(&done).len() == loyal.len() {
+        if decisions(&done).len() == loyal.len() {
             break;
         }
-        done.extend(cluster.later(ROUND / 4, pbft::Tick));
+        done.extend(cluster.advance(ROUND / 4, pbft::Tick));
     }
-    told(&done).into_iter().map(|(_, order)| order).collect()
+    decisions(&done).into_iter().map(|(_, order)| order).collect()
 }
 
 #[test]
-fn a_quorum_of_quorums_costs_as_many_messages_as_the_paper_has() {
+fn pbft_message_count_matches_paper() {
     // Pre-prepares from the primary, prepares from each backup, and commits from every node.
     for nodes in [4, 7] {
         let done = pbft(nodes, 0, 1).propose("d0", &[(0, 7)]);
-        assert_eq!(told(&done), [(0, Some(7))]);
+        assert_eq!(decisions(&done), [(0, Some(7))]);
         let others = usize::from(nodes - 1);
         assert_eq!(sent(&done), others + others * others + others * (others + 1), "{nodes} nodes");
     }
@@ -153,40 +153,40 @@ fn a_quorum_of_quorums_costs_as_many_messages_as_the_paper_has() {
 fn a_silent_primary_is_replaced() {
     let mut cluster = pbft(4, 0, 1);
     cluster.0.dead = [0].into();
-    assert_eq!(settled(&mut cluster, "d0", &[2, 3]), [Some(2), Some(2)]);
+    assert_eq!(run_to_decision(&mut cluster, "d0", &[2, 3]), [Some(2), Some(2)]);
     // The old primary learns the decision when it returns, and its own proposal loses.
     cluster.0.dead.clear();
-    assert_eq!(settled(&mut cluster, "d0", &[0, 1, 2, 3]), [Some(2); 4]);
+    assert_eq!(run_to_decision(&mut cluster, "d0", &[0, 1, 2, 3]), [Some(2); 4]);
 }
 
 #[test]
-fn liars_split_nodes_only_if_they_are_a_third() {
-    let told = |nodes: u16, traitors, seed| -> Vec<Vec<Option<i64>>> {
+fn pbft_disagrees_only_with_a_third_traitors() {
+    let decisions = |nodes: u16, traitors, seed| -> Vec<Vec<Option<i64>>> {
         let loyal: Vec<usize> = (0..usize::from(nodes - traitors)).collect();
         let mut cluster = pbft(nodes, traitors, seed);
-        (0..nodes).map(|n| settled(&mut cluster, &format!("d{n}"), &loyal)).collect()
+        (0..nodes).map(|n| run_to_decision(&mut cluster, &format!("d{n}"), &loyal)).collect()
     };
     for (nodes, traitors) in [(4, 1), (5, 1), (7, 2)] {
         for seed in 0..50 {
-            let told = told(nodes, traitors, seed);
-            let all = told.iter().all(|told| told.len() == usize::from(nodes - traitors));
-            assert!(all && agree(&told), "{nodes} with {traitors}, seed {seed}: {told:?}");
+            let decisions = decisions(nodes, traitors, seed);
+            let all = decisions.iter().all(|decisions| decisions.len() == usize::from(nodes - traitors));
+            assert!(all && agree(&decisions), "{nodes} with {traitors}, seed {seed}: {decisions:?}");
         }
     }
     for (nodes, traitors) in [(3, 1), (4, 2), (7, 3)] {
-        let split = (0..50).filter(|seed| !agree(&told(nodes, traitors, *seed))).count();
+        let split = (0..50).filter(|seed| !agree(&decisions(nodes, traitors, *seed))).count();
         assert!(split > 5, "{nodes} with {traitors}: {split} of 50");
     }
 }
 
 #[test]
-fn a_vote_takes_two_rounds_of_messages_to_everybody() {
+fn ben_or_round_takes_two_broadcasts() {
     let config = ben_or::Config { nodes: 4, coin: false, seed: 1, retry_after: ROUND, wait: ROUND * 100 };
     let mut cluster: Cluster<ben_or::BenOr> = Cluster::new(&config, 4);
     let done = cluster.propose("d0", &[(0, 1), (1, 1), (2, 1), (3, 1)]);
-    assert_eq!(told(&done), [0, 1, 2, 3].map(|node| (node, Some(1))));
+    assert_eq!(decisions(&done), [0, 1, 2, 3].map(|node| (node, Some(1))));
     let votes = |(_, effect): &&(usize, Effect<ben_or::BenOr>)| match effect {
-        Effect::Send { message, .. } => message.asks && !matches!(message.say, ben_or::Say::Decided(_)),
+        Effect::Send { message, .. } => message.asks && !matches!(message.say, ben_or::Payload::Decided(_)),
         _ => false,
     };
     assert_eq!(done.iter().filter(votes).count(), 4 * 3 * 2);
@@ -200,14 +200,14 @@ fn a_split_vote_is_decided_by_coins_and_never_without() {
         // Lost messages are retransmitted, and the delivery order is deterministic.
         let mut done = cluster.propose("d0", &[(0, 0), (1, 1), (2, 0), (3, 1)]);
         for _ in 0..100 {
-            if told(&done).len() == 4 || sent(&done) > 20_000 {
+            if decisions(&done).len() == 4 || sent(&done) > 20_000 {
                 break;
             }
-            done.extend(cluster.later(ROUND, ben_or::Tick));
+            done.extend(cluster.advance(ROUND, ben_or::Tick));
         }
-        let told = told(&done);
-        assert_eq!(told.len(), if coin { 4 } else { 0 }, "{told:?}");
-        assert!(told.windows(2).all(|pair| pair[0].1 == pair[1].1), "{told:?}");
+        let decisions = decisions(&done);
+        assert_eq!(decisions.len(), if coin { 4 } else { 0 }, "{decisions:?}");
+        assert!(decisions.windows(2).all(|pair| pair[0].1 == pair[1].1), "{decisions:?}");
     }
 }
 
@@ -224,11 +224,11 @@ fn proposers_agree_on_what_was_accepted_first() {
     };
     let mut cluster: Cluster<synod::Synod> = Cluster::new(&config, 6);
     let done = cluster.propose("d0", &[(0, 5)]);
-    assert_eq!(told(&done), [(0, Some(5))]);
+    assert_eq!(decisions(&done), [(0, Some(5))]);
     // Three each of prepare, promise, accept and accepted. The second and third acceptances each notify both proposers.
     assert_eq!(sent(&done), 3 + 3 + 3 + 3 + 2 * 2);
     // The second proposer later proposes a different value.
-    assert_eq!(told(&cluster.propose("d0", &[(1, 6)])), [(1, Some(5))]);
+    assert_eq!(decisions(&cluster.propose("d0", &[(1, 6)])), [(1, Some(5))]);
 }
 
 #[test]
@@ -237,28 +237,28 @@ fn two_generals_go_together_unless_the_last_message_is_lost() {
         let config = two_generals::Config { acknowledgements, copies: 1, patience: ROUND };
         let mut cluster: Cluster<two_generals::TwoGenerals> = Cluster::new(&config, 2);
         let done = cluster.propose("d0", &[(0, 7), (1, 7)]);
-        assert_eq!(told(&done), [(0, Some(7)), (1, Some(7))], "{acknowledgements}");
+        assert_eq!(decisions(&done), [(0, Some(7)), (1, Some(7))], "{acknowledgements}");
         assert_eq!(sent(&done), acknowledgements as usize + 1);
     }
 }
 
 /// One general attacks alone if only the last message is lost. Copies make that less likely.
 #[test]
-fn copies_make_it_rare_that_one_general_goes_alone_and_never_impossible() {
+fn copies_reduce_but_do_not_eliminate_disagreement() {
     const TRIES: u64 = 4_000;
     const LOST: f64 = 0.5;
     for (acknowledgements, copies) in [(0, 1), (0, 2), (0, 4), (1, 2), (2, 1), (2, 3)] {
         let config = two_generals::Config { acknowledgements, copies, patience: ROUND };
         let alone = |seed: &u64| {
             let mut nodes = [0, 1].map(|node| two_generals::TwoGenerals::new(&config, NodeId(node)));
-            let mut goes = [false; 2];
+            let mut attacks = [false; 2];
             let ask = |_| Request::Propose { thing: "d0".into(), value: 7 };
             let mut todo: Vec<(usize, Input<two_generals::TwoGenerals>)> =
                 [1, 0].map(|node| (node, Input::Request { id: RequestId(0), request: ask(node) })).into();
             let mut sent = 0;
             while let Some((node, input)) = todo.pop() {
                 let mut effects = Effects::default();
-                let now = Reading { wall: Duration::ZERO, monotonic: Duration::ZERO };
+                let now = ClockReading { wall: Duration::ZERO, monotonic: Duration::ZERO };
                 nodes[node].step(input, now, &mut effects);
                 for effect in effects.drain() {
                     match effect {
@@ -268,12 +268,12 @@ fn copies_make_it_rare_that_one_general_goes_alone_and_never_impossible() {
                                 todo.push((to.0.into(), Input::Message { from: NodeId(node as u16), message }));
                             }
                         }
-                        Effect::Respond { .. } => goes[node] = true,
+                        Effect::Respond { .. } => attacks[node] = true,
                         _ => {}
                     }
                 }
             }
-            goes[0] != goes[1]
+            attacks[0] != attacks[1]
         };
         let share = (0..TRIES).filter(alone).count() as f64 / TRIES as f64;
         // All copies of one message are lost.

@@ -10,12 +10,12 @@ use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 use duress_target_api::{
-    Asker, Effect, Effects, Input, Machine, NodeId, Observation, Reading, RequestId, Role, RoleName, ShortJournal,
-    Status,
+    ClockReading, CompactingJournal, Effect, Effects, Input, Machine, NodeId, Observation, RequestId, RequestOrigin,
+    Role, RoleName, Status,
 };
 use serde::{Deserialize, Serialize};
 
-use crate::api::{Ask, Granted, Refusal, Request, Response, surely};
+use crate::api::{Granted, Refusal, Request, RequestKind, Response, with_clock_margin};
 
 /// The node that grants the lock.
 const COORDINATOR: NodeId = NodeId(0);
@@ -35,23 +35,23 @@ pub struct Config {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Message {
     /// Requests the lock for a client.
-    Ask {
+    RequestKind {
         /// The client request.
-        who: Asker,
+        who: RequestOrigin,
         /// The lease duration.
         lease: Duration,
     },
     /// Grants the lock.
     Enter {
         /// The client request.
-        who: Asker,
+        who: RequestOrigin,
         /// The fencing token, greater than all earlier ones.
         token: u64,
     },
     /// Requests a lease renewal.
     Stay {
         /// The client request.
-        who: Asker,
+        who: RequestOrigin,
         /// The grant's token.
         token: u64,
         /// The new lease, measured from now.
@@ -60,7 +60,7 @@ pub enum Message {
     /// The response to `Stay`.
     May {
         /// The client request.
-        who: Asker,
+        who: RequestOrigin,
         /// Whether the lease was renewed.
         stay: bool,
     },
@@ -86,19 +86,19 @@ pub struct Tick;
 
 /// A local client request awaiting the coordinator's response.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Waiting {
+struct PendingRequest {
     id: RequestId,
-    who: Asker,
+    origin: RequestOrigin,
     message: Message,
-    asked: Duration,
+    last_sent: Duration,
     until: Duration,
 }
 
 /// The current lock holder.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Inside {
+struct LockHolder {
     node: NodeId,
-    who: Asker,
+    origin: RequestOrigin,
     token: u64,
     until: Duration,
 }
@@ -108,19 +108,19 @@ struct Inside {
 pub struct Coordinator {
     config: Config,
     me: NodeId,
-    journal: ShortJournal<Self>,
-    waiting: Vec<Waiting>,
+    journal: CompactingJournal<Self>,
+    waiting: Vec<PendingRequest>,
     /// Acquisitions that timed out. A late grant for one is released immediately.
-    given_up: BTreeSet<Asker>,
+    abandoned: BTreeSet<RequestOrigin>,
     /// The highest token released through this node. Grants up to it are stale.
-    over: u64,
+    released_token: u64,
     /// The wait queue. This and the next three fields are used only by the coordinator.
-    queue: VecDeque<(NodeId, Asker, Duration)>,
-    inside: Option<Inside>,
+    queue: VecDeque<(NodeId, RequestOrigin, Duration)>,
+    holder: Option<LockHolder>,
     token: u64,
     /// The expiry of a lease that may remain from the previous incarnation.
-    shut: Duration,
-    said: Option<Role>,
+    blocked_until: Duration,
+    reported_role: Option<Role>,
 }
 
 impl Machine for Coordinator {
@@ -135,19 +135,19 @@ impl Machine for Coordinator {
         Coordinator {
             config: config.clone(),
             me,
-            journal: ShortJournal::default(),
+            journal: CompactingJournal::default(),
             waiting: Vec::new(),
-            given_up: BTreeSet::new(),
-            over: 0,
+            abandoned: BTreeSet::new(),
+            released_token: 0,
             queue: VecDeque::new(),
-            inside: None,
+            holder: None,
             token: 0,
-            shut: Duration::ZERO,
-            said: None,
+            blocked_until: Duration::ZERO,
+            reported_role: None,
         }
     }
 
-    fn step(&mut self, input: Input<Self>, now: Reading, effects: &mut Effects<Self>) {
+    fn step(&mut self, input: Input<Self>, now: ClockReading, effects: &mut Effects<Self>) {
         let at = now.monotonic;
         match input {
             Input::Started { recovered } => {
@@ -156,27 +156,27 @@ impl Machine for Coordinator {
                 self.token = if self.config.durable { 0 } else { now.wall.as_millis() as u64 };
                 if let Some(Record { token, lease }) = recovered.last() {
                     self.token = *token;
-                    self.shut = if lease.is_zero() { Duration::ZERO } else { at + surely(*lease) };
+                    self.blocked_until = if lease.is_zero() { Duration::ZERO } else { at + with_clock_margin(*lease) };
                 }
-                effects.set_timer(Tick, self.tick_after());
+                effects.set_timer(Tick, self.tick_interval());
             }
             Input::Message { from, message } => self.receive(from, message, at, effects),
             Input::Timer(Tick) => {
                 self.tick(at, effects);
-                effects.set_timer(Tick, self.tick_after());
+                effects.set_timer(Tick, self.tick_interval());
             }
             Input::Request { id, request } => self.request(id, request, at, effects),
             Input::Durable { through } => self.journal.durable(through, effects),
             Input::Fenced { .. } => {}
         }
-        self.let_in(at, effects);
-        let said = self.role();
-        if self.said.replace(said) != Some(said) {
+        self.grant_next(at, effects);
+        let role = self.role();
+        if self.reported_role.replace(role) != Some(role) {
             effects.observe(Observation::Status(self.status(now)));
         }
     }
 
-    fn status(&self, _: Reading) -> Status {
+    fn status(&self, _: ClockReading) -> Status {
         Status { role: self.role(), term: 0, leader: Some(COORDINATOR), commit_index: 0, digest: 0 }
     }
 }
@@ -186,7 +186,7 @@ impl Coordinator {
         Role::Own(RoleName(if self.me == COORDINATOR { "coordinator" } else { "member" }))
     }
 
-    fn tick_after(&self) -> Duration {
+    fn tick_interval(&self) -> Duration {
         (self.config.retry_after / 4).min(Duration::from_millis(25))
     }
 
@@ -196,109 +196,110 @@ impl Coordinator {
     }
 
     /// Sends a message once the log is durable. Messages to this node are handled directly.
-    fn tell(&mut self, to: NodeId, message: Message, at: Duration, effects: &mut Effects<Self>) {
+    fn send(&mut self, to: NodeId, message: Message, at: Duration, effects: &mut Effects<Self>) {
         if to == self.me {
             return self.receive(to, message, at, effects);
         }
         self.journal.when_durable(Effect::Send { to, message }, effects);
     }
 
-    fn note(&mut self, lease: Duration, effects: &mut Effects<Self>) {
+    fn persist_grant(&mut self, lease: Duration, effects: &mut Effects<Self>) {
         if !self.config.durable {
             return;
         }
         let record = Record { token: self.token, lease };
-        self.journal.note(record, || vec![record], effects);
+        self.journal.append_or_compact(record, || vec![record], effects);
     }
 
     fn receive(&mut self, from: NodeId, message: Message, at: Duration, effects: &mut Effects<Self>) {
         match message {
-            Message::Ask { who, lease } => match &self.inside {
+            Message::RequestKind { who: origin, lease } => match &self.holder {
                 // The grant was lost or is still in flight.
-                Some(inside) if (inside.who, inside.node) == (who, from) => {
-                    let message = Message::Enter { who, token: inside.token };
-                    self.tell(from, message, at, effects);
+                Some(holder) if (holder.origin, holder.node) == (origin, from) => {
+                    let message = Message::Enter { who: origin, token: holder.token };
+                    self.send(from, message, at, effects);
                 }
-                _ => match self.queue.iter_mut().find(|one| one.1 == who) {
+                _ => match self.queue.iter_mut().find(|one| one.1 == origin) {
                     // The client has retried, possibly through another node.
-                    Some(queued) => *queued = (from, who, lease),
-                    None => self.queue.push_back((from, who, lease)),
+                    Some(queued) => *queued = (from, origin, lease),
+                    None => self.queue.push_back((from, origin, lease)),
                 },
             },
-            Message::Enter { token, .. } if token <= self.over => {}
-            Message::Enter { who, token } => {
-                if let Some(waiting) = self.answered(who) {
+            Message::Enter { token, .. } if token <= self.released_token => {}
+            Message::Enter { who: origin, token } => {
+                if let Some(waiting) = self.take_pending(origin) {
                     self.respond(waiting.id, Ok(Granted::Token(token)), effects);
-                } else if self.given_up.remove(&who) {
-                    self.over = token;
-                    self.tell(from, Message::Out { token }, at, effects);
+                } else if self.abandoned.remove(&origin) {
+                    self.released_token = token;
+                    self.send(from, Message::Out { token }, at, effects);
                 }
                 // Otherwise the grant is a duplicate, and the client holds the lock.
             }
-            Message::Stay { who, token, lease } => {
-                let inside = self.inside.as_mut().filter(|inside| inside.token == token && inside.until > at);
+            Message::Stay { who: origin, token, lease } => {
+                let holder = self.holder.as_mut().filter(|holder| holder.token == token && holder.until > at);
                 // A renewal never shortens the lease.
-                let left = inside.map(|inside| {
-                    inside.until = inside.until.max(at + surely(lease));
-                    inside.until - at
+                let remaining = holder.map(|holder| {
+                    holder.until = holder.until.max(at + with_clock_margin(lease));
+                    holder.until - at
                 });
-                if let Some(left) = left {
-                    self.note(left, effects);
+                if let Some(remaining) = remaining {
+                    self.persist_grant(remaining, effects);
                 }
-                self.tell(from, Message::May { who, stay: left.is_some() }, at, effects);
+                self.send(from, Message::May { who: origin, stay: remaining.is_some() }, at, effects);
             }
-            Message::May { who, stay } => {
-                if let Some(waiting) = self.answered(who) {
+            Message::May { who: origin, stay } => {
+                if let Some(waiting) = self.take_pending(origin) {
                     let result = if stay { Ok(Granted::Done) } else { Err(Refusal::NotHolder) };
                     self.respond(waiting.id, result, effects);
                 }
             }
             Message::Out { token } => {
-                if self.inside.as_ref().is_some_and(|inside| inside.token == token) {
-                    self.out(effects);
+                if self.holder.as_ref().is_some_and(|holder| holder.token == token) {
+                    self.release(effects);
                 }
             }
         }
     }
 
-    fn answered(&mut self, who: Asker) -> Option<Waiting> {
-        let place = self.waiting.iter().position(|waiting| waiting.who == who)?;
-        Some(self.waiting.remove(place))
+    fn take_pending(&mut self, origin: RequestOrigin) -> Option<PendingRequest> {
+        let index = self.waiting.iter().position(|waiting| waiting.origin == origin)?;
+        Some(self.waiting.remove(index))
     }
 
-    fn out(&mut self, effects: &mut Effects<Self>) {
-        self.inside = None;
-        self.note(Duration::ZERO, effects);
+    fn release(&mut self, effects: &mut Effects<Self>) {
+        self.holder = None;
+        self.persist_grant(Duration::ZERO, effects);
     }
 
     /// Grants the lock to the next waiter, if it is free.
-    fn let_in(&mut self, at: Duration, effects: &mut Effects<Self>) {
-        if self.inside.as_ref().is_some_and(|inside| inside.until <= at) {
-            self.out(effects);
+    fn grant_next(&mut self, at: Duration, effects: &mut Effects<Self>) {
+        if self.holder.as_ref().is_some_and(|holder| holder.until <= at) {
+            self.release(effects);
         }
-        if self.inside.is_some() || at < self.shut {
+        if self.holder.is_some() || at < self.blocked_until {
             return;
         }
-        let Some((node, who, lease)) = self.queue.pop_front() else { return };
+        let Some((node, origin, lease)) = self.queue.pop_front() else { return };
         self.token += 1;
         let token = self.token;
-        self.inside = Some(Inside { node, who, token, until: at + surely(lease) });
-        self.note(lease, effects);
-        self.tell(node, Message::Enter { who, token }, at, effects);
+        self.holder = Some(LockHolder { node, origin, token, until: at + with_clock_margin(lease) });
+        self.persist_grant(lease, effects);
+        self.send(node, Message::Enter { who: origin, token }, at, effects);
         // A local request that had timed out releases the lock immediately.
-        if self.inside.is_none() {
-            self.let_in(at, effects);
+        if self.holder.is_none() {
+            self.grant_next(at, effects);
         }
     }
 
     fn tick(&mut self, at: Duration, effects: &mut Effects<Self>) {
-        let (over, waiting) = std::mem::take(&mut self.waiting).into_iter().partition(|one: &Waiting| one.until <= at);
+        let (expired, waiting) =
+            std::mem::take(&mut self.waiting).into_iter().partition(|one: &PendingRequest| one.until <= at);
         self.waiting = waiting;
-        let over: Vec<Waiting> = over;
-        for waiting in over {
+        let expired: Vec<PendingRequest> = expired;
+        for waiting in expired {
             let refusal = match waiting.message {
-                Message::Ask { who, .. } => {
-                    self.given_up.insert(who);
+                Message::RequestKind { who: origin, .. } => {
+                    self.abandoned.insert(origin);
                     Refusal::Unavailable
                 }
                 _ => Refusal::Elsewhere(Some(COORDINATOR)),
@@ -306,32 +307,38 @@ impl Coordinator {
             self.respond(waiting.id, Err(refusal), effects);
         }
         let retry = self.config.retry_after;
-        let again = self.waiting.iter_mut().filter(|waiting| at >= waiting.asked + retry);
-        let again: Vec<Message> = again
+        let retransmissions = self.waiting.iter_mut().filter(|waiting| at >= waiting.last_sent + retry);
+        let retransmissions: Vec<Message> = retransmissions
             .map(|waiting| {
-                waiting.asked = at;
+                waiting.last_sent = at;
                 waiting.message
             })
             .collect();
-        for message in again {
-            self.tell(COORDINATOR, message, at, effects);
+        for message in retransmissions {
+            self.send(COORDINATOR, message, at, effects);
         }
     }
 
-    fn request(&mut self, id: RequestId, Request { who, ask }: Request, at: Duration, effects: &mut Effects<Self>) {
+    fn request(
+        &mut self,
+        id: RequestId,
+        Request { who: origin, ask }: Request,
+        at: Duration,
+        effects: &mut Effects<Self>,
+    ) {
         let message = match ask {
-            Ask::Ping => return self.respond(id, Ok(Granted::Done), effects),
-            Ask::Acquire { lease, .. } => Message::Ask { who, lease },
-            Ask::Renew { token, lease, .. } => Message::Stay { who, token, lease },
-            Ask::Release { token, .. } => {
-                self.over = self.over.max(token);
+            RequestKind::Ping => return self.respond(id, Ok(Granted::Done), effects),
+            RequestKind::Acquire { lease, .. } => Message::RequestKind { who: origin, lease },
+            RequestKind::Renew { token, lease, .. } => Message::Stay { who: origin, token, lease },
+            RequestKind::Release { token, .. } => {
+                self.released_token = self.released_token.max(token);
                 // If the release is lost, the lease expires.
-                self.tell(COORDINATOR, Message::Out { token }, at, effects);
+                self.send(COORDINATOR, Message::Out { token }, at, effects);
                 return self.respond(id, Ok(Granted::Done), effects);
             }
         };
-        self.given_up.remove(&who);
-        self.waiting.push(Waiting { id, who, message, asked: at, until: at + self.config.wait });
-        self.tell(COORDINATOR, message, at, effects);
+        self.abandoned.remove(&origin);
+        self.waiting.push(PendingRequest { id, origin, message, last_sent: at, until: at + self.config.wait });
+        self.send(COORDINATOR, message, at, effects);
     }
 }

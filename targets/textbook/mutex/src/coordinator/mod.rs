@@ -3,15 +3,15 @@
 mod machine;
 
 use duress_core::history::Op;
-use duress_core::plugin::{Facts, Group, Opt, Opts, Problem, Rule, Target};
-use duress_target_api::{Asker, Protocol, Reply};
+use duress_core::plugin::{Group, Opt, OptionError, Opts, Rule, Target, TargetFacts};
+use duress_target_api::{Protocol, Reply, RequestOrigin};
 
 pub use machine::{Config, Coordinator, Message, Record, Tick};
 
 use crate::api::{DRIFT_PPM, Request, Response, facts};
 
 /// The target.
-pub struct Kit;
+pub struct CoordinatorTarget;
 
 static OPTIONS: &[Opt] = &[
     Opt::nodes(2..=9, 3),
@@ -29,7 +29,7 @@ static OPTIONS: &[Opt] = &[
     ),
 ];
 
-impl Target for Kit {
+impl Target for CoordinatorTarget {
     fn name(&self) -> &'static str {
         "coordinator"
     }
@@ -46,7 +46,7 @@ impl Target for Kit {
         OPTIONS
     }
 
-    fn facts(&self, options: &Opts) -> Result<Facts, Problem> {
+    fn facts(&self, options: &Opts) -> Result<TargetFacts, OptionError> {
         let mut rules = vec![Rule::costs(
             "while n1 is down or cut off, nobody gets in",
             "it is the only one that knows who is inside",
@@ -57,7 +57,7 @@ impl Target for Kit {
                 "it comes back with an empty queue, and nobody tells it who is inside",
             ));
         }
-        Ok(Facts {
+        Ok(TargetFacts {
             groups: vec![Group::servers(options.integer("nodes") as u16)],
             roles: &["coordinator", "member"],
             clock_drift_ppm: Some(DRIFT_PPM),
@@ -70,7 +70,7 @@ impl Target for Kit {
 
 impl Protocol for Coordinator {
     fn target() -> &'static dyn Target {
-        &Kit
+        &CoordinatorTarget
     }
 
     fn config(options: &Opts, _seed: u64) -> Config {
@@ -81,8 +81,8 @@ impl Protocol for Coordinator {
         }
     }
 
-    fn request(who: Asker, op: &Op) -> Option<Request> {
-        Request::of(who, op)
+    fn request(origin: RequestOrigin, op: &Op) -> Option<Request> {
+        Request::from_op(origin, op)
     }
 
     fn reply(op: &Op, response: &Response) -> Reply {

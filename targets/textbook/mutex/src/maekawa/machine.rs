@@ -17,12 +17,12 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use duress_target_api::{
-    Asker, Effect, Effects, Input, Machine, NodeId, Observation, Reading, RequestId, Role, RoleName, ShortJournal,
-    Status,
+    ClockReading, CompactingJournal, Effect, Effects, Input, Machine, NodeId, Observation, RequestId, RequestOrigin,
+    Role, RoleName, Status,
 };
 use serde::{Deserialize, Serialize};
 
-use crate::api::{Ask, Granted, Refusal, Request, Response, surely};
+use crate::api::{Granted, Refusal, Request, RequestKind, Response, with_clock_margin};
 
 /// The configuration of all nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -38,7 +38,7 @@ pub struct Config {
 }
 
 /// A request's logical timestamp and node. Lower values have priority.
-pub type Wish = (u64, NodeId);
+pub type RequestStamp = (u64, NodeId);
 
 /// A message between nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -46,18 +46,18 @@ pub struct Message {
     /// The sender's logical clock.
     pub clock: u64,
     /// The request that the message concerns.
-    pub wish: Wish,
+    pub wish: RequestStamp,
     /// The voter's strictly increasing vote number, if the message concerns a vote.
     pub vote: u64,
     /// The message type.
-    pub say: Say,
+    pub say: Payload,
 }
 
 /// The type of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub enum Say {
+pub enum Payload {
     /// Requests a vote.
-    Ask,
+    RequestKind,
     /// Grants a vote.
     Vote,
     /// Asks the receiver to relinquish a vote.
@@ -78,7 +78,7 @@ pub enum Record {
         /// The logical clock, which is the number of the vote.
         clock: u64,
         /// The request voted for, if any.
-        wish: Option<Wish>,
+        wish: Option<RequestStamp>,
     },
     /// A lease was granted, renewed or released.
     Lease {
@@ -94,16 +94,16 @@ pub enum Record {
 pub struct Tick;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-enum Place {
+enum SectionState {
     Outside,
-    Wanting { wish: Wish, votes: BTreeSet<NodeId> },
-    Inside { wish: Wish, client: u64, token: u64, until: Duration },
+    Requesting { stamp: RequestStamp, votes: BTreeSet<NodeId> },
+    Inside { stamp: RequestStamp, client: u64, token: u64, until: Duration },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Waiting {
+struct PendingRequest {
     id: RequestId,
-    who: Asker,
+    origin: RequestOrigin,
     lease: Duration,
     until: Duration,
 }
@@ -113,22 +113,22 @@ struct Waiting {
 pub struct Maekawa {
     config: Config,
     me: NodeId,
-    journal: ShortJournal<Self>,
+    journal: CompactingJournal<Self>,
     clock: u64,
-    place: Place,
+    section: SectionState,
     /// The time of the last vote request.
-    asked: Duration,
+    last_sent: Duration,
     /// The expiry of a lease that may remain from the previous incarnation.
-    shut: Duration,
-    waiting: VecDeque<Waiting>,
+    blocked_until: Duration,
+    waiting: VecDeque<PendingRequest>,
     /// The last vote relinquished to each voter. Delayed copies of it are ignored.
-    back: BTreeMap<NodeId, u64>,
+    relinquished: BTreeMap<NodeId, u64>,
     /// The request that this node voted for, and the vote number. `inquired` is set once the vote has been asked back,
     /// and `queue` holds the other requests.
-    voted: Option<(Wish, u64)>,
+    voted: Option<(RequestStamp, u64)>,
     inquired: bool,
-    queue: BTreeSet<Wish>,
-    said: Option<Role>,
+    queue: BTreeSet<RequestStamp>,
+    reported_role: Option<Role>,
 }
 
 impl Machine for Maekawa {
@@ -143,21 +143,21 @@ impl Machine for Maekawa {
         Maekawa {
             config: config.clone(),
             me,
-            journal: ShortJournal::default(),
+            journal: CompactingJournal::default(),
             clock: 0,
-            place: Place::Outside,
-            asked: Duration::ZERO,
-            shut: Duration::ZERO,
+            section: SectionState::Outside,
+            last_sent: Duration::ZERO,
+            blocked_until: Duration::ZERO,
             waiting: VecDeque::new(),
-            back: BTreeMap::new(),
+            relinquished: BTreeMap::new(),
             voted: None,
             inquired: false,
             queue: BTreeSet::new(),
-            said: None,
+            reported_role: None,
         }
     }
 
-    fn step(&mut self, input: Input<Self>, now: Reading, effects: &mut Effects<Self>) {
+    fn step(&mut self, input: Input<Self>, now: ClockReading, effects: &mut Effects<Self>) {
         let at = now.monotonic;
         match input {
             Input::Started { recovered } => {
@@ -166,31 +166,31 @@ impl Machine for Maekawa {
                     let (Record::Vote { clock, .. } | Record::Lease { clock, .. }) = record;
                     self.clock = self.clock.max(clock);
                     match record {
-                        Record::Vote { wish, clock } => self.voted = wish.map(|wish| (wish, clock)),
-                        Record::Lease { lease: Duration::ZERO, .. } => self.shut = Duration::ZERO,
-                        Record::Lease { lease, .. } => self.shut = at + surely(lease),
+                        Record::Vote { wish: stamp, clock } => self.voted = stamp.map(|stamp| (stamp, clock)),
+                        Record::Lease { lease: Duration::ZERO, .. } => self.blocked_until = Duration::ZERO,
+                        Record::Lease { lease, .. } => self.blocked_until = at + with_clock_margin(lease),
                     }
                 }
-                effects.set_timer(Tick, self.tick_after());
+                effects.set_timer(Tick, self.tick_interval());
             }
             Input::Message { from, message } => self.receive(from, message, at, effects),
             Input::Timer(Tick) => {
                 self.tick(at, effects);
-                effects.set_timer(Tick, self.tick_after());
+                effects.set_timer(Tick, self.tick_interval());
             }
             Input::Request { id, request } => self.request(id, request, at, effects),
             Input::Durable { through } => self.journal.durable(through, effects),
             Input::Fenced { .. } => {}
         }
-        self.go_on(at, effects);
-        let said = self.role();
-        if self.said.replace(said) != Some(said) {
+        self.advance(at, effects);
+        let role = self.role();
+        if self.reported_role.replace(role) != Some(role) {
             effects.observe(Observation::Status(self.status(now)));
         }
     }
 
-    fn status(&self, _: Reading) -> Status {
-        Status::of(self.role())
+    fn status(&self, _: ClockReading) -> Status {
+        Status::from_role(self.role())
     }
 }
 
@@ -203,20 +203,27 @@ pub fn voters(me: NodeId, nodes: u16) -> Vec<NodeId> {
 
 impl Maekawa {
     fn role(&self) -> Role {
-        Role::Own(RoleName(match self.place {
-            Place::Outside => "outside",
-            Place::Wanting { .. } => "wanting",
-            Place::Inside { .. } => "inside",
+        Role::Own(RoleName(match self.section {
+            SectionState::Outside => "outside",
+            SectionState::Requesting { .. } => "wanting",
+            SectionState::Inside { .. } => "inside",
         }))
     }
 
-    fn tick_after(&self) -> Duration {
+    fn tick_interval(&self) -> Duration {
         (self.config.retry_after / 4).min(Duration::from_millis(25))
     }
 
     /// Sends a message once the log is durable. Messages to this node are handled directly.
-    fn tell(&mut self, to: NodeId, (wish, vote): (Wish, u64), say: Say, at: Duration, effects: &mut Effects<Self>) {
-        let message = Message { clock: self.clock, wish, vote, say };
+    fn send(
+        &mut self,
+        to: NodeId,
+        (stamp, vote): (RequestStamp, u64),
+        kind: Payload,
+        at: Duration,
+        effects: &mut Effects<Self>,
+    ) {
+        let message = Message { clock: self.clock, wish: stamp, vote, say: kind };
         match to == self.me {
             true => self.receive(to, message, at, effects),
             false => self.journal.when_durable(Effect::Send { to, message }, effects),
@@ -224,16 +231,16 @@ impl Maekawa {
     }
 
     /// The remaining time of any lease granted by this or an earlier incarnation.
-    fn left(&self, at: Duration) -> Duration {
-        let until = if let Place::Inside { until, .. } = self.place { until } else { self.shut };
+    fn remaining_lease(&self, at: Duration) -> Duration {
+        let until = if let SectionState::Inside { until, .. } = self.section { until } else { self.blocked_until };
         until.saturating_sub(at)
     }
 
-    fn note(&mut self, record: Record, at: Duration, effects: &mut Effects<Self>) {
-        let vote = self.voted.map_or((None, self.clock), |(wish, vote)| (Some(wish), vote));
-        let lease = Record::Lease { clock: self.clock, lease: self.left(at) };
+    fn append_record(&mut self, record: Record, at: Duration, effects: &mut Effects<Self>) {
+        let vote = self.voted.map_or((None, self.clock), |(stamp, vote)| (Some(stamp), vote));
+        let lease = Record::Lease { clock: self.clock, lease: self.remaining_lease(at) };
         let state = [lease, Record::Vote { clock: vote.1, wish: vote.0 }];
-        self.journal.note(record, || state.to_vec(), effects);
+        self.journal.append_or_compact(record, || state.to_vec(), effects);
     }
 
     fn respond(&mut self, id: RequestId, result: Result<Granted, Refusal>, effects: &mut Effects<Self>) {
@@ -242,46 +249,49 @@ impl Maekawa {
     }
 
     fn receive(&mut self, from: NodeId, message: Message, at: Duration, effects: &mut Effects<Self>) {
-        let Message { clock, wish, vote, say } = message;
+        let Message { clock, wish: stamp, vote, say: kind } = message;
         self.clock = self.clock.max(clock);
-        let known = self.back.get(&from).copied().unwrap_or(0);
-        match (say, &mut self.place) {
-            (Say::Ask, _) => {
-                if let Some(voted) = self.voted.filter(|(voted, _)| *voted == wish) {
-                    return self.tell(from, voted, Say::Vote, at, effects);
+        let known = self.relinquished.get(&from).copied().unwrap_or(0);
+        match (kind, &mut self.section) {
+            (Payload::RequestKind, _) => {
+                if let Some(voted) = self.voted.filter(|(voted, _)| *voted == stamp) {
+                    return self.send(from, voted, Payload::Vote, at, effects);
                 }
                 // A node's new request supersedes its previous one.
-                self.queue.retain(|(_, node)| *node != wish.1);
-                self.queue.insert(wish);
+                self.queue.retain(|(_, node)| *node != stamp.1);
+                self.queue.insert(stamp);
                 self.vote(at, effects);
             }
-            (Say::Vote, Place::Wanting { wish: own, votes }) if *own == wish => {
+            (Payload::Vote, SectionState::Requesting { stamp: own, votes }) if *own == stamp => {
                 if vote > known {
                     votes.insert(from);
                 }
             }
-            (Say::Inquire, Place::Wanting { wish: own, votes }) if *own == wish => {
+            (Payload::Inquire, SectionState::Requesting { stamp: own, votes }) if *own == stamp => {
                 votes.remove(&from);
-                self.back.insert(from, vote.max(known));
-                self.tell(from, (wish, vote), Say::Back, at, effects);
+                self.relinquished.insert(from, vote.max(known));
+                self.send(from, (stamp, vote), Payload::Back, at, effects);
             }
-            (Say::Still, Place::Wanting { wish: own, .. }) if *own == wish => {}
-            (Say::Vote | Say::Inquire | Say::Still, Place::Inside { wish: own, .. }) if *own == wish => {}
+            (Payload::Still, SectionState::Requesting { stamp: own, .. }) if *own == stamp => {}
+            (Payload::Vote | Payload::Inquire | Payload::Still, SectionState::Inside { stamp: own, .. })
+                if *own == stamp => {}
             // A client admitted before the restart may still hold the lock.
-            (Say::Vote | Say::Inquire | Say::Still, _) if at < self.shut => {}
-            (Say::Vote | Say::Inquire | Say::Still, _) => self.tell(from, (wish, vote), Say::Done, at, effects),
-            (Say::Back | Say::Done, _) => {
+            (Payload::Vote | Payload::Inquire | Payload::Still, _) if at < self.blocked_until => {}
+            (Payload::Vote | Payload::Inquire | Payload::Still, _) => {
+                self.send(from, (stamp, vote), Payload::Done, at, effects)
+            }
+            (Payload::Back | Payload::Done, _) => {
                 let voted =
-                    self.voted.is_some_and(|voted| voted == (wish, vote) || say == Say::Done && voted.0 == wish);
-                if say == Say::Done {
-                    self.queue.remove(&wish);
+                    self.voted.is_some_and(|voted| voted == (stamp, vote) || kind == Payload::Done && voted.0 == stamp);
+                if kind == Payload::Done {
+                    self.queue.remove(&stamp);
                 }
                 if voted {
-                    if say == Say::Back {
-                        self.queue.insert(wish);
+                    if kind == Payload::Back {
+                        self.queue.insert(stamp);
                     }
                     (self.voted, self.inquired) = (None, false);
-                    self.note(Record::Vote { clock: self.clock, wish: None }, at, effects);
+                    self.append_record(Record::Vote { clock: self.clock, wish: None }, at, effects);
                     self.vote(at, effects);
                 }
             }
@@ -297,23 +307,23 @@ impl Maekawa {
                 self.clock += 1;
                 let voted = (first, self.clock);
                 self.voted = Some(voted);
-                self.note(Record::Vote { clock: self.clock, wish: Some(first) }, at, effects);
-                self.tell(first.1, voted, Say::Vote, at, effects);
+                self.append_record(Record::Vote { clock: self.clock, wish: Some(first) }, at, effects);
+                self.send(first.1, voted, Payload::Vote, at, effects);
             }
             Some(voted) if self.config.inquire && first < voted.0 && !self.inquired => {
                 self.inquired = true;
-                self.tell(voted.0.1, voted, Say::Inquire, at, effects);
+                self.send(voted.0.1, voted, Payload::Inquire, at, effects);
             }
             Some(_) => {}
         }
     }
 
     fn ask(&mut self, at: Duration, effects: &mut Effects<Self>) {
-        self.asked = at;
-        let Place::Wanting { wish, votes } = &self.place else { return };
-        let (wish, votes) = (*wish, votes.clone());
+        self.last_sent = at;
+        let SectionState::Requesting { stamp, votes } = &self.section else { return };
+        let (stamp, votes) = (*stamp, votes.clone());
         for to in voters(self.me, self.config.nodes).into_iter().filter(|node| !votes.contains(node)) {
-            self.tell(to, (wish, 0), Say::Ask, at, effects);
+            self.send(to, (stamp, 0), Payload::RequestKind, at, effects);
         }
     }
 
@@ -323,11 +333,11 @@ impl Maekawa {
             self.waiting.pop_front();
             self.respond(id, Err(Refusal::Unavailable), effects);
         }
-        if at >= self.asked + self.config.retry_after {
+        if at >= self.last_sent + self.config.retry_after {
             self.ask(at, effects);
             // The release or the inquiry may have been lost.
             if let Some(voted) = self.voted {
-                self.tell(voted.0.1, voted, Say::Still, at, effects);
+                self.send(voted.0.1, voted, Payload::Still, at, effects);
             }
             self.inquired = false;
             self.vote(at, effects);
@@ -335,76 +345,85 @@ impl Maekawa {
     }
 
     /// Expires the lease, requests votes and enters the critical section, as each becomes possible.
-    fn go_on(&mut self, at: Duration, effects: &mut Effects<Self>) {
-        if matches!(&self.place, Place::Inside { until, .. } if *until <= at) {
+    fn advance(&mut self, at: Duration, effects: &mut Effects<Self>) {
+        if matches!(&self.section, SectionState::Inside { until, .. } if *until <= at) {
             self.leave(at, effects);
         }
-        if self.place == Place::Outside && !self.waiting.is_empty() && at >= self.shut {
+        if self.section == SectionState::Outside && !self.waiting.is_empty() && at >= self.blocked_until {
             self.clock += 1;
-            self.place = Place::Wanting { wish: (self.clock, self.me), votes: BTreeSet::new() };
+            self.section = SectionState::Requesting { stamp: (self.clock, self.me), votes: BTreeSet::new() };
             // Persist the clock so that no later incarnation reuses this timestamp.
-            self.note(Record::Lease { clock: self.clock, lease: Duration::ZERO }, at, effects);
+            self.append_record(Record::Lease { clock: self.clock, lease: Duration::ZERO }, at, effects);
             self.ask(at, effects);
         }
         let needed = voters(self.me, self.config.nodes).len();
-        let Place::Wanting { wish, votes } = &self.place else { return };
-        let wish = *wish;
+        let SectionState::Requesting { stamp, votes } = &self.section else { return };
+        let stamp = *stamp;
         if votes.len() < needed {
             return;
         }
         // The client may have timed out in the meantime.
-        let Some(Waiting { id, who, lease, .. }) = self.waiting.pop_front() else {
-            return self.done(wish, at, effects);
+        let Some(PendingRequest { id, origin, lease, .. }) = self.waiting.pop_front() else {
+            return self.release_votes(stamp, at, effects);
         };
         // The votes carried clocks from after the previous holders' releases, so the new token exceeds theirs.
         self.clock += 1;
         let token = self.clock * u64::from(self.config.nodes) + u64::from(self.me.0);
-        self.place = Place::Inside { wish, client: who.client, token, until: at + surely(lease) };
-        self.note(Record::Lease { clock: self.clock, lease }, at, effects);
+        self.section =
+            SectionState::Inside { stamp, client: origin.client, token, until: at + with_clock_margin(lease) };
+        self.append_record(Record::Lease { clock: self.clock, lease }, at, effects);
         self.respond(id, Ok(Granted::Token(token)), effects);
     }
 
     fn leave(&mut self, at: Duration, effects: &mut Effects<Self>) {
-        let Place::Inside { wish, .. } = self.place else { return };
-        self.place = Place::Outside;
-        self.note(Record::Lease { clock: self.clock, lease: Duration::ZERO }, at, effects);
-        self.done(wish, at, effects);
+        let SectionState::Inside { stamp, .. } = self.section else { return };
+        self.section = SectionState::Outside;
+        self.append_record(Record::Lease { clock: self.clock, lease: Duration::ZERO }, at, effects);
+        self.release_votes(stamp, at, effects);
     }
 
     /// Releases all votes.
-    fn done(&mut self, wish: Wish, at: Duration, effects: &mut Effects<Self>) {
-        self.place = Place::Outside;
+    fn release_votes(&mut self, stamp: RequestStamp, at: Duration, effects: &mut Effects<Self>) {
+        self.section = SectionState::Outside;
         for to in voters(self.me, self.config.nodes) {
-            self.tell(to, (wish, 0), Say::Done, at, effects);
+            self.send(to, (stamp, 0), Payload::Done, at, effects);
         }
     }
 
-    fn request(&mut self, id: RequestId, Request { who, ask }: Request, at: Duration, effects: &mut Effects<Self>) {
-        let inside = |place: &Place, token: u64| match place {
-            Place::Inside { client, token: held, until, .. } => (*client, *held) == (who.client, token) && *until > at,
+    fn request(
+        &mut self,
+        id: RequestId,
+        Request { who: origin, ask }: Request,
+        at: Duration,
+        effects: &mut Effects<Self>,
+    ) {
+        let inside = |section: &SectionState, token: u64| match section {
+            SectionState::Inside { client, token: held, until, .. } => {
+                (*client, *held) == (origin.client, token) && *until > at
+            }
             _ => false,
         };
         let result = match ask {
-            Ask::Ping => Ok(Granted::Done),
-            Ask::Acquire { lease, .. } => {
-                self.waiting.push_back(Waiting { id, who, lease, until: at + self.config.wait });
+            RequestKind::Ping => Ok(Granted::Done),
+            RequestKind::Acquire { lease, .. } => {
+                self.waiting.push_back(PendingRequest { id, origin, lease, until: at + self.config.wait });
                 return;
             }
-            Ask::Renew { token, lease, .. } if inside(&self.place, token) => {
+            RequestKind::Renew { token, lease, .. } if inside(&self.section, token) => {
                 // A renewal never shortens the lease.
-                if let Place::Inside { until, .. } = &mut self.place {
-                    *until = (*until).max(at + surely(lease));
+                if let SectionState::Inside { until, .. } = &mut self.section {
+                    *until = (*until).max(at + with_clock_margin(lease));
                 }
-                self.note(Record::Lease { clock: self.clock, lease: self.left(at) }, at, effects);
+                self.append_record(Record::Lease { clock: self.clock, lease: self.remaining_lease(at) }, at, effects);
                 Ok(Granted::Done)
             }
-            Ask::Release { token, .. } if inside(&self.place, token) => {
+            RequestKind::Release { token, .. } if inside(&self.section, token) => {
                 self.leave(at, effects);
                 Ok(Granted::Done)
             }
-            Ask::Renew { token, .. } | Ask::Release { token, .. } => {
-                let by = NodeId((token % u64::from(self.config.nodes)) as u16);
-                Err(if by == self.me { Refusal::NotHolder } else { Refusal::Elsewhere(Some(by)) })
+            RequestKind::Renew { token, .. } | RequestKind::Release { token, .. } => {
+                let grantor = NodeId((token % u64::from(self.config.nodes)) as u16);
+                Err(if grantor == self.me { Refusal::NotHolder } else { Refusal::Elsewhere(Some(grantor)) })
             }
         };
         self.respond(id, result, effects);

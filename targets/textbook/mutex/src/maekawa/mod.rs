@@ -3,15 +3,15 @@
 mod machine;
 
 use duress_core::history::Op;
-use duress_core::plugin::{Facts, Group, Opt, Opts, Problem, Rule, Target};
-use duress_target_api::{Asker, Protocol, Reply};
+use duress_core::plugin::{Group, Opt, OptionError, Opts, Rule, Target, TargetFacts};
+use duress_target_api::{Protocol, Reply, RequestOrigin};
 
-pub use machine::{Config, Maekawa, Message, Record, Say, Tick, Wish, voters};
+pub use machine::{Config, Maekawa, Message, Payload, Record, RequestStamp, Tick, voters};
 
 use crate::api::{DRIFT_PPM, Request, Response, facts};
 
 /// The target.
-pub struct Kit;
+pub struct MaekawaTarget;
 
 static OPTIONS: &[Opt] = &[
     Opt::nodes(2..=9, 9),
@@ -29,7 +29,7 @@ static OPTIONS: &[Opt] = &[
     ),
 ];
 
-impl Target for Kit {
+impl Target for MaekawaTarget {
     fn name(&self) -> &'static str {
         "maekawa"
     }
@@ -46,7 +46,7 @@ impl Target for Kit {
         OPTIONS
     }
 
-    fn facts(&self, options: &Opts) -> Result<Facts, Problem> {
+    fn facts(&self, options: &Opts) -> Result<TargetFacts, OptionError> {
         let mut rules = vec![Rule::costs(
             "while a node is down or cut off, nobody gets in who needs its vote",
             "every vote of a node's row and column is needed",
@@ -57,7 +57,7 @@ impl Target for Kit {
                 "each has a vote that the next one needs, and nobody gives one back",
             ));
         }
-        Ok(Facts {
+        Ok(TargetFacts {
             groups: vec![Group::servers(options.integer("nodes") as u16)],
             roles: &["outside", "wanting", "inside"],
             clock_drift_ppm: Some(DRIFT_PPM),
@@ -70,7 +70,7 @@ impl Target for Kit {
 
 impl Protocol for Maekawa {
     fn target() -> &'static dyn Target {
-        &Kit
+        &MaekawaTarget
     }
 
     fn config(options: &Opts, _seed: u64) -> Config {
@@ -82,8 +82,8 @@ impl Protocol for Maekawa {
         }
     }
 
-    fn request(who: Asker, op: &Op) -> Option<Request> {
-        Request::of(who, op)
+    fn request(origin: RequestOrigin, op: &Op) -> Option<Request> {
+        Request::from_op(origin, op)
     }
 
     fn reply(op: &Op, response: &Response) -> Reply {

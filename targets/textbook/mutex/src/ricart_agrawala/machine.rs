@@ -18,12 +18,12 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use duress_target_api::{
-    Asker, Effect, Effects, Input, Machine, NodeId, Observation, Reading, RequestId, Role, RoleName, ShortJournal,
-    Status,
+    ClockReading, CompactingJournal, Effect, Effects, Input, Machine, NodeId, Observation, RequestId, RequestOrigin,
+    Role, RoleName, Status,
 };
 use serde::{Deserialize, Serialize};
 
-use crate::api::{Ask, Granted, Refusal, Request, Response, surely};
+use crate::api::{Granted, Refusal, Request, RequestKind, Response, with_clock_margin};
 
 /// The configuration of all nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -49,7 +49,7 @@ pub enum Message {
         clock: u64,
     },
     /// Requests permission to enter.
-    Ask {
+    RequestKind {
         /// The request's timestamp.
         since: u64,
     },
@@ -84,21 +84,21 @@ pub enum Record {
 pub struct Tick;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-enum Place {
+enum SectionState {
     /// Collecting the peers' clocks.
     Starting { welcomed: BTreeSet<NodeId> },
     /// No local client holds or is requesting the lock.
     Outside,
     /// Collecting permissions for a local client.
-    Wanting { since: u64, yes: BTreeSet<NodeId> },
+    Requesting { since: u64, permissions: BTreeSet<NodeId> },
     /// A local client holds the lock.
     Inside { client: u64, token: u64, until: Duration },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Waiting {
+struct PendingRequest {
     id: RequestId,
-    who: Asker,
+    origin: RequestOrigin,
     lease: Duration,
     until: Duration,
 }
@@ -108,18 +108,18 @@ struct Waiting {
 pub struct RicartAgrawala {
     config: Config,
     me: NodeId,
-    journal: ShortJournal<Self>,
+    journal: CompactingJournal<Self>,
     /// The logical clock.
     clock: u64,
-    place: Place,
+    section: SectionState,
     /// The time of the last request broadcast.
-    asked: Duration,
+    last_sent: Duration,
     /// The expiry of a lease that may remain from the previous incarnation.
-    shut: Duration,
+    blocked_until: Duration,
     /// The timestamps of deferred requests, by node.
     deferred: BTreeMap<NodeId, u64>,
-    waiting: VecDeque<Waiting>,
-    said: Option<Role>,
+    waiting: VecDeque<PendingRequest>,
+    reported_role: Option<Role>,
 }
 
 impl Machine for RicartAgrawala {
@@ -134,18 +134,18 @@ impl Machine for RicartAgrawala {
         RicartAgrawala {
             config: config.clone(),
             me,
-            journal: ShortJournal::default(),
+            journal: CompactingJournal::default(),
             clock: 0,
-            place: Place::Starting { welcomed: BTreeSet::new() },
-            asked: Duration::ZERO,
-            shut: Duration::ZERO,
+            section: SectionState::Starting { welcomed: BTreeSet::new() },
+            last_sent: Duration::ZERO,
+            blocked_until: Duration::ZERO,
             deferred: BTreeMap::new(),
             waiting: VecDeque::new(),
-            said: None,
+            reported_role: None,
         }
     }
 
-    fn step(&mut self, input: Input<Self>, now: Reading, effects: &mut Effects<Self>) {
+    fn step(&mut self, input: Input<Self>, now: ClockReading, effects: &mut Effects<Self>) {
         let at = now.monotonic;
         match input {
             Input::Started { recovered } => {
@@ -153,46 +153,46 @@ impl Machine for RicartAgrawala {
                 for record in recovered {
                     let (Record::Inside { clock, .. } | Record::Out { clock }) = record;
                     self.clock = self.clock.max(clock);
-                    self.shut = match record {
-                        Record::Inside { lease, .. } => at + surely(lease),
+                    self.blocked_until = match record {
+                        Record::Inside { lease, .. } => at + with_clock_margin(lease),
                         Record::Out { .. } => Duration::ZERO,
                     };
                 }
-                self.ask_all(at, effects);
-                effects.set_timer(Tick, self.tick_after());
+                self.broadcast_request(at, effects);
+                effects.set_timer(Tick, self.tick_interval());
             }
             Input::Message { from, message } => self.receive(from, message, at, effects),
             Input::Timer(Tick) => {
                 self.tick(at, effects);
-                effects.set_timer(Tick, self.tick_after());
+                effects.set_timer(Tick, self.tick_interval());
             }
             Input::Request { id, request } => self.request(id, request, at, effects),
             Input::Durable { through } => self.journal.durable(through, effects),
             Input::Fenced { .. } => {}
         }
-        self.go_on(at, effects);
-        let said = self.role();
-        if self.said.replace(said) != Some(said) {
+        self.advance(at, effects);
+        let role = self.role();
+        if self.reported_role.replace(role) != Some(role) {
             effects.observe(Observation::Status(self.status(now)));
         }
     }
 
-    fn status(&self, _: Reading) -> Status {
+    fn status(&self, _: ClockReading) -> Status {
         Status { role: self.role(), term: 0, leader: None, commit_index: 0, digest: 0 }
     }
 }
 
 impl RicartAgrawala {
     fn role(&self) -> Role {
-        Role::Own(RoleName(match self.place {
-            Place::Starting { .. } => "starting",
-            Place::Outside => "outside",
-            Place::Wanting { .. } => "wanting",
-            Place::Inside { .. } => "inside",
+        Role::Own(RoleName(match self.section {
+            SectionState::Starting { .. } => "starting",
+            SectionState::Outside => "outside",
+            SectionState::Requesting { .. } => "wanting",
+            SectionState::Inside { .. } => "inside",
         }))
     }
 
-    fn tick_after(&self) -> Duration {
+    fn tick_interval(&self) -> Duration {
         (self.config.retry_after / 4).min(Duration::from_millis(25))
     }
 
@@ -201,15 +201,15 @@ impl RicartAgrawala {
         (0..self.config.nodes).map(NodeId).filter(move |node| *node != me)
     }
 
-    fn hears(&mut self, clock: u64) {
+    fn merge_clock(&mut self, clock: u64) {
         if self.config.merge_clocks {
             self.clock = self.clock.max(clock);
         }
     }
 
-    fn note(&mut self, record: Record, effects: &mut Effects<Self>) {
+    fn append_record(&mut self, record: Record, effects: &mut Effects<Self>) {
         // The latest record contains the whole state.
-        self.journal.note(record, || vec![record], effects);
+        self.journal.append_or_compact(record, || vec![record], effects);
     }
 
     fn respond(&mut self, id: RequestId, result: Result<Granted, Refusal>, effects: &mut Effects<Self>) {
@@ -218,12 +218,12 @@ impl RicartAgrawala {
     }
 
     /// Sends the outstanding request to every peer that has not responded.
-    fn ask_all(&mut self, at: Duration, effects: &mut Effects<Self>) {
-        self.asked = at;
-        let (message, answered) = match &self.place {
-            Place::Starting { welcomed } => (Message::Hello, welcomed),
-            Place::Wanting { since, yes } => (Message::Ask { since: *since }, yes),
-            Place::Outside | Place::Inside { .. } => return,
+    fn broadcast_request(&mut self, at: Duration, effects: &mut Effects<Self>) {
+        self.last_sent = at;
+        let (message, answered) = match &self.section {
+            SectionState::Starting { welcomed } => (Message::Hello, welcomed),
+            SectionState::Requesting { since, permissions } => (Message::RequestKind { since: *since }, permissions),
+            SectionState::Outside | SectionState::Inside { .. } => return,
         };
         for to in self.peers().filter(|node| !answered.contains(node)) {
             effects.send(to, message);
@@ -235,41 +235,41 @@ impl RicartAgrawala {
             Message::Hello => {
                 effects.send(from, Message::Welcome { clock: self.clock });
                 // The restarted peer has lost this node's request.
-                if let Place::Wanting { since, yes } = &self.place
-                    && !yes.contains(&from)
+                if let SectionState::Requesting { since, permissions } = &self.section
+                    && !permissions.contains(&from)
                 {
-                    effects.send(from, Message::Ask { since: *since });
+                    effects.send(from, Message::RequestKind { since: *since });
                 }
             }
             Message::Welcome { clock } => {
-                self.hears(clock);
-                if let Place::Starting { welcomed } = &mut self.place {
+                self.merge_clock(clock);
+                if let SectionState::Starting { welcomed } = &mut self.section {
                     welcomed.insert(from);
                 }
             }
-            Message::Ask { since } => {
-                self.hears(since);
+            Message::RequestKind { since } => {
+                self.merge_clock(since);
                 self.deferred.insert(from, since);
-                self.answer(at, effects);
+                self.reply_to_deferred(at, effects);
             }
-            Message::Yes { since: asked, clock } => {
-                self.hears(clock);
-                if let Place::Wanting { since, yes } = &mut self.place
-                    && *since == asked
+            Message::Yes { since: requested_at, clock } => {
+                self.merge_clock(clock);
+                if let SectionState::Requesting { since, permissions } = &mut self.section
+                    && *since == requested_at
                 {
-                    yes.insert(from);
+                    permissions.insert(from);
                 }
             }
         }
     }
 
     /// Replies to the deferred requests that no longer need to wait.
-    fn answer(&mut self, at: Duration, effects: &mut Effects<Self>) {
-        let first = match self.place {
-            _ if at < self.shut => return,
-            Place::Inside { .. } => return,
-            Place::Wanting { since, .. } => Some((since, self.me)),
-            Place::Starting { .. } | Place::Outside => None,
+    fn reply_to_deferred(&mut self, at: Duration, effects: &mut Effects<Self>) {
+        let first = match self.section {
+            _ if at < self.blocked_until => return,
+            SectionState::Inside { .. } => return,
+            SectionState::Requesting { since, .. } => Some((since, self.me)),
+            SectionState::Starting { .. } | SectionState::Outside => None,
         };
         let clock = self.clock;
         self.deferred.retain(|from, since| {
@@ -287,83 +287,89 @@ impl RicartAgrawala {
             self.waiting.pop_front();
             self.respond(id, Err(Refusal::Unavailable), effects);
         }
-        if at >= self.asked + self.config.retry_after {
-            self.ask_all(at, effects);
+        if at >= self.last_sent + self.config.retry_after {
+            self.broadcast_request(at, effects);
         }
     }
 
     /// Takes every enabled state transition.
-    fn go_on(&mut self, at: Duration, effects: &mut Effects<Self>) {
+    fn advance(&mut self, at: Duration, effects: &mut Effects<Self>) {
         let all = usize::from(self.config.nodes) - 1;
-        match &self.place {
-            Place::Starting { welcomed } if welcomed.len() == all => self.place = Place::Outside,
-            Place::Inside { until, .. } if *until <= at => self.leave(effects),
+        match &self.section {
+            SectionState::Starting { welcomed } if welcomed.len() == all => self.section = SectionState::Outside,
+            SectionState::Inside { until, .. } if *until <= at => self.leave(effects),
             _ => {}
         }
-        self.answer(at, effects);
-        if self.place == Place::Outside && !self.waiting.is_empty() && at >= self.shut {
+        self.reply_to_deferred(at, effects);
+        if self.section == SectionState::Outside && !self.waiting.is_empty() && at >= self.blocked_until {
             self.clock += 1;
-            self.place = Place::Wanting { since: self.clock, yes: BTreeSet::new() };
-            self.ask_all(at, effects);
+            self.section = SectionState::Requesting { since: self.clock, permissions: BTreeSet::new() };
+            self.broadcast_request(at, effects);
         }
-        if matches!(&self.place, Place::Wanting { yes, .. } if yes.len() == all) {
+        if matches!(&self.section, SectionState::Requesting { permissions, .. } if permissions.len() == all) {
             self.enter(at, effects);
         }
     }
 
     fn enter(&mut self, at: Duration, effects: &mut Effects<Self>) {
         // The client may have timed out in the meantime.
-        let Some(Waiting { id, who, lease, .. }) = self.waiting.pop_front() else {
-            self.place = Place::Outside;
-            return self.answer(at, effects);
+        let Some(PendingRequest { id, origin, lease, .. }) = self.waiting.pop_front() else {
+            self.section = SectionState::Outside;
+            return self.reply_to_deferred(at, effects);
         };
         // Every previous holder has replied with its clock, so the new token exceeds theirs.
         self.clock += 1;
         let token = self.clock * u64::from(self.config.nodes) + u64::from(self.me.0);
-        self.place = Place::Inside { client: who.client, token, until: at + surely(lease) };
-        self.note(Record::Inside { clock: self.clock, lease }, effects);
+        self.section = SectionState::Inside { client: origin.client, token, until: at + with_clock_margin(lease) };
+        self.append_record(Record::Inside { clock: self.clock, lease }, effects);
         self.respond(id, Ok(Granted::Token(token)), effects);
     }
 
     fn leave(&mut self, effects: &mut Effects<Self>) {
-        self.place = Place::Outside;
-        self.note(Record::Out { clock: self.clock }, effects);
+        self.section = SectionState::Outside;
+        self.append_record(Record::Out { clock: self.clock }, effects);
     }
 
-    fn request(&mut self, id: RequestId, Request { who, ask }: Request, at: Duration, effects: &mut Effects<Self>) {
+    fn request(
+        &mut self,
+        id: RequestId,
+        Request { who: origin, ask }: Request,
+        at: Duration,
+        effects: &mut Effects<Self>,
+    ) {
         let result = match ask {
-            Ask::Ping if matches!(self.place, Place::Starting { .. }) => Err(Refusal::Unavailable),
-            Ask::Ping => Ok(Granted::Done),
-            Ask::Acquire { lease, .. } => {
-                self.waiting.push_back(Waiting { id, who, lease, until: at + self.config.wait });
+            RequestKind::Ping if matches!(self.section, SectionState::Starting { .. }) => Err(Refusal::Unavailable),
+            RequestKind::Ping => Ok(Granted::Done),
+            RequestKind::Acquire { lease, .. } => {
+                self.waiting.push_back(PendingRequest { id, origin, lease, until: at + self.config.wait });
                 return;
             }
-            Ask::Renew { token, lease, .. } => match &mut self.place {
-                Place::Inside { client, token: held, until }
-                    if (*client, *held) == (who.client, token) && *until > at =>
+            RequestKind::Renew { token, lease, .. } => match &mut self.section {
+                SectionState::Inside { client, token: held, until }
+                    if (*client, *held) == (origin.client, token) && *until > at =>
                 {
                     // A renewal never shortens the lease.
-                    *until = (*until).max(at + surely(lease));
+                    *until = (*until).max(at + with_clock_margin(lease));
                     let lease = *until - at;
-                    self.note(Record::Inside { clock: self.clock, lease }, effects);
+                    self.append_record(Record::Inside { clock: self.clock, lease }, effects);
                     Ok(Granted::Done)
                 }
-                _ => Err(self.elsewhere(token)),
+                _ => Err(self.unknown_token_error(token)),
             },
-            Ask::Release { token, .. } => match self.place {
-                Place::Inside { client, token: held, .. } if (client, held) == (who.client, token) => {
+            RequestKind::Release { token, .. } => match self.section {
+                SectionState::Inside { client, token: held, .. } if (client, held) == (origin.client, token) => {
                     self.leave(effects);
                     Ok(Granted::Done)
                 }
-                _ => Err(self.elsewhere(token)),
+                _ => Err(self.unknown_token_error(token)),
             },
         };
         self.respond(id, result, effects);
     }
 
     /// The error for a token that is not held here: a redirect to its grantor, or `NotHolder` if it has expired.
-    fn elsewhere(&self, token: u64) -> Refusal {
-        let by = NodeId((token % u64::from(self.config.nodes)) as u16);
-        if by == self.me { Refusal::NotHolder } else { Refusal::Elsewhere(Some(by)) }
+    fn unknown_token_error(&self, token: u64) -> Refusal {
+        let grantor = NodeId((token % u64::from(self.config.nodes)) as u16);
+        if grantor == self.me { Refusal::NotHolder } else { Refusal::Elsewhere(Some(grantor)) }
     }
 }

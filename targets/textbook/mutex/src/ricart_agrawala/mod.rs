@@ -3,15 +3,15 @@
 mod machine;
 
 use duress_core::history::Op;
-use duress_core::plugin::{Facts, Group, Opt, Opts, Problem, Rule, Target};
-use duress_target_api::{Asker, Protocol, Reply};
+use duress_core::plugin::{Group, Opt, OptionError, Opts, Rule, Target, TargetFacts};
+use duress_target_api::{Protocol, Reply, RequestOrigin};
 
 pub use machine::{Config, Message, Record, RicartAgrawala, Tick};
 
 use crate::api::{DRIFT_PPM, Request, Response, facts};
 
 /// The target.
-pub struct Kit;
+pub struct RicartAgrawalaTarget;
 
 static OPTIONS: &[Opt] = &[
     Opt::nodes(2..=9, 3),
@@ -34,7 +34,7 @@ static OPTIONS: &[Opt] = &[
     ),
 ];
 
-impl Target for Kit {
+impl Target for RicartAgrawalaTarget {
     fn name(&self) -> &'static str {
         "ricart-agrawala"
     }
@@ -51,7 +51,7 @@ impl Target for Kit {
         OPTIONS
     }
 
-    fn facts(&self, options: &Opts) -> Result<Facts, Problem> {
+    fn facts(&self, options: &Opts) -> Result<TargetFacts, OptionError> {
         let mut rules = vec![Rule::costs(
             "one node that is down or cut off keeps everybody out",
             "each of them has to say yes, and silence is none",
@@ -62,7 +62,7 @@ impl Target for Kit {
                 "clocks that are not merged don't tell who asked first, so two nodes can each be the older one to the other",
             ));
         }
-        Ok(Facts {
+        Ok(TargetFacts {
             groups: vec![Group::servers(options.integer("nodes") as u16)],
             roles: &["inside", "wanting", "outside", "starting"],
             clock_drift_ppm: Some(DRIFT_PPM),
@@ -75,7 +75,7 @@ impl Target for Kit {
 
 impl Protocol for RicartAgrawala {
     fn target() -> &'static dyn Target {
-        &Kit
+        &RicartAgrawalaTarget
     }
 
     fn config(options: &Opts, _seed: u64) -> Config {
@@ -87,8 +87,8 @@ impl Protocol for RicartAgrawala {
         }
     }
 
-    fn request(who: Asker, op: &Op) -> Option<Request> {
-        Request::of(who, op)
+    fn request(origin: RequestOrigin, op: &Op) -> Option<Request> {
+        Request::from_op(origin, op)
     }
 
     fn reply(op: &Op, response: &Response) -> Reply {

@@ -14,15 +14,16 @@ use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 use duress_target_api::{
-    Asker, Effect, Effects, Input, Journal, Machine, NodeId, Observation, Reading, RequestId, Role, RoleName, Status,
+    ClockReading, Effect, Effects, Input, Journal, Machine, NodeId, Observation, RequestId, RequestOrigin, Role,
+    RoleName, Status,
 };
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
-use crate::api::{Ask, Granted, Refusal, Request, Response};
+use crate::api::{Granted, Refusal, Request, RequestKind, Response};
 
 /// The number of token transmissions before a successor is skipped.
-const TRIES: u32 = 4;
+const MAX_PASS_ATTEMPTS: u32 = 4;
 
 /// A ring's configuration.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -119,7 +120,7 @@ struct Grant {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-enum Place {
+enum TokenState {
     /// The token is not here.
     Away,
     /// This node holds the token.
@@ -132,16 +133,16 @@ enum Place {
 
 /// A round that confirms that the epoch is still the highest.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Question {
+struct EpochConfirmation {
     round: u64,
     confirmed: BTreeSet<NodeId>,
     sent: Duration,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Waiting {
+struct PendingRequest {
     id: RequestId,
-    who: Asker,
+    origin: RequestOrigin,
     lock: SmolStr,
     lease: Duration,
     until: Duration,
@@ -158,20 +159,20 @@ pub struct Ring {
     /// The last handover seen in that epoch, and the grants then.
     hop: u64,
     count: u64,
-    place: Place,
+    token_state: TokenState,
     grant: Option<Grant>,
-    question: Option<Question>,
+    confirmation: Option<EpochConfirmation>,
     rounds: u64,
     /// The epoch at restart, whose hop and grant counters were lost.
-    forgotten: u64,
+    recovered_epoch: u64,
     /// The last known token holder.
     holder: Option<NodeId>,
     /// The time after which the token is presumed lost.
     alive_until: Duration,
-    waiting: VecDeque<Waiting>,
+    waiting: VecDeque<PendingRequest>,
     /// Unresponsive successors, skipped until they send a message.
     skipped: BTreeSet<NodeId>,
-    said: Option<(Role, u64)>,
+    last_reported: Option<(Role, u64)>,
 }
 
 impl Machine for Ring {
@@ -190,32 +191,32 @@ impl Machine for Ring {
             epoch: 0,
             hop: 0,
             count: 0,
-            place: Place::Away,
+            token_state: TokenState::Away,
             grant: None,
-            question: None,
+            confirmation: None,
             rounds: 0,
-            forgotten: 0,
+            recovered_epoch: 0,
             holder: None,
             alive_until: Duration::ZERO,
             waiting: VecDeque::new(),
             skipped: BTreeSet::new(),
-            said: None,
+            last_reported: None,
         }
     }
 
-    fn step(&mut self, input: Input<Self>, now: Reading, effects: &mut Effects<Self>) {
+    fn step(&mut self, input: Input<Self>, now: ClockReading, effects: &mut Effects<Self>) {
         let at = now.monotonic;
         match input {
             Input::Started { recovered } => {
                 let fresh = recovered.is_empty();
                 self.epoch = recovered.iter().map(|Record::Promised { epoch }| *epoch).max().unwrap_or(0);
-                self.forgotten = self.epoch;
+                self.recovered_epoch = self.epoch;
                 // Announce the restart so that peers stop skipping this node.
-                self.tell_all(Message::Stale { epoch: self.epoch }, effects);
+                self.broadcast(Message::Stale { epoch: self.epoch }, effects);
                 // A new cluster has no token to wait for.
-                let patience = if fresh { self.config.retry_after } else { self.config.regenerate_after };
-                self.alive_until = at + patience;
-                effects.set_timer(Tick, self.tick_after());
+                let timeout = if fresh { self.config.retry_after } else { self.config.regenerate_after };
+                self.alive_until = at + timeout;
+                effects.set_timer(Tick, self.tick_interval());
             }
             Input::Message { from, message } => {
                 self.skipped.remove(&from);
@@ -223,35 +224,35 @@ impl Machine for Ring {
             }
             Input::Timer(Tick) => {
                 self.tick(at, effects);
-                effects.set_timer(Tick, self.tick_after());
+                effects.set_timer(Tick, self.tick_interval());
             }
             Input::Request { id, request } => self.request(id, request, at, effects),
             Input::Durable { through } => self.journal.durable(through, effects),
             Input::Fenced { .. } => {}
         }
         self.serve(at, effects);
-        let said = (self.role(), self.epoch);
-        if self.said.replace(said) != Some(said) {
+        let current = (self.role(), self.epoch);
+        if self.last_reported.replace(current) != Some(current) {
             effects.observe(Observation::Status(self.status(now)));
         }
     }
 
-    fn status(&self, _: Reading) -> Status {
+    fn status(&self, _: ClockReading) -> Status {
         Status { role: self.role(), term: self.epoch, leader: None, commit_index: 0, digest: 0 }
     }
 }
 
 impl Ring {
     fn role(&self) -> Role {
-        Role::Own(RoleName(match self.place {
+        Role::Own(RoleName(match self.token_state {
             _ if self.is_witness() => "witness",
-            Place::Here { .. } if self.grant.is_some() => "holder",
+            TokenState::Here { .. } if self.grant.is_some() => "holder",
             _ if !self.waiting.is_empty() => "waiting",
             _ => "idle",
         }))
     }
 
-    fn tick_after(&self) -> Duration {
+    fn tick_interval(&self) -> Duration {
         self.config.pass_after.min(self.config.retry_after)
     }
 
@@ -274,7 +275,7 @@ impl Ring {
         after.into_iter().find(|node| !self.skipped.contains(node))
     }
 
-    fn tell_all(&self, message: Message, effects: &mut Effects<Self>) {
+    fn broadcast(&self, message: Message, effects: &mut Effects<Self>) {
         for to in self.peers() {
             effects.send(to, message);
         }
@@ -284,20 +285,20 @@ impl Ring {
         effects.respond(id, Response { node: self.me, result });
     }
 
-    fn alive(&mut self, at: Duration) {
+    fn reset_token_timeout(&mut self, at: Duration) {
         self.alive_until = at + self.config.regenerate_after;
     }
 
     /// Enters `epoch` if it is newer, discarding the old epoch's token and grant.
-    fn enter(&mut self, epoch: u64, at: Duration, effects: &mut Effects<Self>) {
+    fn enter_epoch(&mut self, epoch: u64, at: Duration, effects: &mut Effects<Self>) {
         if epoch <= self.epoch {
             return;
         }
         self.epoch = epoch;
         (self.hop, self.count, self.holder) = (0, 0, None);
-        self.place = Place::Away;
-        (self.grant, self.question) = (None, None);
-        self.alive(at);
+        self.token_state = TokenState::Away;
+        (self.grant, self.confirmation) = (None, None);
+        self.reset_token_timeout(at);
         self.journal.append(Record::Promised { epoch }, effects);
     }
 
@@ -317,53 +318,55 @@ impl Ring {
             }
             return;
         }
-        self.enter(epoch, at, effects);
+        self.enter_epoch(epoch, at, effects);
         match message {
             // This token may be a duplicate. Without an acknowledgement, the sender regenerates it.
-            Message::Token { epoch, .. } if epoch == self.forgotten => {}
+            Message::Token { epoch, .. } if epoch == self.recovered_epoch => {}
             Message::Token { hop, count, .. } => {
-                self.alive(at);
+                self.reset_token_timeout(at);
                 let message = Message::Took { epoch, hop };
                 self.journal.when_durable(Effect::Send { to: from, message }, effects);
                 if hop > self.hop {
                     (self.hop, self.count) = (hop, count);
-                    self.arrived(at, effects);
+                    self.take_token(at, effects);
                 }
             }
             Message::Took { hop, .. } => {
-                if hop == self.hop && matches!(self.place, Place::Passing { .. }) {
-                    self.place = Place::Away;
+                if hop == self.hop && matches!(self.token_state, TokenState::Passing { .. }) {
+                    self.token_state = TokenState::Away;
                     self.holder = Some(from);
-                    self.alive(at);
+                    self.reset_token_timeout(at);
                 }
             }
             Message::Here { .. } => {
                 self.holder = Some(from);
-                self.alive(at);
+                self.reset_token_timeout(at);
             }
             Message::Claim { .. } => {
-                self.alive(at);
+                self.reset_token_timeout(at);
                 self.journal.when_durable(Effect::Send { to: from, message: Message::Promise { epoch } }, effects);
             }
             Message::Promise { .. } => {
-                let enough = self.majority();
-                if let Place::Claiming { promised, .. } = &mut self.place {
+                let majority = self.majority();
+                if let TokenState::Claiming { promised, .. } = &mut self.token_state {
                     promised.insert(from);
-                    if promised.len() >= enough {
+                    if promised.len() >= majority {
                         self.hop += 1;
-                        self.arrived(at, effects);
+                        self.take_token(at, effects);
                     }
                 }
             }
             Message::Confirm { round, .. } => {
                 self.holder = Some(from);
-                self.alive(at);
+                self.reset_token_timeout(at);
                 let message = Message::Confirmed { epoch, round };
                 self.journal.when_durable(Effect::Send { to: from, message }, effects);
             }
             Message::Confirmed { round, .. } => {
-                if let Some(question) = self.question.as_mut().filter(|question| question.round == round) {
-                    question.confirmed.insert(from);
+                if let Some(confirmation) =
+                    self.confirmation.as_mut().filter(|confirmation| confirmation.round == round)
+                {
+                    confirmation.confirmed.insert(from);
                 }
             }
             Message::Stale { .. } => {}
@@ -371,18 +374,18 @@ impl Ring {
     }
 
     /// Takes the token and announces it.
-    fn arrived(&mut self, at: Duration, effects: &mut Effects<Self>) {
+    fn take_token(&mut self, at: Duration, effects: &mut Effects<Self>) {
         self.holder = Some(self.me);
-        self.alive(at);
-        self.place = Place::Here { since: at, announced: at };
-        self.tell_all(Message::Here { epoch: self.epoch }, effects);
+        self.reset_token_timeout(at);
+        self.token_state = TokenState::Here { since: at, announced: at };
+        self.broadcast(Message::Here { epoch: self.epoch }, effects);
     }
 
     /// Starts regeneration in the next epoch that belongs to this node.
     fn claim(&mut self, at: Duration, effects: &mut Effects<Self>) {
         let nodes = u64::from(self.config.nodes);
-        self.enter((self.epoch / nodes + 1) * nodes + u64::from(self.me.0), at, effects);
-        self.place = Place::Claiming { promised: BTreeSet::from([self.me]), since: at };
+        self.enter_epoch((self.epoch / nodes + 1) * nodes + u64::from(self.me.0), at, effects);
+        self.token_state = TokenState::Claiming { promised: BTreeSet::from([self.me]), since: at };
         let message = Message::Claim { epoch: self.epoch };
         for to in self.peers() {
             self.journal.when_durable(Effect::Send { to, message }, effects);
@@ -393,7 +396,7 @@ impl Ring {
         while let Some(waiting) = self.waiting.front().filter(|waiting| waiting.until <= at) {
             let id = waiting.id;
             self.waiting.pop_front();
-            self.question = None;
+            self.confirmation = None;
             self.respond(id, Err(Refusal::Unavailable), effects);
         }
         if self.is_witness() {
@@ -403,28 +406,28 @@ impl Ring {
         let Config { regenerate_after, pass_after, retry_after, nodes, .. } = self.config;
         // Stagger the timeouts so that normally only one node regenerates the token.
         let stagger = regenerate_after / u32::from(nodes) * u32::from(self.me.0);
-        match &mut self.place {
-            Place::Away => {
+        match &mut self.token_state {
+            TokenState::Away => {
                 if at >= self.alive_until + stagger {
                     self.claim(at, effects);
                 }
             }
-            Place::Here { since, announced } => {
+            TokenState::Here { since, announced } => {
                 let since = *since;
                 if at >= *announced + regenerate_after / 5 {
                     *announced = at;
-                    self.tell_all(Message::Here { epoch: self.epoch }, effects);
+                    self.broadcast(Message::Here { epoch: self.epoch }, effects);
                 }
-                self.alive(at);
+                self.reset_token_timeout(at);
                 if self.grant.is_none() && self.waiting.is_empty() && at >= since + pass_after {
                     self.pass(at, effects);
                 }
             }
-            Place::Passing { to, tries, sent } => {
+            TokenState::Passing { to, tries, sent } => {
                 if at < *sent + retry_after {
                     return;
                 }
-                if *tries >= TRIES {
+                if *tries >= MAX_PASS_ATTEMPTS {
                     self.skipped.insert(*to);
                     return self.claim(at, effects);
                 }
@@ -432,7 +435,7 @@ impl Ring {
                 let (to, message) = (*to, self.token());
                 effects.send(to, message);
             }
-            Place::Claiming { since, .. } => {
+            TokenState::Claiming { since, .. } => {
                 if at >= *since + regenerate_after + stagger {
                     self.claim(at, effects);
                 }
@@ -451,7 +454,7 @@ impl Ring {
             return;
         };
         self.hop += 1;
-        self.place = Place::Passing { to, tries: 1, sent: at };
+        self.token_state = TokenState::Passing { to, tries: 1, sent: at };
         let message = self.token();
         self.journal.when_durable(Effect::Send { to, message }, effects);
     }
@@ -462,32 +465,38 @@ impl Ring {
         }
     }
 
-    fn request(&mut self, id: RequestId, Request { who, ask }: Request, at: Duration, effects: &mut Effects<Self>) {
+    fn request(
+        &mut self,
+        id: RequestId,
+        Request { who: origin, ask }: Request,
+        at: Duration,
+        effects: &mut Effects<Self>,
+    ) {
         self.expire(at);
-        let here = matches!(self.place, Place::Here { .. });
+        let here = matches!(self.token_state, TokenState::Here { .. });
         let result = match ask {
-            Ask::Ping if self.epoch > 0 && self.holder.is_some() && at < self.alive_until => Ok(Granted::Done),
-            Ask::Ping => Err(Refusal::Unavailable),
-            Ask::Acquire { .. } if here && self.grant.is_some() => Err(Refusal::LockHeld),
-            Ask::Acquire { lock, lease } => {
-                self.waiting.push_back(Waiting { id, who, lock, lease, until: at + self.config.wait });
+            RequestKind::Ping if self.epoch > 0 && self.holder.is_some() && at < self.alive_until => Ok(Granted::Done),
+            RequestKind::Ping => Err(Refusal::Unavailable),
+            RequestKind::Acquire { .. } if here && self.grant.is_some() => Err(Refusal::LockHeld),
+            RequestKind::Acquire { lock, lease } => {
+                self.waiting.push_back(PendingRequest { id, origin, lock, lease, until: at + self.config.wait });
                 return;
             }
             // A grant ends with its epoch.
-            Ask::Renew { token, .. } | Ask::Release { token, .. } if token >> 32 < self.epoch => {
+            RequestKind::Renew { token, .. } | RequestKind::Release { token, .. } if token >> 32 < self.epoch => {
                 Err(Refusal::NotHolder)
             }
-            Ask::Renew { .. } | Ask::Release { .. } if !here => {
+            RequestKind::Renew { .. } | RequestKind::Release { .. } if !here => {
                 Err(Refusal::Elsewhere(self.holder.filter(|holder| *holder != self.me)))
             }
-            Ask::Renew { lock, token, lease } => match self.held(&lock, who, token) {
+            RequestKind::Renew { lock, token, lease } => match self.matching_grant(&lock, origin, token) {
                 Some(grant) => {
                     grant.until = at + lease;
                     Ok(Granted::Done)
                 }
                 None => Err(Refusal::NotHolder),
             },
-            Ask::Release { lock, token } => match self.held(&lock, who, token) {
+            RequestKind::Release { lock, token } => match self.matching_grant(&lock, origin, token) {
                 Some(_) => {
                     self.grant = None;
                     Ok(Granted::Done)
@@ -498,13 +507,13 @@ impl Ring {
         self.respond(id, result, effects);
     }
 
-    fn held(&mut self, lock: &SmolStr, who: Asker, token: u64) -> Option<&mut Grant> {
-        self.grant.as_mut().filter(|grant| grant.lock == *lock && grant.client == who.client && grant.token == token)
+    fn matching_grant(&mut self, lock: &SmolStr, origin: RequestOrigin, token: u64) -> Option<&mut Grant> {
+        self.grant.as_mut().filter(|grant| grant.lock == *lock && grant.client == origin.client && grant.token == token)
     }
 
     /// Confirms the epoch and grants the lock to the first waiting client.
     fn serve(&mut self, at: Duration, effects: &mut Effects<Self>) {
-        if !matches!(self.place, Place::Here { .. }) {
+        if !matches!(self.token_state, TokenState::Here { .. }) {
             return;
         }
         if self.grant.is_some() {
@@ -516,27 +525,27 @@ impl Ring {
         if self.waiting.is_empty() {
             return;
         }
-        let (enough, retry) = (self.majority(), self.config.retry_after);
+        let (majority, retry) = (self.majority(), self.config.retry_after);
         let durable = self.journal.durable_position() == self.journal.written();
-        match &mut self.question {
+        match &mut self.confirmation {
             // The node's own promise is one of the majority's: it must be on disk, too.
-            Some(question) if question.confirmed.len() >= enough && durable => {
-                self.question = None;
-                let Some(Waiting { id, who, lock, lease, .. }) = self.waiting.pop_front() else { return };
+            Some(confirmation) if confirmation.confirmed.len() >= majority && durable => {
+                self.confirmation = None;
+                let Some(PendingRequest { id, origin, lock, lease, .. }) = self.waiting.pop_front() else { return };
                 self.count += 1;
                 let token = self.epoch << 32 | self.count;
-                self.grant = Some(Grant { lock, client: who.client, token, until: at + lease });
+                self.grant = Some(Grant { lock, client: origin.client, token, until: at + lease });
                 effects.observe(Observation::Fact { what: SmolStr::new_static("holds-token"), value: token.into() });
                 self.respond(id, Ok(Granted::Token(token)), effects);
                 self.serve(at, effects);
             }
-            Some(question) if at < question.sent + retry => {}
+            Some(confirmation) if at < confirmation.sent + retry => {}
             // Start a new round instead of retransmitting, because a confirmation is only as fresh as its round.
             _ => {
                 self.rounds += 1;
                 let round = self.rounds;
-                self.question = Some(Question { round, confirmed: BTreeSet::from([self.me]), sent: at });
-                self.tell_all(Message::Confirm { epoch: self.epoch, round }, effects);
+                self.confirmation = Some(EpochConfirmation { round, confirmed: BTreeSet::from([self.me]), sent: at });
+                self.broadcast(Message::Confirm { epoch: self.epoch, round }, effects);
             }
         }
     }

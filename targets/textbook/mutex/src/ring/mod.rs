@@ -3,15 +3,15 @@
 mod machine;
 
 use duress_core::history::Op;
-use duress_core::plugin::{Facts, Group, Opt, Opts, Problem, Target};
-use duress_target_api::{Asker, Explored, Protocol, Reply};
+use duress_core::plugin::{Group, Opt, OptionError, Opts, Target, TargetFacts};
+use duress_target_api::{ModelHints, Protocol, Reply, RequestOrigin};
 
 pub use machine::{Config, Message, Record, Ring, Tick};
 
 use crate::api::{Request, Response, facts};
 
 /// The ring, as a target.
-pub struct Kit;
+pub struct RingTarget;
 
 static OPTIONS: &[Opt] = &[
     Opt::nodes(2..=1_000, 3),
@@ -42,7 +42,7 @@ static OPTIONS: &[Opt] = &[
     ),
 ];
 
-impl Target for Kit {
+impl Target for RingTarget {
     fn name(&self) -> &'static str {
         "ring"
     }
@@ -59,14 +59,14 @@ impl Target for Kit {
         OPTIONS
     }
 
-    fn facts(&self, options: &Opts) -> Result<Facts, Problem> {
+    fn facts(&self, options: &Opts) -> Result<TargetFacts, OptionError> {
         let nodes = options.integer("nodes") as u16;
-        let [notice, pass] = ["regenerate_after", "pass_after"].map(|name| options.duration(name));
-        if pass * 4 > notice {
+        let [regenerate_after, pass] = ["regenerate_after", "pass_after"].map(|name| options.duration(name));
+        if pass * 4 > regenerate_after {
             let message = format!(
-                "target.pass_after ({pass:?}) is more than a quarter of target.regenerate_after ({notice:?}), so a resting token would look lost"
+                "target.pass_after ({pass:?}) is more than a quarter of target.regenerate_after ({regenerate_after:?}), so a resting token would look lost"
             );
-            let problem = Problem::new(&["pass_after", "regenerate_after"], message);
+            let problem = OptionError::new(&["pass_after", "regenerate_after"], message);
             return Err(problem.suggest("pass the token on sooner or regenerate it later"));
         }
         let witnesses = options.integer("witnesses") as u16;
@@ -74,7 +74,7 @@ impl Target for Kit {
             let message = format!(
                 "target.witnesses is {witnesses}, and target.nodes {nodes}: a majority could be witnesses only, and nobody would serve"
             );
-            return Err(Problem::new(&["witnesses", "nodes"], message).suggest("have fewer witnesses than nodes"));
+            return Err(OptionError::new(&["witnesses", "nodes"], message).suggest("have fewer witnesses than nodes"));
         }
         let (all, majority) = (nodes + witnesses, (nodes + witnesses) / 2 + 1);
         let witnesses = Group {
@@ -84,13 +84,13 @@ impl Target for Kit {
             serves: false,
             option: Some("witnesses"),
         };
-        Ok(Facts {
+        Ok(TargetFacts {
             groups: vec![Group::servers(nodes), witnesses],
             roles: &["holder", "waiting", "idle", "witness"],
-            quorum: Some(majority).filter(|enough| *enough < all),
+            quorum: Some(majority).filter(|quorum| *quorum < all),
             // A regenerated token carries no record of the lost token's grants.
             regrants: true,
-            notice,
+            notice: regenerate_after,
             assumes: "no node stands still or is cut off for `regenerate_after`; token numbers grow regardless".into(),
             ..facts(options)
         })
@@ -99,7 +99,7 @@ impl Target for Kit {
 
 impl Protocol for Ring {
     fn target() -> &'static dyn Target {
-        &Kit
+        &RingTarget
     }
 
     fn config(options: &Opts, _seed: u64) -> Config {
@@ -113,17 +113,17 @@ impl Protocol for Ring {
         }
     }
 
-    fn request(who: Asker, op: &Op) -> Option<Request> {
-        Request::of(who, op)
+    fn request(origin: RequestOrigin, op: &Op) -> Option<Request> {
+        Request::from_op(origin, op)
     }
 
     fn reply(op: &Op, response: &Response) -> Reply {
         response.reply(op)
     }
 
-    fn explored() -> Explored<Ring> {
+    fn explored() -> ModelHints<Ring> {
         // No token exists until a node has ticked. Each node's epochs are `nodes` apart.
         let round = |config: &Config, term| term / u64::from(config.nodes);
-        Explored { wound_up: true, round, ..Explored::default() }
+        ModelHints { wound_up: true, round, ..ModelHints::default() }
     }
 }

@@ -3,15 +3,15 @@
 
 use std::time::Duration;
 
-use duress_mutex::api::{Ask, Granted, Request, Response};
+use duress_mutex::api::{Granted, Request, RequestKind, Response};
 use duress_mutex::{coordinator, maekawa, ricart_agrawala};
-use duress_target_api::{Asker, Effect, Input, Machine, Network, NodeId, RequestId};
+use duress_target_api::{Effect, Input, Machine, NodeId, RequestId, RequestOrigin, TestNetwork};
 
 const SECOND: Duration = Duration::from_secs(1);
 
 /// Processes `inputs`, records the first node's log, and returns the granted token, if any.
 fn step<M: Machine<Response = Response>>(
-    nodes: &mut Network<M>,
+    nodes: &mut TestNetwork<M>,
     log: &mut Vec<M::Record>,
     inputs: impl IntoIterator<Item = (usize, Input<M>)>,
 ) -> Option<u64> {
@@ -31,17 +31,20 @@ fn step<M: Machine<Response = Response>>(
 
 /// Grants a ten-second lease, renews it for one second and restarts the node. Returns the second at which another
 /// client enters.
-fn next_one_enters<M: Machine<Request = Request, Response = Response>>(config: &M::Config, timer: M::Timer) -> u32 {
-    let (mut nodes, mut log): (Network<M>, _) = (Network::new(config, 2), Vec::new());
+fn seconds_until_next_grant<M: Machine<Request = Request, Response = Response>>(
+    config: &M::Config,
+    timer: M::Timer,
+) -> u32 {
+    let (mut nodes, mut log): (TestNetwork<M>, _) = (TestNetwork::new(config, 2), Vec::new());
     let ask = |client, sequence, ask| {
-        let request = Request { who: Asker { client, sequence }, ask };
+        let request = Request { who: RequestOrigin { client, sequence }, ask };
         Input::Request { id: RequestId(client * 10 + sequence), request }
     };
-    let acquire = |lease| Ask::Acquire { lock: "l".into(), lease };
+    let acquire = |lease| RequestKind::Acquire { lock: "l".into(), lease };
     step(&mut nodes, &mut log, (0..2).map(|node| (node, Input::Started { recovered: Vec::new() })));
     let token =
         step(&mut nodes, &mut log, [(0, ask(1, 1, acquire(SECOND * 10)))]).expect("the first client acquires the lock");
-    step(&mut nodes, &mut log, [(0, ask(1, 2, Ask::Renew { lock: "l".into(), token, lease: SECOND }))]);
+    step(&mut nodes, &mut log, [(0, ask(1, 2, RequestKind::Renew { lock: "l".into(), token, lease: SECOND }))]);
 
     nodes.nodes[0] = M::new(config, NodeId(0));
     let recovered = std::mem::take(&mut log);
@@ -55,18 +58,18 @@ fn next_one_enters<M: Machine<Request = Request, Response = Response>>(config: &
 }
 
 #[test]
-fn a_short_renewal_ends_no_long_lease() {
+fn short_renewal_does_not_shorten_lease() {
     let (retry_after, wait) = (SECOND, SECOND * 100);
     let entered = [
-        next_one_enters::<coordinator::Coordinator>(
+        seconds_until_next_grant::<coordinator::Coordinator>(
             &coordinator::Config { durable: true, retry_after, wait },
             coordinator::Tick,
         ),
-        next_one_enters::<ricart_agrawala::RicartAgrawala>(
+        seconds_until_next_grant::<ricart_agrawala::RicartAgrawala>(
             &ricart_agrawala::Config { nodes: 2, merge_clocks: true, retry_after, wait },
             ricart_agrawala::Tick,
         ),
-        next_one_enters::<maekawa::Maekawa>(
+        seconds_until_next_grant::<maekawa::Maekawa>(
             &maekawa::Config { nodes: 2, inquire: true, retry_after, wait },
             maekawa::Tick,
         ),

@@ -14,7 +14,7 @@ fn cluster(nodes: u16, inquire: bool) -> Cluster<Maekawa> {
 }
 
 #[test]
-fn any_two_share_a_voter() {
+fn voting_sets_intersect() {
     for nodes in 1..=40 {
         let sets: Vec<Vec<NodeId>> = (0..nodes).map(|node| voters(NodeId(node), nodes)).collect();
         for (node, set) in sets.iter().enumerate() {
@@ -32,7 +32,7 @@ fn entering_and_leaving_takes_three_messages_for_each_voter() {
             cluster.sent = 0;
             cluster.acquire(turn);
             cluster.settle();
-            assert_eq!(cluster.inside.len(), 1);
+            assert_eq!(cluster.holders.len(), 1);
             cluster.release();
             cluster.settle();
             assert_eq!(cluster.sent, 3 * others, "{nodes} nodes");
@@ -43,40 +43,40 @@ fn entering_and_leaving_takes_three_messages_for_each_voter() {
 proptest! {
     /// Messages arrive in any order, and more than once.
     #[test]
-    fn one_is_inside_whatever_the_order(
+    fn mutual_exclusion_holds_in_any_order(
         nodes in prop::sample::select(vec![2u16, 3, 4, 5, 7, 9]),
         steps in prop::collection::vec((0u8..12, 0usize..64), 0..400),
     ) {
         let mut cluster = cluster(nodes, true);
-        for (what, which) in steps {
-            match what {
-                0 | 1 => cluster.acquire(which % usize::from(nodes)),
+        for (action, choice) in steps {
+            match action {
+                0 | 1 => cluster.acquire(choice % usize::from(nodes)),
                 2 => cluster.release(),
-                3 => cluster.scramble(which, true),
-                _ => cluster.scramble(which, false),
+                3 => cluster.deliver_unordered(choice, true),
+                _ => cluster.deliver_unordered(choice, false),
             }
-            prop_assert!(cluster.inside.len() <= 1, "{:?}", cluster.inside);
+            prop_assert!(cluster.holders.len() <= 1, "{:?}", cluster.holders);
         }
         // No request waits forever if all messages are delivered.
         for _ in 0..500 {
             cluster.settle();
-            if cluster.inside.is_empty() {
+            if cluster.holders.is_empty() {
                 break;
             }
             cluster.release();
-            prop_assert!(cluster.inside.len() <= 1, "{:?}", cluster.inside);
+            prop_assert!(cluster.holders.len() <= 1, "{:?}", cluster.holders);
         }
-        prop_assert!(cluster.inside.is_empty());
+        prop_assert!(cluster.holders.is_empty());
     }
 }
 
 #[test]
-fn without_inquiries_some_wait_for_each_other() {
+fn deadlocks_without_inquiries() {
     for inquire in [true, false] {
         let mut cluster = cluster(4, inquire);
         // All nodes request at once. Each holds its own vote and needs two that others hold.
         (0..4).for_each(|node| cluster.acquire(node));
         cluster.settle();
-        assert_eq!(cluster.inside.len(), usize::from(inquire));
+        assert_eq!(cluster.holders.len(), usize::from(inquire));
     }
 }

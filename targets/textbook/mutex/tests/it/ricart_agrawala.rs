@@ -20,7 +20,7 @@ fn entering_takes_two_messages_for_each_of_the_others() {
             cluster.sent = 0;
             cluster.acquire(turn % usize::from(nodes));
             cluster.settle();
-            assert_eq!(cluster.inside.len(), 1);
+            assert_eq!(cluster.holders.len(), 1);
             assert_eq!(cluster.sent, 2 * (usize::from(nodes) - 1), "{nodes} nodes");
             cluster.release();
             cluster.settle();
@@ -29,15 +29,15 @@ fn entering_takes_two_messages_for_each_of_the_others() {
 }
 
 /// Runs a schedule and returns whether two clients held the lock at once.
-fn two_inside(merge_clocks: bool, steps: &[(u8, usize)]) -> bool {
+fn violates_exclusion(merge_clocks: bool, steps: &[(u8, usize)]) -> bool {
     let mut cluster = cluster(3, merge_clocks);
-    for (what, which) in steps {
-        match what {
-            0 => cluster.acquire(which % 3),
+    for (action, choice) in steps {
+        match action {
+            0 => cluster.acquire(choice % 3),
             1 => cluster.release(),
-            _ => cluster.deliver(*which),
+            _ => cluster.deliver(*choice),
         }
-        if cluster.inside.len() > 1 {
+        if cluster.holders.len() > 1 {
             return true;
         }
     }
@@ -46,19 +46,19 @@ fn two_inside(merge_clocks: bool, steps: &[(u8, usize)]) -> bool {
 
 proptest! {
     #[test]
-    fn one_is_inside_whatever_the_order(steps in prop::collection::vec((0u8..6, 0usize..64), 0..300)) {
-        prop_assert!(!two_inside(true, &steps));
+    fn mutual_exclusion_holds_in_any_order(steps in prop::collection::vec((0u8..6, 0usize..64), 0..300)) {
+        prop_assert!(!violates_exclusion(true, &steps));
     }
 }
 
 #[test]
-fn clocks_that_are_not_merged_let_two_in() {
+fn unmerged_clocks_violate_exclusion() {
     // n1 enters repeatedly to advance its clock, while n2's stays at zero.
     let mut cluster = cluster(3, false);
     for _ in 0..3 {
         cluster.acquire(0);
         cluster.settle();
-        cluster.last = 0;
+        cluster.last_token = 0;
         cluster.release();
         cluster.settle();
     }
@@ -69,5 +69,5 @@ fn clocks_that_are_not_merged_let_two_in() {
     cluster.deliver(1);
     cluster.deliver(1);
     cluster.settle();
-    assert_eq!(cluster.inside.len(), 2);
+    assert_eq!(cluster.holders.len(), 2);
 }

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use duress_mutex::api::{Ask, Granted, Refusal, Request};
+use duress_mutex::api::{Granted, Refusal, Request, RequestKind};
 use duress_mutex::ring::{Config, Message, Ring, Tick};
-use duress_target_api::{Asker, Effect, Effects, Input, Machine, NodeId, Reading, RequestId};
+use duress_target_api::{ClockReading, Effect, Effects, Input, Machine, NodeId, RequestId, RequestOrigin};
 use proptest::prelude::*;
 
 const LEASE: u64 = 100;
@@ -19,10 +19,10 @@ struct Cluster {
     nodes: Vec<Ring>,
     now: u64,
     /// Messages as (delivery time, sender, receiver, message).
-    flying: Vec<(u64, NodeId, NodeId, Message)>,
+    in_flight: Vec<(u64, NodeId, NodeId, Message)>,
     timers: Vec<Option<u64>>,
     /// The paused nodes.
-    still: BTreeSet<usize>,
+    paused: BTreeSet<usize>,
     answers: Vec<(u64, u64, Result<Granted, Refusal>)>,
     delays: Box<dyn Iterator<Item = u64>>,
     effects: Effects<Ring>,
@@ -46,9 +46,9 @@ impl Cluster {
         let mut cluster = Cluster {
             nodes: (0..nodes).map(|node| Ring::new(&config, NodeId(node))).collect(),
             now: 0,
-            flying: Vec::new(),
+            in_flight: Vec::new(),
             timers: vec![None; nodes.into()],
-            still: BTreeSet::new(),
+            paused: BTreeSet::new(),
             answers: Vec::new(),
             delays: Box::new(delays),
             effects: Effects::default(),
@@ -60,7 +60,7 @@ impl Cluster {
     }
 
     fn step(&mut self, node: usize, input: Input<Ring>) {
-        let now = Reading { wall: ms(self.now), monotonic: ms(self.now) };
+        let now = ClockReading { wall: ms(self.now), monotonic: ms(self.now) };
         self.nodes[node].step(input, now, &mut self.effects);
         let mut written = 0;
         let mut sync = false;
@@ -68,7 +68,7 @@ impl Cluster {
             match effect {
                 Effect::Send { to, message } => {
                     let delay = self.delays.next().unwrap_or(1).max(1);
-                    self.flying.push((self.now + delay, NodeId(node as u16), to, message));
+                    self.in_flight.push((self.now + delay, NodeId(node as u16), to, message));
                 }
                 Effect::SetTimer { after, .. } => self.timers[node] = Some(self.now + after.as_millis() as u64),
                 Effect::Append { .. } => written += 1,
@@ -83,35 +83,36 @@ impl Cluster {
         }
     }
 
-    fn run(&mut self, lasts: u64) {
-        for _ in 0..lasts {
+    fn run(&mut self, millis: u64) {
+        for _ in 0..millis {
             self.now += 1;
-            let still = self.still.clone();
+            let paused = self.paused.clone();
             let due = |message: &(u64, NodeId, NodeId, Message), now| {
-                message.0 <= now && !still.contains(&usize::from(message.2.0))
+                message.0 <= now && !paused.contains(&usize::from(message.2.0))
             };
             let now = self.now;
-            let (arrived, flying) = std::mem::take(&mut self.flying).into_iter().partition(|message| due(message, now));
-            self.flying = flying;
+            let (arrived, in_flight) =
+                std::mem::take(&mut self.in_flight).into_iter().partition(|message| due(message, now));
+            self.in_flight = in_flight;
             let arrived: Vec<_> = arrived;
             for (_, from, to, message) in arrived {
                 self.step(usize::from(to.0), Input::Message { from, message });
             }
             for node in 0..self.nodes.len() {
-                if self.timers[node].is_some_and(|at| at <= now) && !self.still.contains(&node) {
+                if self.timers[node].is_some_and(|at| at <= now) && !self.paused.contains(&node) {
                     self.step(node, Input::Timer(Tick));
                 }
             }
         }
     }
 
-    fn ask(&mut self, node: usize, id: u64, ask: Ask) {
-        let request = Request { who: Asker { client: id, sequence: 1 }, ask };
+    fn ask(&mut self, node: usize, id: u64, ask: RequestKind) {
+        let request = Request { who: RequestOrigin { client: id, sequence: 1 }, ask };
         self.step(node, Input::Request { id: RequestId(id), request });
     }
 
     fn acquire(&mut self, node: usize, id: u64) {
-        self.ask(node, id, Ask::Acquire { lock: "l".into(), lease: ms(LEASE) });
+        self.ask(node, id, RequestKind::Acquire { lock: "l".into(), lease: ms(LEASE) });
     }
 
     fn answer(&self, id: u64) -> Option<Result<Granted, Refusal>> {
@@ -133,7 +134,7 @@ fn quick(nodes: u16) -> Cluster {
 }
 
 #[test]
-fn everybody_gets_it_by_turns() {
+fn nodes_acquire_in_turn() {
     let mut ring = quick(3);
     let mut last = 0;
     for turn in 0..9 {
@@ -147,20 +148,20 @@ fn everybody_gets_it_by_turns() {
 }
 
 #[test]
-fn a_holder_keeps_it_until_release_or_lease() {
+fn lock_is_held_until_release_or_expiry() {
     let mut ring = quick(3);
     ring.acquire(0, 1);
     ring.run(60);
     let token = ring.token(1);
     ring.acquire(0, 2);
     assert_eq!(ring.answer(2), Some(Err(Refusal::LockHeld)));
-    ring.ask(0, 1, Ask::Renew { lock: "l".into(), token: token + 1, lease: ms(LEASE) });
+    ring.ask(0, 1, RequestKind::Renew { lock: "l".into(), token: token + 1, lease: ms(LEASE) });
     assert_eq!(ring.answers.last().unwrap().2, Err(Refusal::NotHolder));
-    ring.ask(0, 1, Ask::Renew { lock: "l".into(), token, lease: ms(LEASE) });
+    ring.ask(0, 1, RequestKind::Renew { lock: "l".into(), token, lease: ms(LEASE) });
     assert_eq!(ring.answers.last().unwrap().2, Ok(Granted::Done));
-    ring.ask(1, 1, Ask::Release { lock: "l".into(), token });
+    ring.ask(1, 1, RequestKind::Release { lock: "l".into(), token });
     assert_eq!(ring.answers.last().unwrap().2, Err(Refusal::Elsewhere(Some(NodeId(0)))));
-    ring.ask(0, 1, Ask::Release { lock: "l".into(), token });
+    ring.ask(0, 1, RequestKind::Release { lock: "l".into(), token });
     assert_eq!(ring.answers.last().unwrap().2, Ok(Granted::Done));
     ring.acquire(2, 3);
     ring.run(100);
@@ -174,7 +175,7 @@ fn a_holder_keeps_it_until_release_or_lease() {
 #[test]
 fn a_dead_successor_is_skipped() {
     let mut ring = quick(3);
-    ring.still.insert(1);
+    ring.paused.insert(1);
     ring.run(1500);
     for (id, node) in [(1, 2), (2, 0)] {
         ring.acquire(node, id);
@@ -186,11 +187,11 @@ fn a_dead_successor_is_skipped() {
 
 /// Without a witness, neither of two nodes can regenerate the token alone.
 #[test]
-fn with_a_witness_one_of_two_goes_on() {
+fn witness_lets_one_of_two_nodes_continue() {
     for (witnesses, serves) in [(0, false), (1, true)] {
         let mut ring = Cluster::with_witnesses(2, witnesses, std::iter::repeat(1));
         ring.run(300);
-        ring.still.insert(0);
+        ring.paused.insert(0);
         ring.run(1500);
         ring.acquire(1, 1);
         ring.run(240);
@@ -203,7 +204,7 @@ fn a_witness_never_has_the_token() {
     let mut ring = Cluster::with_witnesses(2, 1, std::iter::repeat(1));
     for turn in 0..6 {
         ring.run(200);
-        ring.still = BTreeSet::from([turn % 2]);
+        ring.paused = BTreeSet::from([turn % 2]);
         ring.run(1500);
         ring.acquire(2, turn as u64);
         ring.run(300);
@@ -213,19 +214,19 @@ fn a_witness_never_has_the_token() {
 
 /// The flaw shown by examples/ring-pause.yaml: two concurrent holders, distinguished by their fencing tokens.
 #[test]
-fn a_holder_that_stands_still_is_not_waited_for() {
+fn paused_holder_is_superseded() {
     let mut ring = quick(3);
-    ring.ask(0, 1, Ask::Acquire { lock: "l".into(), lease: ms(60_000) });
+    ring.ask(0, 1, RequestKind::Acquire { lock: "l".into(), lease: ms(60_000) });
     ring.run(60);
-    ring.still.insert(0);
+    ring.paused.insert(0);
     ring.run(1000);
     ring.acquire(1, 2);
     ring.run(200);
     let (old, new) = (ring.token(1), ring.token(2));
     assert!(new >> 32 > old >> 32);
-    ring.still.clear();
+    ring.paused.clear();
     ring.run(200);
-    ring.ask(0, 1, Ask::Release { lock: "l".into(), token: old });
+    ring.ask(0, 1, RequestKind::Release { lock: "l".into(), token: old });
     assert_eq!(ring.answers.last().unwrap().2, Err(Refusal::NotHolder));
 }
 
@@ -234,14 +235,14 @@ proptest! {
 
     /// Without pauses or long delays, leases do not overlap and fencing tokens increase.
     #[test]
-    fn one_at_a_time(
+    fn leases_do_not_overlap_without_pauses(
         nodes in 2..6u16,
         delays in prop::collection::vec(1..12u64, 50..200),
-        asks in prop::collection::vec((0..6usize, 1..60u64), 10..60),
+        requests in prop::collection::vec((0..6usize, 1..60u64), 10..60),
     ) {
         let mut ring = Cluster::new(nodes, delays.into_iter().cycle());
         ring.run(500);
-        for (id, (node, after)) in asks.into_iter().enumerate() {
+        for (id, (node, after)) in requests.into_iter().enumerate() {
             ring.acquire(node % usize::from(nodes), id as u64);
             ring.run(after);
         }
@@ -259,25 +260,25 @@ proptest! {
 
     /// Under arbitrary pauses, a grant's token exceeds those of all grants completed before its request.
     #[test]
-    fn numbers_grow_regardless(
+    fn tokens_increase_despite_pauses(
         delays in prop::collection::vec(1..80u64, 50..200),
         steps in prop::collection::vec((0..3usize, 1..300u64, any::<bool>()), 10..60),
     ) {
         let mut ring = Cluster::new(3, delays.into_iter().cycle());
         ring.run(500);
-        let mut asked = Vec::new();
+        let mut requested_at = Vec::new();
         for (id, (node, after, pause)) in steps.into_iter().enumerate() {
             if pause {
-                ring.still.clear();
-                ring.still.insert((node + 1) % 3);
+                ring.paused.clear();
+                ring.paused.insert((node + 1) % 3);
             }
-            let node = if ring.still.contains(&node) { (node + 1) % 3 } else { node };
-            asked.push(ring.now);
+            let node = if ring.paused.contains(&node) { (node + 1) % 3 } else { node };
+            requested_at.push(ring.now);
             ring.acquire(node, id as u64);
             ring.run(after);
         }
         let grants: Vec<(u64, u64, u64)> = ring.answers.iter().filter_map(|(at, id, result)| match result {
-            Ok(Granted::Token(token)) => Some((asked[*id as usize], *at, *token)),
+            Ok(Granted::Token(token)) => Some((requested_at[*id as usize], *at, *token)),
             _ => None,
         }).collect();
         for earlier in &grants {

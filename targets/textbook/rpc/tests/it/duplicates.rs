@@ -3,25 +3,25 @@
 use std::time::Duration;
 
 use duress_core::history::{Function, Op, Value};
-use duress_rpc::{Calls, Config, Record, Remembers, Request};
+use duress_rpc::{Config, DedupStorage, Record, Request, RpcServer};
 use duress_target_api::client::Disposition;
-use duress_target_api::{Asker, Effect, Effects, Input, Machine, NodeId, Reading, Reply, RequestId};
+use duress_target_api::{ClockReading, Effect, Effects, Input, Machine, NodeId, Reply, RequestId, RequestOrigin};
 
-const NOW: Reading = Reading { wall: Duration::ZERO, monotonic: Duration::ZERO };
+const NOW: ClockReading = ClockReading { wall: Duration::ZERO, monotonic: Duration::ZERO };
 
 struct Server {
-    machine: Calls,
+    machine: RpcServer,
     log: Vec<Record>,
 }
 
 impl Server {
-    fn new(remembers: Remembers, log: Vec<Record>) -> Server {
-        let mut server = Server { machine: Calls::new(&Config { remembers }, NodeId(0)), log: log.clone() };
+    fn new(remembers: DedupStorage, log: Vec<Record>) -> Server {
+        let mut server = Server { machine: RpcServer::new(&Config { remembers }, NodeId(0)), log: log.clone() };
         server.step(Input::Started { recovered: log });
         server
     }
 
-    fn step(&mut self, input: Input<Calls>) -> Option<Reply> {
+    fn step(&mut self, input: Input<RpcServer>) -> Option<Reply> {
         let mut effects = Effects::default();
         self.machine.step(input, NOW, &mut effects);
         let mut reply = None;
@@ -37,8 +37,9 @@ impl Server {
     }
 
     fn call(&mut self, sequence: u64, op: Op) -> Reply {
-        let who = Asker { client: 1, sequence };
-        self.step(Input::Request { id: RequestId(0), request: Request { who, op } }).expect("the server responds")
+        let origin = RequestOrigin { client: 1, sequence };
+        self.step(Input::Request { id: RequestId(0), request: Request { who: origin, op } })
+            .expect("the server responds")
     }
 
     fn count(&mut self) -> Value {
@@ -51,9 +52,9 @@ fn increment() -> Op {
 }
 
 #[test]
-fn what_is_remembered_is_done_once() {
+fn deduplication_depends_on_storage() {
     for (remembers, repeated, restarted) in
-        [(Remembers::Disk, 1, 1), (Remembers::Memory, 1, 2), (Remembers::Nothing, 2, 2)]
+        [(DedupStorage::Disk, 1, 1), (DedupStorage::Memory, 1, 2), (DedupStorage::Nothing, 2, 2)]
     {
         let mut server = Server::new(remembers, Vec::new());
         let first = server.call(1, increment());
@@ -69,8 +70,8 @@ fn what_is_remembered_is_done_once() {
 }
 
 #[test]
-fn a_call_that_comes_after_the_next_one_is_not_done_again() {
-    let mut server = Server::new(Remembers::Disk, Vec::new());
+fn superseded_call_is_not_executed() {
+    let mut server = Server::new(DedupStorage::Disk, Vec::new());
     server.call(1, increment());
     server.call(2, increment());
     assert_eq!(server.call(1, increment()).disposition, Disposition::Unknown);

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use duress_testkit::requires;
 
-use super::{Server, holds, minimal_root, said, server};
+use super::{Server, check_backend, minimal_root, server, transcript};
 use crate::support::{duress, eventually, finish, root, share_machine};
 
 /// A Docker daemon that ends with its test.
@@ -41,12 +41,12 @@ impl Engine {
 
 #[requires("userns", "fuse", "root", "dockerd", "docker", "etcd")]
 #[test]
-fn containers_are_hosts_like_others() {
+fn passes_the_backend_checks() {
     let _machine = share_machine();
     let folder = tempfile::tempdir().unwrap();
     let engine = Engine::start(folder.path());
     let (socket, docker) = (engine.socket.clone(), |args: &[&str]| engine.docker(args));
-    holds("docker", &[("DOCKER_HOST", &socket)], &["--set", "hosts.memory_mb=256", "--set", "hosts.cpus=1.5"]);
+    check_backend("docker", &[("DOCKER_HOST", &socket)], &["--set", "hosts.memory_mb=256", "--set", "hosts.cpus=1.5"]);
 
     // A Compose file is taken as it is, and its image is built.
     let example = root().join("examples/compose");
@@ -63,23 +63,23 @@ fn containers_are_hosts_like_others() {
         let out = out.path().to_str().unwrap();
         let mut command = duress(&["run", scenario.to_str().unwrap(), "--world", world, "--out", out]);
         command.env("DOCKER_HOST", &socket);
-        said(finish(command))
+        transcript(finish(command))
     };
-    let (code, words) = run("local");
-    assert!(code == Some(254) && words.contains("--world docker"), "{words}");
-    let (code, words) = run("docker");
-    assert!(code == Some(0) && words.contains("faults proven and healed"), "{words}");
-    assert!(words.contains("building the image quay.io/coreos/etcd"), "{words}");
+    let (code, tokens) = run("local");
+    assert!(code == Some(254) && tokens.contains("--world docker"), "{tokens}");
+    let (code, tokens) = run("docker");
+    assert!(code == Some(0) && tokens.contains("faults proven and healed"), "{tokens}");
+    assert!(tokens.contains("building the image quay.io/coreos/etcd"), "{tokens}");
 
     // A lost host ends the run, and is not blamed on the target.
     let mut command = duress(&["run", "--world", "docker", "--nodes", "1", "--time", "600s", "--faults", "none"]);
     command.args(["--set", "limits.max_latency=1ms", "--out"]).arg(out.path()).env("DOCKER_HOST", &socket);
-    let run = std::thread::spawn(move || said(finish(command)));
+    let run = std::thread::spawn(move || transcript(finish(command)));
     let history = || fs::read_to_string(out.path().join("paxos-register/latest/history.jsonl")).unwrap_or_default();
     eventually(Duration::from_secs(60), || history().contains("\"main\""), |serves| *serves);
     assert!(docker(&["kill", &docker(&["ps", "--quiet"]).1]).0);
-    let (code, words) = run.join().unwrap();
-    assert!(code == Some(254) && words.contains("the host of n1 is lost") && !words.contains("INVALID"), "{words}");
+    let (code, tokens) = run.join().unwrap();
+    assert!(code == Some(254) && tokens.contains("the host of n1 is lost") && !tokens.contains("INVALID"), "{tokens}");
 
     // Killing the controller leaves no container behind.
     let out = tempfile::tempdir().unwrap();

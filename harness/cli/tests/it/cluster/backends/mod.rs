@@ -15,7 +15,7 @@ use crate::support::{assert_verdict, duress, finish, kill, stored_results};
 
 /// One fault of each family. An emulated machine can take half a second per operation, so the timeouts are long and the
 /// load is low. The power loss comes last, because booting is slow.
-const EACH_SORT: &str = "
+const EACH_FAMILY: &str = "
 target: {kind: paxos, nodes: 3, heartbeat: 250ms, election_timeout: 1500ms, attempt_timeout: 2s}
 workload: {kind: register, concurrency: 2, rate: 100}
 time: 16s
@@ -45,36 +45,39 @@ fn server(command: &mut Command, log: &Path) -> Server {
 }
 
 /// A command's exit code and combined output.
-pub(super) fn said(output: Output) -> (Option<i32>, String) {
+pub(super) fn transcript(output: Output) -> (Option<i32>, String) {
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     (output.status.code(), text(&output.stdout) + &text(&output.stderr))
 }
 
 /// Checks a backend: the split-brain example fails, a safe cluster survives a verified fault of each family, faults
 /// without effect are detected, and a conformance script passes.
-pub(super) fn holds(world: &str, settings: &[(&str, &str)], hosts: &[&str]) {
+pub(super) fn check_backend(world: &str, settings: &[(&str, &str)], hosts: &[&str]) {
     let out = tempfile::tempdir().unwrap();
     let there = |what: &str, args: &[&str], sabotage: &str| {
         let mut command = duress(&[what, "--world", world, "--out", out.path().to_str().unwrap()]);
         command.args(args).envs(settings.iter().copied()).env("DURESS_TEST_SABOTAGE", sabotage);
-        said(finish(command))
+        transcript(finish(command))
     };
     let run = |args: &[&str]| there("run", &[args, hosts].concat(), "");
-    let (code, said) = there("conform", &["harness/cli/tests/conformance/primary-backup-serves.script"], "");
-    assert!(code == Some(0), "{world}: {code:?} {said}");
+    let (code, transcript) = there("conform", &["harness/cli/tests/conformance/primary-backup-serves.script"], "");
+    assert!(code == Some(0), "{world}: {code:?} {transcript}");
     let claimed = "faults=[{at: 0s, lasts: 1s, partition: {links: [[c1, n1]]}}, {at: 0s, lasts: 1s, pause: n1}, \
                    {at: 0s, lasts: 1s, clock-jump: {who: n1, by: 1s}}, {at: 0s, lasts: 1s, read-only-disk: n1}]";
     let args = ["--nodes", "1", "--time", "3s", "--rate", "50", "--set", claimed];
-    let (code, said) = there("run", &args, "partition,pause,clock-jump,read-only-disk");
-    assert!(said.starts_with(&format!("world {world}: can do all of this scenario (partition, ")), "{said}");
-    assert!(code == Some(2) && said.contains("4 of 4 faults not proven"), "{world}: {code:?} {said}");
-    let (code, said) = run(&["examples/atc-split-brain.yaml"]);
-    assert_eq!(code, Some(1), "{world}: {said}");
+    let (code, transcript) = there("run", &args, "partition,pause,clock-jump,read-only-disk");
+    assert!(
+        transcript.starts_with(&format!("world {world}: can do all of this scenario (partition, ")),
+        "{transcript}"
+    );
+    assert!(code == Some(2) && transcript.contains("4 of 4 faults not proven"), "{world}: {code:?} {transcript}");
+    let (code, transcript) = run(&["examples/atc-split-brain.yaml"]);
+    assert_eq!(code, Some(1), "{world}: {transcript}");
     assert_verdict(&stored_results(&out.path().join("atc-split-brain/latest")), "split-brain", "invalid");
     let scenario = out.path().join("each-sort.yaml");
-    fs::write(&scenario, EACH_SORT).unwrap();
-    let (code, said) = run(&[scenario.to_str().unwrap()]);
-    assert!(code == Some(0) && said.contains("5 faults proven and healed"), "{world}: {code:?} {said}");
+    fs::write(&scenario, EACH_FAMILY).unwrap();
+    let (code, transcript) = run(&[scenario.to_str().unwrap()]);
+    assert!(code == Some(0) && transcript.contains("5 faults proven and healed"), "{world}: {code:?} {transcript}");
 }
 
 /// Fills `folder` with a minimal root file system: these programs from `/usr/bin`, and their libraries.

@@ -9,7 +9,7 @@ use std::time::Duration;
 use duress_testkit::requires;
 use nix::sys::signal::Signal;
 
-use super::{holds, said, server};
+use super::{check_backend, server, transcript};
 use crate::support::{BINARY, TIMEOUT, duress, eventually, finish, kill, share_machine, start};
 
 /// Writes keys and settings for a server, and a client wrapper that records its PID so that tests can break
@@ -34,7 +34,7 @@ fn prepare_ssh(folder: &Path, settings: &str) {
 
 #[requires("userns", "fuse", "sshd", "ssh", "ssh-keygen")]
 #[test]
-fn hosts_behind_ssh_are_hosts_like_others() {
+fn passes_the_backend_checks() {
     let _machine = share_machine();
     let folder = tempfile::tempdir().unwrap();
     let at = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
@@ -50,7 +50,7 @@ fn hosts_behind_ssh_are_hosts_like_others() {
     eventually(Duration::from_secs(20), || std::net::TcpStream::connect(("127.0.0.1", port)).is_ok(), |up| *up);
     let hosts = format!("hosts.ssh=['127.0.0.1:{port}']");
     fs::write(at("hosts"), format!("# The only one.\n127.0.0.1:{port}\n")).unwrap();
-    holds("ssh", &[("DURESS_SSH", &at("client")), ("DURESS_HOSTS", &format!("@{}", at("hosts")))], &[]);
+    check_backend("ssh", &[("DURESS_SSH", &at("client")), ("DURESS_HOSTS", &format!("@{}", at("hosts")))], &[]);
     let left = || fs::read_dir(at("tmp")).unwrap().map(|entry| entry.unwrap().path()).collect::<Vec<_>>();
     eventually(Duration::from_secs(20), left, Vec::is_empty);
 
@@ -59,14 +59,14 @@ fn hosts_behind_ssh_are_hosts_like_others() {
         let mut command = duress(&["run", "--world", "ssh", "--nodes", "1", "--time", "1s", "--faults", "none"]);
         command.args(["--set", &hosts, "--set", "hosts.keep_agent=true", "--out", &at("kept")]);
         command.env("DURESS_SSH", at("client"));
-        said(finish(command))
+        transcript(finish(command))
     };
     assert_eq!(keeping().0, Some(0));
     let kept = eventually(Duration::from_secs(20), left, |left| left.len() == 1).remove(0);
     fs::rename(&kept, at("foreign")).unwrap();
     std::os::unix::fs::symlink(at("foreign"), &kept).unwrap();
-    let (code, words) = keeping();
-    assert!(code == Some(254) && words.contains("is no folder of this user"), "{words}");
+    let (code, tokens) = keeping();
+    assert!(code == Some(254) && tokens.contains("is no folder of this user"), "{tokens}");
 
     // A broken agent connection is re-established without affecting the run.
     fs::remove_file(at("numbers")).unwrap();
@@ -76,7 +76,7 @@ fn hosts_behind_ssh_are_hosts_like_others() {
     ];
     let mut command = duress(&args);
     command.args(["--set", &hosts, "--out", &at("runs")]).env("DURESS_SSH", at("client"));
-    let run = std::thread::spawn(move || said(finish(command)));
+    let run = std::thread::spawn(move || transcript(finish(command)));
     let log = folder.path().join("runs/paxos-register/latest/duress.log");
     let logged = |what: &str| fs::read_to_string(&log).is_ok_and(|log| log.contains(what));
     eventually(TIMEOUT, || logged("wall clock of n3") || run.is_finished(), |up| *up);
@@ -84,8 +84,8 @@ fn hosts_behind_ssh_are_hosts_like_others() {
     std::thread::sleep(Duration::from_secs(2));
     let numbers = fs::read_to_string(at("numbers")).unwrap();
     kill(numbers.lines().next().unwrap().parse().unwrap(), Signal::SIGTERM);
-    let (code, words) = run.join().unwrap();
-    assert!(code == Some(0) && words.contains("was gone for"), "{words}");
+    let (code, tokens) = run.join().unwrap();
+    assert!(code == Some(0) && tokens.contains("was gone for"), "{tokens}");
 }
 
 #[requires("userns", "root", "sshd", "ssh-keygen", "nft", "ip")]
@@ -103,13 +103,13 @@ fn hosts_can_stay_on_their_own_network() {
     let inside = || fs::read_to_string(format!("/proc/{0}/task/{0}/children", lan.0.id())).unwrap().trim().to_owned();
     let inside = eventually(Duration::from_secs(10), inside, |child| !child.is_empty());
     // Run commands on the hosts' network, and on the first host.
-    let beside = |program: &str, args: &[&str]| {
+    let in_network = |program: &str, args: &[&str]| {
         let mut command = Command::new("nsenter");
         command.args(["--net", "--target", &inside, program]).args(args).env("DURESS_SSH", at("client"));
         command.current_dir(folder.path());
         command
     };
-    let first = |words: &str| said(beside(&at("client"), &["198.51.100.1", words]).output().unwrap());
+    let first = |tokens: &str| transcript(in_network(&at("client"), &["198.51.100.1", tokens]).output().unwrap());
     eventually(Duration::from_secs(20), || first("true"), |(code, _)| *code == Some(0));
 
     let scenario = "{target: {kind: paxos, nodes: 3}, time: 4s, limits: {min_ok: 1}, faults: [{at: 1s, lasts: 2s, \
@@ -117,23 +117,23 @@ fn hosts_can_stay_on_their_own_network() {
                     share: 30%}}], hosts: {ssh: [198.51.100.1, 198.51.100.2, 198.51.100.3], network: host}}";
     fs::write(at("lan.yaml"), scenario).unwrap();
     let duress = |args: &[&str]| {
-        beside(BINARY, &[&["run", "lan.yaml", "--world", "ssh", "--seed", "1", "--rate", "200"], args].concat())
+        in_network(BINARY, &[&["run", "lan.yaml", "--world", "ssh", "--seed", "1", "--rate", "200"], args].concat())
     };
-    let (code, words) = said(finish(duress(&[])));
-    assert!(code == Some(0) && words.contains("2 faults proven and healed"), "{code:?} {words}");
+    let (code, tokens) = transcript(finish(duress(&[])));
+    assert!(code == Some(0) && tokens.contains("2 faults proven and healed"), "{code:?} {tokens}");
     // A partition without effect is detected. Probes are retried for several seconds, so the fault must be long.
     let long = "faults=[{at: 0s, lasts: 15s, partition: {links: [[n1, n2]]}}]";
     let mut idle = duress(&["--time", "16s", "--set", long]);
     idle.env("DURESS_TEST_SABOTAGE", "partition");
-    let (code, words) = said(finish(idle));
-    assert!(code == Some(2) && words.contains("carries frames though it is cut"), "{code:?} {words}");
+    let (code, tokens) = transcript(finish(idle));
+    assert!(code == Some(2) && tokens.contains("carries frames though it is cut"), "{code:?} {tokens}");
     for (args, why) in [
         (["--faults", "partition,delay"], "faults of frames (delay) need a network of Duress's own"),
         (["--nodes", "5"], "5 nodes with `network: host` need 5 hosts, and 3 are named"),
         (["--set", "clients=2"], "add `clients: 1`"),
     ] {
-        let (code, words) = said(finish(duress(&args)));
-        assert!(code == Some(254) && words.contains(why) && !words.contains("kept in"), "{code:?} {words}");
+        let (code, tokens) = transcript(finish(duress(&args)));
+        assert!(code == Some(254) && tokens.contains(why) && !tokens.contains("kept in"), "{code:?} {tokens}");
     }
 
     // Killing the controller removes the partition's packet filters.

@@ -17,11 +17,11 @@ use crate::support::{
 
 /// How many runs are killed, and how many at a time.
 const RUNS: u64 = 100;
-const AT_A_TIME: u64 = 4;
+const CONCURRENCY: u64 = 4;
 /// The number of faults per run.
 const FAULTS: u64 = 4;
 /// The maximum delay of the kill, from the run's start or its first fault.
-const LATEST: Duration = Duration::from_millis(1000);
+const MAX_KILL_DELAY: Duration = Duration::from_millis(1000);
 
 /// Selects four fault kinds, rotating so that every kind is covered.
 fn faults(kinds: &[Kind], seed: Seed, run: u64) -> Vec<Kind> {
@@ -44,13 +44,13 @@ fn killed(directory: &Path, kinds: &[Kind], seed: Seed, run: u64) -> bool {
     command.arg("--out").arg(&out).env(name, value).env("XDG_RUNTIME_DIR", directory.join("runtime"));
     command.env("TMPDIR", directory.join("temporary"));
     let mut child = start(command.stdout(Stdio::null()).stderr(Stdio::null()));
-    let moment = seed.decide(&[run, 2]).between(Duration::ZERO, LATEST);
+    let moment = seed.decide(&[run, 2]).between(Duration::ZERO, MAX_KILL_DELAY);
     let latest = out.join("paxos-register/latest");
     let history = || std::fs::read_to_string(latest.join("history.jsonl"));
-    let hurt = |history: String| history.contains("\"evidence\"");
+    let has_fault = |history: String| history.contains("\"evidence\"");
     // On a busy machine the start alone takes seconds, so only every third run is killed by the clock alone.
     if !run.is_multiple_of(3) {
-        let begun = || history().is_ok_and(hurt) || child.0.try_wait().unwrap().is_some();
+        let begun = || history().is_ok_and(has_fault) || child.0.try_wait().unwrap().is_some();
         eventually(Duration::from_secs(120), begun, |begun| *begun);
     }
     std::thread::sleep(moment);
@@ -61,11 +61,11 @@ fn killed(directory: &Path, kinds: &[Kind], seed: Seed, run: u64) -> bool {
     // The stored run is readable, and is reported as unfinished.
     let Ok(history) = history() else { return false };
     let check = finish(duress(&["check", latest.to_str().unwrap()]));
-    let said = printed(&check);
+    let output = printed(&check);
     // A disk that lies about its syncs may have made a cluster lose data by then.
     let broken = kinds.contains(&Kind::SyncLies) && check.status.code() == Some(1);
-    assert!(check.status.code() == Some(2) || broken, "{kinds:?}, killed after {moment:?}: {said}");
-    hurt(history)
+    assert!(check.status.code() == Some(2) || broken, "{kinds:?}, killed after {moment:?}: {output}");
+    has_fault(history)
 }
 
 /// Control groups of ours.
@@ -94,22 +94,22 @@ fn a_kill_at_any_moment_leaves_nothing_behind() {
     let seed = Seed(std::process::id().into());
     println!("seed of the moments and faults: {}", seed.0);
     let kinds = all();
-    let (next, hurt) = (AtomicU64::new(0), AtomicU64::new(0));
+    let (next, has_fault) = (AtomicU64::new(0), AtomicU64::new(0));
     std::thread::scope(|scope| {
-        for _ in 0..AT_A_TIME {
+        for _ in 0..CONCURRENCY {
             scope.spawn(|| {
                 loop {
                     let run = next.fetch_add(1, Ordering::Relaxed);
                     if run >= RUNS {
                         return;
                     }
-                    hurt.fetch_add(u64::from(killed(out.path(), &kinds, seed, run)), Ordering::Relaxed);
+                    has_fault.fetch_add(u64::from(killed(out.path(), &kinds, seed, run)), Ordering::Relaxed);
                 }
             });
         }
     });
-    let hurt = hurt.into_inner();
-    assert!(hurt >= RUNS / 2, "only {hurt} of {RUNS} runs were killed during a fault");
+    let has_fault = has_fault.into_inner();
+    assert!(has_fault >= RUNS / 2, "only {has_fault} of {RUNS} runs were killed during a fault");
     // No mount, no interface, no control group, no file outside the run's directory.
     assert_eq!(machine(), before);
     assert_eq!(cgroups(Path::new("/sys/fs/cgroup")), Vec::<std::path::PathBuf>::new());
@@ -118,10 +118,10 @@ fn a_kill_at_any_moment_leaves_nothing_behind() {
         assert!(left.is_empty(), "{left:?}");
     }
     let cleanup = finish(duress(&["cleanup", "--dry-run"]));
-    let said = String::from_utf8_lossy(&cleanup.stdout);
+    let text = String::from_utf8_lossy(&cleanup.stdout);
     // `cleanup` inspects the whole machine, so ignore the leftovers of other tests.
     let ours = |line: &str| line.contains("would undo: process") && line.contains(out.path().to_str().unwrap());
-    assert!(cleanup.status.success() && !said.lines().any(ours), "{said}");
+    assert!(cleanup.status.success() && !text.lines().any(ours), "{text}");
     // The next run is unaffected.
     let mut command = duress(&["run", "--nodes", "3", "--rate", "200", "--time", "2s", "--faults", "none"]);
     command.arg("--out").arg(out.path().join("next"));

@@ -6,7 +6,7 @@ use crate::cluster::overlapping_faults::valid;
 use crate::support::{duress, finish, reserve_machine, retry};
 
 /// A metric from the evidence of a fault's start or end.
-fn figure(history: &str, fault: u64, stage: &str, name: &str) -> f64 {
+fn metric(history: &str, fault: u64, stage: &str, name: &str) -> f64 {
     let mut events = history.lines().filter_map(|line| serde_json::from_str::<serde_json::Value>(line).ok());
     let evidence = events
         .find(|event| event["type"] == "evidence" && event["fault"] == fault && event["stage"] == stage)
@@ -16,7 +16,7 @@ fn figure(history: &str, fault: u64, stage: &str, name: &str) -> f64 {
 
 #[requires("userns")]
 #[test]
-fn what_overlaps_is_proven_and_healed() {
+fn overlapping_faults_are_verified_and_healed() {
     let _machine = reserve_machine();
     let history = valid(
         "6s",
@@ -30,22 +30,22 @@ fn what_overlaps_is_proven_and_healed() {
          {at: 1500ms, lasts: 500ms, crash: n3},
          {at: 4500ms, lasts: 500ms, crash: all}",
     );
-    let lives = figure(&history, 4, "end", "lives_n1");
+    let lives = metric(&history, 4, "end", "lives_n1");
     assert!(lives >= 10.0, "{lives} lives in 2 s");
-    assert!(figure(&history, 6, "start", "connections_waiting_n3") >= 1.0);
-    let stopped = figure(&history, 1, "start", "stopped_share_n2");
+    assert!(metric(&history, 6, "start", "connections_waiting_n3") >= 1.0);
+    let stopped = metric(&history, 1, "start", "stopped_share_n2");
     assert!((0.5..1.0).contains(&stopped), "stopped for {stopped} of the time");
 }
 
 #[requires("userns")]
 #[test]
-fn a_node_that_dies_of_want_of_memory_is_the_fault_s_victim_and_comes_back() {
+fn an_injected_out_of_memory_crash_is_expected_and_healed() {
     let _machine = reserve_machine();
     // One page of headroom is too little for a growing log.
     retry("a node that runs out of memory", 6, |_| {
         let history = valid("4s", "100000", "{at: 300ms, lasts: 2500ms, memory: {who: all, headroom: 4KB}}");
         let died =
-            ["n1", "n2", "n3"].map(|node| figure(&history, 1, "end", &format!("deaths_{node}"))).iter().sum::<f64>();
+            ["n1", "n2", "n3"].map(|node| metric(&history, 1, "end", &format!("deaths_{node}"))).iter().sum::<f64>();
         assert!(!history.contains("nobody asked it to"), "an unscheduled end is on record");
         (died > 0.0).then_some(())
     });

@@ -4,7 +4,7 @@ use std::fs;
 
 use duress_testkit::requires;
 
-use crate::cluster::backends::{holds, said};
+use crate::cluster::backends::{check_backend, transcript};
 use crate::support::{duress, finish, reserve_machine};
 
 /// Faults that affect a whole virtual machine.
@@ -22,9 +22,9 @@ faults:
 
 #[requires("userns", "fuse", "qemu-system-x86_64", "/boot/vmlinuz-*")]
 #[test]
-fn virtual_machines_are_hosts_like_others() {
+fn passes_the_backend_checks() {
     let _machine = reserve_machine();
-    holds("vm", &[], &[]);
+    check_backend("vm", &[], &[]);
 }
 
 #[requires("userns", "fuse", "qemu-system-x86_64", "/boot/vmlinuz-*")]
@@ -37,14 +37,14 @@ fn suspend_power_loss_and_clock_faults_affect_the_whole_machine() {
     fs::write(&scenario, MACHINES).unwrap();
     let mut command = duress(&["run", scenario.to_str().unwrap(), "--world", "vm", "--out"]);
     command.arg(&out);
-    let (code, words) = said(finish(command));
-    assert!(code == Some(0) && words.contains("4 faults proven and healed"), "{words}");
+    let (code, tokens) = transcript(finish(command));
+    assert!(code == Some(0) && tokens.contains("4 faults proven and healed"), "{tokens}");
     let history = fs::read_to_string(out.join("machines/latest/history.jsonl")).unwrap();
     assert!(history.contains("the machine of n1 stands still") && history.contains("n2: its machine is off"));
     assert!(!history.contains("(asked"), "no process has clocks of its own");
     for (world, why) in [("vm", "(clock-freeze) need the clocks of a process"), ("local", "takes `--world vm`")] {
         let command = duress(&["run", scenario.to_str().unwrap(), "--world", world, "--faults", "clock-freeze"]);
-        let (code, words) = said(finish(command));
-        assert!(code == Some(254) && words.contains(why) && !words.contains("kept in"), "{words}");
+        let (code, tokens) = transcript(finish(command));
+        assert!(code == Some(254) && tokens.contains(why) && !tokens.contains("kept in"), "{tokens}");
     }
 }

@@ -12,39 +12,39 @@ use std::io::{BufRead, BufReader, PipeReader, Write};
 use std::process::{Child, Command, Stdio};
 
 use duress_deploy_api::Error;
-use duress_deploy_api::links::{ALL, Counters, Rule};
+use duress_deploy_api::links::{ALL, LinkCounters, Rule};
 use serde_json::Value;
 
-use crate::command::fed;
-use crate::protocol::Way;
+use crate::command::run_with_input;
+use crate::protocol::PeerFlow;
 
 /// A dry run that fails if the table cannot be created.
-const TRY: &str = "PATH=$PATH:/usr/sbin:/sbin nft --check 'add table inet duress { flags owner; }; \
+const DRY_RUN: &str = "PATH=$PATH:/usr/sbin:/sbin nft --check 'add table inet duress { flags owner; }; \
      add chain inet duress in { type filter hook input priority -300; }; \
      add rule inet duress in numgen random mod 100 < 1 drop'";
 
 /// The reason why a host cannot create the table, if any. `shell` must execute its last argument on that host.
 pub fn packet_filter_error(shell: &mut Command) -> Option<String> {
-    let said = fed(shell.arg("sh"), TRY.as_bytes()).err()?;
+    let output = run_with_input(shell.arg("sh"), DRY_RUN.as_bytes()).err()?;
     // Other errors, such as an unreachable host, say nothing about nftables.
-    let why = said.lines().find(|line| line.contains("nft") || line.contains("Error"))?;
-    let advice = match why {
-        _ if why.contains("not found") => "; install the package `nftables` there",
-        _ if why.contains("not permitted") => "; enter it as root",
+    let reason = output.lines().find(|line| line.contains("nft") || line.contains("Error"))?;
+    let advice = match reason {
+        _ if reason.contains("not found") => "; install the package `nftables` there",
+        _ if reason.contains("not permitted") => "; enter it as root",
         _ => "",
     };
-    Some(format!("{why}{advice}"))
+    Some(format!("{reason}{advice}"))
 }
 
-impl Way {
+impl PeerFlow {
     /// The chain and the address field that match this flow.
     fn chain(self) -> (&'static str, &'static str) {
-        if self.comes { ("in", "saddr") } else { ("out", "daddr") }
+        if self.inbound { ("in", "saddr") } else { ("out", "daddr") }
     }
 
     /// The name of this flow's counter for `action`.
-    fn counter(self, what: &str) -> String {
-        format!("{}-{}-{what}", self.chain().0, self.other)
+    fn counter(self, action: &str) -> String {
+        format!("{}-{}-{action}", self.chain().0, self.peer)
     }
 }
 
@@ -54,15 +54,15 @@ const LOST: &str = "lost";
 
 /// The table, and the process that owns it.
 #[derive(Debug)]
-pub(crate) struct Filter {
+pub(crate) struct PacketFilter {
     table: String,
     /// The port of the host's SSH server. It is never filtered, because the request to heal arrives through it.
     ssh: u16,
     nft: Child,
-    answers: BufReader<PipeReader>,
+    replies: BufReader<PipeReader>,
 }
 
-impl Drop for Filter {
+impl Drop for PacketFilter {
     fn drop(&mut self) {
         // The process may have exited already.
         let _ = self.nft.kill();
@@ -70,20 +70,20 @@ impl Drop for Filter {
     }
 }
 
-impl Filter {
+impl PacketFilter {
     /// Creates an empty table. Traffic on the port `ssh` will always be exempt.
     ///
     /// # Errors
     /// If `nft` is missing or the kernel refuses.
-    pub(crate) fn new(table: &str, ssh: u16) -> Result<Filter, Error> {
-        let (answers, said) = std::io::pipe().map_err(Error::failed)?;
-        let errors = said.try_clone().map_err(Error::failed)?;
+    pub(crate) fn new(table: &str, ssh: u16) -> Result<PacketFilter, Error> {
+        let (replies, output) = std::io::pipe().map_err(Error::failed)?;
+        let errors = output.try_clone().map_err(Error::failed)?;
         let mut nft = Command::new("sh");
         nft.args(["-c", "PATH=$PATH:/usr/sbin:/sbin exec nft --json --interactive"]);
-        let nft = nft.stdin(Stdio::piped()).stdout(said).stderr(errors).spawn().map_err(Error::failed)?;
-        let mut filter = Filter { table: table.into(), ssh, nft, answers: BufReader::new(answers) };
+        let nft = nft.stdin(Stdio::piped()).stdout(output).stderr(errors).spawn().map_err(Error::failed)?;
+        let mut filter = PacketFilter { table: table.into(), ssh, nft, replies: BufReader::new(replies) };
         // Hook in before other filters, so that every packet is counted.
-        filter.say(&format!(
+        filter.execute(&format!(
             "add table inet {table} {{ flags owner; }}; \
              add chain inet {table} in {{ type filter hook input priority -300; }}; \
              add chain inet {table} out {{ type filter hook output priority -300; }}"
@@ -92,8 +92,8 @@ impl Filter {
     }
 
     /// Executes commands atomically and returns the table's contents. The filter is unusable after an error.
-    fn say(&mut self, commands: &str) -> Result<Vec<Value>, Error> {
-        let refused = |why: String| Error::failed(format!("nft: {}", why.trim()));
+    fn execute(&mut self, commands: &str) -> Result<Vec<Value>, Error> {
+        let refused = |reason: String| Error::failed(format!("nft: {}", reason.trim()));
         let stdin = self.nft.stdin.as_mut().ok_or_else(|| refused("it has ended".into()))?;
         let table = &self.table;
         // Each line is a transaction, and prints nothing on success, so follow it with a listing. nft 1.0.6 prints
@@ -107,7 +107,7 @@ impl Filter {
         let mut all = Vec::new();
         for _ in lists {
             let mut line = String::new();
-            self.answers.read_line(&mut line).map_err(Error::failed)?;
+            self.replies.read_line(&mut line).map_err(Error::failed)?;
             let mut listed: Value = serde_json::from_str(&line).map_err(|_| refused(line))?;
             all.extend(listed["nftables"].as_array_mut().map(std::mem::take).unwrap_or_default());
         }
@@ -118,57 +118,58 @@ impl Filter {
     ///
     /// # Errors
     /// If the kernel refuses.
-    pub(crate) fn set(&mut self, rules: &[(Way, Rule)]) -> Result<(), Error> {
-        let Filter { table, ssh, .. } = &self;
+    pub(crate) fn set(&mut self, rules: &[(PeerFlow, Rule)]) -> Result<(), Error> {
+        let PacketFilter { table, ssh, .. } = &self;
         // Flushing keeps the counters.
         let mut commands = format!(
             "flush table inet {table}; add rule inet {table} in tcp dport {ssh} accept; \
              add rule inet {table} out tcp sport {ssh} accept"
         );
-        for (way, rule) in rules {
-            let (chain, field) = way.chain();
-            for (what, share) in [(DROPPED, if rule.drop { ALL } else { 0 }), (LOST, rule.loss)] {
-                let (counter, by_chance) = (way.counter(what), format!("numgen random mod {ALL} < {share}"));
-                let by_chance = if share == ALL { "" } else { &by_chance };
+        for (flow, rule) in rules {
+            let (chain, field) = flow.chain();
+            for (action, share) in [(DROPPED, if rule.drop { ALL } else { 0 }), (LOST, rule.loss)] {
+                let (counter, condition) = (flow.counter(action), format!("numgen random mod {ALL} < {share}"));
+                let condition = if share == ALL { "" } else { &condition };
                 if share > 0 {
                     // Writing to a `String` cannot fail.
                     let _ = write!(
                         commands,
-                        "; add counter inet {table} {counter}; add rule inet {table} {chain} ip {field} {} {by_chance} \
+                        "; add counter inet {table} {counter}; add rule inet {table} {chain} ip {field} {} {condition} \
                          counter name {counter} drop comment \"{share}\"",
-                        way.other
+                        flow.peer
                     );
                 }
             }
         }
-        self.say(&commands).map(drop)
+        self.execute(&commands).map(drop)
     }
 
     /// Reads each flow's active rule and counters from the kernel.
     ///
     /// # Errors
     /// If `nft` fails.
-    pub(crate) fn look(&mut self, ways: &[Way]) -> Result<Vec<(Rule, Counters)>, Error> {
-        let there = self.say("")?;
+    pub(crate) fn inspect(&mut self, flows: &[PeerFlow]) -> Result<Vec<(Rule, LinkCounters)>, Error> {
+        let objects = self.execute("")?;
         let counted = |counter: &str| {
-            let found = there.iter().find(|one| one["counter"]["name"] == counter);
-            found.and_then(|one| one["counter"]["packets"].as_u64()).unwrap_or(0)
+            let found = objects.iter().find(|object| object["counter"]["name"] == counter);
+            found.and_then(|object| object["counter"]["packets"].as_u64()).unwrap_or(0)
         };
         let share = |counter: &str| {
-            let counts = |one: &&Value| one["rule"]["expr"].as_array().is_some_and(|all| counts(all, counter));
-            let found = there.iter().find(counts).and_then(|one| one["rule"]["comment"].as_str());
+            let has_counter =
+                |object: &&Value| object["rule"]["expr"].as_array().is_some_and(|all| has_counter(all, counter));
+            let found = objects.iter().find(has_counter).and_then(|object| object["rule"]["comment"].as_str());
             found.and_then(|share| share.parse::<u32>().ok()).unwrap_or(0)
         };
-        let look = |way: &Way| {
-            let (dropped, lost) = (way.counter(DROPPED), way.counter(LOST));
+        let inspect = |flow: &PeerFlow| {
+            let (dropped, lost) = (flow.counter(DROPPED), flow.counter(LOST));
             let rule = Rule { drop: share(&dropped) > 0, loss: share(&lost), ..Rule::OPEN };
-            (rule, Counters { dropped: counted(&dropped), lost: counted(&lost), ..Counters::default() })
+            (rule, LinkCounters { dropped: counted(&dropped), lost: counted(&lost), ..LinkCounters::default() })
         };
-        Ok(ways.iter().map(look).collect())
+        Ok(flows.iter().map(inspect).collect())
     }
 }
 
 /// Whether a rule with these expressions has this counter.
-fn counts(expressions: &[Value], counter: &str) -> bool {
-    expressions.iter().any(|one| one["counter"] == counter)
+fn has_counter(expressions: &[Value], counter: &str) -> bool {
+    expressions.iter().any(|object| object["counter"] == counter)
 }

@@ -6,93 +6,93 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::Duration;
 
-use duress_deploy_api::links::Shots;
+use duress_deploy_api::links::BurstSpec;
 use duress_local::PROBE_PORT;
 use serde::{Deserialize, Serialize};
 
-use crate::protocol::Arrival;
+use crate::protocol::ProbeArrival;
 use crate::sync::lock;
 use crate::time::now;
 
 /// The number of probes sent between pauses. They must fit in a socket buffer.
-const BURST: u32 = 32;
+const BATCH_SIZE: u32 = 32;
 /// The pause that lets receivers catch up.
 const PAUSE: Duration = Duration::from_millis(1);
 /// Exceeds the size of any burst, so further arrivals are not ours.
-const MOST: usize = 1 << 18;
+const MAX_ARRIVALS: usize = 1 << 18;
 
 /// The header of a probe. The rest is padding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct Datagram {
-    ours: [u8; 8],
-    volley: u64,
+struct ProbeHeader {
+    magic: [u8; 8],
+    burst_id: u64,
     from: usize,
-    shot: u32,
+    sequence: u32,
     /// The send time, by the sender's clock.
-    at: i64,
+    sent_at: i64,
 }
 
-const OURS: [u8; 8] = *b"duress-u";
+const MAGIC: [u8; 8] = *b"duress-u";
 
 /// The ID of the burst being recorded, and its arrivals.
-type Heard = Mutex<(u64, Vec<Arrival>)>;
+type BurstArrivals = Mutex<(u64, Vec<ProbeArrival>)>;
 
 /// A host's socket for sending and receiving probes.
 #[derive(Debug)]
-pub(crate) struct Probes {
+pub(crate) struct ProbeSocket {
     socket: UdpSocket,
-    heard: Arc<Heard>,
+    arrivals: Arc<BurstArrivals>,
 }
 
-impl Probes {
+impl ProbeSocket {
     /// Binds the probe port and starts receiving.
     ///
     /// # Errors
     /// If the address is not local, or the port is in use.
-    pub(crate) fn new(address: Ipv4Addr) -> io::Result<Probes> {
+    pub(crate) fn new(address: Ipv4Addr) -> io::Result<ProbeSocket> {
         let socket = UdpSocket::bind((address, PROBE_PORT))?;
-        let (listening, heard) = (socket.try_clone()?, Arc::<Heard>::default());
-        let hears = heard.clone();
+        let (listening, arrivals) = (socket.try_clone()?, Arc::<BurstArrivals>::default());
+        let shared = arrivals.clone();
         // This thread runs until the agent exits.
-        thread::spawn(move || listen(&listening, &hears));
-        Ok(Probes { socket, heard })
+        thread::spawn(move || listen(&listening, &shared));
+        Ok(ProbeSocket { socket, arrivals })
     }
 
     /// Sends a burst to each address. A probe that fails to send counts as lost.
-    pub(crate) fn fire(&self, volley: u64, from: usize, to: &[Ipv4Addr], shots: &Shots) {
-        let mut bytes = vec![0; shots.size];
+    pub(crate) fn send_burst(&self, burst_id: u64, from: usize, to: &[Ipv4Addr], spec: &BurstSpec) {
+        let mut bytes = vec![0; spec.size];
         let mut sent = 0;
-        for shot in 0..shots.count {
+        for sequence in 0..spec.count {
             for other in to {
-                let datagram = Datagram { ours: OURS, volley, from, shot, at: now() };
+                let datagram = ProbeHeader { magic: MAGIC, burst_id, from, sequence, sent_at: now() };
                 // The header fits in the smallest allowed probe.
                 let _ = postcard::to_slice(&datagram, &mut bytes);
                 let _ = self.socket.send_to(&bytes, (*other, PROBE_PORT));
                 sent += 1;
-                if sent % BURST == 0 {
+                if sent % BATCH_SIZE == 0 {
                     thread::sleep(PAUSE);
                 }
             }
-            thread::sleep(shots.every);
+            thread::sleep(spec.every);
         }
     }
 
     /// Returns the arrivals of the previous burst, and starts recording the given one.
-    pub(crate) fn hear(&self, volley: u64) -> Vec<Arrival> {
-        std::mem::replace(&mut *lock(&self.heard), (volley, Vec::new())).1
+    pub(crate) fn take_arrivals(&self, burst_id: u64) -> Vec<ProbeArrival> {
+        std::mem::replace(&mut *lock(&self.arrivals), (burst_id, Vec::new())).1
     }
 }
 
-fn listen(socket: &UdpSocket, heard: &Heard) {
+fn listen(socket: &UdpSocket, arrivals: &BurstArrivals) {
     let mut buffer = [0; 1 << 11];
     loop {
         // Errors refer to earlier sends, for example to a closed port.
         let Ok((length, _)) = socket.recv_from(&mut buffer) else { continue };
-        let Ok((datagram, _)) = postcard::take_from_bytes::<Datagram>(&buffer[..length]) else { continue };
-        let Datagram { ours, volley, from, shot, at } = datagram;
-        let mut heard = lock(heard);
-        if ours == OURS && volley == heard.0 && heard.1.len() < MOST {
-            heard.1.push(Arrival { from, shot, took: now() - at });
+        let Ok((datagram, _)) = postcard::take_from_bytes::<ProbeHeader>(&buffer[..length]) else { continue };
+        let ProbeHeader { magic, burst_id, from, sequence, sent_at } = datagram;
+        let mut arrivals = lock(arrivals);
+        if magic == MAGIC && burst_id == arrivals.0 && arrivals.1.len() < MAX_ARRIVALS {
+            arrivals.1.push(ProbeArrival { from, sequence, latency_nanos: now() - sent_at });
         }
     }
 }
