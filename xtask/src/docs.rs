@@ -14,9 +14,12 @@ const GENERATORS: &[(&str, &str)] = &[("harness/cli", "generated_docs"), ("targe
 
 pub(crate) fn run(root: &Path, check: bool) -> Result<(), String> {
     // `--workspace` reuses the build of the test suite. One thread, because some tests write to the same page.
-    let mut command = cargo(root, &["test", "--quiet", "--workspace", "--tests", "--", "--test-threads=1"]);
-    command.args(GENERATORS.iter().map(|(_, module)| format!("{module}::")));
-    execute(if check { command.env_remove(WRITE) } else { command.env(WRITE, "1") })
+    // One filter per command, because the main-thread harness accepts only one.
+    GENERATORS.iter().try_for_each(|(_, module)| {
+        let mut command = cargo(root, &["test", "--quiet", "--workspace", "--tests", "--", "--test-threads=1"]);
+        command.arg(format!("{module}::"));
+        execute(if check { command.env_remove(WRITE) } else { command.env(WRITE, "1") })
+    })
 }
 
 #[cfg(test)]

@@ -50,7 +50,7 @@ pub fn enter(args: &[OsString], network: Network) -> Result<SandboxProcess, Depl
     let lifeline_inside = move_to_high_fd(lifeline_inside)?;
 
     let (args, env) = (pointers(&image.args), pointers(&image.env));
-    // SAFETY: `first_process` makes only system calls on memory prepared above.
+    // SAFETY: `exec_init` makes only system calls on memory prepared above.
     let cloned = unsafe {
         namespaces::clone(network, || exec_init(&args, &env, start.as_raw_fd(), lifeline_inside.as_raw_fd()))
     };

@@ -48,7 +48,7 @@ pub struct Config {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Message {
     /// Forwards a client's proposal to the commander.
-    RequestKind {
+    Ask {
         /// The consensus instance.
         thing: InstanceId,
         /// The proposal.
@@ -130,7 +130,7 @@ impl Machine for Generals {
                 effects.observe(Observation::Status(self.status(now)));
                 effects.set_timer(Tick, self.config.round / 4);
             }
-            Input::Message { message: Message::RequestKind { thing: instance, value }, .. } => {
+            Input::Message { message: Message::Ask { thing: instance, value }, .. } => {
                 self.log_order(instance, value, effects)
             }
             Input::Message { from, message: Message::Order { thing: instance, given, order, path } } => {
@@ -186,7 +186,7 @@ impl Generals {
         if commander == self.me {
             return self.log_order(instance.clone(), value, effects);
         }
-        effects.send(commander, Message::RequestKind { thing: instance.clone(), value });
+        effects.send(commander, Message::Ask { thing: instance.clone(), value });
     }
 
     /// Logs the intent to issue an order, if the instance is new.

@@ -79,7 +79,7 @@ pub struct Message {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Payload {
     /// Forwards a client's proposal and requests retransmission of the receiver's messages.
-    RequestKind(Order),
+    Ask(Order),
     /// The primary's pre-prepare. After view 0, includes a quorum of view changes as proof.
     Propose(Order, Vec<(NodeId, Prepared)>),
     /// The sender accepted this pre-prepare.
@@ -138,7 +138,7 @@ impl InstanceState {
     /// Records a received message.
     fn record(&mut self, from: NodeId, view: u32, payload: &Payload) {
         let (view, payload) = match payload {
-            Payload::RequestKind(order) => {
+            Payload::Ask(order) => {
                 self.proposal = self.proposal.or(*order);
                 return;
             }
@@ -230,7 +230,7 @@ impl Machine for Pbft {
                 let (Stand { view, decided, .. }, order) = (state.stand, state.proposal);
                 let primary = rotating_leader(&instance, view, self.config.nodes);
                 if primary != self.me && decided.is_none() {
-                    effects.send(primary, Message { thing: instance.clone(), view, say: Payload::RequestKind(order) });
+                    effects.send(primary, Message { thing: instance.clone(), view, say: Payload::Ask(order) });
                 }
                 self.advance(&instance, at, effects);
             }
@@ -251,10 +251,9 @@ impl Machine for Pbft {
                 let there = state.view_changes(*view);
                 proposed(order) && proof.iter().all(|one| there.contains(one))
             }
-            Payload::RequestKind(order)
-            | Payload::Prepare(order)
-            | Payload::Commit(order)
-            | Payload::Decided(order) => proposed(order),
+            Payload::Ask(order) | Payload::Prepare(order) | Payload::Commit(order) | Payload::Decided(order) => {
+                proposed(order)
+            }
             Payload::Change(prepared) => prepared.is_none() || *prepared == state.stand.prepared,
         }
     }
@@ -327,7 +326,7 @@ impl Pbft {
         at: Duration,
         effects: &mut Effects<Self>,
     ) {
-        if let Payload::RequestKind(_) = payload {
+        if let Payload::Ask(_) = payload {
             for payload in self.current_messages(&instance) {
                 let message =
                     Message { thing: instance.clone(), view: self.instances[&instance].stand.view, say: payload };
@@ -431,7 +430,7 @@ impl Pbft {
                 timed_out.push((instance.clone(), view.saturating_add(1)));
             } else if at >= state.last_sent + retry {
                 state.last_sent = at;
-                retransmissions.push((instance.clone(), Payload::RequestKind(state.proposal)));
+                retransmissions.push((instance.clone(), Payload::Ask(state.proposal)));
             }
         }
         for (instance, view) in timed_out {

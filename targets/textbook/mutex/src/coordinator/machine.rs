@@ -35,7 +35,7 @@ pub struct Config {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Message {
     /// Requests the lock for a client.
-    RequestKind {
+    Ask {
         /// The client request.
         who: RequestOrigin,
         /// The lease duration.
@@ -213,7 +213,7 @@ impl Coordinator {
 
     fn receive(&mut self, from: NodeId, message: Message, at: Duration, effects: &mut Effects<Self>) {
         match message {
-            Message::RequestKind { who: origin, lease } => match &self.holder {
+            Message::Ask { who: origin, lease } => match &self.holder {
                 // The grant was lost or is still in flight.
                 Some(holder) if (holder.origin, holder.node) == (origin, from) => {
                     let message = Message::Enter { who: origin, token: holder.token };
@@ -298,7 +298,7 @@ impl Coordinator {
         let expired: Vec<PendingRequest> = expired;
         for waiting in expired {
             let refusal = match waiting.message {
-                Message::RequestKind { who: origin, .. } => {
+                Message::Ask { who: origin, .. } => {
                     self.abandoned.insert(origin);
                     Refusal::Unavailable
                 }
@@ -328,7 +328,7 @@ impl Coordinator {
     ) {
         let message = match ask {
             RequestKind::Ping => return self.respond(id, Ok(Granted::Done), effects),
-            RequestKind::Acquire { lease, .. } => Message::RequestKind { who: origin, lease },
+            RequestKind::Acquire { lease, .. } => Message::Ask { who: origin, lease },
             RequestKind::Renew { token, lease, .. } => Message::Stay { who: origin, token, lease },
             RequestKind::Release { token, .. } => {
                 self.released_token = self.released_token.max(token);

@@ -57,7 +57,7 @@ pub struct Message {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Payload {
     /// Requests a vote.
-    RequestKind,
+    Ask,
     /// Grants a vote.
     Vote,
     /// Asks the receiver to relinquish a vote.
@@ -253,7 +253,7 @@ impl Maekawa {
         self.clock = self.clock.max(clock);
         let known = self.relinquished.get(&from).copied().unwrap_or(0);
         match (kind, &mut self.section) {
-            (Payload::RequestKind, _) => {
+            (Payload::Ask, _) => {
                 if let Some(voted) = self.voted.filter(|(voted, _)| *voted == stamp) {
                     return self.send(from, voted, Payload::Vote, at, effects);
                 }
@@ -323,7 +323,7 @@ impl Maekawa {
         let SectionState::Requesting { stamp, votes } = &self.section else { return };
         let (stamp, votes) = (*stamp, votes.clone());
         for to in voters(self.me, self.config.nodes).into_iter().filter(|node| !votes.contains(node)) {
-            self.send(to, (stamp, 0), Payload::RequestKind, at, effects);
+            self.send(to, (stamp, 0), Payload::Ask, at, effects);
         }
     }
 

@@ -49,7 +49,7 @@ pub enum Message {
         clock: u64,
     },
     /// Requests permission to enter.
-    RequestKind {
+    Ask {
         /// The request's timestamp.
         since: u64,
     },
@@ -222,7 +222,7 @@ impl RicartAgrawala {
         self.last_sent = at;
         let (message, answered) = match &self.section {
             SectionState::Starting { welcomed } => (Message::Hello, welcomed),
-            SectionState::Requesting { since, permissions } => (Message::RequestKind { since: *since }, permissions),
+            SectionState::Requesting { since, permissions } => (Message::Ask { since: *since }, permissions),
             SectionState::Outside | SectionState::Inside { .. } => return,
         };
         for to in self.peers().filter(|node| !answered.contains(node)) {
@@ -238,7 +238,7 @@ impl RicartAgrawala {
                 if let SectionState::Requesting { since, permissions } = &self.section
                     && !permissions.contains(&from)
                 {
-                    effects.send(from, Message::RequestKind { since: *since });
+                    effects.send(from, Message::Ask { since: *since });
                 }
             }
             Message::Welcome { clock } => {
@@ -247,7 +247,7 @@ impl RicartAgrawala {
                     welcomed.insert(from);
                 }
             }
-            Message::RequestKind { since } => {
+            Message::Ask { since } => {
                 self.merge_clock(since);
                 self.deferred.insert(from, since);
                 self.reply_to_deferred(at, effects);
