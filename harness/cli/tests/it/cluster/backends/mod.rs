@@ -2,7 +2,6 @@
 
 mod compose;
 mod docker;
-mod qemu;
 mod ssh;
 
 use std::fs;
@@ -81,7 +80,7 @@ pub(super) fn check_backend(world: &str, settings: &[(&str, &str)], hosts: &[&st
 }
 
 /// Fills `folder` with a minimal root file system: these programs from `/usr/bin`, and their libraries.
-fn minimal_root(folder: &Path, programs: &[&str]) {
+pub(super) fn minimal_root(folder: &Path, programs: &[&str]) {
     let mut files: Vec<String> = programs.iter().map(|program| format!("/usr/bin/{program}")).collect();
     let needs = Command::new("ldd").args(&files).output().unwrap();
     let needs = String::from_utf8_lossy(&needs.stdout).into_owned();

@@ -1,5 +1,6 @@
 //! Tests that run beside no other cluster, because they saturate the processors or inspect the whole machine.
 
+mod disk_image;
 mod killed_controller;
 mod process_faults;
 mod qemu;

@@ -37,14 +37,14 @@ fn suspend_power_loss_and_clock_faults_affect_the_whole_machine() {
     fs::write(&scenario, MACHINES).unwrap();
     let mut command = duress(&["run", scenario.to_str().unwrap(), "--world", "vm", "--out"]);
     command.arg(&out);
-    let (code, tokens) = transcript(finish(command));
-    assert!(code == Some(0) && tokens.contains("4 faults proven and healed"), "{tokens}");
+    let (code, output) = transcript(finish(command));
+    assert!(code == Some(0) && output.contains("4 faults proven and healed"), "{output}");
     let history = fs::read_to_string(out.join("machines/latest/history.jsonl")).unwrap();
     assert!(history.contains("the machine of n1 stands still") && history.contains("n2: its machine is off"));
     assert!(!history.contains("(asked"), "no process has clocks of its own");
     for (world, why) in [("vm", "(clock-freeze) need the clocks of a process"), ("local", "takes `--world vm`")] {
         let command = duress(&["run", scenario.to_str().unwrap(), "--world", world, "--faults", "clock-freeze"]);
-        let (code, tokens) = transcript(finish(command));
-        assert!(code == Some(254) && tokens.contains(why) && !tokens.contains("kept in"), "{tokens}");
+        let (code, output) = transcript(finish(command));
+        assert!(code == Some(254) && output.contains(why) && !output.contains("kept in"), "{output}");
     }
 }

@@ -4,13 +4,13 @@ use std::process::Command;
 
 use duress_testkit::requires;
 
-use super::{minimal_root, transcript};
-use crate::support::{duress, finish, share_machine};
+use crate::cluster::backends::{minimal_root, transcript};
+use crate::support::{duress, finish, reserve_machine};
 
 #[requires("userns", "fuse", "qemu-system-x86_64", "/boot/vmlinuz-*", "mke2fs", "etcd")]
 #[test]
 fn programs_run_from_a_user_disk_image() {
-    let _machine = share_machine();
+    let _machine = reserve_machine();
     let folder = tempfile::tempdir().unwrap();
     let (root, disk) = (folder.path().join("root"), folder.path().join("disk"));
     minimal_root(&root, &["etcd"]);
@@ -22,6 +22,6 @@ fn programs_run_from_a_user_disk_image() {
     // On a busy machine a write takes seconds, and too few would complete within the default timeout.
     command.args(["--set", "target.client.timeout=20s"]);
     command.args(["--set", "target.ready.within=4m", "--set"]).arg(format!("hosts.disk={}", disk.display()));
-    let (code, tokens) = transcript(finish(command));
-    assert!(code == Some(0), "{tokens}");
+    let (code, output) = transcript(finish(command));
+    assert!(code == Some(0), "{output}");
 }
