@@ -13,12 +13,12 @@ pub(crate) fn hunt(scenario: &str, bug: Option<Bug>, seed: u64, seeds: u64, opti
     command.args(["--bug", bug.map_or("none", Bug::name)]).args(options);
     command.args(["--seed", &seed.to_string(), "--seeds", &seeds.to_string()]).arg("--out").arg(out.path());
     let output = command.output().expect("duress can be started");
-    let tokens = || String::from_utf8_lossy(&output.stderr).into_owned();
+    let stderr = || String::from_utf8_lossy(&output.stderr).into_owned();
     let results: Value =
-        serde_json::from_slice(&output.stdout).unwrap_or_else(|e| panic!("{scenario}: {e}: {}", tokens()));
+        serde_json::from_slice(&output.stdout).unwrap_or_else(|e| panic!("{scenario}: {e}: {}", stderr()));
     // 0 valid, 1 invalid.
     let wanted = if results["failed"] == 0 { 0 } else { 1 };
-    assert_eq!(output.status.code(), Some(wanted), "{scenario}: {}", tokens());
+    assert_eq!(output.status.code(), Some(wanted), "{scenario}: {}", stderr());
     if let Some(bug) = bug {
         results["findings"].as_array().into_iter().flatten().for_each(|finding| needs(bug, finding));
     }
@@ -31,7 +31,7 @@ fn needs(bug: Bug, finding: &Value) {
     let (with, planted) = (std::fs::read_to_string(file).expect("it can be read"), format!("bug: {}", bug.name()));
     assert!(with.contains(&planted), "{with}");
     std::fs::write(file, with.replace(&planted, "bug: none")).expect("it can be written");
-    let output = binary().args(["replay", file]).output().expect("duress starts");
+    let output = binary().args(["replay", file, "--search", "0s"]).output().expect("duress starts");
     // Exit code 2: the trace differs, and there is no violation.
     assert_eq!(output.status.code(), Some(2), "{}\n{with}", String::from_utf8_lossy(&output.stdout));
 }
