@@ -1,6 +1,6 @@
 //! A deterministic simulator of a cluster, its network, disks, clocks and clients, on one thread in virtual time.
 //!
-//! [`CaseRunner::run`] executes a [`SimPlan`] with the same machines, generators, schedules and history format as a real
+//! [`Simulator::run`] executes a [`SimPlan`] with the same machines, generators, schedules and history format as a real
 //! run, so the same checkers apply. Time jumps from event to event, so idle time is free. A run is determined by its
 //! plan and seed and can be replayed exactly: this crate uses no files, sockets, threads, wall clocks, random streams
 //! or hash-map order.

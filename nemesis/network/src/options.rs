@@ -6,7 +6,7 @@ use std::path::PathBuf;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FabricOptions {
     /// The maximum total size of delayed frames on all links, in bytes. Excess frames are dropped and counted as
-    /// [`overflowed`](crate::Counters::overflowed).
+    /// [`overflowed`](crate::LinkCounters::overflowed).
     pub max_delayed_bytes: usize,
     /// The pcapng file that records every frame and its outcome. Large frames are truncated, and the file is limited to
     /// one gigabyte.

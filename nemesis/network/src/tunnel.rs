@@ -41,7 +41,7 @@ impl Tunnel {
         Ok(Tunnel { socket: PacketSocket::open(interface).map_err(failed)?, closed: AtomicBool::new(false) })
     }
 
-    /// Passes incoming frames to `sink` in ordered batches, until the tunnel is [closed](Tunnel::cut).
+    /// Passes incoming frames to `sink` in ordered batches, until the tunnel is [closed](Tunnel::close).
     ///
     /// # Errors
     /// If `sink` or the interface fails.

@@ -121,7 +121,7 @@ pub enum Input<M: Machine> {
 /// **Ordering contract.** `Append` and `Rewrite` change the log's contents but promise nothing
 /// about the disk: after a crash they may be gone, wholly or in part. `Sync` asks for an
 /// [`Input::Durable`] once everything before it is on disk. An effect that requires a write to be
-/// durable is *held by the machine* until that input; [`Journal`] does so. No driver delays a
+/// durable is *held by the machine* until that input; [`Journal`](crate::Journal) does so. No driver delays a
 /// `Send` or `Respond` for the disk's sake.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Effect<M: Machine> {
