@@ -59,7 +59,7 @@ impl Machine for Node {
         }
     }
 
-    fn step(&mut self, input: Input<Node>, now: Reading, effects: &mut Effects<Node>) {
+    fn step(&mut self, input: Input<Node>, now: ClockReading, effects: &mut Effects<Node>) {
         let before = self.status(now);
         match input {
             Input::Started { recovered } => {
@@ -91,7 +91,7 @@ impl Machine for Node {
         }
     }
 
-    fn status(&self, _now: Reading) -> Status {
+    fn status(&self, _now: ClockReading) -> Status {
         let raft = &self.raw.raft;
         Status {
             role: match raft.state {
