@@ -68,7 +68,7 @@ pub const INITIAL: Opt = Opt::text(
     "a value, a map such as x=0,y=0, or any",
     |text| text.parse::<Initial>().is_ok(),
     "nil",
-    "What there is at first; any if nobody knows.",
+    "The initial value; any if it is unknown.",
 )
 .unset();
 

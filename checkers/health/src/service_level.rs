@@ -74,7 +74,7 @@ impl Checker for ServiceLevel {
         let summary = sentences.collect::<Vec<_>>().join(" ");
         let mut report = if !run.complete && !checks.is_empty() {
             // The cause of the early end, such as a lost host, may have distorted the metrics.
-            Report::unknown(self.name(), Class::Inconclusive, format!("Of a part of the run only. {summary}"))
+            Report::unknown(self.name(), Class::Inconclusive, format!("Only part of the run was checked. {summary}"))
         } else if checks.iter().flat_map(|(measured, _)| measured).any(|(_, met)| !met) {
             Report { class: Some(Class::Unavailable), ..Report::invalid(self.name(), summary) }
         } else if checks.iter().any(|(measured, _)| measured.is_none()) {

@@ -67,7 +67,7 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
             if !unexpected.is_empty() {
                 let (ids, description) = (list_values(&unexpected), describe_op(operation));
                 findings.add_violation(
-                    format!("Nobody had written {ids}{}, which {description} shows.", of_key(key)),
+                    format!("No operation wrote {ids}{}, which {description} shows.", of_key(key)),
                     vec![at],
                 );
             }

@@ -16,7 +16,7 @@ use crate::operations::{by_key, end};
 
 pub(crate) const CONSENSUS: InvariantChecker = InvariantChecker {
     name: "consensus",
-    description: "all are told the same value of a thing, and somebody proposed it: propose v -> decided",
+    description: "all clients decide the same value, and that value was proposed: propose v -> decided",
     check,
 };
 
@@ -43,12 +43,14 @@ fn check(history: &Run<'_>, _: &Settings) -> Result<Findings, UnsupportedInput> 
             let value = operation.result.as_ref().unwrap_or(&Value::Nil);
             match proposed.get(value) {
                 _ if value.is_nil() => {}
-                None => findings
-                    .add_violation(format!("{} was told what nobody proposed.", describe_op(operation)), vec![at]),
+                None => findings.add_violation(
+                    format!("{} returned a value that was never proposed.", describe_op(operation)),
+                    vec![at],
+                ),
                 Some(by) if history.operations[*by].invoked.index > end(operation) => {
                     let by = *by;
                     let message = format!(
-                        "{} was told what was proposed only later, by {}.",
+                        "{} returned a value that was proposed only later, by {}.",
                         describe_op(operation),
                         describe_op(&history.operations[by])
                     );

@@ -96,7 +96,7 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
             if let Some((register, value)) = unexpected {
                 let description = describe_op(&history.operations[*at]);
                 findings.add_violation(
-                    format!("Nobody had written {value} to {register}{}, which {description} shows.", of_key(key)),
+                    format!("No operation wrote {value} to {register}{}, which {description} shows.", of_key(key)),
                     vec![*at],
                 );
             }

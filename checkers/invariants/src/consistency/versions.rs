@@ -80,7 +80,7 @@ impl<'h> RegisterHistory<'h> {
                 };
                 let (read, write) = (read.map(version), write.map(version));
                 if write == Some(NIL) {
-                    let reason = "it writes what was there at first, so that nobody can tell which of both was read";
+                    let reason = "it writes the initial value, so a read of that value is ambiguous";
                     return Err(UnsupportedInput::new(operation, reason));
                 }
                 drafts.push(CandidateAccess { operation: at, key, read, write, certain });
@@ -180,7 +180,7 @@ impl<'h> RegisterHistory<'h> {
             let description = describe_op(operation);
             let message = match failed.contains(&(operation.op.key.as_ref(), observed_value(operation))) {
                 true => format!("The write of what was read{key} had failed: {description}."),
-                false => format!("Nobody wrote what was read{key}: {description}."),
+                false => format!("A read returned a value that was never written{key}: {description}."),
             };
             findings.add_violation(message, vec![*at]);
         }

@@ -136,7 +136,7 @@ impl<'h> Logs<'h> {
         for (key, value, record) in self.records() {
             let Some(poller) = record.poller else { continue };
             if record.senders.iter().all(|at| self.outcome(*at) == Outcome::Fail) {
-                let reason = if record.senders.is_empty() { "that nobody sent" } else { "whose send had failed" };
+                let reason = if record.senders.is_empty() { "that was never sent" } else { "whose send had failed" };
                 let core: Vec<usize> = record.senders.iter().copied().take(1).chain([poller]).collect();
                 anomalies.invalid("aborted-read", &core, || {
                     format!("{value} was polled from {key}, {reason}: {}.", self.describe(poller))

@@ -12,7 +12,7 @@ use crate::prefix_sums::FenwickTree;
 
 pub(crate) const MUTEX_FAIR: InvariantChecker = InvariantChecker {
     name: "mutex-fair",
-    description: "one holder at a time, first come first served, nobody starves: acquire, release",
+    description: "one holder at a time, first come first served, no starvation: acquire, release",
     check: mutex_fair,
 };
 

@@ -52,7 +52,7 @@ pub struct MutualExclusion {
 }
 
 const FENCING: Opt =
-    Opt::flag("fencing", false, "Whether what the locks protect refuses old tokens, so that two holders do no harm.");
+    Opt::flag("fencing", false, "Whether the protected resource rejects stale tokens, which makes two holders safe.");
 
 impl Checker for MutualExclusion {
     fn name(&self) -> &'static str {
@@ -87,7 +87,7 @@ impl Checker for MutualExclusion {
             if idle.ungranted > 0 {
                 let requests = text::count(idle.ungranted, "request");
                 ungranted
-                    .push(format!("Remark: {requests} for {lock} were in vain after the heal, though nobody held it."));
+                    .push(format!("Remark: {requests} for {lock} failed after the heal, although the lock was free."));
             }
             overlaps.extend(overlapping(holdings));
             tokens.extend(token_order(run, lock, operations));
