@@ -76,8 +76,9 @@ impl FromStr for AnomalyName {
             _ => match ALL.iter().find(|phenomenon| phenomenon.name().eq_ignore_ascii_case(base)) {
                 Some(phenomenon) => std::slice::from_ref(phenomenon),
                 None => {
-                    let names = Phenomenon::ALL.map(Phenomenon::name).join(", ");
-                    return Err(format!("the anomalies are G1, G2, {names}; a cycle may end in -process or -realtime"));
+                    // `join` on this array gets unrolled, and LLVM then spends minutes on its length checks.
+                    let names = ALL.iter().fold("G1, G2".to_owned(), |names, next| names + ", " + next.name());
+                    return Err(format!("the anomalies are {names}; a cycle may end in -process or -realtime"));
                 }
             },
         };
