@@ -2,6 +2,7 @@
 import json
 import sys
 import urllib.request
+from http.client import HTTPException
 
 url = f"http://{sys.argv[1]}:8000/"
 
@@ -19,7 +20,7 @@ def carry_out(op):
 for line in sys.stdin:
     try:
         answer = carry_out(json.loads(line))
-    except OSError as error:
+    except (OSError, HTTPException) as error:
         # Only who was never asked has certainly done nothing.
         refused = isinstance(getattr(error, "reason", None), ConnectionRefusedError)
         answer = {"type": "fail" if refused else "info", "error": type(error).__name__}

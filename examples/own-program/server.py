@@ -11,6 +11,7 @@ import sys
 import threading
 import time
 import urllib.request
+from http.client import HTTPException
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 address, primary = sys.argv[1:]
@@ -36,7 +37,7 @@ def copy():
         try:
             for entry in json.loads(ask(f"/?from={len(log)}")):
                 apply(entry)
-        except OSError:
+        except (OSError, HTTPException):
             pass
         time.sleep(0.02)
 
@@ -70,7 +71,7 @@ class Handler(BaseHTTPRequestHandler):
     def forward(self, body=None):
         try:
             self.answer(ask(self.path, body))
-        except OSError:
+        except (OSError, HTTPException):
             self.answer(b"", 502)
 
     def answer(self, body, status=200):

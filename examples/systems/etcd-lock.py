@@ -4,6 +4,7 @@ import json
 import sys
 import urllib.error
 import urllib.request
+from http.client import HTTPException
 
 
 def ask(path, **body):
@@ -35,6 +36,6 @@ def carry_out(op):
 for line in sys.stdin:
     try:
         print(json.dumps(carry_out(json.loads(line))))
-    except (OSError, ValueError) as error:
+    except (OSError, HTTPException, ValueError) as error:
         refused = isinstance(getattr(error, "reason", None), ConnectionRefusedError)
         print(json.dumps({"type": "fail" if refused else "info", "error": type(error).__name__}))

@@ -152,7 +152,7 @@ fn is_disconnect(text: &str) -> bool {
     static DISCONNECT: LazyLock<Regex> = LazyLock::new(|| {
         regex(concat!(
             r"\b(Connection(Reset|Refused|Aborted)?Error|BrokenPipeError|TimeoutError|socket\.timeout",
-            r"|KeyboardInterrupt|No route to host|Network is unreachable",
+            r"|IncompleteRead|RemoteDisconnected|KeyboardInterrupt|No route to host|Network is unreachable",
             r"|(Socket|SocketTimeout|Connect|NoRouteToHost|ClosedChannel|Interrupted)Exception",
             r"|Connection reset|Broken pipe|ECONNRESET|ECONNREFUSED|EPIPE|ETIMEDOUT|EHOSTUNREACH)\b",
         ))
@@ -183,6 +183,10 @@ fn python_traceback(context: &Context<'_>) -> Option<Severity> {
     // Output of other threads can come between the heading and the first frame.
     let first_frame = context.after.lines().take(MAX_INTERLEAVED_LINES).find(|line| line.contains("  File \""));
     if first_frame.is_some_and(|frame| !OUTERMOST.is_match(frame)) || is_disconnect(context.message()) {
+        return None;
+    }
+    // The process was killed right after the heading, so the exception may have been a handled one.
+    if first_frame.is_none() && context.message().is_empty() {
         return None;
     }
     // `logging.exception` at the top level prints a log record first, ahead of any chained tracebacks.

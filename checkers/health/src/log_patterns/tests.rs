@@ -57,6 +57,9 @@ const HARMLESS: &[&str] = &[
      During handling of the above exception, another exception occurred:\n\n\
      Traceback (most recent call last):\n  File \"b.py\", line 9, in <module>\nValueError: invalid literal",
     "Traceback (most recent call last):\n  File \"a.py\", line 2, in <module>\n    serve()\nKeyboardInterrupt",
+    "Traceback (most recent call last):\n  File \"threading.py\", line 1045, in _bootstrap_inner\n\
+     http.client.IncompleteRead: IncompleteRead(0 bytes read, 2 more expected)",
+    "Exception occurred during processing of request from ('10.0.0.2', 4000)\nTraceback (most recent call last):",
     "Traceback (most recent call last):\n---\nTraceback (most recent call last):\n  \
      File \"socketserver.py\", line 691, in process_request_thread\nValueError: invalid literal",
     "starting\nNode.js v20.20.2",
