@@ -54,7 +54,7 @@ impl Machine for Node {
             Input::Request { id, request: op } => {
                 let here = self.me == PRIMARY || (op.f.is_read() && self.config.reads_anywhere);
                 let response = if !here {
-                    Reply::refused(Disposition::Redirect(PRIMARY), "not-the-keeper")
+                    Reply::refused(Disposition::Redirect(PRIMARY), "not-the-primary")
                 } else if op.f.is_read() {
                     Reply::ok(self.registers.get(&op.key).cloned().unwrap_or_default())
                 } else {
@@ -78,7 +78,7 @@ struct Mirrors;
 
 static OPTIONS: &[Opt] = &[
     Opt::nodes(2..=9, 3),
-    Opt::choice("reads", &[("keeper", "the keeper"), ("anywhere", "every node")], "Who answers reads."),
+    Opt::choice("reads", &[("primary", "the primary"), ("anywhere", "every node")], "The nodes that serve reads."),
 ];
 
 impl Target for Mirrors {
@@ -87,7 +87,7 @@ impl Target for Mirrors {
     }
 
     fn about(&self) -> &'static str {
-        "registers that one node keeps and all others mirror"
+        "registers stored on one node and mirrored by the others"
     }
 
     fn options(&self) -> &'static [Opt] {
@@ -96,7 +96,7 @@ impl Target for Mirrors {
 
     fn facts(&self, options: &Opts) -> Result<TargetFacts, OptionError> {
         let groups = vec![Group::servers(options.integer("nodes") as u16)];
-        let sticky = options.choice("reads") == "keeper";
+        let sticky = options.choice("reads") == "primary";
         Ok(TargetFacts { groups, sticky, functions: (&["read", "write"]).into(), ..TargetFacts::default() })
     }
 }

@@ -64,7 +64,7 @@ struct RunOutput {
 pub fn run(scenario: &ScenarioBuilder, options: &RunOptions) -> Result<CheckReport, Failure> {
     let yaml = scenario.build()?.to_yaml();
     let temporary =
-        tempfile::tempdir().map_err(|e| Failure::infrastructure("can't create a temporary directory", e))?;
+        tempfile::tempdir().map_err(|e| Failure::infrastructure("cannot create a temporary directory", e))?;
     let file = temporary.path().join("scenario.yaml");
     files::write(&file, yaml.as_bytes())?;
 
@@ -80,7 +80,7 @@ pub fn run(scenario: &ScenarioBuilder, options: &RunOptions) -> Result<CheckRepo
     command.env_remove("GITHUB_ACTIONS");
 
     let binary = options.binary.display();
-    let output = command.output().map_err(|e| Failure::infrastructure(&format!("can't start {binary}"), e))?;
+    let output = command.output().map_err(|e| Failure::infrastructure(&format!("cannot start {binary}"), e))?;
     // A run that could not be completed prints results too, but exits with 254.
     let has_verdict = matches!(output.status.code(), Some(0..=2));
     match serde_json::from_slice(&output.stdout) {

@@ -68,12 +68,12 @@ fn conclude(mut arguments: Arguments, required: bool, cases: Vec<Case>) -> Concl
             continue;
         };
         *lacking.entry(reason.clone()).or_default() += 1;
-        let fails = move || Err(Failed::from(format!("this machine lacks something: {reason}")));
+        let fails = move || Err(Failed::from(format!("missing test requirement: {reason}")));
         trials.push(Trial::test(name, fails).with_ignored_flag(!required));
     }
     if !required && !arguments.list {
         for (reason, count) in lacking {
-            eprintln!("SKIPPED: {count} tests can't run on this machine: {reason}");
+            eprintln!("SKIPPED: {count} tests cannot run on this machine: {reason}");
         }
     }
     libtest_mimic::run(&arguments, trials)

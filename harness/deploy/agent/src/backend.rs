@@ -48,7 +48,7 @@ impl Backend for RemoteBackend {
         }
         self.0
             .check(hosts, placement)
-            .map_err(|reason| Error::failed(format!("--world {} can't be had: {reason}", self.name())))
+            .map_err(|reason| Error::failed(format!("the {} backend is unavailable: {reason}", self.name())))
     }
 
     fn beyond(&self, placement: &Placement) -> Option<String> {
@@ -56,7 +56,7 @@ impl Backend for RemoteBackend {
     }
 
     fn enter(&self, args: &[OsString]) -> Result<Box<dyn SandboxHandle>, Error> {
-        let broker = Broker::get().map_err(|e| Error::failed(format!("can't listen for the harness: {e}")))?;
+        let broker = Broker::get().map_err(|e| Error::failed(format!("cannot listen for the controller: {e}")))?;
         broker.register(self.0);
         Ok(Box::new(BrokeredSandbox { sandbox: LOCAL.enter(args)?, broker: Mutex::new(Some(broker)) }))
     }

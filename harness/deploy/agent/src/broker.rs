@@ -220,7 +220,7 @@ fn read_request(stream: &mut UnixStream) -> Result<LaunchRequest, String> {
         }
         line.push(byte[0]);
     }
-    Err("nobody wants so much".into())
+    Err("the launch request is too large".into())
 }
 
 /// Spawns the launch command. Returns the child and its grace period for exiting.
@@ -231,11 +231,11 @@ fn start(
     launchers: &Launchers,
 ) -> Result<(Child, Duration), String> {
     let launcher = lock(launchers).get(request.backend.as_str()).copied();
-    let launcher = launcher.ok_or_else(|| format!("there is no world {:?}", request.backend))?;
+    let launcher = launcher.ok_or_else(|| format!("unknown backend {:?}", request.backend))?;
     let mut command = launcher.command(request)?;
     let stdio = || stream.try_clone().map(|stream| Stdio::from(OwnedFd::from(stream))).map_err(|e| e.to_string());
     let stderr = File::create(directory.join(stderr_file_name(&request.host))).map_err(|e| e.to_string())?;
     command.stdin(stdio()?).stdout(stdio()?).stderr(stderr);
-    let child = command.spawn().map_err(|e| format!("can't start {}: {e}", command.get_program().display()))?;
+    let child = command.spawn().map_err(|e| format!("cannot start {}: {e}", command.get_program().display()))?;
     Ok((child, if launcher.exits_with_agent() { GRACE } else { Duration::ZERO }))
 }

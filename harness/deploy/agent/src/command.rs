@@ -18,7 +18,7 @@ pub(crate) fn find_on_path(program: &str) -> Option<PathBuf> {
 /// Runs a command and returns its standard output, or its standard error if it fails.
 pub fn capture_output(command: &mut Command) -> Result<String, String> {
     let program = command.get_program().display().to_string();
-    let output = command.stdin(Stdio::null()).output().map_err(|e| format!("can't run {program}: {e}"))?;
+    let output = command.stdin(Stdio::null()).output().map_err(|e| format!("cannot run {program}: {e}"))?;
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();
     if output.status.success() { Ok(text(&output.stdout)) } else { Err(format!("{program}: {}", text(&output.stderr))) }
 }
@@ -30,7 +30,7 @@ pub fn capture_output(command: &mut Command) -> Result<String, String> {
 pub fn run_with_input(command: &mut Command, input: &[u8]) -> Result<String, String> {
     let program = command.get_program().display().to_string();
     let piped = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    let mut child = piped.spawn().map_err(|e| format!("can't run {program}: {e}"))?;
+    let mut child = piped.spawn().map_err(|e| format!("cannot run {program}: {e}"))?;
     let written = child.stdin.take().map_or(Ok(()), |mut stdin| stdin.write_all(input));
     let output = child.wait_with_output().map_err(|e| e.to_string())?;
     match (output.status.success(), written) {

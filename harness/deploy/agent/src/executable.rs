@@ -38,7 +38,7 @@ impl ExecutableBundle {
     /// # Errors
     /// If it or one of its libraries cannot be read.
     pub fn current() -> Result<ExecutableBundle, String> {
-        let failed = |e: std::io::Error| format!("can't read this program: {e}");
+        let failed = |e: std::io::Error| format!("cannot read the duress executable: {e}");
         let program = stripped().map_or_else(|| fs::read(THIS_PROGRAM), Ok).map_err(failed)?;
         let Some((_, loader)) = interpreter(&program) else {
             // Statically linked.
@@ -65,16 +65,18 @@ impl ExecutableBundle {
             return ExecutableBundle::current();
         }
         let name = format!("{PROGRAM}-{kind}");
-        let hint = format!("`cargo xtask dist {kind}` makes it");
+        let hint = format!("build it with `cargo xtask dist {kind}`, or rename the binary of that release archive");
         let sibling =
             std::env::current_exe().ok().map(|current| current.with_file_name(&name)).filter(|path| path.is_file());
         let Some(path) = sibling.or_else(|| find_on_path(&name)) else {
-            return Err(format!("it is {kind}, and there is no {name} beside this program or on the PATH; {hint}"));
+            return Err(format!(
+                "the host is {kind}, and {name} is neither next to this executable nor on the PATH; {hint}"
+            ));
         };
-        let program = fs::read(&path).map_err(|e| format!("can't read {}: {e}", path.display()))?;
+        let program = fs::read(&path).map_err(|e| format!("cannot read {}: {e}", path.display()))?;
         match interpreter(&program) {
             None => Ok(ExecutableBundle { files: vec![(PROGRAM.into(), program)] }),
-            Some(_) => Err(format!("{} is no static build; {hint}", path.display())),
+            Some(_) => Err(format!("{} is not statically linked; {hint}", path.display())),
         }
     }
 

@@ -41,19 +41,19 @@ impl AgentLauncher for Docker {
     }
 
     fn description(&self) -> &'static str {
-        "containers of Docker or Podman, one for each node"
+        "one Docker or Podman container per node"
     }
 
     fn check(&self, _: &[HostSpec], placement: &Placement) -> Result<(), String> {
         let engine = engine();
         if !is_installed(&engine) && !engine.contains('/') {
             return Err(format!(
-                "there is no {engine} on the PATH; install it, or name another engine by {ENGINE_VARIABLE}"
+                "{engine} is not on the PATH; install it, or set {ENGINE_VARIABLE} to another container engine"
             ));
         }
         let version = capture_output(Command::new(&engine).args(["version", "--format", "{{.Server.Version}}"]));
         version.map_err(|reason| {
-            format!("the engine doesn't answer ({reason}); start it, or say where it is by DOCKER_HOST")
+            format!("the container engine does not respond ({reason}); start it, or set DOCKER_HOST")
         })?;
         services::provide_images(&engine, &placement.images)
     }
@@ -159,9 +159,7 @@ fn build(engine: &str, base: Option<&str>, tag: &str, program: &[u8]) -> Result<
     let context = context(&dockerfile, program)?;
     let mut command = Command::new(engine);
     command.args(["build", "--quiet", "--network", "none", "--tag", tag, "-"]);
-    run_with_input(&mut command, &context)
-        .map(drop)
-        .map_err(|reason| format!("the image {tag} can't be made: {reason}"))
+    run_with_input(&mut command, &context).map(drop).map_err(|reason| format!("cannot build the image {tag}: {reason}"))
 }
 
 /// The build context: a Dockerfile and the archive that it unpacks.

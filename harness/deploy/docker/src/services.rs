@@ -70,15 +70,14 @@ pub(crate) fn provide_images(engine: &str, images: &[HostImage]) -> Result<(), S
             continue;
         } else if !build.is_empty() {
             let _ = writeln!(io::stderr(), "building the image {image}");
-            build_image(engine, image, build)
-                .map_err(|reason| format!("the image {image} can't be built: {reason}"))?;
+            build_image(engine, image, build).map_err(|reason| format!("cannot build the image {image}: {reason}"))?;
         } else if pull == Some("always") || !is_present() {
             if pull == Some("never") {
                 return Err(format!("the image {image} is missing, and its pull policy is `never`"));
             }
             let _ = writeln!(io::stderr(), "pulling the image {image}");
             let pulled = capture_output(Command::new(engine).args(["pull", "--quiet", image]));
-            pulled.map_err(|reason| format!("the image {image} can't be pulled: {reason}"))?;
+            pulled.map_err(|reason| format!("cannot pull the image {image}: {reason}"))?;
         }
     }
     Ok(())

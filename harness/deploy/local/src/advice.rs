@@ -32,8 +32,8 @@ pub(crate) fn user_namespace(errno: Errno) -> String {
                 .into(),
         },
         Errno::EINVAL | Errno::ENOSYS => {
-            "This kernel is built without a kind of namespace that is needed: it must have CONFIG_USER_NS, \
-             CONFIG_PID_NS, CONFIG_NET_NS, CONFIG_UTS_NS and CONFIG_IPC_NS"
+            "The kernel lacks a required namespace type: enable CONFIG_USER_NS, CONFIG_PID_NS, CONFIG_NET_NS, \
+             CONFIG_UTS_NS and CONFIG_IPC_NS"
                 .into()
         }
         _ if sysctl("kernel.unprivileged_userns_clone") == Some(0) => {
@@ -42,7 +42,7 @@ pub(crate) fn user_namespace(errno: Errno) -> String {
                 .into()
         }
         _ if apparmor_restricts() => APPARMOR.into(),
-        _ => format!("A security policy (seccomp, SELinux, AppArmor) forbids it. {CONTAINER}"),
+        _ => format!("A security policy (seccomp, SELinux, AppArmor) denied the operation. {CONTAINER}"),
     }
 }
 
@@ -50,7 +50,9 @@ pub(crate) fn user_namespace(errno: Errno) -> String {
 pub(crate) fn inside(errno: Errno) -> String {
     match errno {
         Errno::EPERM | Errno::EACCES if apparmor_restricts() => APPARMOR.into(),
-        Errno::EPERM | Errno::EACCES => format!("A security policy forbids it inside user namespaces. {CONTAINER}"),
+        Errno::EPERM | Errno::EACCES => {
+            format!("A security policy denies the operation inside user namespaces. {CONTAINER}")
+        }
         _ => String::new(),
     }
 }
@@ -59,7 +61,7 @@ pub(crate) fn inside(errno: Errno) -> String {
 pub(crate) fn mount_proc(errno: Errno) -> String {
     match errno {
         Errno::EPERM if !apparmor_restricts() => {
-            format!("Parts of /proc are hidden or read-only here, and the kernel then allows no new one. {CONTAINER}")
+            format!("Parts of /proc are masked or read-only, so the kernel refuses a new /proc mount. {CONTAINER}")
         }
         other => inside(other),
     }
@@ -88,8 +90,8 @@ pub(crate) fn packet_socket(errno: Errno) -> String {
 /// The remedy for failing to mount a FUSE file system in a sandbox.
 pub(crate) fn fuse(errno: Errno) -> String {
     match errno {
-        Errno::EACCES => "/dev/fuse is closed to this user: run `sudo chmod 666 /dev/fuse` (as most distributions \
-                          have it), or run as root"
+        Errno::EACCES => "This user cannot access /dev/fuse: run `sudo chmod 666 /dev/fuse` (the default on most \
+         distributions), or run as root"
             .into(),
         Errno::ENOENT | Errno::ENXIO | Errno::ENODEV => {
             "The kernel has no FUSE: run `sudo modprobe fuse` (CONFIG_FUSE_FS). A container needs `--device /dev/fuse`"

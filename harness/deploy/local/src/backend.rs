@@ -55,7 +55,7 @@ impl Backend for LocalBackend {
     }
 
     fn about(&self) -> &'static str {
-        "processes in namespaces of this machine"
+        "processes in Linux namespaces on this machine"
     }
 
     fn takes(&self, family: FaultFamily) -> &'static str {
@@ -81,13 +81,13 @@ impl Backend for LocalBackend {
         let sandbox = sandbox::enter(args, Network::Overlay).map_err(|e| {
             let preflight = preflight();
             let advice = if preflight.ok() { String::new() } else { format!("\n\n{preflight}") };
-            Error::failed(format!("can't enter a sandbox: {e}{advice}"))
+            Error::failed(format!("cannot enter a sandbox: {e}{advice}"))
         })?;
         Ok(Box::new(sandbox))
     }
 
     fn prepare(&self) -> Result<(), Error> {
-        sandbox::prepare_inside(Network::Overlay).map_err(|e| Error::failed(format!("can't prepare the sandbox: {e}")))
+        sandbox::prepare_inside(Network::Overlay).map_err(|e| Error::failed(format!("cannot prepare the sandbox: {e}")))
     }
 
     fn interrupted(&self) -> bool {
@@ -132,7 +132,7 @@ impl Deployment for LocalDeployment {
 
     fn spawn(&self, host: &str, spec: ProcessSpec) -> Result<Arc<dyn Process>, Error> {
         if let Some(directory) = spec.log.parent() {
-            let failed = |e| DeployError::kernel(format!("make {}", directory.display()), e);
+            let failed = |e| DeployError::kernel(format!("create {}", directory.display()), e);
             std::fs::create_dir_all(directory).map_err(failed)?;
         }
         Ok(Arc::new(disks::with_disk_of(host, || self.0.spawn(host, spec))?))

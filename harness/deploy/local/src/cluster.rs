@@ -103,7 +103,7 @@ impl LocalCluster {
         let prober = Prober::new(sockets).map_err(|e| DeployError::kernel("set up the prober", e))?;
         // Bundled targets do not need name resolution, and most others work without it.
         let names = EtcHosts::install(host_entries(&hosts))
-            .inspect_err(|e| tracing::warn!("programs can't look up hosts by their names: {e}"));
+            .inspect_err(|e| tracing::warn!("host name lookup is unavailable: {e}"));
         let spawners = hosts.iter().map(|_| Spawner::default()).collect();
         let local = LocalCluster { hosts, spawners, fabric, prober, names: Mutex::new(names.ok()) };
         local.wait_until_frames_pass()?;
@@ -180,7 +180,7 @@ impl LocalCluster {
         let address = hosts::renumber(&self.hosts, index)?;
         self.prober.set_address(index, self.hosts[index].probe_address());
         if let Some(names) = &mut *self.names.lock().unwrap_or_else(PoisonError::into_inner) {
-            names.write(host_entries(&self.hosts)).map_err(|e| DeployError::kernel("write the hosts' names", e))?;
+            names.write(host_entries(&self.hosts)).map_err(|e| DeployError::kernel("write the hosts file", e))?;
         }
         tracing::debug!(host = name, %address, "host has a new address");
         Ok(address)

@@ -20,13 +20,13 @@ pub enum DeployError {
         advice: String,
     },
     /// [`sandbox::prepare_inside`](crate::sandbox::prepare_inside) was called outside a sandbox, or too late.
-    #[error("this process can't become the inside of a sandbox: {0}")]
+    #[error("cannot initialize the sandbox in this process: {0}")]
     NotInSandbox(String),
     /// The list of hosts is invalid.
-    #[error("these hosts can't be deployed: {0}")]
+    #[error("cannot deploy the hosts: {0}")]
     Hosts(String),
     /// No host has this name.
-    #[error("there is no host named {name:?}; there are {known}")]
+    #[error("unknown host {name:?}; the hosts are {known}")]
     UnknownHost {
         /// The requested name.
         name: String,
@@ -35,7 +35,8 @@ pub enum DeployError {
     },
     /// The hosts are up, but some links deliver no frames.
     #[error(
-        "no frame passed from {from} to {to} within {within:?} of their start ({links} links are silent); is the machine overloaded?"
+        "no frame passed from {from} to {to} within {within:?} of start-up ({links} links are down); the \
+         machine may be overloaded"
     )]
     Silent {
         /// The sender of the first silent link.

@@ -96,14 +96,14 @@ impl FromStr for ProcessIdentity {
                 .map(|((pid, start), namespace)| ProcessIdentity { pid, start, namespace, boot: boot.into() }),
             _ => None,
         };
-        identity.ok_or_else(|| "a process is named pid.start.namespace.boot".into())
+        identity.ok_or_else(|| "expected a process identity of the form pid.start.namespace.boot".into())
     }
 }
 
 fn stat(pid: u32) -> io::Result<Stat> {
     // The file is read separately, because callers need the kernel's error code.
     let bytes = fs::read(format!("/proc/{pid}/stat"))?;
-    Stat::from_read(bytes.as_slice()).map_err(|_| io::Error::other(format!("/proc/{pid}/stat can't be understood")))
+    Stat::from_read(bytes.as_slice()).map_err(|_| io::Error::other(format!("cannot parse /proc/{pid}/stat")))
 }
 
 fn namespace() -> io::Result<u64> {

@@ -62,7 +62,7 @@ impl NetlinkBatch {
     pub(crate) fn link_up(&mut self, index: u32) {
         let mut body = link_header(index);
         set_up(&mut body);
-        self.push(format!("take interface {index} up"), libc::RTM_NEWLINK, 0, body);
+        self.push(format!("bring up interface {index}"), libc::RTM_NEWLINK, 0, body);
     }
 
     /// Creates a veth pair with `end` up. The peer must be brought up later: the kernel creates it first, and refuses
@@ -77,20 +77,20 @@ impl NetlinkBatch {
             });
         });
         let create = libc::NLM_F_CREATE | libc::NLM_F_EXCL;
-        self.push(format!("make the veth pair {} – {}", end.name, peer.name), libc::RTM_NEWLINK, create, body);
+        self.push(format!("create the veth pair {} – {}", end.name, peer.name), libc::RTM_NEWLINK, create, body);
     }
 
     /// Gives the interface an address.
     pub(crate) fn add_address(&mut self, index: u32, address: Ipv4Addr, prefix: u8) {
         let create = libc::NLM_F_CREATE | libc::NLM_F_EXCL;
         let body = interface_address(index, address, prefix);
-        self.push(format!("give the address {address} to interface {index}"), libc::RTM_NEWADDR, create, body);
+        self.push(format!("add the address {address} to interface {index}"), libc::RTM_NEWADDR, create, body);
     }
 
     /// Removes an address. Removing the last one also flushes the interface's ARP entries.
     pub(crate) fn remove_address(&mut self, index: u32, address: Ipv4Addr, prefix: u8) {
         let body = interface_address(index, address, prefix);
-        self.push(format!("take the address {address} from interface {index}"), libc::RTM_DELADDR, 0, body);
+        self.push(format!("remove the address {address} from interface {index}"), libc::RTM_DELADDR, 0, body);
     }
 
     /// Adds a permanent ARP entry, so that no ARP request is ever sent for it.
@@ -153,7 +153,7 @@ fn read_acks(socket: &OwnedFd, sent: &[Message]) -> Result<(), DeployError> {
         let length = match recv(socket.as_raw_fd(), &mut buffer, MsgFlags::MSG_DONTWAIT) {
             Ok(length) => length,
             Err(Errno::EINTR) => continue,
-            Err(e) => return Err(DeployError::kernel("read rtnetlink's answer", e)),
+            Err(e) => return Err(DeployError::kernel("read the rtnetlink reply", e)),
         };
         for errno in acknowledgements(&buffer[..length]) {
             let request = &sent[sent.len() - outstanding];

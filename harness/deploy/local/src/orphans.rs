@@ -44,7 +44,7 @@ impl OrphanedProcess {
         }
         match self.handle.wait_for_exit(KILL_TIMEOUT)? {
             true => Ok(()),
-            false => Err(io::Error::new(io::ErrorKind::TimedOut, "it is still there 5 s after SIGKILL")),
+            false => Err(io::Error::new(io::ErrorKind::TimedOut, "the process is still running 5 s after SIGKILL")),
         }
     }
 }

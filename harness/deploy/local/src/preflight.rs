@@ -80,7 +80,7 @@ pub fn preflight() -> Preflight {
 fn check(step: PreflightStep, refused: Option<Errno>) -> PreflightCheck {
     PreflightCheck {
         name: name(step),
-        needed_for: if step == PreflightStep::Fuse { "faults of disks" } else { "every run" },
+        needed_for: if step == PreflightStep::Fuse { "disk faults" } else { "every run" },
         optional: step == PreflightStep::Fuse,
         ok: refused.is_none(),
         missing: refused.map(|errno| errno.desc().into()).unwrap_or_default(),
@@ -96,12 +96,12 @@ fn name(step: PreflightStep) -> &'static str {
         PreflightStep::Proc => "a fresh /proc",
         PreflightStep::HostName => "host names",
         PreflightStep::PacketSocket => "packet sockets (AF_PACKET)",
-        PreflightStep::WholeFrames => "packet sockets that take offloaded frames whole (PACKET_VNET_HDR)",
+        PreflightStep::WholeFrames => "packet sockets with segmentation offload (PACKET_VNET_HDR)",
         PreflightStep::Veth => "veth pairs",
         PreflightStep::HostNamespace => "a network namespace for each host",
         PreflightStep::ProcessHandles => "process handles (pidfd) and close_range",
         PreflightStep::Fuse => "FUSE file systems in the sandbox",
-        PreflightStep::Finished => "going through the checks",
+        PreflightStep::Finished => "completion of the checks",
     }
 }
 
@@ -124,9 +124,7 @@ fn fix(step: PreflightStep, errno: Errno) -> String {
             other => advice::inside(other),
         },
         PreflightStep::Finished => {
-            "The child that tries things was killed: by a security policy (seccomp), or for want of \
-                           memory"
-                .into()
+            "The test process was killed, either by a security policy (seccomp) or by the out-of-memory killer".into()
         }
     }
 }

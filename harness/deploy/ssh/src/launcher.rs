@@ -48,9 +48,8 @@ fn configured_destinations(placement: &Placement) -> Result<Vec<String>, String>
     if let Some(file) = list.strip_prefix('@') {
         // Read the file only once: it may be a pipe, or change while nodes are placed.
         static TEXT: std::sync::OnceLock<Result<String, String>> = std::sync::OnceLock::new();
-        let read = || {
-            std::fs::read_to_string(file).map_err(|e| format!("can't read {file}, which {HOSTS_VARIABLE} names: {e}"))
-        };
+        let read =
+            || std::fs::read_to_string(file).map_err(|e| format!("cannot read {file} (from {HOSTS_VARIABLE}): {e}"));
         list = TEXT.get_or_init(read).clone()?;
     }
     let lines = list.trim_start_matches('\u{feff}').lines().filter_map(|line| line.split('#').next());
@@ -68,20 +67,20 @@ impl AgentLauncher for Ssh {
     }
 
     fn description(&self) -> &'static str {
-        "hosts that are reached by SSH, named by the scenario's `hosts.ssh`"
+        "remote hosts over SSH, listed in `hosts.ssh`"
     }
 
     fn check(&self, hosts: &[HostSpec], placement: &Placement) -> Result<(), String> {
         placement.reject_images().and_then(|()| placement.reject_size()).map_err(|e| e.words)?;
         let configured: BTreeSet<String> = configured_destinations(placement)?.into_iter().collect();
         if configured.is_empty() {
-            let hint = "name some in the scenario (hosts: {ssh: [user@a, user@b:2222]}) or by";
+            let hint = "list them in the scenario (hosts: {ssh: [user@a, user@b:2222]}) or set";
             return Err(format!(
-                "no hosts are named; {hint} {HOSTS_VARIABLE}=user@a,user@b:2222 or {HOSTS_VARIABLE}=@FILE"
+                "no SSH hosts are configured; {hint} {HOSTS_VARIABLE}=user@a,user@b:2222 or {HOSTS_VARIABLE}=@FILE"
             ));
         }
         if env_setting(CLIENT_VARIABLE).is_none() && !is_installed("ssh") {
-            return Err("there is no ssh on the PATH; install an SSH client".into());
+            return Err("ssh is not on the PATH; install an SSH client".into());
         }
         if placement.network == Network::Overlay {
             return Ok(());
@@ -90,15 +89,15 @@ impl AgentLauncher for Ssh {
         let nodes = hosts.iter().filter(|host| host.node).count();
         let configured = configured.len();
         if configured < nodes {
-            let remedy = "name more, ask for fewer nodes, or leave `network: host` out: then a host may have several";
+            let remedy = "add hosts, use fewer nodes, or remove `network: host` so that nodes can share a host";
             return Err(format!(
-                "{nodes} nodes with `network: host` need {nodes} hosts, and {configured} are named; {remedy}"
+                "{nodes} nodes with `network: host` need {nodes} hosts, but {configured} are configured; {remedy}"
             ));
         }
         match hosts.len() - nodes {
             0 | 1 => Ok(()),
             more => Err(format!(
-                "with `network: host` clients are on this machine, and {more} client hosts would share its address; add `clients: 1`"
+                "with `network: host`, all {more} client hosts would share this machine's address; set `clients: 1`"
             )),
         }
     }
@@ -110,9 +109,9 @@ impl AgentLauncher for Ssh {
     fn unsupported(&self, family: FaultFamily, placement: &Placement) -> Option<UnsupportedFamily> {
         match (placement.network, family) {
             (Network::Host, FaultFamily::Frames) => {
-                let reason = "with `network: host` hosts keep theirs, where links can be cut and lose packets, and no more; \
-                           leave `network: host` out for the rest";
-                Some(UnsupportedFamily { family, needs: "a network of Duress's own".into(), why: reason.into() })
+                let reason =
+                    "`network: host` supports only partitions and packet loss; remove it to use other network faults";
+                Some(UnsupportedFamily { family, needs: "Duress's virtual network".into(), why: reason.into() })
             }
             // The hosts are unreachable from inside the sandbox, where the deployment does this check itself.
             (Network::Host, FaultFamily::Links) if std::env::var_os(CONTROLLER_VARIABLE).is_none() => {
@@ -129,11 +128,11 @@ impl AgentLauncher for Ssh {
 
     fn requirements(&self, family: FaultFamily) -> &'static str {
         match family {
-            FaultFamily::Links => "user namespaces there, or root; with `network: host` root, and `nftables`",
-            FaultFamily::Frames => "user namespaces there, or root; not with `network: host`",
-            FaultFamily::Processes => "user namespaces there, or root",
-            FaultFamily::Clocks => "ptrace, seccomp and System V shared memory there",
-            FaultFamily::Disks => "`/dev/fuse` there",
+            FaultFamily::Links => "user namespaces, or root; `network: host` needs root and `nftables`",
+            FaultFamily::Frames => "user namespaces, or root; unsupported with `network: host`",
+            FaultFamily::Processes => "user namespaces, or root",
+            FaultFamily::Clocks => "ptrace, seccomp and System V shared memory",
+            FaultFamily::Disks => "`/dev/fuse`",
         }
     }
 
@@ -155,7 +154,7 @@ impl AgentLauncher for Ssh {
         };
         let network = if request.network == Network::Host { HOST_NETWORK_FLAG } else { "" };
         let folder = upload::ensure_installed(destination, request.run)
-            .map_err(|reason| format!("this program can't be put on {destination}: {reason}"))?;
+            .map_err(|reason| format!("cannot upload the agent to {destination}: {reason}"))?;
         let agent = format!("{folder}/{PROGRAM} agent");
         let mut command = client(destination);
         command.arg(in_sh(&match (&request.reconnect_to, request.run) {

@@ -130,7 +130,7 @@ impl PendingCalls {
         let calls = lock(&self.0);
         let late = calls.as_ref().ok()?.values().find(|call| now.duration_since(call.sent) > call.timeout)?;
         Some(format!(
-            "its agent was asked to {} and did not reply within {} s (set {TIMEOUT_VARIABLE} to allow more seconds)",
+            "the agent did not {} within {} s (set {TIMEOUT_VARIABLE} to allow more seconds)",
             late.action,
             late.timeout.as_secs()
         ))

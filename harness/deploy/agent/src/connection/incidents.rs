@@ -36,11 +36,11 @@ impl HostIncidents {
         let mut messages = Vec::new();
         if self.drift != 0 {
             let (direction, millis) = (if self.drift > 0 { "gained" } else { "lost" }, self.drift.abs() / 1_000_000);
-            messages.push(format!("the real clock of {host} {direction} {millis} ms against this machine's"));
+            messages.push(format!("the wall clock of {host} {direction} {millis} ms relative to the controller"));
         }
         if !self.downtime.is_zero() {
             let downtime = self.downtime.as_millis();
-            messages.push(format!("the connection to {host} was gone for {downtime} ms, and its network with it"));
+            messages.push(format!("{host} was disconnected from the controller and the network for {downtime} ms"));
         }
         messages
     }

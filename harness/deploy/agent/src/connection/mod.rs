@@ -125,7 +125,7 @@ impl AgentConnection {
         directory: &Path,
     ) -> Result<Arc<AgentConnection>, Error> {
         let host = launch.host.clone();
-        let failed = |reason: &dyn fmt::Display| Error::failed(format!("no agent for {host}: {reason}"));
+        let failed = |reason: &dyn fmt::Display| Error::failed(format!("cannot start the agent on {host}: {reason}"));
         let stream = broker::request_agent(&launch).map_err(|e| failed(&e))?;
         let monitor = monitored.then(|| broker::monitor_path(&host)).transpose().map_err(|e| failed(&e))?;
         let call_timeout = calls::base_timeout(monitored).map_err(|e| failed(&e))?;
@@ -140,7 +140,7 @@ impl AgentConnection {
         let clock_offset = connection.clock_offset()?;
         // This is the only writer, so it cannot fail.
         let _ = connection.clock_offset.set(clock_offset);
-        tracing::info!("the wall clock of {host} is {} ms ahead of this machine's", clock_offset.nanos / 1_000_000);
+        tracing::info!("the wall clock of {host} is {} ms ahead of the controller", clock_offset.nanos / 1_000_000);
         let watched = Arc::downgrade(&connection);
         thread::spawn(move || {
             while watched.upgrade().is_some_and(|connection| connection.record_clock_drift()) {
@@ -161,14 +161,17 @@ impl AgentConnection {
         call_timeout: Duration,
     ) -> Result<Arc<AgentConnection>, Error> {
         let host = launch.host.clone();
-        let failed = |reason: &dyn fmt::Display| Error::failed(format!("no agent for {host}: {reason}"));
+        let failed = |reason: &dyn fmt::Display| Error::failed(format!("cannot start the agent on {host}: {reason}"));
         let cloned = || stream.try_clone().map_err(|e| failed(&e));
         stream.set_read_timeout(Some(HANDSHAKE_TIMEOUT)).map_err(|e| failed(&e))?;
         let mut reader = MessageReader::new(AgentStream { stream: cloned()?, machine: machine.clone() });
         reader.read_handshake().map_err(|reason| {
             let stderr = broker::stderr_head(&host);
-            let detail =
-                if stderr.is_empty() { "it ended without a word".into() } else { format!("it said: {stderr}") };
+            let detail = if stderr.is_empty() {
+                "the agent exited without output".into()
+            } else {
+                format!("agent output: {stderr}")
+            };
             failed(&reason.unwrap_or(detail))
         })?;
         stream.set_read_timeout(Some(LEASE)).map_err(|e| failed(&e))?;
@@ -219,7 +222,7 @@ impl AgentConnection {
     /// Declares the host lost, which fails every call and ends the run as an infrastructure failure.
     fn give_up(&self, reason: String) {
         if self.calls.close(reason.clone()) {
-            tracing::error!(host = self.host, reason, "the host is lost");
+            tracing::error!(host = self.host, reason, "lost contact with the host");
         }
         self.disconnect();
     }
@@ -242,16 +245,19 @@ impl AgentConnection {
             requested.is_none_or(|max| actual.is_some_and(|actual| actual <= max))
         };
         let held = holds(requested.memory_mb, actual.memory_mb) && holds(requested.cpu_millis, actual.cpu_millis);
-        let or_any = |value: Option<String>| value.unwrap_or_else(|| "any number of".into());
+        let or_any = |value: Option<String>| value.unwrap_or_else(|| "unlimited".into());
         let actual = format!(
-            "{} MB and {} processors",
+            "{} MB and {} CPUs",
             or_any(actual.memory_mb.map(|memory| memory.to_string())),
             or_any(actual.cpu_millis.map(|millis| (millis as f64 / 1e3).to_string()))
         );
         if !held {
-            return Err(Error::failed(format!("{} was to be smaller than it is: it may have {actual}", self.host)));
+            return Err(Error::failed(format!(
+                "the requested resource limits of {} are not enforced: it can use {actual}",
+                self.host
+            )));
         }
-        tracing::info!("{} may have {actual}", self.host);
+        tracing::info!("{} is limited to {actual}", self.host);
         Ok(())
     }
 
@@ -312,7 +318,7 @@ impl AgentConnection {
                 .or_else(|e| if self.is_off() { Ok(()) } else { Err(e) })
         });
         if let Err(error) = ended {
-            tracing::debug!(host = self.host, %error, "frames are carried no more");
+            tracing::debug!(host = self.host, %error, "frame forwarding stopped");
         }
     }
 
@@ -322,8 +328,8 @@ impl AgentConnection {
     }
 
     fn lost(&self) -> Error {
-        let reason = self.calls.closed().unwrap_or_else(|| "nothing can be sent to its agent".into());
-        Error { kind: ErrorKind::Lost, words: format!("the host of {} is lost: {reason}", self.host) }
+        let reason = self.calls.closed().unwrap_or_else(|| "cannot send to the agent".into());
+        Error { kind: ErrorKind::Lost, words: format!("lost contact with the host of {}: {reason}", self.host) }
     }
 
     /// Makes a call and waits for its reply, at most until its [deadline](EncodedCall::new).

@@ -71,7 +71,7 @@ impl VirtualMachine {
             .wait_timeout_while(lock(&self.state), self.boot_timeout, |state| state.power == PowerState::Off);
         let (mut state, _) = booted.unwrap_or_else(std::sync::PoisonError::into_inner);
         if state.power != PowerState::On {
-            return Err(Error { kind: ErrorKind::Lost, words: "the machine has not come up again".into() });
+            return Err(Error { kind: ErrorKind::Lost, words: "the virtual machine did not reboot".into() });
         }
         if state.suspended && state.guards == 0 {
             self.set_running(&mut state, true)?;
@@ -176,7 +176,7 @@ impl VirtualMachine {
             }
             Ok::<_, io::Error>(reply)
         };
-        exchange().map_err(|e| Error::failed(format!("the emulator doesn't obey `{command}`: {e}")))
+        exchange().map_err(|e| Error::failed(format!("the QEMU command `{command}` failed: {e}")))
     }
 }
 
@@ -210,7 +210,7 @@ impl Drop for AwakeGuard<'_> {
             && state.power == PowerState::On
             && let Err(error) = self.0.set_running(&mut state, false)
         {
-            tracing::warn!(%error, "a machine that should stand still doesn't");
+            tracing::warn!(%error, "the virtual machine did not suspend");
         }
     }
 }

@@ -54,14 +54,14 @@ impl AgentConnection {
                     if let Some(outputs) = lock(&self.processes).get_mut(&number)
                         && let Err(error) = outputs.log.write_all(body)
                     {
-                        tracing::warn!(host = self.host, %error, "a log has gaps");
+                        tracing::warn!(host = self.host, %error, "a node log is incomplete");
                     }
                 }
                 MessageKind::SidecarLog => {
                     if let Some(outputs) = lock(&self.processes).get(&number)
                         && let Err(error) = sidecar_logs::append(&outputs.log_dir, body)
                     {
-                        tracing::warn!(host = self.host, %error, "a sidecar's log has gaps");
+                        tracing::warn!(host = self.host, %error, "a sidecar log is incomplete");
                     }
                 }
                 MessageKind::Heartbeat => self.writer.acknowledge(number),
@@ -69,9 +69,9 @@ impl AgentConnection {
             }
         };
         self.give_up(match reason.kind() {
-            io::ErrorKind::WouldBlock => format!("its agent has sent nothing for {} s", LEASE.as_secs()),
-            io::ErrorKind::UnexpectedEof => "its agent has closed the connection".into(),
-            _ => format!("the connection to its agent failed: {reason}"),
+            io::ErrorKind::WouldBlock => format!("no heartbeat from the agent for {} s", LEASE.as_secs()),
+            io::ErrorKind::UnexpectedEof => "the agent closed the connection".into(),
+            _ => format!("the agent connection failed: {reason}"),
         });
         self.writer.disable_resume();
         self.machine.iter().filter(|machine| machine.is_off()).for_each(|machine| machine.finish_boot(false));
@@ -100,7 +100,7 @@ impl AgentConnection {
                 Ok(()) => {
                     lock(&self.incidents).downtime += started.elapsed();
                     let gone = started.elapsed().as_millis();
-                    tracing::warn!("the connection to {} was gone for {gone} ms, and its network with it", self.host);
+                    tracing::warn!("{} was disconnected from the controller and the network for {gone} ms", self.host);
                     return Ok(());
                 }
                 Err(error) => last_error = error,
@@ -114,7 +114,7 @@ impl AgentConnection {
     fn boot(self: &Arc<Self>, reader: &mut MessageReader) -> io::Result<()> {
         let started = Instant::now();
         self.end_processes();
-        self.calls.fail_all(|| Error::gone(format!("{} has lost its power", self.host)));
+        self.calls.fail_all(|| Error::gone(format!("{} lost power", self.host)));
         let stream = broker::request_agent(&self.launch)?;
         stream.set_read_timeout(Some(HANDSHAKE_TIMEOUT))?;
         reader.switch_to(AgentStream { stream: stream.try_clone()?, machine: None });
@@ -129,8 +129,8 @@ impl AgentConnection {
             let requests = lock(&connection.replay_on_boot).clone();
             let replayed = requests.iter().try_for_each(|request| connection.call_encoded(request).map(drop));
             match &replayed {
-                Ok(()) => tracing::info!("{} was up again after {} ms", connection.host, started.elapsed().as_millis()),
-                Err(error) => tracing::error!(host = connection.host, %error, "the machine is not what it was"),
+                Ok(()) => tracing::info!("{} rebooted in {} ms", connection.host, started.elapsed().as_millis()),
+                Err(error) => tracing::error!(host = connection.host, %error, "set-up after the reboot failed"),
             }
             connection.machine.iter().for_each(|machine| machine.finish_boot(replayed.is_ok()));
         });

@@ -49,7 +49,7 @@ impl Disk for RemoteDisk {
     fn set(&self, conditions: DiskConditions) {
         let set = AgentRequest::Disk { number: self.number, operation: DiskRequest::Set(conditions) };
         if let Err(error) = self.connection.call_persistent::<()>(&set) {
-            tracing::warn!(host = self.connection.host(), %error, "the disk can't be told");
+            tracing::warn!(host = self.connection.host(), %error, "cannot send the request to the disk");
         }
     }
 

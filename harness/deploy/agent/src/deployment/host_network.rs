@@ -33,7 +33,7 @@ pub fn packet_filter_unsupported(reason: String) -> UnsupportedFamily {
     UnsupportedFamily {
         family: FaultFamily::Links,
         needs,
-        why: format!("{reason}. Or leave `network: host` out of `hosts`"),
+        why: format!("{reason}. Alternatively, remove `network: host` from `hosts`"),
     }
 }
 
@@ -99,8 +99,8 @@ impl Underlay {
         match silent {
             None => Ok(underlay),
             Some(LinkProbe { link: (from, to), .. }) => Err(Error::failed(format!(
-                "{to} doesn't hear {from}: with `network: host` UDP must pass between all hosts and this machine on port \
-                 {PROBE_PORT}, both ways, beside what the target itself needs"
+                "{to} receives no probes from {from}: `network: host` requires UDP port {PROBE_PORT} to be \
+                 open in both directions between all hosts and the controller"
             ))),
         }
     }
@@ -131,7 +131,7 @@ impl Underlay {
 
     fn host_index(&self, host: &str) -> Result<usize, Error> {
         let host_index = self.hosts.iter().position(|known| known.connection.host() == host);
-        host_index.ok_or_else(|| Error::failed(format!("there is no host {host}")))
+        host_index.ok_or_else(|| Error::failed(format!("unknown host {host}")))
     }
 
     /// The index of the host that filters a link, and the flow that matches its packets there.
@@ -195,7 +195,7 @@ impl Links for Underlay {
         let mut affected = BTreeSet::new();
         for (link, rule) in rules {
             if *rule != (Rule { drop: rule.drop, loss: rule.loss, ..Rule::OPEN }) {
-                return Err(Error::failed(format!("hosts' own links can't be given this: {rule}")));
+                return Err(Error::failed(format!("`network: host` does not support this link rule: {rule}")));
             }
             affected.insert(self.flow(link)?.0);
             all.insert(link.clone(), *rule);
@@ -247,7 +247,9 @@ impl Links for Underlay {
     }
 
     fn connect(&self, (from, to): &Link) -> Result<Box<dyn ProbeConnection>, Error> {
-        Err(Error::failed(format!("no connection is made from {from} to {to}: hosts' own links are never reset")))
+        Err(Error::failed(format!(
+            "cannot test a reset from {from} to {to}: `network: host` does not support connection resets"
+        )))
     }
 }
 
@@ -257,15 +259,17 @@ impl Deployment for Underlay {
     }
 
     fn renumber(&self, host: &str) -> Result<Ipv4Addr, Error> {
-        Err(Error::failed(format!("{host} keeps its address: its network isn't ours")))
+        Err(Error::failed(format!("cannot change the address of {host} with `network: host`")))
     }
 
     fn answers(&self, from: &str, address: Ipv4Addr, _: Duration) -> Result<bool, Error> {
-        Err(Error::failed(format!("{from} doesn't try to reach {address}: addresses are never new")))
+        Err(Error::failed(format!(
+            "cannot probe {address} from {from}: `network: host` does not support address changes"
+        )))
     }
 
     fn spawn(&self, host: &str, _: ProcessSpec) -> Result<Arc<dyn Process>, Error> {
-        Err(Error::failed(format!("there is no host {host}")))
+        Err(Error::failed(format!("unknown host {host}")))
     }
 
     fn links(&self) -> Result<&dyn Links, UnsupportedFamily> {

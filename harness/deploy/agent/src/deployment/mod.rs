@@ -123,7 +123,7 @@ impl RemoteDeployment {
             let Some(other) = hosts.iter().find(|other| other.name != connection.host()) else { continue };
             let address = self.address(connection.host()).ok_or_else(|| Error::failed("a host has no address"))?;
             if !self.local.answers(&other.name, address, FIRST_REPLY_TIMEOUT)? {
-                let message = format!("{} is up, and no frame comes back from it to {}", connection.host(), other.name);
+                let message = format!("{} started, but its frames do not reach {}", connection.host(), other.name);
                 return Err(Error::failed(message));
             }
         }
@@ -271,7 +271,7 @@ impl Clocks for RemoteDeployment {
 impl RemoteDeployment {
     fn machine(&self, host: &str) -> Result<&VirtualMachine, Error> {
         let machine = self.connection(host).and_then(|connection| connection.machine());
-        machine.ok_or_else(|| Error::failed(format!("{host} is no machine of its own")))
+        machine.ok_or_else(|| Error::failed(format!("{host} is not a virtual machine")))
     }
 }
 

@@ -231,7 +231,7 @@ impl MessageReader {
         let [a, b, c, d, kind, number @ ..] = header;
         let length = u32::from_le_bytes([a, b, c, d]) as usize;
         let kind = KINDS.get(usize::from(kind)).filter(|_| length <= MAX_MESSAGE_BYTES);
-        let kind = kind.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "what it says is no message"))?;
+        let kind = kind.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "malformed protocol message"))?;
         self.body.resize(length, 0);
         self.stream.read_exact(&mut self.body)?;
         self.received.fetch_add(kind.is_reliable().into(), Ordering::SeqCst);
@@ -250,7 +250,7 @@ impl MessageReader {
             match read {
                 Ok(0) => return Err(None),
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-                    return Err(Some("it has not said anything in time".into()));
+                    return Err(Some("the handshake timed out".into()));
                 }
                 Err(error) => return Err(Some(error.to_string())),
                 Ok(_) => {}
@@ -264,7 +264,7 @@ impl MessageReader {
                 return Err(Some(reason.to_owned()));
             }
         }
-        Err(Some("it speaks, but is no agent".into()))
+        Err(Some("the remote program did not send an agent handshake".into()))
     }
 }
 

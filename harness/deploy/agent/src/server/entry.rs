@@ -35,14 +35,15 @@ pub fn run_agent(folder: Option<&Path>, resumable: bool, network: Network) -> Re
     }
     let default_dir = || std::env::temp_dir().join(format!("duress-run-{}-{}", std::process::id(), now()));
     let folder = std::env::var_os(AGENT_DIR_VARIABLE).map_or_else(default_dir, PathBuf::from);
-    std::fs::create_dir_all(&folder).map_err(|e| Error::failed(format!("can't make {}: {e}", folder.display())))?;
+    std::fs::create_dir_all(&folder).map_err(|e| Error::failed(format!("cannot create {}: {e}", folder.display())))?;
     let mut args: Vec<OsString> = vec!["agent".into(), "--folder".into(), folder.clone().into()];
     args.extend(resumable.then(|| "--lasting".into()));
     args.extend((network == Network::Host).then(|| HOST_NETWORK_FLAG.into()));
     let status = sandbox::enter(&args, network).and_then(|child| child.wait()).map_err(Error::failed);
     // Files that cannot be removed were created by another user.
     let _ = std::fs::remove_dir_all(&folder);
-    let code = status?.into_raw() >> 8;
+    let status = status?;
+    let code = status.code().unwrap_or_else(|| 128 + status.signal().unwrap_or_default());
     Ok(ExitCode::from(code as u8))
 }
 
@@ -51,7 +52,7 @@ pub fn run_agent(folder: Option<&Path>, resumable: bool, network: Network) -> Re
 /// # Errors
 /// If that agent has exited.
 pub fn reattach(folder: &Path) -> Result<ExitCode, Error> {
-    let gone = |e| Error::gone(format!("the agent of {} is gone: {e}", folder.display()));
+    let gone = |e| Error::gone(format!("cannot reconnect to the agent of {}: {e}", folder.display()));
     let mut stream = UnixStream::connect(folder.join(RECONNECT_SOCKET)).map_err(gone)?;
     let mut to_agent = stream.try_clone().map_err(gone)?;
     let (mut input, mut output) = (dup_as_file(io::stdin()).map_err(gone)?, dup_as_file(io::stdout()).map_err(gone)?);

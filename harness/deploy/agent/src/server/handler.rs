@@ -39,7 +39,7 @@ fn enforce_lease(last_message: &Mutex<Instant>) {
         thread::sleep(HEARTBEAT_INTERVAL);
     }
     // Standard error may be disconnected too.
-    let _ = writeln!(io::stderr(), "the controller is gone");
+    let _ = writeln!(io::stderr(), "the controller disconnected");
     std::process::exit(1);
 }
 
@@ -164,24 +164,27 @@ impl Agent {
     }
 
     fn running(&self, number: u64) -> Result<Arc<ManagedProcess>, Error> {
-        lock(&self.processes).get(&number).cloned().ok_or_else(|| Error::gone("nobody holds that process any more"))
+        lock(&self.processes)
+            .get(&number)
+            .cloned()
+            .ok_or_else(|| Error::gone("the process handle was already released"))
     }
 
     fn handle(self: &Arc<Self>, request: AgentRequest) -> Result<Vec<u8>, Error> {
         match request {
             AgentRequest::CreateHost { index, all } => {
                 if index >= all.len() {
-                    return Err(Error::failed("there is no such host"));
+                    return Err(Error::failed("unknown host"));
                 }
                 let host = AgentHost::new(index, &all, self.network)?;
                 if self.host.set(host).is_err() {
-                    return Err(Error::failed("it has a host already"));
+                    return Err(Error::failed("the agent's host is already set up"));
                 }
                 let agent = self.clone();
                 thread::spawn(move || {
                     let Some(tunnel) = agent.host.get().and_then(AgentHost::tunnel) else { return };
                     if let Err(error) = tunnel.forward(|frames| agent.writer.frames(frames)) {
-                        let _ = writeln!(io::stderr(), "frames are carried no more: {error}");
+                        let _ = writeln!(io::stderr(), "frame forwarding stopped: {error}");
                     }
                 });
                 encode_reply(&self.folder)
@@ -219,7 +222,7 @@ impl Agent {
             AgentRequest::Network(operation) => self.host_network.handle(operation, &self.folder),
             AgentRequest::Disk { number, operation } => {
                 let disk = lock(&self.disks).get(number).cloned();
-                handle_disk(&*disk.ok_or_else(|| Error::failed("there is no such disk"))?, operation)
+                handle_disk(&*disk.ok_or_else(|| Error::failed("unknown disk"))?, operation)
             }
         }
     }
@@ -232,7 +235,7 @@ impl Agent {
     }
 
     fn host(&self) -> Result<&AgentHost, Error> {
-        self.host.get().ok_or_else(|| Error::failed("there is no host yet"))
+        self.host.get().ok_or_else(|| Error::failed("the agent's host is not set up yet"))
     }
 
     fn spawn(self: &Arc<Self>, number: u64, spec: ProcessSpec) -> Result<(), Error> {

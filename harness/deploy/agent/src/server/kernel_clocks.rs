@@ -33,9 +33,9 @@ pub(crate) fn unsupported(changes: &[(Clock, Change)]) -> Option<UnsupportedFami
         Change::Rate(ppm) => ppm.abs() <= MAX_PPM && changes.len() == Clock::ALL.len(),
         Change::Strobe { .. } | Change::Freeze => false,
     };
-    let reason = "a kernel lets its wall clock jump, and all its clocks together (`clocks: all`) run up to 100000ppm fast or \
-               slow; leave `hosts.clocks` out for the rest";
-    let needs = "the clocks of a process";
+    let reason = "kernel clocks support only wall-clock jumps and a rate of up to 100000ppm on all clocks (`clocks: all`); \
+     remove `hosts.clocks` to use other clock faults";
+    let needs = "per-process clocks";
     (!changes.iter().all(is_supported)).then(|| UnsupportedFamily {
         family: FaultFamily::Clocks,
         needs: needs.into(),
@@ -108,7 +108,7 @@ fn adjust(fill: impl FnOnce(&mut libc::timex)) -> Result<(), Error> {
     fill(&mut timex);
     // SAFETY: the kernel reads and writes this one structure.
     let done = nix::errno::Errno::result(unsafe { libc::adjtimex(&raw mut timex) });
-    done.map(drop).map_err(|e| Error::failed(format!("the kernel doesn't change its clocks so: {e}")))
+    done.map(drop).map_err(|e| Error::failed(format!("the kernel rejected the clock change: {e}")))
 }
 
 /// The raw time and a clock's offset from it, taken from the fastest of several samples.

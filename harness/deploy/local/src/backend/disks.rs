@@ -29,7 +29,7 @@ pub fn with_disk_of<T: Send>(host: &str, spawn: impl FnOnce() -> T + Send) -> T 
     let Some(disk) = disk else { return spawn() };
     let (spawned, intercepted) = duress_disk::intercept_syncs(&disk, spawn);
     if let Err(error) = intercepted {
-        tracing::warn!(host, "sync and syncfs will make nothing durable: can't install a seccomp listener: {error}");
+        tracing::warn!(host, "sync and syncfs will have no effect: cannot install a seccomp listener: {error}");
     }
     spawned
 }

@@ -19,7 +19,7 @@ impl LocalDeployment {
         let links = self.0.links();
         match (links.port(from), links.port(to)) {
             (Some(from), Some(to)) if from != to => Ok(duress_network::Link { from, to }),
-            _ => Err(Error::failed(format!("there is no link {from} -> {to}"))),
+            _ => Err(Error::failed(format!("unknown link {from} -> {to}"))),
         }
     }
 }
@@ -62,23 +62,23 @@ impl Links for LocalDeployment {
         let listener = self
             .0
             .in_host(to, || TcpListener::bind((Ipv4Addr::UNSPECIFIED, 0)))
-            .map_err(|e| failed("no listener", &e))?
-            .map_err(|e| failed("no listener", &e))?;
-        let port = listener.local_addr().map_err(|e| failed("no listener", &e))?.port();
+            .map_err(|e| failed("cannot listen", &e))?
+            .map_err(|e| failed("cannot listen", &e))?;
+        let port = listener.local_addr().map_err(|e| failed("cannot listen", &e))?.port();
         let target = SocketAddr::from((address, port));
         let client = self
             .0
             .in_host(from, || TcpStream::connect_timeout(&target, CONNECT_TIMEOUT))
-            .map_err(|e| failed("no connection", &e))?
-            .map_err(|e| failed("no connection", &e))?;
+            .map_err(|e| failed("cannot connect", &e))?
+            .map_err(|e| failed("cannot connect", &e))?;
         // The connection is in the listener's queue by now.
-        let (server, _) = listener.accept().map_err(|e| failed("no connection", &e))?;
+        let (server, _) = listener.accept().map_err(|e| failed("cannot connect", &e))?;
         for stream in [&client, &server] {
             stream
                 .set_read_timeout(Some(IO_TIMEOUT))
                 .and_then(|()| stream.set_write_timeout(Some(IO_TIMEOUT)))
                 .and_then(|()| stream.set_nodelay(true))
-                .map_err(|e| failed("no time limits", &e))?;
+                .map_err(|e| failed("cannot set timeouts", &e))?;
         }
         Ok(Box::new(TcpProbe { link: link.clone(), client, server }))
     }
@@ -95,15 +95,15 @@ impl ProbeConnection for TcpProbe {
     fn see_reset(mut self: Box<Self>) -> Result<(), Error> {
         let TcpProbe { link: (from, to), client, server } = &mut *self;
         // If the connection is already reset, the read reports that too.
-        let _ = client.write_all(b"is anybody there?");
+        let _ = client.write_all(b"connection probe");
         for (host, stream) in [(&*from, client), (&*to, server)] {
             let found = match stream.read(&mut [0; 64]) {
                 Err(error) if error.kind() == ErrorKind::ConnectionReset => continue,
                 Err(error) => error.to_string(),
-                Ok(0) => "it is closed".to_owned(),
-                Ok(_) => "it carries data".to_owned(),
+                Ok(0) => "closed normally".to_owned(),
+                Ok(_) => "still open".to_owned(),
             };
-            return Err(Error::failed(format!("the connection {from} -> {to} is not reset at {host}: {found}")));
+            return Err(Error::failed(format!("the connection {from} -> {to} was not reset at {host}: {found}")));
         }
         Ok(())
     }
@@ -112,6 +112,6 @@ impl ProbeConnection for TcpProbe {
         let TcpProbe { link: (from, to), client, server } = &mut *self;
         let mut buffer = [0; 5];
         let done = client.write_all(b"hello").and_then(|()| server.read_exact(&mut buffer));
-        done.map_err(|error| Error::failed(format!("the connection {from} -> {to} carries nothing: {error}")))
+        done.map_err(|error| Error::failed(format!("the connection {from} -> {to} transfers no data: {error}")))
     }
 }

@@ -79,7 +79,7 @@ impl duress_deploy_api::Process for LocalProcess {
         let used = || LocalProcess::used(self, Resource::Descriptors).ok();
         let address = self.listening().ok().and_then(|found| found.last().copied());
         let (Some(address), Some(before)) = (address, used()) else {
-            return Err(Error::failed(format!("{} listens nowhere", self.host())));
+            return Err(Error::failed(format!("{} has no listening socket", self.host())));
         };
         let connect = || TcpStream::connect_timeout(&address.into(), ACCEPT_TIMEOUT);
         let knock = || (0..attempts).map(|_| connect()).collect::<std::io::Result<Vec<_>>>();

@@ -60,7 +60,7 @@ impl AgentHost {
         let all: Vec<_> =
             all.iter().enumerate().map(|(index, host)| (host.names.join(" "), hosts::address(index))).collect();
         let names = EtcHosts::install(host_entries(&all))
-            .inspect_err(|e| tracing::warn!("hosts can't be looked up by name: {e}"));
+            .inspect_err(|e| tracing::warn!("host name lookup is unavailable: {e}"));
         let spawner = Spawner::default();
         Ok(AgentHost { name, namespace, spawner, index, tunnel, all: Mutex::new(all), names: Mutex::new(names.ok()) })
     }
@@ -100,7 +100,7 @@ impl AgentHost {
             })??;
         }
         if let Some(names) = &mut *self.names.lock().unwrap_or_else(PoisonError::into_inner) {
-            names.write(host_entries(&all)).map_err(|e| DeployError::kernel("write the hosts' names", e))?;
+            names.write(host_entries(&all)).map_err(|e| DeployError::kernel("write the hosts file", e))?;
         }
         Ok(())
     }

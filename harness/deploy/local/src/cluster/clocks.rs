@@ -61,7 +61,7 @@ impl Clocks for HostClocks {
 }
 
 fn pid(process: ProcessId) -> Result<i32, Error> {
-    i32::try_from(process.0).map_err(|_| Error::gone(format!("there is no process {}", process.0)))
+    i32::try_from(process.0).map_err(|_| Error::gone(format!("unknown process {}", process.0)))
 }
 
 fn backend_error(error: ClockError) -> Error {

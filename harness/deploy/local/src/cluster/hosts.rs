@@ -106,7 +106,7 @@ pub(super) fn renumber(hosts: &[NamespaceHost], index: usize) -> Result<Ipv4Addr
     let old = host.address();
     let [a, b, moves, own] = old.octets();
     let moves = moves.checked_add(1).ok_or_else(|| {
-        DeployError::Hosts(format!("{} has had {} addresses, and there are no more", host.name, u16::from(moves) + 1))
+        DeployError::Hosts(format!("{} has used all of its {} addresses", host.name, u16::from(moves) + 1))
     })?;
     let new = Ipv4Addr::new(a, b, moves, own);
     let others = || hosts.iter().enumerate().filter(|(other, _)| *other != index).map(|(_, other)| other);
@@ -165,17 +165,17 @@ pub(super) fn create_one(name: &str, index: usize, is_remote: &[bool]) -> Result
 
 fn check(specs: &[HostSpec]) -> Result<(), DeployError> {
     if specs.len() > MAX_HOSTS {
-        return Err(DeployError::Hosts(format!("there are {}, and at most {MAX_HOSTS} fit", specs.len())));
+        return Err(DeployError::Hosts(format!("{} hosts exceed the limit of {MAX_HOSTS}", specs.len())));
     }
     for (index, HostSpec { name, .. }) in specs.iter().enumerate() {
         let legal = name.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-');
         if name.is_empty() || name.len() > MAX_NAME_LENGTH || !legal {
             return Err(DeployError::Hosts(format!(
-                "{name:?} is no host name: use letters, digits and hyphens, 1 to {MAX_NAME_LENGTH} of them"
+                "invalid host name {name:?}: use 1 to {MAX_NAME_LENGTH} letters, digits and hyphens"
             )));
         }
         if specs[..index].iter().any(|other| other.name == *name) {
-            return Err(DeployError::Hosts(format!("two are named {name:?}")));
+            return Err(DeployError::Hosts(format!("duplicate host name {name:?}")));
         }
     }
     Ok(())
@@ -218,10 +218,10 @@ fn create(
     // `unshare` moves the calling thread into the new namespace, so use a temporary thread.
     let descriptor = thread::scope(|scope| {
         thread::Builder::new()
-            .name(format!("make {name}"))
+            .name(format!("create {name}"))
             .spawn_scoped(scope, || {
                 unshare(CloneFlags::CLONE_NEWNET).map_err(|e| {
-                    DeployError::kernel(format!("make a network namespace for {name}"), e)
+                    DeployError::kernel(format!("create a network namespace for {name}"), e)
                         .advise(advice::user_namespace(e))
                 })?;
                 let own = own_namespace()
@@ -279,7 +279,7 @@ fn own_namespace() -> io::Result<File> {
 fn disable_forwarding() -> Result<(), DeployError> {
     const PATH: &str = "/proc/sys/net/ipv4/ip_forward";
     if std::fs::read_to_string(PATH).is_ok_and(|setting| setting.trim() != "0") {
-        std::fs::write(PATH, "0").map_err(|e| DeployError::kernel(format!("turn forwarding off by {PATH}"), e))?;
+        std::fs::write(PATH, "0").map_err(|e| DeployError::kernel(format!("disable forwarding in {PATH}"), e))?;
     }
     Ok(())
 }
@@ -293,7 +293,7 @@ pub(crate) fn disable_ipv6() -> Result<(), DeployError> {
             Ok(()) => {}
             // The kernel has no IPv6 to turn off.
             Err(e) if e.kind() == io::ErrorKind::NotFound => {}
-            Err(e) => return Err(DeployError::kernel(format!("turn IPv6 off by {path}"), e)),
+            Err(e) => return Err(DeployError::kernel(format!("disable IPv6 in {path}"), e)),
         }
     }
     Ok(())
@@ -310,11 +310,11 @@ mod tests {
 
     #[test]
     fn names_must_be_host_names_and_differ() {
-        assert!(refusal(&["n1", "n1"]).contains("two are named \"n1\""));
-        assert!(refusal(&[""]).contains("\"\" is no host name"));
-        assert!(refusal(&["a b"]).contains("\"a b\" is no host name"));
-        assert!(refusal(&["../n1"]).contains("no host name"));
-        assert!(refusal(&[&"x".repeat(64)]).contains("no host name"));
+        assert!(refusal(&["n1", "n1"]).contains("duplicate host name \"n1\""));
+        assert!(refusal(&[""]).contains("invalid host name \"\""));
+        assert!(refusal(&["a b"]).contains("invalid host name \"a b\""));
+        assert!(refusal(&["../n1"]).contains("invalid host name"));
+        assert!(refusal(&[&"x".repeat(64)]).contains("invalid host name"));
         check(&[HostSpec::new("n1"), HostSpec::new("client-1")]).expect("these are host names");
     }
 
@@ -322,7 +322,7 @@ mod tests {
     fn every_host_has_an_address() {
         let many: Vec<_> = (0..=MAX_HOSTS).map(|n| HostSpec::new(format!("n{n}"))).collect();
         check(&many[..MAX_HOSTS]).expect("that many fit");
-        assert!(check(&many).expect_err("one too many").to_string().contains("at most 250"));
+        assert!(check(&many).expect_err("one too many").to_string().contains("limit of 250"));
         assert_eq!(address(MAX_HOSTS - 1), Ipv4Addr::new(10, 86, 0, 250));
         assert_ne!(mac(3, 0), mac(3, 1));
     }

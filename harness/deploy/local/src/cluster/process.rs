@@ -218,7 +218,7 @@ impl LocalProcess {
     /// If the process has exited, or /proc cannot be read.
     pub fn used(&self, resource: Resource) -> Result<u64, DeployError> {
         let used = self.with_pid(|_, pid| limits::used(pid, resource));
-        used.map_err(|e| DeployError::kernel(format!("read what process {} uses", self.pid()), e))
+        used.map_err(|e| DeployError::kernel(format!("read the resource usage of process {}", self.pid()), e))
     }
 
     /// The sorted TCP listening addresses of the process and its descendants.
@@ -245,7 +245,7 @@ impl LocalProcess {
     /// If the process has exited, or /proc cannot be read.
     pub fn limit_with_spare(&self, resource: Resource, spare: u64) -> Result<u64, DeployError> {
         let limit = self.with_pid(|_, pid| limits::with_spare(pid, resource, spare));
-        limit.map_err(|e| DeployError::kernel(format!("read what process {} uses", self.pid()), e))
+        limit.map_err(|e| DeployError::kernel(format!("read the resource usage of process {}", self.pid()), e))
     }
 
     /// Sets the soft limit of a resource; `None` restores the original. A program can bypass this by raising its own
@@ -277,7 +277,7 @@ impl LocalProcess {
         }
         // The process is unreaped, so the PID still refers to it.
         procfs::state(self.pid(), self.clock.as_deref()).unwrap_or_else(|e| {
-            tracing::warn!(host = self.host(), pid = self.pid(), error = %e, "can't read the state of a process");
+            tracing::warn!(host = self.host(), pid = self.pid(), error = %e, "cannot read the state of a process");
             ProcessState::Unknown
         })
     }
@@ -351,7 +351,7 @@ impl LocalProcess {
 impl Drop for LocalProcess {
     fn drop(&mut self) {
         if let Err(e) = self.kill() {
-            tracing::warn!(host = self.host(), pid = self.pid(), error = %e, "a process outlives its owner");
+            tracing::warn!(host = self.host(), pid = self.pid(), error = %e, "a process is still running after its handle was dropped");
         }
     }
 }

@@ -99,7 +99,7 @@ pub(super) fn cpu_time(pid: u32) -> io::Result<Duration> {
 /// # Panics
 /// Never on Linux 2.6.12 or later, which all have this clock.
 pub fn cpu_time_self() -> Duration {
-    clock_gettime(ClockId::CLOCK_PROCESS_CPUTIME_ID).expect("every Linux has a CPU clock per process").into()
+    clock_gettime(ClockId::CLOCK_PROCESS_CPUTIME_ID).expect("Linux has a CPU clock for each process").into()
 }
 
 #[cfg(test)]

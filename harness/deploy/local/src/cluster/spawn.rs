@@ -48,14 +48,14 @@ impl Spawner {
         if let Some(data) = &spec.data_dir {
             // A faulty disk may be mounted there already, and a caller must be able to die while it waits for that.
             duress_disk::on_isolated_thread(|| fs::create_dir_all(data))
-                .map_err(|e| DeployError::kernel(format!("make {}", data.display()), e))?;
+                .map_err(|e| DeployError::kernel(format!("create {}", data.display()), e))?;
             self.has_node.store(true, Ordering::Relaxed);
         }
         let errors = log.try_clone().map_err(|e| DeployError::kernel("duplicate a descriptor", e))?;
         let control = spec.control.then(UnixStream::pair).transpose();
-        let (ours, theirs) = control.map_err(|e| DeployError::kernel("make a control channel", e))?.unzip();
+        let (ours, theirs) = control.map_err(|e| DeployError::kernel("create a control channel", e))?.unzip();
         let mounts =
-            self.mounts(&spec).map_err(|e| DeployError::kernel(format!("make a private /tmp for {host}"), e))?;
+            self.mounts(&spec).map_err(|e| DeployError::kernel(format!("create a private /tmp for {host}"), e))?;
         // The node monitor is part of the harness. Its timeouts and polls must follow the true clock.
         let is_monitor = spec.program.is_none() && spec.data_dir.is_none() && self.has_node.load(Ordering::Relaxed);
         let clock = self.clocks.started().filter(|_| !is_monitor);
@@ -109,7 +109,7 @@ fn spawn_error(program: &Path, host: &str, source: io::Error) -> DeployError {
         program: program.display().to_string(),
         host: host.into(),
         advice: match Errno::from_raw(source.raw_os_error().unwrap_or(0)) {
-            Errno::ENOENT => "Is the program there, and the directory to run it in?".into(),
+            Errno::ENOENT => "Check that the program and its working directory exist".into(),
             Errno::EAGAIN => "A limit on processes is reached (`ulimit -u`, or the pids limit of a container)".into(),
             other => advice::inside(other),
         },

@@ -42,7 +42,7 @@ pub struct SandboxProcess {
 /// If the namespaces cannot be created or the program cannot be executed. The message includes a remedy.
 pub fn enter(args: &[OsString], network: Network) -> Result<SandboxProcess, DeployError> {
     let image = ExecArgs::new(args)?;
-    let pair = || UnixStream::pair().map_err(|e| DeployError::kernel("make a socket pair", e));
+    let pair = || UnixStream::pair().map_err(|e| DeployError::kernel("create a socket pair", e));
     let (mut ours, start) = pair()?;
     let (lifeline, lifeline_inside) = pair()?;
     // Move the descriptors away from the numbers that the child reserves.
@@ -55,13 +55,13 @@ pub fn enter(args: &[OsString], network: Network) -> Result<SandboxProcess, Depl
         namespaces::clone(network, || exec_init(&args, &env, start.as_raw_fd(), lifeline_inside.as_raw_fd()))
     };
     let (pid, user_namespace) = cloned.map_err(|e| {
-        DeployError::kernel("make user, mount, PID, network, UTS and IPC namespaces", e)
+        DeployError::kernel("create user, mount, PID, network, UTS and IPC namespaces", e)
             .advise(advice::user_namespace(e))
     })?;
     drop((start, lifeline_inside));
     let sandbox = SandboxProcess {
         pid,
-        handle: PidFd::open(pid).map_err(|e| DeployError::kernel("watch the sandbox's first process", e))?,
+        handle: PidFd::open(pid).map_err(|e| DeployError::kernel("watch the sandbox's init process", e))?,
         _lifeline: lifeline.into(),
         ended: Mutex::new(None),
     };
@@ -70,10 +70,11 @@ pub fn enter(args: &[OsString], network: Network) -> Result<SandboxProcess, Depl
     if user_namespace {
         namespaces::map_users(pid)?;
     }
-    ours.write_all(&[GO]).map_err(|e| DeployError::kernel("start the sandbox's first process", e))?;
+    ours.write_all(&[GO]).map_err(|e| DeployError::kernel("start the sandbox's init process", e))?;
     // The child's end closes when the program is executed; before that it may report an error.
     let mut refused = Vec::new();
-    ours.read_to_end(&mut refused).map_err(|e| DeployError::kernel("hear from the sandbox's first process", e))?;
+    ours.read_to_end(&mut refused)
+        .map_err(|e| DeployError::kernel("read the status of the sandbox's init process", e))?;
     if let Ok(errno) = <[u8; 4]>::try_from(refused) {
         sandbox.wait()?;
         let errno = Errno::from_raw(i32::from_ne_bytes(errno));
@@ -158,14 +159,15 @@ struct ExecArgs {
 
 impl ExecArgs {
     fn new(args: &[OsString]) -> Result<ExecArgs, DeployError> {
-        let zero = |e| DeployError::kernel("pass an argument with a zero byte in it", io::Error::other(e));
+        let zero = |e| DeployError::kernel("pass an argument that contains a NUL byte", io::Error::other(e));
         let own_name = std::env::args_os().next().unwrap_or_else(|| "duress".into());
         let args = std::iter::once(own_name.as_os_str())
             .chain(args.iter().map(OsString::as_os_str))
             .map(|arg| CString::new(arg.as_bytes()))
             .collect::<Result<_, _>>()
             .map_err(zero)?;
-        let controller = ProcessIdentity::current().map_err(|e| DeployError::kernel("tell who this process is", e))?;
+        let controller =
+            ProcessIdentity::current().map_err(|e| DeployError::kernel("determine the identity of this process", e))?;
         let env = std::env::vars_os()
             .filter(|(name, _)| name != CONTROLLER_VARIABLE)
             .chain(std::iter::once((CONTROLLER_VARIABLE.into(), controller.to_string().into())))

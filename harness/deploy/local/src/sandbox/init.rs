@@ -46,16 +46,19 @@ pub fn interrupted() -> bool {
 pub fn prepare_inside(network: Network) -> Result<(), DeployError> {
     if getpid().as_raw() != 1 {
         let pid = getpid();
-        return Err(DeployError::NotInSandbox(format!("it is process {pid}, not the first of a PID namespace")));
+        return Err(DeployError::NotInSandbox(format!("its PID is {pid}, not 1")));
     }
     mount_fresh_proc()?;
     // On failure, programs see the machine's /dev/shm, if it has one.
     let _ = mount_own_shared_memory();
     let threads = fs::read_dir("/proc/self/task").map_err(|e| DeployError::kernel("read the new /proc", e))?.count();
     if threads != 1 {
-        return Err(DeployError::NotInSandbox(format!("it has {threads} threads already; this must come first")));
+        return Err(DeployError::NotInSandbox(format!(
+            "it already has {threads} threads; initialize the sandbox before starting any"
+        )));
     }
-    sethostname("duress").map_err(|e| DeployError::kernel("name the sandbox", e).advise(advice::inside(e)))?;
+    sethostname("duress")
+        .map_err(|e| DeployError::kernel("set the sandbox's host name", e).advise(advice::inside(e)))?;
     if network == Network::Overlay {
         disable_ipv6()?;
         let mut batch = netlink::NetlinkBatch::default();
@@ -114,7 +117,7 @@ fn reserve_descriptor(lifeline: OwnedFd) -> Result<(), DeployError> {
     let null = File::open("/dev/null").map_err(|e| DeployError::kernel("open /dev/null", e))?;
     let mut target = lifeline;
     nix::unistd::dup3(&null, &mut target, nix::fcntl::OFlag::O_CLOEXEC)
-        .map_err(|e| DeployError::kernel("let go of init's lifeline", e))?;
+        .map_err(|e| DeployError::kernel("close init's lifeline socket", e))?;
     // Left open for as long as this program runs.
     let _ = target.into_raw_fd();
     Ok(())

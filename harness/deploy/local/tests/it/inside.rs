@@ -72,7 +72,7 @@ fn missing() {
     let error = sandbox::enter(&["inside".into(), "exit".into(), "0".into()], Network::Overlay)
         .expect_err("no sandbox")
         .to_string();
-    assert!(error.contains("could not make user, mount") && error.contains("user.max_"), "{error}");
+    assert!(error.contains("could not create user, mount") && error.contains("user.max_"), "{error}");
     let error = LocalCluster::new(&[HostSpec::new("n1")], Seed(1)).expect_err("no host").to_string();
     assert!(error.contains("network namespace for n1"), "{error}");
 }
@@ -112,7 +112,7 @@ fn isolation() {
         .and_then(|socket| socket.send_to(b"x", socket.local_addr()?))
         .expect("lo is up");
     let again = sandbox::prepare_inside(Network::Overlay).expect_err("that is done already").to_string();
-    assert!(again.contains("it is process 2"), "{again}");
+    assert!(again.contains("its PID is 2"), "{again}");
 }
 
 fn orphans() {
@@ -144,7 +144,7 @@ fn hosts() {
     assert_eq!(local.address("client-1"), Some(Ipv4Addr::new(10, 86, 0, 3)));
     assert_eq!(local.address("n9"), None);
     let error = local.in_host("n9", || ()).expect_err("no such host").to_string();
-    assert!(error.contains("there are n1, n2, client-1"), "{error}");
+    assert!(error.contains("the hosts are n1, n2, client-1"), "{error}");
 
     let socket = |name: &str| {
         let address = local.address(name).expect("an address");
@@ -313,7 +313,7 @@ fn refused(directory: &Path) {
     let local = local(&["n1"]);
     let log = directory.join("log");
     let none: [&str; 0] = [];
-    let spawn = |spec| local.spawn("n1", spec).map(drop).expect_err("that can't be started").to_string();
+    let spawn = |spec| local.spawn("n1", spec).map(drop).expect_err("that cannot be started").to_string();
     let error = spawn(ProcessSpec::program("/no/such/program", none, &log));
     assert!(error.contains("/no/such/program on n1: No such file"), "{error}");
     let error = spawn(ProcessSpec::program(&log, none, &log));

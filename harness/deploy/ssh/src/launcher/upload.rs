@@ -39,8 +39,8 @@ pub(super) fn ensure_installed(destination: &str, run: Option<i64>) -> Result<St
         let output = run_with_input(client(destination).arg("sh"), INSPECT_SCRIPT.as_bytes())?;
         let values = |key: &'static str| output.lines().filter_map(move |line| Some(line.split_once(key)?.1));
         let is_word = |kind: &&str| kind.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
-        let kind = values("duress processor ").find(is_word).ok_or("it doesn't say what its processor is")?;
-        let nowhere = "no program may be put into and run from TMPDIR, /var/tmp or the home folder there";
+        let kind = values("duress processor ").find(is_word).ok_or("cannot determine the host's CPU architecture")?;
+        let nowhere = "none of TMPDIR, /var/tmp and the home directory is writable and allows execution";
         let prefix = values("duress place ").next().ok_or(nowhere)?;
         let read = || ExecutableBundle::for_architecture(kind).map(|program| Arc::new((program.hash(), program)));
         let (hash, program) = &*once(&PROGRAMS, kind.into(), read)?;
@@ -60,7 +60,7 @@ fn upload(destination: &str, folder: &str, program: &ExecutableBundle) -> Result
     let line = format!(
         "umask 077; mkdir {new} || exit; tar -xf - -C {new} && mv {new} {folder}; rm -rf {new}; \
          if [ -z \"$(find {folder} -prune -type d -user $(id -u))\" ]; \
-         then echo {folder} is no folder of this user >&2; exit 1; fi; \
+         then echo {folder} is not a directory owned by this user >&2; exit 1; fi; \
          {folder}/{PROGRAM} --version 2>&1 || true"
     );
     let remote = run_with_input(client(destination).arg(in_sh(&line)), &program.archive("", &[])?)?;
@@ -72,7 +72,10 @@ fn upload(destination: &str, folder: &str, program: &ExecutableBundle) -> Result
     }
     capture_output(client(destination).arg(format!("rm -rf {folder}")))?;
     let remote = remote.lines().last().unwrap_or_default();
-    Err(format!("this is version {version}, and its copy says {remote:?}; `cargo xtask dist` makes one that fits"))
+    Err(format!(
+        "the controller is version {version}, but the uploaded agent reports {remote:?}; build a matching one with \
+     `cargo xtask dist`"
+    ))
 }
 
 #[cfg(test)]

@@ -79,7 +79,7 @@ fn passes_the_backend_checks() {
     eventually(Duration::from_secs(60), || history().contains("\"main\""), |serves| *serves);
     assert!(docker(&["kill", &docker(&["ps", "--quiet"]).1]).0);
     let (code, tokens) = run.join().unwrap();
-    assert!(code == Some(254) && tokens.contains("the host of n1 is lost") && !tokens.contains("INVALID"), "{tokens}");
+    assert!(code == Some(254) && tokens.contains("lost contact with the host of n1") && !tokens.contains("INVALID"), "{tokens}");
 
     // Killing the controller leaves no container behind.
     let out = tempfile::tempdir().unwrap();

@@ -66,7 +66,7 @@ fn passes_the_backend_checks() {
     fs::rename(&kept, at("foreign")).unwrap();
     std::os::unix::fs::symlink(at("foreign"), &kept).unwrap();
     let (code, tokens) = keeping();
-    assert!(code == Some(254) && tokens.contains("is no folder of this user"), "{tokens}");
+    assert!(code == Some(254) && tokens.contains("is not a directory owned by this user"), "{tokens}");
 
     // A broken agent connection is re-established without affecting the run.
     fs::remove_file(at("numbers")).unwrap();
@@ -85,7 +85,7 @@ fn passes_the_backend_checks() {
     let numbers = fs::read_to_string(at("numbers")).unwrap();
     kill(numbers.lines().next().unwrap().parse().unwrap(), Signal::SIGTERM);
     let (code, tokens) = run.join().unwrap();
-    assert!(code == Some(0) && tokens.contains("was gone for"), "{tokens}");
+    assert!(code == Some(0) && tokens.contains("was disconnected"), "{tokens}");
 }
 
 #[requires("userns", "root", "sshd", "ssh-keygen", "nft", "ip")]

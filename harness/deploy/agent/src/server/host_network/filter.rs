@@ -29,8 +29,8 @@ pub fn packet_filter_error(shell: &mut Command) -> Option<String> {
     // Other errors, such as an unreachable host, say nothing about nftables.
     let reason = output.lines().find(|line| line.contains("nft") || line.contains("Error"))?;
     let advice = match reason {
-        _ if reason.contains("not found") => "; install the package `nftables` there",
-        _ if reason.contains("not permitted") => "; enter it as root",
+        _ if reason.contains("not found") => "; install `nftables` on that host",
+        _ if reason.contains("not permitted") => "; log in as root",
         _ => "",
     };
     Some(format!("{reason}{advice}"))
@@ -94,7 +94,7 @@ impl PacketFilter {
     /// Executes commands atomically and returns the table's contents. The filter is unusable after an error.
     fn execute(&mut self, commands: &str) -> Result<Vec<Value>, Error> {
         let refused = |reason: String| Error::failed(format!("nft: {}", reason.trim()));
-        let stdin = self.nft.stdin.as_mut().ok_or_else(|| refused("it has ended".into()))?;
+        let stdin = self.nft.stdin.as_mut().ok_or_else(|| refused("nft exited".into()))?;
         let table = &self.table;
         // Each line is a transaction, and prints nothing on success, so follow it with a listing. nft 1.0.6 prints
         // invalid JSON for a table with an owner, so list the chains and counters instead.

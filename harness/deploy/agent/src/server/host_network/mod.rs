@@ -30,15 +30,15 @@ impl HostNetwork {
     /// # Errors
     /// If the request fails on this host.
     pub(crate) fn handle(&self, request: NetworkRequest, folder: &Path) -> Result<Vec<u8>, Error> {
-        let probes = || self.probes.get().ok_or_else(|| Error::failed("it has no address yet"));
+        let probes = || self.probes.get().ok_or_else(|| Error::failed("the host has no address yet"));
         match request {
             NetworkRequest::Address { others } => {
                 let address =
                     if others.is_empty() { ssh_local_address().map(|at| *at.ip()) } else { source_address(&others) }
                         .map_err(Error::failed)?;
                 let probes = ProbeSocket::new(address).map_err(|e| {
-                    let hint = "is another run, or another of its nodes, at work on this host?";
-                    Error::failed(format!("probes can't be heard at {address}:{PROBE_PORT}: {e}; {hint}"))
+                    let hint = "check whether another run or node uses this host";
+                    Error::failed(format!("cannot listen for probes on {address}:{PROBE_PORT}: {e}; {hint}"))
                 })?;
                 // The controller sends this request only once.
                 let _ = self.probes.set(probes);
@@ -78,8 +78,8 @@ fn ssh_local_address() -> Result<SocketAddrV4, String> {
     match (address.parse::<IpAddr>().map(|address| address.to_canonical()), port) {
         (Ok(IpAddr::V4(address)), Some(port)) if !address.is_loopback() => Ok(SocketAddrV4::new(address, port)),
         _ => Err(format!(
-            "SSH has reached it at {address:?}, and others need an IPv4 address to find it by; name it by that in `hosts.ssh`, \
-             or set `AddressFamily inet` for it in ~/.ssh/config"
+            "SSH connected to {address:?}, but `network: host` requires IPv4; use the IPv4 address in \
+             `hosts.ssh`, or set `AddressFamily inet` for the host in ~/.ssh/config"
         )),
     }
 }
@@ -92,11 +92,11 @@ fn source_address(others: &[Ipv4Addr]) -> Result<Ipv4Addr, String> {
             socket.connect((*other, PROBE_PORT))?;
             socket.local_addr()
         });
-        found.push(from.map_err(|e| format!("it can't reach {other}: {e}"))?.ip());
+        found.push(from.map_err(|e| format!("cannot reach {other}: {e}"))?.ip());
     }
     found.dedup();
     match found[..] {
         [IpAddr::V4(address)] => Ok(address),
-        _ => Err(format!("it reaches the nodes from several addresses ({found:?}), and must be known by one")),
+        _ => Err(format!("the routes to the nodes use several source addresses ({found:?}); exactly one is required")),
     }
 }

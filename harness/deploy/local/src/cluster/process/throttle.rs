@@ -35,7 +35,7 @@ impl Throttler {
             let began = Instant::now();
             let set_stopped = |stopped| {
                 if let Err(error) = process.set_stopped(stopped) {
-                    tracing::warn!(host = process.host, "can't slow it: {error}");
+                    tracing::warn!(host = process.host, "cannot throttle the process: {error}");
                 }
             };
             let mut number = 0;
