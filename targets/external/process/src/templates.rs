@@ -2,10 +2,10 @@
 
 use duress_adapter::ScenarioTemplate;
 
-/// A file of an example.
+/// A file of an example. `templates` holds symbolic links, so that `cargo package` includes the files.
 macro_rules! example {
     ($folder:literal, $name:literal) => {
-        ($name, include_str!(concat!("../../../../examples/", $folder, "/", $name)))
+        ($name, include_str!(concat!("../templates/", $folder, "/", $name)))
     };
 }
 
@@ -13,7 +13,7 @@ macro_rules! example {
 pub(crate) static SCENARIO_TEMPLATES: &[ScenarioTemplate] = &[
     ScenarioTemplate {
         kind: "exec",
-        about: "a program of yours: as an example, a key-value store in Python and its client",
+        about: "a Python key-value server and client, to replace with your own",
         folder: "examples/own-program/",
         files: &[
             example!("own-program", "kv.yaml"),
@@ -23,7 +23,7 @@ pub(crate) static SCENARIO_TEMPLATES: &[ScenarioTemplate] = &[
     },
     ScenarioTemplate {
         kind: "etcd",
-        about: "etcd, three nodes, asked by HTTP",
+        about: "etcd, three nodes, with the HTTP client",
         folder: "examples/systems/",
         files: &[example!("systems", "etcd.yaml")],
     },
@@ -35,7 +35,7 @@ pub(crate) static SCENARIO_TEMPLATES: &[ScenarioTemplate] = &[
     },
     ScenarioTemplate {
         kind: "postgres",
-        about: "PostgreSQL, one node, whose power fails",
+        about: "PostgreSQL, one node, with power failures",
         folder: "examples/systems/",
         files: &[example!("systems", "postgres.yaml")],
     },
