@@ -29,12 +29,13 @@ impl ClientProcess {
     fn start(command: &[String], address: &str) -> Result<ClientProcess, Diagnosis> {
         let filled: Vec<String> = command.iter().map(|word| word.replace("{address}", address)).collect();
         let [program, args @ ..] = &filled[..] else {
-            return Err(Diagnosis::new("no program", "name one after --client"));
+            return Err(Diagnosis::new("no client command was given", "Give the command after --client"));
         };
         let mut command = Command::new(program);
         command.args(args).env("PYTHONUNBUFFERED", "1").stdin(Stdio::piped()).stdout(Stdio::piped());
-        let mut child =
-            command.spawn().map_err(|e| Diagnosis::new(format!("{program}: {e}"), "Is it there, and executable?"))?;
+        let mut child = command.spawn().map_err(|e| {
+            Diagnosis::new(format!("{program}: {e}"), "Check that the program exists and is executable")
+        })?;
         let (sender, replies) = mpsc::channel();
         if let Some(output) = child.stdout.take() {
             std::thread::spawn(move || {
@@ -55,25 +56,22 @@ impl ClientProcess {
             (Some(Ok(())), Ok(line)) => line,
             (_, Err(RecvTimeoutError::Timeout)) => {
                 let fix = "Print one line for each operation, flush it, and give requests a timeout below 2 s";
-                return Err(Diagnosis::new(
-                    format!("no answer within {} s to {request}", REPLY_TIMEOUT.as_secs()),
-                    fix,
-                ));
+                return Err(Diagnosis::new(format!("no reply within {} s to {request}", REPLY_TIMEOUT.as_secs()), fix));
             }
             _ => {
                 return Err(Diagnosis::new(
-                    format!("it ended at {request}"),
-                    "It is asked until its input ends; catch errors",
+                    format!("the client exited without replying to {request}"),
+                    "Catch errors, and keep reading requests until standard input is closed",
                 ));
             }
         };
         let excerpt: String = line.chars().take(200).collect();
-        let fix = "Answer one line such as {\"type\": \"ok\", \"value\": 5}; all else belongs on standard error";
+        let fix = "Reply with one line such as {\"type\": \"ok\", \"value\": 5}, and write logs to standard error";
         let reply: Value =
-            serde_json::from_str(&line).map_err(|e| Diagnosis::new(format!("{excerpt:?} is no JSON: {e}"), fix))?;
+            serde_json::from_str(&line).map_err(|e| Diagnosis::new(format!("{excerpt:?} is not JSON: {e}"), fix))?;
         match reply["type"].as_str() {
             Some(kind @ ("ok" | "fail" | "info")) => Ok((kind.to_string(), reply)),
-            _ => Err(Diagnosis::new(format!("{excerpt} has no type that is ok, fail or info"), fix)),
+            _ => Err(Diagnosis::new(format!("the `type` of {excerpt} is not ok, fail or info"), fix)),
         }
     }
 
@@ -87,18 +85,18 @@ impl ClientProcess {
                 Err(RecvTimeoutError::Disconnected) => break,
                 Err(RecvTimeoutError::Timeout) => {
                     return Err(Diagnosis::new(
-                        "it goes on when its input has ended",
-                        "End when there is nothing more to read",
+                        "the client kept running after its standard input was closed",
+                        "Exit at the end of the input",
                     ));
                 }
             }
         }
         match extra_lines.first() {
             Some(line) => Err(Diagnosis::new(
-                format!("it said more than it was asked: {line:?}"),
+                format!("the client printed an extra line: {line:?}"),
                 "Print one line for each operation",
             )),
-            None => Ok("it ends with its input".into()),
+            None => Ok("the client exits at the end of its input".into()),
         }
     }
 }
@@ -121,47 +119,52 @@ pub fn diagnose(command: &[String], server: Option<&str>) -> Vec<Check> {
     let mut checks = Vec::new();
     if command.iter().any(|word| word.contains("{address}")) {
         checks.push(check(
-            "nobody serves",
+            "unreachable server",
             ClientProcess::start(command, UNUSED_ADDRESS).and_then(|mut client| {
                 let (kind, reply) = client.invoke(WRITE)?;
                 if kind == "ok" {
                     return Err(Diagnosis::new(
-                        format!("a write that nobody heard was answered {reply}"),
-                        "Say ok only when the server has. This would be taken for a lost write",
+                        format!("a write that reached no server returned {reply}"),
+                        "Reply `ok` only after the server has acknowledged the write, or it is reported as lost",
                     ));
                 }
                 client.invoke(READ)?;
-                client.close().map(|_| format!("a write is answered {reply}"))
+                client.close().map(|_| format!("a write returns {reply}"))
             }),
         ));
     } else {
-        let diagnosis =
-            Diagnosis::new("the command has no {address}", "Put {address} where the client is told whom to ask");
-        checks.push(check("whom it asks", Err(diagnosis)));
+        let diagnosis = Diagnosis::new(
+            "the command has no {address}",
+            "Pass {address} as the argument that gives the server's address",
+        );
+        checks.push(check("server address", Err(diagnosis)));
     }
     let Some(server) = server else { return checks };
     checks.push(check(
-        "a value comes back",
+        "write and read",
         ClientProcess::start(command, server).and_then(|mut client| {
             for request in [WRITE, READ] {
                 let (kind, reply) = client.invoke(request)?;
                 if kind != "ok" {
-                    return Err(Diagnosis::new(format!("{request} was answered {reply}"), "Does the server run?"));
+                    return Err(Diagnosis::new(
+                        format!("{request} returned {reply}"),
+                        "Check that the server is running",
+                    ));
                 }
                 if request == READ && reply.get("value") != Some(&1.into()) {
-                    let fix = "Give back what was written, as the same JSON value; null if there is nothing";
-                    return Err(Diagnosis::new(format!("1 was written, and read as {reply}"), fix));
+                    let fix = "Return the same JSON value that was written, or null if the key does not exist";
+                    return Err(Diagnosis::new(format!("wrote 1, but the read returned {reply}"), fix));
                 }
             }
-            Ok("what was written is read".into())
+            Ok("the read returned the written value".into())
         }),
     ));
     checks.push(check(
-        "what it doesn't know",
+        "unsupported operation",
         ClientProcess::start(command, server).and_then(|mut client| match client.invoke(UNKNOWN_OPERATION)? {
-            (kind, reply) if kind == "fail" => client.close().map(|_| format!("is answered {reply}")),
+            (kind, reply) if kind == "fail" => client.close().map(|_| format!("returns {reply}")),
             (_, reply) => {
-                Err(Diagnosis::new(format!("an unknown operation was answered {reply}"), "Say fail: it was never done"))
+                Err(Diagnosis::new(format!("an unsupported operation returned {reply}"), "Reply with `fail`"))
             }
         }),
     ));
@@ -188,5 +191,12 @@ mod tests {
         assert_eq!(passed_checks(always_ok), [false, true, false]);
         assert_eq!(passed_checks("echo hello; cat"), [false, false, false]);
         assert_eq!(passed_checks("exit 1"), [false, false, false]);
+    }
+
+    #[test]
+    fn json_keeps_the_released_name_of_a_check() {
+        let checks = diagnose(&["true".into()], None);
+        assert_eq!(checks[0].name, "server address");
+        assert_eq!(serde_json::to_value(&checks[0]).unwrap()["name"], "whom it asks");
     }
 }

@@ -28,9 +28,9 @@ pub fn diagnose(out: &Path) -> Vec<Check> {
     let mut checks: Vec<Check> = duress_local::preflight().checks.into_iter().map(from_preflight).collect();
     checks.extend([
         Check::required("open files", "every run", descriptors()),
-        Check::optional("a disk that syncs quickly", "runs that acknowledge much", sync_latency(out)),
-        Check::optional("clock patching", "faults of clocks", clock_patching()),
-        Check::optional("tshark", "reading captures of the network (any reader of pcapng will do)", tshark()),
+        Check::optional("fsync latency", "high write throughput", sync_latency(out)),
+        Check::optional("clock patching", "clock faults", clock_patching()),
+        Check::optional("tshark", "reading packet captures; any pcapng reader works", tshark()),
     ]);
     checks
 }
@@ -52,26 +52,26 @@ fn from_preflight(check: duress_local::PreflightCheck) -> Check {
 fn descriptors() -> Result<String, Diagnosis> {
     let (soft, hard) = getrlimit(Resource::RLIMIT_NOFILE).map_err(|e| Diagnosis::new(e, ""))?;
     if soft >= MIN_DESCRIPTORS {
-        return Ok(format!("up to {soft}"));
+        return Ok(format!("the limit is {soft}"));
     }
     let fix = match hard >= MIN_DESCRIPTORS {
-        true => format!("Run `ulimit -n {MIN_DESCRIPTORS}` before"),
+        true => format!("Run `ulimit -n {MIN_DESCRIPTORS}` first"),
         false => format!("Raise the hard limit: `sudo prlimit --pid $$ --nofile={MIN_DESCRIPTORS}`, or limits.conf(5)"),
     };
-    Err(Diagnosis::new(format!("at most {soft}"), fix))
+    Err(Diagnosis::new(format!("the limit is {soft}"), fix))
 }
 
 /// Checks the fsync latency of the disk that holds the run directory.
 fn sync_latency(out: &Path) -> Result<String, Diagnosis> {
     let directory = out.ancestors().find(|directory| directory.is_dir()).unwrap_or(Path::new("."));
     let refused = |e: io::Error| {
-        let fix = "Choose another place with --out, on a disk that can be written to";
+        let fix = "Choose a writable directory with --runs-dir";
         Diagnosis::new(format!("{}: {e}", directory.display()), fix)
     };
     let median = sync_time(directory).map_err(refused)?;
-    let found = format!("{:.2} ms a sync in {}", median.as_secs_f64() * 1e3, directory.display());
+    let found = format!("median {:.2} ms in {}", median.as_secs_f64() * 1e3, directory.display());
     if median > SLOW_SYNC {
-        let fix = "Nodes will be slow to acknowledge: keep runs elsewhere with --out, such as on an SSD or in /dev/shm";
+        let fix = "Writes will be slow. Point --runs-dir at a faster disk, such as an SSD or /dev/shm";
         return Err(Diagnosis::new(found, fix));
     }
     Ok(found)
@@ -97,21 +97,22 @@ fn sync_time(directory: &Path) -> io::Result<Duration> {
 
 /// Skews a child process's clock and verifies that the child sees the jump.
 fn clock_patching() -> Result<String, Diagnosis> {
-    let mut probe = ClockProbe::start().map_err(|e| Diagnosis::new(format!("can't start a child: {e}"), ""))?;
-    let no_reply = |e: io::Error| Diagnosis::new(format!("the child doesn't tell the time: {e}"), "");
+    let mut probe =
+        ClockProbe::start().map_err(|e| Diagnosis::new(format!("cannot start the test process: {e}"), ""))?;
+    let no_reply = |e: io::Error| Diagnosis::new(format!("the test process did not report its time: {e}"), "");
     let before = probe.read_time().map_err(no_reply)?;
     let jump = Change::Jump(JUMP.as_nanos() as i64);
     skew(probe.0.id() as i32, &[(Clock::Realtime, jump)]).map_err(|e| {
-        let fix = "Tracing of own children must be allowed: not with kernel.yama.ptrace_scope=3, nor by a seccomp \
-                   policy; in a container, `--security-opt seccomp=unconfined --cap-add SYS_PTRACE`";
+        let fix = "Allow ptrace of child processes, which kernel.yama.ptrace_scope=3 and seccomp policies can block. In a \
+             container, use `--security-opt seccomp=unconfined --cap-add SYS_PTRACE`";
         Diagnosis::new(e, fix)
     })?;
     let after = probe.read_time().map_err(no_reply)?;
     let seen = after.saturating_sub(before);
     if seen < JUMP || seen > JUMP + REPLY_TIMEOUT + REPLY_TIMEOUT {
-        return Err(Diagnosis::new(format!("a child that was set {JUMP:?} ahead saw {seen:?} pass"), ""));
+        return Err(Diagnosis::new(format!("a test process's clock advanced by {seen:?} instead of {JUMP:?}"), ""));
     }
-    Ok(format!("a child's clock was set ahead, and {:.3} s passed for it", seen.as_secs_f64()))
+    Ok(format!("advanced a test process's clock by {:.3} s", seen.as_secs_f64()))
 }
 
 /// A child process that reports its wall-clock time on request.

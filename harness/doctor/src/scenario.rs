@@ -75,7 +75,7 @@ fn run_trial(engine: &Engine, options: &Options<'_>, changes: &[String]) -> Resu
     let out = options.out;
     let backend = select_backend(engine, options)?;
     real::check(engine, backend, &scenario)?;
-    let failed = |e: std::io::Error| Failure::infrastructure(&format!("can't write into {}", out.display()), e);
+    let failed = |e: std::io::Error| Failure::infrastructure(&format!("cannot write to {}", out.display()), e);
     let directory = RunDir::create(engine, out, &format!("{}-doctor", scenario.name))?;
     std::fs::write(directory.scenario(), scenario.to_yaml()).map_err(failed)?;
     let run = real::execute(engine, backend, &directory, &scenario, real::LaunchOptions::QUIET, |_| ());
@@ -103,14 +103,15 @@ pub fn diagnose(engine: &Engine, options: &Options<'_>) -> Result<Vec<Check>, Fa
     checks.push(baseline_is_valid(&baseline));
     checks.extend(roles(&baseline));
     let mut kinds = kinds(&read(engine, options, &[])?);
-    for kind in std::mem::take(&mut kinds) {
+    for names in std::mem::take(&mut kinds) {
+        let kind = names.standard;
         // An unsupported fault kind must not prevent testing the others.
         match real::check(
             engine,
             select_backend(engine, options)?,
             &read(engine, options, &[format!("faults={kind}")])?,
         ) {
-            Ok(()) => kinds.push(kind),
+            Ok(()) => kinds.push(names),
             Err(reason) => {
                 checks.push(Check::required(
                     &format!("fault `{kind}`"),
@@ -123,7 +124,8 @@ pub fn diagnose(engine: &Engine, options: &Options<'_>) -> Result<Vec<Check>, Fa
     if kinds.is_empty() {
         return Ok(checks);
     }
-    let faults = format!("faults={{kinds: [{}], interval: 4s, duration: 1500ms}}", kinds.join(", "));
+    let names: Vec<_> = kinds.iter().map(|kind| kind.standard).collect();
+    let faults = format!("faults={{kinds: [{}], interval: 4s, duration: 1500ms}}", names.join(", "));
     // The schedule uses every kind once before it repeats one.
     let time = format!("time={}s", 4 * kinds.len() + 3);
     let faulted = run_trial(engine, options, &[faults, time, "limits.heal=null".into()])?;
@@ -132,12 +134,19 @@ pub fn diagnose(engine: &Engine, options: &Options<'_>) -> Result<Vec<Check>, Fa
     Ok(checks)
 }
 
-/// The kinds of faults that a scenario has.
-fn kinds(scenario: &Scenario) -> Vec<&'static str> {
+/// The names of a fault kind in output and in histories.
+#[derive(PartialEq)]
+struct KindNames {
+    standard: &'static str,
+    recorded: &'static str,
+}
+
+/// The fault kinds in a scenario's schedule.
+fn kinds(scenario: &Scenario) -> Vec<KindNames> {
     let schedule = scenario.schedule(Seed(scenario.seed.unwrap_or_default()));
-    let mut kinds: Vec<&'static str> = Vec::new();
+    let mut kinds = Vec::new();
     for timed in schedule.faults() {
-        let kind = timed.fault.kind().name();
+        let kind = KindNames { standard: timed.fault.kind().standard_name(), recorded: timed.fault.kind().name() };
         if !kinds.contains(&kind) {
             kinds.push(kind);
         }
@@ -152,26 +161,26 @@ fn seconds(time: std::time::Duration) -> String {
 fn starts(trial: &TrialRun) -> Check {
     let result = match (&trial.failed, &trial.ended) {
         (None, Some(ended)) => Ok(format!(
-            "{} nodes ready after {}, the first answer after {}",
+            "{} nodes ready after {}, first response after {}",
             trial.scenario.target.nodes(),
             seconds(ended.deployed),
             seconds(ended.serving)
         )),
         (failed, _) => {
-            let reason = failed.clone().unwrap_or_else(|| "the run did not end".into());
+            let reason = failed.clone().unwrap_or_else(|| "the run did not finish".into());
             let logs = trial.directory.path().display();
             let nodes = std::fs::read_dir(trial.directory.path().join("nodes")).into_iter().flatten();
             let advice = match nodes.flatten().any(|node| node.path().join("log").exists()) {
                 true => format!(
-                    "Does a node listen on its own address, and not on 127.0.0.1 alone? What the nodes said is in \
-                     {logs}/nodes, what the clients said in {logs}/clients"
+                    "Check that each node listens on its own address, not only on 127.0.0.1. The logs are under \
+                     nodes/ and clients/ in {logs}"
                 ),
-                false => format!("No node was started. How far it got is in {logs}"),
+                false => format!("No node was started. The logs are in {logs}"),
             };
             Err(Diagnosis::new(reason, advice))
         }
     };
-    Check::required("nodes start and answer", "everything", result)
+    Check::required("startup", "everything", result)
 }
 
 /// Whether every node and sidecar kept running while there were no faults.
@@ -208,7 +217,7 @@ fn operations(trial: &TrialRun) -> Vec<Check> {
     let line = |(name, Count { ended, errors }): (String, Count)| {
         let count_of = |outcome| ended.get(&outcome).copied().unwrap_or_default();
         let (ok, fail, info) = (count_of(Outcome::Ok), count_of(Outcome::Fail), count_of(Outcome::Info));
-        let mut found = format!("{ok} ok, {fail} failed, {info} unknown");
+        let mut found = format!("{ok} ok, {fail} failed, {info} indeterminate");
         if let Some((error, _)) = errors.iter().max_by_key(|(_, count)| **count) {
             found += &format!("; mostly `{error}`");
         }
@@ -219,7 +228,10 @@ fn operations(trial: &TrialRun) -> Vec<Check> {
                 let logs = trial.directory.path().display();
                 Err(Diagnosis::new(
                     found,
-                    format!("Without any fault it should succeed. See {logs}/clients, and docs/clients.md"),
+                    format!(
+                        "The operation should succeed without faults. See the logs in {logs}/clients, and \
+                         docs/clients.md"
+                    ),
                 ))
             }
         };
@@ -227,8 +239,10 @@ fn operations(trial: &TrialRun) -> Vec<Check> {
     };
     let checks: Vec<Check> = counts.into_iter().map(line).collect();
     if checks.is_empty() {
-        let diagnosis =
-            Diagnosis::new("no operation ended within 3 s", "Is the workload's rate too low, or every client stuck?");
+        let diagnosis = Diagnosis::new(
+            "no operation completed within 3 s",
+            "Raise the workload's rate, or check whether the clients hang",
+        );
         return vec![Check::required("operations", "every verdict", Err(diagnosis))];
     }
     checks
@@ -237,14 +251,14 @@ fn operations(trial: &TrialRun) -> Vec<Check> {
 /// Checks that the fault-free run has no violation.
 fn baseline_is_valid(trial: &TrialRun) -> Check {
     let result = match &trial.violation {
-        None => Ok("3 s without any fault kept every promise".to_owned()),
+        None => Ok("no violation in 3 s".to_owned()),
         Some(violation) => Err(Diagnosis::new(
             violation,
-            "Nothing was done to it. Is each operation asked for as the server understands it, and is its answer where the \
-             scenario looks for it (`value`)?",
+            "The violation needed no fault. Check the client's requests and how it reads replies (`value`). If they \
+             are right, the target violates the model in normal operation",
         )),
     };
-    Check::required("answers make sense", "every verdict", result)
+    Check::required("run without faults", "every verdict", result)
 }
 
 /// Checks that a node reports being the leader, if the target has leaders.
@@ -262,49 +276,51 @@ fn roles(trial: &TrialRun) -> Option<Check> {
         }
     }
     let found: Vec<&str> = last.values().map(|(_, description)| description.as_str()).collect();
-    let found = if found.is_empty() { "no node told its role".to_string() } else { found.join(", ") };
+    let found = if found.is_empty() { "no node reported its role".to_string() } else { found.join(", ") };
     let result = match last.values().any(|(leads, _)| *leads) {
         true => Ok(found),
-        false => Err(Diagnosis::new(found, "Nobody leads: look at `target.role`, and at its `leads`")),
+        false => Err(Diagnosis::new(found, "No leader was found. Check `target.role` and its `leader_roles`")),
     };
-    Some(Check::required("somebody leads", "faults that hit the primary", result))
+    Some(Check::required("leader detection", "faults that target the leader", result))
 }
 
 /// One check per fault kind, with its evidence.
-fn fault_checks(trial: &TrialRun, kinds: &[&'static str]) -> Vec<Check> {
+fn fault_checks(trial: &TrialRun, kinds: &[KindNames]) -> Vec<Check> {
     let Ok(run) = Run::new(&trial.events, false) else { return Vec::new() };
-    let line = |kind: &&'static str| {
-        let span = run.faults.iter().find(|span| span.kind == *kind);
+    let line = |kind: &KindNames| {
+        let span = run.faults.iter().find(|span| span.kind == kind.recorded);
         let result = match span {
             None => Err(Diagnosis::new(
-                "it never came",
-                "It may find nobody to hit: `duress schedule` shows whom it looks for",
+                "the fault was never injected",
+                "Check that a node matches the fault's selector, which `duress schedule` shows",
             )),
             Some(span) => match span.evidence.iter().find(|evidence| !evidence.proven) {
                 Some(unverified) => Err(Diagnosis::new(
                     format!("{}: {}", span.what, unverified.what),
-                    "A fault that isn't proven makes a run `unknown`; docs/faults says what each needs",
+                    "An unverified fault makes the verdict `unknown`. docs/faults lists each fault's requirements",
                 )),
-                None if span.evidence.is_empty() => Err(Diagnosis::new(&span.what, "Nothing was measured")),
+                None if span.evidence.is_empty() => Err(Diagnosis::new(&span.what, "No evidence was recorded")),
                 None => {
                     let seen = &span.evidence[0].what;
                     Ok(format!("{}: {}", span.what, seen.strip_prefix("before: as it should be; ").unwrap_or(seen)))
                 }
             },
         };
-        Check::required(&format!("fault `{kind}`"), "this scenario", result)
+        Check::required(&format!("fault `{}`", kind.standard), "this scenario", result)
     };
     kinds.iter().map(line).collect()
 }
 
 fn recovers(trial: &TrialRun) -> Check {
     let result = match (&trial.failed, trial.ended.as_ref().and_then(|ended| ended.recovery)) {
-        (None, Some(recovery)) => Ok(format!("all of them {} after the last fault was healed", seconds(recovery))),
+        (None, Some(recovery)) => {
+            Ok(format!("all nodes responded {} after the last fault was healed", seconds(recovery)))
+        }
         (Some(failed), _) => Err(Diagnosis::new(failed, format!("See {}", trial.directory.path().display()))),
         (None, None) => Err(Diagnosis::new(
-            "not every node answered again",
-            "Does a node come back on its old data? `limits.recovery` is how long it is waited for",
+            "not every node recovered",
+            "Check that a node can restart with its existing data, or raise `limits.recovery`",
         )),
     };
-    Check::required("every node answers again", "a clean end", result)
+    Check::required("recovery", "the final reads", result)
 }

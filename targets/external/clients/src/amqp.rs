@@ -190,10 +190,10 @@ impl Amqp {
 pub(crate) fn command(template: &str, op: &Op) -> Result<Vec<String>, String> {
     let args = render_words(template, op, &verbatim)?;
     if !(2..=3).contains(&args.len()) || !["publish", "get", "take"].contains(&args[0].as_str()) {
-        return Err("it is none of `publish {key}`, `get {key}` and `take {key}`".into());
+        return Err("expected `publish {key}`, `get {key}` or `take {key}`".into());
     }
     // For an empty name, the server would generate one.
-    if (1..=255).contains(&args[1].len()) { Ok(args) } else { Err("a queue's name has 1 to 255 bytes".into()) }
+    if (1..=255).contains(&args[1].len()) { Ok(args) } else { Err("a queue name must have 1 to 255 bytes".into()) }
 }
 
 #[cfg(test)]

@@ -93,7 +93,7 @@ impl ClientPrograms {
         let mut program = match idle.map_or_else(|| node.start(), Ok) {
             Ok(program) => program,
             Err(e) => {
-                eprintln!("can't start the client {:?}: {e}", node.command);
+                eprintln!("cannot start the client {:?}: {e}", node.command);
                 return ClientReply::failed(format_smolstr!("client-not-started: {e}"));
             }
         };
@@ -113,7 +113,7 @@ impl ClientPrograms {
             biased;
             exchanged = program.exchange(&line) => exchanged,
             () = overdue => {
-                eprintln!("no answer to {op} within {} ms; the client is killed", began.elapsed().as_millis());
+                eprintln!("no reply to {op} within {} ms; killing the client", began.elapsed().as_millis());
                 return ClientReply::unknown("client-silent");
             }
         };
@@ -122,7 +122,7 @@ impl ClientPrograms {
                 let status = timeout(Duration::from_millis(200), program.child.wait()).await;
                 let cause =
                     status.map_or(e.to_string(), |status| status.map_or_else(|e| e.to_string(), |s| s.to_string()));
-                eprintln!("the client ended ({cause}) instead of answering {op}");
+                eprintln!("the client exited ({cause}) without replying to {op}");
                 return ClientReply::unknown("client-died");
             }
             Ok(answer) => answer,
@@ -134,7 +134,7 @@ impl ClientPrograms {
             }
             Err(reason) => {
                 let shown: String = String::from_utf8_lossy(&answer).trim_end().chars().take(200).collect();
-                eprintln!("not understood: {reason}: {shown:?}; the client is killed");
+                eprintln!("invalid reply: {reason}: {shown:?}; killing the client");
                 ClientReply::unknown("client-nonsense")
             }
         }
@@ -153,7 +153,7 @@ impl ClientPrograms {
         let answer = match (outcome, value) {
             // An omitted value must not be mistaken for nil.
             (Outcome::Ok, None) if !op.is_write_only() && op.name() != "remove" => {
-                return Err(format!("`value` is missing: what did {op} return?"));
+                return Err(format!("the reply to {op} has no `value`"));
             }
             (Outcome::Ok, value) => ClientReply::ok(result(op, value.unwrap_or_default())),
             (Outcome::Fail, _) => ClientReply::failed(error.unwrap_or("refused".into())),

@@ -92,7 +92,7 @@ pub(crate) fn connect_options(login: &str) -> Result<Json, String> {
 }
 
 fn protocol_error() -> io::Error {
-    io::Error::other("this is not NATS")
+    io::Error::other("the server does not speak the NATS protocol")
 }
 
 fn text_value(bytes: &[u8]) -> Value {
@@ -333,9 +333,11 @@ pub(crate) fn command(template: &str, op: &Op) -> Result<Vec<String>, String> {
     match verbs[..] {
         ["get" | "direct", key] | ["put", key, _] | ["cas", key, _, _] if name(key) => Ok(words),
         ["publish", stream, _] | ["messages", stream] if name(stream) => Ok(words),
-        _ => Err("it is none of `get {key}`, `direct {key}`, `put {key} {value}`, `cas {key} {from} {to}`, \
-                  `publish STREAM {value}` and `messages STREAM`"
-            .into()),
+        _ => {
+            Err("expected `get {key}`, `direct {key}`, `put {key} {value}`, `cas {key} {from} {to}`, `publish STREAM \
+             {value}` or `messages STREAM`"
+                .into())
+        }
     }
 }
 

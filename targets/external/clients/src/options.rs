@@ -16,7 +16,8 @@ const REQUEST: &[Opt] = &[
     Opt::choice("as", &[("text", "verbatim"), ("base64", "in Base64")], "The encoding of the result."),
     Opt::words(
         "absent",
-        "The statuses that mean that there is no value, and `missing` if nothing at `value` means that too. The default is 404.",
+        "The statuses that mean \"not found\". Include `missing` if a response with nothing at `value` means the \
+         same. The default is 404.",
     ),
     Opt::words(
         "fails",
@@ -49,7 +50,7 @@ const SENTINEL: &[Opt] = &[
 /// The options under `target.client`.
 pub const CLIENT: &[Opt] = &[
     Opt::words("command", "Your own client program, which speaks JSON lines; see `docs/clients.md`."),
-    Opt::pairs("environment", "Additional environment variables of that program."),
+    Opt::pairs("environment", "Additional environment variables for the client program."),
     Opt::groups("http", REQUEST, "The HTTP request for each operation, by its name: `read`, `write`, …"),
     Opt::pairs("redis", "The command for each operation, for Redis and compatible servers: `read: GET {key}`."),
     Opt::pairs(
@@ -86,10 +87,10 @@ pub const CLIENT: &[Opt] = &[
     Opt::choice(
         "probe",
         &[
-            ("write", "by a `write` to a key that begins with `probe-`"),
-            ("read", "by a `read` of such a key"),
-            ("connect", "by a connection to `port`, which proves little"),
+            ("write", "write to a key that starts with `probe-`"),
+            ("read", "read a key that starts with `probe-`"),
+            ("connect", "only connect to `port`"),
         ],
-        "How a node is probed to see whether it serves, before the workload and after all faults are healed.",
+        "The liveness probe for each node, sent before the workload and after all faults are healed.",
     ),
 ];

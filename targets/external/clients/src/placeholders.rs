@@ -80,7 +80,7 @@ pub(crate) fn words(statement: &str) -> Result<Vec<String>, String> {
         words.push(word.to_owned());
         rest = after.trim_start();
     }
-    if words.is_empty() { Err("it is empty".into()) } else { Ok(words) }
+    if words.is_empty() { Err("the command is empty".into()) } else { Ok(words) }
 }
 
 /// The values of the placeholders for one node.
@@ -126,7 +126,8 @@ impl NodePlaceholders<'_> {
                 }
                 return self.expand_group(other).unwrap_or_else(|| {
                     Err(format!(
-                        "there is no placeholder `{{{other}}}` here; there are {KNOWN}. `{{{{…}}}}` stands for itself"
+                        "unknown placeholder `{{{other}}}`; available here: {KNOWN}. Write `{{{{…}}}}` for literal \
+                         braces"
                     ))
                 });
             }

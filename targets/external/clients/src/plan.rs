@@ -194,9 +194,10 @@ pub fn clients_with_ports(options: &Opts, nodes: &[(Host, Ipv4Addr)], ports: &[u
 }
 
 fn missing() -> OptionError {
-    OptionError::new(&["client"], "an exec target needs `client`: who asks the nodes").suggest(
-        "write it like `client: {command: [python3, \"{here}/client.py\", \"{address}\"]}`, or `client: {http: …}`",
-    )
+    OptionError::new(&["client"], "the target needs `client`, which defines how operations are sent to the nodes")
+        .suggest(
+            "write it like `client: {command: [python3, \"{here}/client.py\", \"{address}\"]}`, or `client: {http: …}`",
+        )
 }
 
 fn compiled_out(kind: &str) -> OptionError {
@@ -223,11 +224,11 @@ fn kind(client: &Opts) -> SettingResult<&'static str> {
     if let Some(other) = given.next() {
         let problem =
             OptionError::at(format!("client.{other}"), format!("target.client has both `{kind}` and `{other}`"));
-        return Err(problem.suggest("leave one"));
+        return Err(problem.suggest("keep only one of them"));
     }
     match APPLIES_TO.iter().find(|(option, kinds)| is_given(option) && !kinds.contains(&kind)) {
         Some((option, kinds)) => {
-            Err(invalid(&format!("client.{option}"), format_args!("a `{kind}` client does not use it"))
+            Err(invalid(&format!("client.{option}"), format_args!("a `{kind}` client does not use this option"))
                 .suggest(format!("remove it; it applies to {}", kinds.join(", "))))
         }
         None => Ok(kind),
@@ -347,7 +348,7 @@ impl Planner<'_> {
         let names = tls.maybe_text("name").map(|name| self.for_each_node(name, "client.tls.name")).transpose()?;
         let options = TlsOptions { ca: file("ca")?, identity, names: names.unwrap_or_default() };
         if tls.flag("verify") && options.ca.is_none() {
-            let problem = invalid("client.tls", "the servers' certificates can't be verified without `ca`");
+            let problem = invalid("client.tls", "the servers' certificates cannot be verified without `ca`");
             return Err(problem.suggest("give `ca: FILE`, or `verify: false`"));
         }
         if !tls.flag("verify") && (options.ca.is_some() || !options.names.is_empty()) {

@@ -45,5 +45,5 @@ pub fn port(options: &Opts) -> Option<u16> {
 
 /// Requires a port for the option at `path`.
 pub fn require_port(port: Option<u16>, path: &str) -> SettingResult<u16> {
-    port.ok_or_else(|| OptionError::at(path, format!("target.{path} needs a port")).suggest("give `target.port`"))
+    port.ok_or_else(|| OptionError::at(path, format!("target.{path} needs a port")).suggest("set `target.port`"))
 }

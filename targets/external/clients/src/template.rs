@@ -69,8 +69,8 @@ fn argument(placeholder: &str, op: &Op) -> Result<Argument, String> {
         ("from" | "to" | "amount" | "token" | "lease-ms", _) => op.value.get(name),
         _ => {
             return Err(format!(
-                "there is no placeholder `{{{placeholder}}}` here; there are {{key}}, {{value}}, {{from}}, {{to}}, \
-                 {{amount}}, {{token}} and {{lease-ms}}. `{{{{…}}}}` is a literal pair of braces"
+                "unknown placeholder `{{{placeholder}}}`; available here: {{key}}, {{value}}, {{from}}, {{to}}, \
+                 {{amount}}, {{token}} and {{lease-ms}}. Write `{{{{…}}}}` for literal braces"
             ));
         }
     };

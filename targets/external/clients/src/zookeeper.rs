@@ -70,7 +70,7 @@ impl Zookeeper {
     async fn frame(&mut self) -> io::Result<Vec<u8>> {
         let length = self.stream.read_u32().await? as usize;
         if length > MAX_REPLY {
-            return Err(io::Error::other("this is not ZooKeeper"));
+            return Err(io::Error::other("the server does not speak the ZooKeeper protocol"));
         }
         let mut frame = vec![0; length];
         self.stream.read_exact(&mut frame).await?;
@@ -217,7 +217,7 @@ fn failure(code: i32) -> Failure {
         -112 => "SESSIONEXPIRED",
         -118 => "SESSIONMOVED",
         -119 => "NOTREADONLY",
-        _ => "an error of the server",
+        _ => "server error",
     };
     Failure::indeterminate(format_args!("error{code}: {name}")).closing()
 }
@@ -236,10 +236,7 @@ pub(crate) fn command(template: &str, op: &Op) -> Result<Vec<String>, String> {
         ["get", path] | ["sync", "get", path] | ["set", path, _] | ["cas", path, _, _] if path.starts_with('/') => {
             Ok(words)
         }
-        _ => {
-            Err("it is none of `get /{key}`, `sync get /{key}`, `set /{key} {value}` and `cas /{key} {from} {to}`"
-                .into())
-        }
+        _ => Err("expected `get /{key}`, `sync get /{key}`, `set /{key} {value}` or `cas /{key} {from} {to}`".into()),
     }
 }
 

@@ -42,7 +42,7 @@ pub(crate) fn next_start(directory: &Path) -> Result<(Stage, u32), String> {
         state.starts += 1;
         (stage, state.starts)
     });
-    start.map_err(|e| format!("can't update {}: {e}", directory.join(STATE_FILE).display()))
+    start.map_err(|e| format!("cannot update {}: {e}", directory.join(STATE_FILE).display()))
 }
 
 /// An exit that no fault caused.
@@ -55,7 +55,7 @@ pub(crate) struct Exit {
 
 impl Exit {
     /// Returns whether the node is started again: idle if it has completed, or by its restart policy. That policy
-    /// applies only before the workload; later, a server that exits is a finding.
+    /// applies only before the workload; later, a server that exits is a violation.
     pub(crate) fn handle(self, lifetime: Lifetime, restart: Restart, directory: &Path) -> io::Result<bool> {
         let allowed = match restart {
             Restart::OnFailure(limit) if !self.success => limit.unwrap_or(MAX_RESTARTS).min(MAX_RESTARTS),

@@ -49,7 +49,7 @@ impl<'a> Field<'a> {
         self.node.error(&self.path, message)
     }
 
-    /// The error for a valid key that can't be honoured.
+    /// The error for a valid key that cannot be honoured.
     pub(crate) fn unsupported<T>(&self, reason: &str) -> Result<T> {
         Err(self.error(format!("not supported: {reason}")))
     }

@@ -62,7 +62,7 @@ impl ComposeLayout {
         if let Some(job) = serving.iter().find(|at| jobs.contains(at)) {
             return Err(OptionError::new(
                 &["asks"],
-                format!("clients can't use `{}`: it is a job", services[*job].name),
+                format!("clients cannot use `{}`: it is a job", services[*job].name),
             ));
         } else if serving.is_empty() {
             serving.extend(
@@ -76,7 +76,7 @@ impl ComposeLayout {
             }
             let problem =
                 OptionError::new(&["asks"], "no running service publishes a port, so clients have none to use");
-            return Err(problem.suggest("name the services, as in `asks: [web]`"));
+            return Err(problem.suggest("name the services, as in `client_services: [web]`"));
         };
         let count: usize = services.iter().map(|service| usize::from(service.replicas)).sum();
         if count > MAX_NODES {
@@ -158,7 +158,7 @@ fn named(options: &Opts, option: &str, services: &[Service]) -> SettingResult<Ve
         let Some(index) = services.iter().position(|service| service.name == *name) else {
             let names: Vec<&str> = services.iter().map(|service| service.name.as_str()).collect();
             let problem = OptionError::at(format!("{option}.{at}"), format!("there is no service {name:?}"));
-            return Err(problem.suggest(format!("there are {}", names.join(", "))));
+            return Err(problem.suggest(format!("the services are {}", names.join(", "))));
         };
         indexes.extend(Some(index).filter(|index| !indexes.contains(index)));
     }

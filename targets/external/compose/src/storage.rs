@@ -67,7 +67,7 @@ fn usages(layout: &ComposeLayout) -> BTreeMap<Store<'_>, Usage> {
     usages
 }
 
-/// A warning about the storage that disk faults can't reach.
+/// A warning about the storage that disk faults cannot reach.
 pub(crate) fn warnings(layout: &ComposeLayout) -> Vec<String> {
     let shared = usages(layout).into_iter().filter(|(_, usage)| usage.is_shared()).map(|(store, _)| match store {
         Store::Volume(name) => name.to_owned(),
@@ -91,7 +91,7 @@ pub(crate) fn check_sources(layout: &ComposeLayout) -> Result<(), String> {
                 Err(error) if *create && error.kind() == io::ErrorKind::NotFound => continue,
                 Err(error) => error.to_string(),
             };
-            return Err(format!("services.{}: can't mount {path:?}: {problem}", service.name));
+            return Err(format!("services.{}: cannot mount {path:?}: {problem}", service.name));
         }
     }
     Ok(())
@@ -115,7 +115,7 @@ pub(crate) fn prepare(
         let usage = store.and_then(|store| usages.iter().enumerate().find(|(_, (known, _))| **known == store));
         let home = if usage.is_some_and(|(_, (_, usage))| usage.is_shared()) { Path::new(SHARED) } else { disk };
         let failed =
-            |e| format!("services.{}: can't prepare {}: {e}", layout.service(node).name, mount.target.display());
+            |e| format!("services.{}: cannot prepare {}: {e}", layout.service(node).name, mount.target.display());
         let backing = match (&mount.source, usage) {
             (Source::Tmpfs(options), _) => Backing::Tmpfs(options.clone()),
             (Source::Volume { name, subpath, copy }, _) => Backing::Directory {

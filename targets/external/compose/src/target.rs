@@ -43,7 +43,7 @@ impl Target for Compose {
     }
 
     fn about(&self) -> &'static str {
-        "the services of a Compose file, in their images (docs/compose.md)"
+        "the services of a Docker Compose file (docs/compose.md)"
     }
 
     fn family(&self) -> &'static str {
@@ -55,7 +55,7 @@ impl Target for Compose {
     }
 
     fn resolve(&self, options: &mut Opts, base: &Path) -> Result<(), OptionError> {
-        // A variable that is not UTF-8 can't be part of a Compose file.
+        // A variable that is not UTF-8 cannot be part of a Compose file.
         let utf8 =
             std::env::vars_os().filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
         resolve::resolve(options, base, utf8.collect())
@@ -152,7 +152,7 @@ impl ProgramAdapter for Compose {
     }
 
     fn contained(&self, config: Json, image: Option<String>) -> String {
-        let Some(image) = image else { return "the node has no image: use `--world docker`".into() };
+        let Some(image) = image else { return "the node has no image: use `--backend docker`".into() };
         let Err(error) = from_json::<Launch>(config).and_then(|launch| launch.run(&image));
         error
     }
@@ -188,21 +188,21 @@ impl ProgramAdapter for Compose {
     fn restarts(&self, options: &Opts, node: usize, data: &Path, success: bool, starting: bool) -> bool {
         let Ok(layout) = ComposeLayout::runnable(options) else { return false };
         let exit = exits::Exit { success, starting };
-        // If the decision can't be stored, the exit is reported like any other.
+        // If the decision cannot be stored, the exit is reported like any other.
         exit.handle(layout.nodes[node].lifetime, layout.service(node).restart, data.parent().unwrap_or(data))
             .unwrap_or(false)
     }
 
     fn attend(&self, config: Json, control: UnixStream) -> Result<(), String> {
         let watch: ReadinessWatch = from_json(config)?;
-        watch.wait_until_ready().map_err(|e| format!("can't watch {}: {e}", watch.node))?;
+        watch.wait_until_ready().map_err(|e| format!("cannot watch {}: {e}", watch.node))?;
         Exec.attend(watch.monitor, control)
     }
 
     fn run_clients(&self, config: Json, control: UnixStream) -> Result<(), String> {
         let host: ClientHost = from_json(config)?;
-        host.routes.apply().map_err(|e| format!("can't add routes to the static addresses: {e}"))?;
-        container::add_host_names(&host.names).map_err(|e| format!("can't add the services to /etc/hosts: {e}"))?;
+        host.routes.apply().map_err(|e| format!("cannot add routes to the static addresses: {e}"))?;
+        container::add_host_names(&host.names).map_err(|e| format!("cannot add the services to /etc/hosts: {e}"))?;
         Exec.run_clients(host.clients, control)
     }
 }

@@ -25,9 +25,9 @@ pub(crate) struct Maelstrom;
 
 static OPTIONS: &[Opt] = &[
     Opt::nodes(1..=32, 3),
-    Opt::words("command", "The node: a program and its arguments. No shell reads them. It runs in its data directory."),
-    Opt::folder("here", "What `{here}` is; the scenario's directory unless it is given."),
-    Opt::pairs("environment", "Variables beside those that Duress itself has."),
+    Opt::words("command", "The node's program and arguments. It runs in the node's data directory, without a shell."),
+    Opt::folder("here", "The value of `{here}`. The default is the scenario's directory."),
+    Opt::pairs("environment", "Environment variables to add to the inherited ones."),
     Opt::choice(
         "serves",
         &[
@@ -42,19 +42,19 @@ static OPTIONS: &[Opt] = &[
             ("txn-list-append", "for the workload `list-append`"),
             ("txn-rw-register", "for the workloads `rw-register` and `multi-register`"),
         ],
-        "What the node was written for.",
+        "The Maelstrom workload that the node implements.",
     ),
     Opt::choice(
         "topology",
         &[
-            ("grid", "neighbours on a grid"),
-            ("line", "each has the next"),
-            ("total", "everybody is everybody's neighbour"),
-            ("tree2", "a tree, in which each has two below it"),
-            ("tree3", "with three"),
-            ("tree4", "with four"),
+            ("grid", "a two-dimensional grid"),
+            ("line", "a chain"),
+            ("total", "a full mesh"),
+            ("tree2", "a tree with two children per node"),
+            ("tree3", "a tree with three children per node"),
+            ("tree4", "a tree with four children per node"),
         ],
-        "Which neighbours a node is told of, for `broadcast`.",
+        "The topology that is sent to the nodes, for `broadcast`.",
     ),
     Opt::millis("latency", 0..=60_000, 0, "The mean latency of messages between nodes, and to and from services."),
     Opt::choice(
@@ -115,7 +115,8 @@ fn names(options: &Opts) -> Result<Vec<String>, OptionError> {
 fn command(options: &Opts, placeholders: &NodePlaceholders<'_>) -> Result<Vec<String>, OptionError> {
     let words = options.words("command");
     if words.is_empty() {
-        let problem = OptionError::new(&["command"], "a maelstrom target needs `command`: the program that is a node");
+        let problem =
+            OptionError::new(&["command"], "a maelstrom target needs `command`: the program that each node runs");
         return Err(problem.suggest("write it like `command: [python3, \"{here}/node.py\"]`"));
     }
     let fill = |(at, word): (usize, &smol_str::SmolStr)| {
@@ -132,7 +133,7 @@ impl Target for Maelstrom {
     }
 
     fn about(&self) -> &'static str {
-        "any node written for Maelstrom, on real hosts and under every fault (docs/maelstrom.md)"
+        "an unmodified Maelstrom node (docs/maelstrom.md)"
     }
 
     fn family(&self) -> &'static str {
@@ -187,7 +188,7 @@ impl ProgramAdapter for Maelstrom {
         let command = command(options, &placeholders).map_err(|problem| problem.message)?;
         let directory = placement.data.parent().unwrap_or(placement.data);
         let pipes = directory.join("pipes");
-        make_pipes(&pipes).map_err(|e| format!("can't make pipes in {}: {e}", pipes.display()))?;
+        make_pipes(&pipes).map_err(|e| format!("cannot create pipes in {}: {e}", pipes.display()))?;
         let pipes = pipes.to_string_lossy().into_owned();
         let relay = RelayConfig {
             names: names(options).map_err(|problem| problem.message)?,

@@ -69,7 +69,7 @@ mod tests {
         let node = NodePlan {
             command: words(&["printf", "%s|", special_characters, ""]),
             prepare: vec![words(&["sh", "-c", "echo prepared >>times"])],
-            sidecars: vec![("other".into(), words(&["echo", "I am beside"]))],
+            sidecars: vec![("other".into(), words(&["echo", "sidecar output"]))],
             root: true,
             environment: Vec::new(),
             files: Vec::new(),

@@ -192,10 +192,13 @@ impl NodeMonitor {
     fn log_not_ready(&self, probe: &ProbeMethod) -> io::Result<()> {
         let (ProbeMethod::Tcp(port) | ProbeMethod::Http { port, .. }) = probe else { return Ok(()) };
         let found: Vec<String> = listening().iter().map(ToString::to_string).collect();
-        let listens =
-            if found.is_empty() { "it listens nowhere".into() } else { format!("it listens at {}", found.join(", ")) };
+        let listens = if found.is_empty() {
+            "the node has no listening socket".into()
+        } else {
+            format!("the node listens on {}", found.join(", "))
+        };
         let mut log = OpenOptions::new().append(true).create(true).open(&self.log)?;
-        writeln!(log, "duress: {} is not ready: nobody answers at {}:{port}; {listens}", self.name, self.address)
+        writeln!(log, "duress: {} is not ready: no response from {}:{port}; {listens}", self.name, self.address)
     }
 
     /// Repeats a setup command until it succeeds. If its time runs out, the failure is reported and the node never

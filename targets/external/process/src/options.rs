@@ -4,55 +4,51 @@ use duress_clients::CLIENT;
 use duress_core::plugin::{Opt, Shrink};
 
 const SETUP: &[Opt] = &[
-    Opt::words("run", "The program and its arguments. It is repeated until it ends with status 0."),
-    Opt::phrase("on", "On which node: its name, `each`, or a group's name; on the first unless it is given."),
-    Opt::flag("again", false, "Whether it is run whenever a node is started, and not only the first time."),
-    Opt::millis("within", 1..=600_000, 15_000, "How long it may take until it succeeds."),
+    Opt::words("run", "The program and its arguments. It is retried until it exits with status 0."),
+    Opt::phrase("on", "Where the command runs: a node, a group or `each`. The default is the first node."),
+    Opt::flag("again", false, "Whether the command also runs after every restart of the node."),
+    Opt::millis("within", 1..=600_000, 15_000, "The time limit for the command, including retries."),
 ];
 
 const PREPARE: &[Opt] = &[
-    Opt::words("run", "The program and its arguments. It must end with status 0."),
-    Opt::phrase("on", "On which node: its name, or `each`, which is meant unless it is given."),
+    Opt::words("run", "The program and its arguments. It must exit with status 0."),
+    Opt::phrase("on", "Where the command runs: a node, or `each` (the default)."),
 ];
 
 const SIDECAR: &[Opt] = &[Opt::words("command", "The program and its arguments.")];
 
 const READY: &[Opt] = &[
-    Opt::integer("tcp", 1..=65_535, 1, "The port that takes connections then; `port` unless anything is given here.")
-        .unset(),
-    Opt::phrase("http", "The path that answers with a status from 200 to 299 then, at `port`."),
-    Opt::phrase("log", "What a line of its log looks like then: a regular expression."),
-    Opt::words("command", "A program that ends with status 0 then."),
-    Opt::millis("within", 100..=600_000, 20_000, "How long it may take."),
+    Opt::integer("tcp", 1..=65_535, 1, "A TCP port that accepts connections once the node is ready.").unset(),
+    Opt::phrase("http", "An HTTP path on `port` that returns a 2xx status once the node is ready."),
+    Opt::phrase("log", "A regular expression that matches a log line once the node is ready."),
+    Opt::words("command", "A command that exits with status 0 once the node is ready."),
+    Opt::millis("within", 100..=600_000, 20_000, "The time limit for a node to become ready."),
 ];
 
 const STOP: &[Opt] = &[
     Opt::choice(
         "signal",
         &[
-            ("TERM", "which most servers know"),
-            ("INT", "as by Ctrl-C"),
-            ("QUIT", "as by Ctrl-\\"),
-            ("HUP", "as by a closed terminal"),
+            ("TERM", "the standard termination signal"),
+            ("INT", "interrupt (Ctrl-C)"),
+            ("QUIT", "quit (Ctrl-\\)"),
+            ("HUP", "hangup"),
         ],
-        "The signal by which it is asked to.",
+        "The signal that requests a graceful shutdown.",
     ),
-    Opt::millis("within", 10..=600_000, 10_000, "How long it may take; then it is killed."),
+    Opt::millis("within", 10..=600_000, 10_000, "The grace period before the node is killed."),
 ];
 
 const ROLE: &[Opt] = &[
-    Opt::phrase("http", "The path that tells it, at `port`."),
-    Opt::phrase(
-        "pointer",
-        "Where in a JSON answer the role is, as in `/status/role`; all of the answer unless it is given.",
+    Opt::phrase("http", "An HTTP path on `port` that returns the role."),
+    Opt::phrase("pointer", "A JSON pointer to the role, as in `/status/role`. The default is the whole response."),
+    Opt::phrase("term", "A JSON pointer to the term, if the system has terms."),
+    Opt::words("command", "A command that prints the role and, optionally, the term."),
+    Opt::phrase("log", "A regular expression for log lines, with the capture group `role` and, optionally, `term`."),
+    Opt::words(
+        "leads",
+        "The roles that count as leader, ignoring case. The default is `leader`, `primary` and `master`.",
     ),
-    Opt::phrase("term", "Where in a JSON answer the term is, if it has terms."),
-    Opt::words("command", "A program that prints the role and, if there is one, the term."),
-    Opt::phrase(
-        "log",
-        "What a line of its log looks like that tells it: a regular expression with a group `role` and, if there is one, `term`.",
-    ),
-    Opt::words("leads", "The roles in which a node leads, in any case. Default: `leader`, `primary` and `master`."),
     Opt::pairs(
         "shards",
         "For a system with one leader per shard, the nodes of each shard by its name: `{a: n1 n2, b: n3 n4}`.",
@@ -60,37 +56,37 @@ const ROLE: &[Opt] = &[
 ];
 
 const COMMAND: Opt =
-    Opt::words("command", "The program and its arguments. No shell reads them. It runs in its data directory.");
-const PREPARE_STEPS: Opt = Opt::list(
-    "prepare",
-    PREPARE,
-    "What is run on a node before its first start, in its data directory and in this order.",
-);
+    Opt::words("command", "The node's program and arguments. It runs in the node's data directory, without a shell.");
+const PREPARE_STEPS: Opt =
+    Opt::list("prepare", PREPARE, "Commands that run in order in a node's data directory, before its first start.");
 const SIDECARS: Opt = Opt::groups(
     "beside",
     SIDECAR,
-    "Other programs on each node, by their names. They start, stand still and die with it; each has a log.",
+    "Additional programs on each node, by name. They are started, paused and killed with the node.",
 );
-const ROOT: Opt =
-    Opt::flag("root", true, "Whether all of these are root in their own eyes. Some servers refuse to be.");
-const ENVIRONMENT: Opt = Opt::pairs("environment", "Variables beside those that Duress itself has.");
-const FILES: Opt =
-    Opt::pairs("files", "Files that are written before a node's first start, by their names; they are in `{files}`.");
-const TEMPLATES: Opt = Opt::words("templates", "The same, from files of yours: placeholders in them are filled in.");
+const ROOT: Opt = Opt::flag(
+    "root",
+    true,
+    "Whether the node's processes see themselves as root. Disable it for servers that refuse to run as root.",
+);
+const ENVIRONMENT: Opt = Opt::pairs("environment", "Environment variables to add to the inherited ones.");
+const FILES: Opt = Opt::pairs("files", "Files to write to `{files}` before a node's first start, as name and content.");
+const TEMPLATES: Opt =
+    Opt::words("templates", "Files to copy to the same directory as `files`, with their placeholders expanded.");
 const PORT: Opt = Opt::integer(
     "port",
     1..=65_535,
     1,
-    "Where it serves. Nodes have addresses of their own, so all can have the same port.",
+    "The server's port. Each node has its own address, so all nodes can use the same port.",
 )
 .unset();
 const READINESS: Opt =
-    Opt::group("ready", READY, "How one sees that a node is ready; `port` takes connections then unless it is given.");
-const SHUTDOWN: Opt = Opt::group("stop", STOP, "How a node is asked to end, which the fault `shutdown` does.");
+    Opt::group("ready", READY, "The readiness probe. By default a node is ready when `port` accepts connections.");
+const SHUTDOWN: Opt = Opt::group("stop", STOP, "How the `shutdown` fault stops a node.");
 
 /// The options of an auxiliary group, whose nodes do not serve clients.
 const GROUP: &[Opt] = &[
-    Opt::integer("nodes", 1..=32, 1, "How many there are."),
+    Opt::integer("nodes", 1..=32, 1, "The number of nodes in the group."),
     COMMAND,
     PREPARE_STEPS,
     SIDECARS,
@@ -104,36 +100,36 @@ const GROUP: &[Opt] = &[
 ];
 
 /// The directory that `{here}` expands to.
-pub const HERE: Opt = Opt::folder("here", "What `{here}` is; the scenario's directory unless it is given.");
+pub const HERE: Opt = Opt::folder("here", "The value of `{here}`. The default is the scenario's directory.");
 /// How to read a node's role.
 pub const ROLES: Opt = Opt::group(
     "role",
     ROLE,
-    "How one sees what role a node has, so that faults can hit the primary and a split brain is found.",
+    "How to detect a node's role. Required to target the leader with faults and to detect split brain.",
 );
 /// The client configuration.
-pub const CLIENTS: Opt = Opt::group("client", CLIENT, "Who asks the nodes.");
+pub const CLIENTS: Opt = Opt::group("client", CLIENT, "The client that sends operations to the nodes.");
 /// The number of nodes that the target needs to stay available.
 pub const QUORUM: Opt = Opt {
     shrink: Shrink::AtMost("nodes"),
-    ..Opt::integer("quorum", 1..=32, 1, "With how many nodes, whichever they are, it promises to serve.").unset()
+    ..Opt::integer("quorum", 1..=32, 1, "The number of nodes that the target needs to stay available.").unset()
 };
 /// The time to converge after the last fault.
 pub const SETTLE: Opt = Opt::millis(
     "settle",
     0..=600_000,
     0,
-    "How long after the last fault its nodes have to tell each other everything, before they are asked a last time.",
+    "The time for replicas to converge between the last fault and the final reads.",
 );
 /// The guarantee that the target claims.
-pub const GUARANTEE: Opt = Opt::phrase("promises", "What it promises, in your words.");
+pub const GUARANTEE: Opt = Opt::phrase("promises", "The target's guarantees, as free text for reports.");
 /// The assumptions of the guarantee.
-pub const ASSUMPTIONS: Opt = Opt::phrase("assumes", "Under which conditions.");
+pub const ASSUMPTIONS: Opt = Opt::phrase("assumes", "The assumptions behind the guarantees, as free text for reports.");
 /// Whether a node may exit on its own.
 pub const EXIT_POLICY: Opt = Opt::choice(
     "ends",
-    &[("finding", "a broken promise"), ("expected", "on record, and no more")],
-    "What it is if a node ends by itself.",
+    &[("finding", "the verdict is invalid"), ("expected", "the exit is only recorded")],
+    "How to treat a node that exits on its own.",
 );
 
 pub(crate) static OPTIONS: &[Opt] = &[
@@ -149,12 +145,12 @@ pub(crate) static OPTIONS: &[Opt] = &[
     Opt::groups(
         "groups",
         GROUP,
-        "Further nodes that clients don't ask, by the name of their group: those of `proxy` are `proxy1`, `proxy2`, ….",
+        "Groups of nodes that do not serve clients, by name. The group `proxy` has the nodes `proxy1`, `proxy2`, ….",
     ),
     HERE,
     READINESS,
     SHUTDOWN,
-    Opt::list("setup", SETUP, "What is run once the nodes are ready, in this order."),
+    Opt::list("setup", SETUP, "Commands that run in order once the nodes are ready."),
     ROLES,
     CLIENTS,
     QUORUM,

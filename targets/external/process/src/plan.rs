@@ -72,7 +72,7 @@ pub(crate) struct NodePlan {
 }
 
 fn pattern(text: &str, path: &str) -> SettingResult<String> {
-    at_option(path, Regex::new(text).map(|_| text.to_owned()).map_err(|e| format!("no regular expression: {e}")))
+    at_option(path, Regex::new(text).map(|_| text.to_owned()).map_err(|e| format!("invalid regular expression: {e}")))
 }
 
 /// Parses the probe in `options`. At most one method may be given.
@@ -94,7 +94,9 @@ fn probe(placeholders: &NodePlaceholders<'_>, options: &Opts, path: &str) -> Set
         found.push(ProbeMethod::Command(command));
     }
     if found.len() > 1 {
-        return Err(OptionError::at(path, format!("target.{path} says more than one way to look")).suggest("leave one"));
+        return Err(
+            OptionError::at(path, format!("target.{path} has more than one probe")).suggest("keep only one of them")
+        );
     }
     Ok(found.pop())
 }
@@ -102,14 +104,14 @@ fn probe(placeholders: &NodePlaceholders<'_>, options: &Opts, path: &str) -> Set
 /// Validates `target.role` for one node.
 pub fn role(placeholders: &NodePlaceholders<'_>, options: &Opts) -> SettingResult<RoleProbe> {
     let Some(probe) = probe(placeholders, options, "role")? else {
-        let problem = OptionError::at("role", "target.role doesn't say how to look");
-        return Err(problem.suggest("give one of `http`, `command` and `log`"));
+        let problem = OptionError::at("role", "target.role has no probe");
+        return Err(problem.suggest("set one of `http`, `command` and `log`"));
     };
     if let ProbeMethod::Log(log) = &probe
         && !log.contains("(?<role>")
         && !log.contains("(?P<role>")
     {
-        let problem = OptionError::at("role.log", "target.role.log has no group `role`");
+        let problem = OptionError::at("role.log", "target.role.log has no capture group named `role`");
         return Err(problem.suggest("write it like `became (?<role>leader|follower)`"));
     }
     let text = |name| options.maybe_text(name).map(ToString::to_string);
@@ -154,12 +156,12 @@ fn steps<'a>(
         let path = format!("{list}.{number}");
         let run = expand_list(placeholders, step, "run", &format!("{path}.run"))?;
         if run.is_empty() {
-            return Err(OptionError::at(path.clone(), format!("target.{path} runs nothing")).suggest("give it `run`"));
+            return Err(OptionError::at(path.clone(), format!("target.{path} has no command")).suggest("set `run`"));
         }
         let on = step.maybe_text("on").map_or(default_on, SmolStr::as_str);
         if on != "each" && !placeholders.nodes.iter().any(|(name, _)| name == on || group(name) == on) {
             let problem = OptionError::at(format!("{path}.on"), format!("there is no node {on:?}"));
-            return Err(problem.suggest("write a node's name, such as n1, a group's, or `each`"));
+            return Err(problem.suggest("use a node name such as n1, a group name, or `each`"));
         }
         if (in_each && on == "each") || on == own || on == group(own) {
             steps.push((run, step));
@@ -173,14 +175,12 @@ fn sidecars(placeholders: &NodePlaceholders<'_>, options: &Opts) -> SettingResul
     for (name, program) in options.groups("beside") {
         let path = format!("beside.{name}");
         if !is_file_name(name) || name == "attendant" {
-            let problem = OptionError::at(path, format!("{name:?} can't name a program, for its log has that name"));
-            return Err(problem.suggest("use letters, digits, `-`, `_` and `.`"));
+            let problem = OptionError::at(path, format!("{name:?} is not a valid sidecar name"));
+            return Err(problem.suggest("use letters, digits, `-`, `_` and `.`; `attendant` is reserved"));
         }
         let command = expand_list(placeholders, program, "command", &format!("{path}.command"))?;
         if command.is_empty() {
-            return Err(
-                OptionError::at(path.clone(), format!("target.{path} runs nothing")).suggest("give it `command`")
-            );
+            return Err(OptionError::at(path, format!("the sidecar {name} has no command")).suggest("set `command`"));
         }
         programs.push((name.to_string(), command));
     }
@@ -228,9 +228,9 @@ fn in_group(group: &str, problem: OptionError) -> OptionError {
 fn program(placeholders: &NodePlaceholders<'_>, options: &Opts) -> SettingResult<NodePlan> {
     let command = expand_list(placeholders, options, "command", "command")?;
     if command.is_empty() {
-        let problem = OptionError::new(&["command"], "an exec target needs `command`: the program that is a node");
+        let problem = OptionError::new(&["command"], "an exec target needs `command`: the program that each node runs");
         return Err(problem.suggest(
-            "write it like `command: [my-server, --listen, \"{address}:8000\"]`, or begin with `duress init exec`",
+            "write it like `command: [my-server, --listen, \"{address}:8000\"]`, or start from `duress init exec`",
         ));
     }
     let mut files = expand_map(placeholders, options, "files", "files")?;
@@ -238,8 +238,8 @@ fn program(placeholders: &NodePlaceholders<'_>, options: &Opts) -> SettingResult
         files.push(at_option(format!("templates.{number}"), from_template(placeholders, template))?);
     }
     if let Some((name, _)) = files.iter().find(|(name, _)| !is_file_name(name)) {
-        let problem = OptionError::at(format!("files.{name}"), format!("{name:?} is no file's name"));
-        return Err(problem.suggest("use letters, digits, `-`, `_` and `.`; files have no directories"));
+        let problem = OptionError::at(format!("files.{name}"), format!("{name:?} is not a valid file name"));
+        return Err(problem.suggest("use letters, digits, `-`, `_` and `.`, without a directory"));
     }
     let ready = match options.group("ready") {
         Some(group) => probe(placeholders, group, "ready")?,
@@ -276,8 +276,8 @@ pub(crate) fn groups(options: &Opts) -> SettingResult<Vec<Group>> {
     let each = options.groups("groups").iter().map(|(name, group)| {
         let fits = (2..=12).contains(&name.len()) && name.chars().all(|c| c.is_ascii_lowercase());
         if !fits || NAMES.contains(&name.as_str()) {
-            let problem = OptionError::at(format!("groups.{name}"), format!("{name:?} can't name a group of nodes"));
-            return Err(problem.suggest("use 2 to 12 small letters, and no other placeholder's name"));
+            let problem = OptionError::at(format!("groups.{name}"), format!("{name:?} is not a valid group name"));
+            return Err(problem.suggest("use 2 to 12 lowercase letters, and avoid the names of placeholders"));
         }
         let count = group.integer("nodes") as u16;
         Ok(Group { name: name.clone(), prefix: name.clone(), count, serves: false, option: None })
@@ -295,11 +295,11 @@ fn from_template(placeholders: &NodePlaceholders<'_>, template: &str) -> Result<
     if !Path::new(placeholders.here).is_absolute() {
         return Ok((path.rsplit('/').next().unwrap_or_default().to_string(), String::new()));
     }
-    let read_error = |e: std::io::Error| format!("can't read {path}: {e}");
+    let read_error = |e: std::io::Error| format!("cannot read {path}: {e}");
     // Reading a pipe or a terminal could block.
     let metadata = Path::new(&path).metadata().map_err(read_error)?;
     if !metadata.is_file() {
-        return Err(format!("{path} is no file"));
+        return Err(format!("{path} is not a regular file"));
     }
     if metadata.len() > MAX_TEMPLATE_BYTES {
         return Err(format!("the template {path} is larger than {} MiB", MAX_TEMPLATE_BYTES >> 20));

@@ -111,17 +111,17 @@ impl NodeProber {
 /// # Errors
 /// Fails if the command cannot start, exits unsuccessfully or times out. A timeout kills the command.
 pub(crate) async fn run(command: &[String], environment: &Environment, time_limit: Duration) -> Result<String, String> {
-    let [program, args @ ..] = command else { return Err("there is no program".into()) };
+    let [program, args @ ..] = command else { return Err("the command is empty".into()) };
     let mut command = Command::new(program);
     command.args(args).envs(environment.iter().cloned()).stdin(Stdio::null()).kill_on_drop(true);
     match timeout(time_limit, command.output()).await {
-        Err(_) => Err(format!("took more than {} ms", time_limit.as_millis())),
-        Ok(Err(e)) => Err(format!("can't be started: {e}")),
+        Err(_) => Err(format!("timed out after {} ms", time_limit.as_millis())),
+        Ok(Err(e)) => Err(format!("cannot be started: {e}")),
         Ok(Ok(output)) if output.status.success() => Ok(String::from_utf8_lossy(&output.stdout).into_owned()),
         Ok(Ok(output)) => {
             let printed = [output.stdout, output.stderr].concat();
             let printed = String::from_utf8_lossy(&printed).trim().chars().take(500).collect::<String>();
-            Err(format!("ended with {}: {printed}", output.status))
+            Err(format!("failed ({}): {printed}", output.status))
         }
     }
 }

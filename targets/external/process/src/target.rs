@@ -25,7 +25,7 @@ impl Target for Exec {
     }
 
     fn about(&self) -> &'static str {
-        "any program of yours, asked by a program of yours or by HTTP (docs/clients.md)"
+        "your own server, with a built-in client or a client program (docs/own-system.md)"
     }
 
     fn family(&self) -> &'static str {
@@ -58,8 +58,8 @@ pub fn facts(options: &Opts, groups: Vec<Group>, ready: Duration) -> Result<Targ
     let count = servers(&groups);
     let clients = duress_clients::clients(options, &plan::dummy_hosts(&groups))?;
     if let Some(quorum) = options.maybe_integer("quorum").filter(|quorum| *quorum > count) {
-        let message = format!("target.quorum ({quorum}) is more than there are nodes ({count})");
-        return Err(OptionError::new(&["quorum", "nodes"], message).suggest("lower it, or leave it out"));
+        let message = format!("target.quorum ({quorum}) exceeds the number of nodes ({count})");
+        return Err(OptionError::new(&["quorum", "nodes"], message).suggest("lower or remove `quorum`"));
     }
     let (functions, open) = clients.operations(options);
     Ok(TargetFacts { attempt_timeout: clients.timeout, ready, functions, open, ..declared_facts(options, groups) })
@@ -115,11 +115,11 @@ impl ProgramAdapter for Exec {
         let node = plan::node(placement.hosts.nodes, placement.node, options, (&data, &files));
         let node = node.map_err(|problem| problem.message)?;
         for (name, text) in &node.files {
-            write_once(Path::new(&*files), name, text).map_err(|e| format!("can't write the file {name}: {e}"))?;
+            write_once(Path::new(&*files), name, text).map_err(|e| format!("cannot write the file {name}: {e}"))?;
         }
         // Keep the programs' temporary files inside the run directory.
         let temporary = folder.join("tmp");
-        fs::create_dir_all(&temporary).map_err(|e| format!("can't make {}: {e}", temporary.display()))?;
+        fs::create_dir_all(&temporary).map_err(|e| format!("cannot create {}: {e}", temporary.display()))?;
         let exits = ExitFile::new(folder);
         let mut argv = launch::command(&node, folder, &exits).into_iter();
         let mut environment = vec![("TMPDIR".to_owned(), temporary.to_string_lossy().into_owned())];

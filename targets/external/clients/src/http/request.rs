@@ -31,8 +31,9 @@ impl Request {
             OptionError::at(format!("{path}.{name}"), format!("target.{path}.{name}: {reason}"))
         };
         let example = "write it like `GET /kv/{key}`";
-        let line =
-            options.maybe_text("request").ok_or_else(|| invalid("request", "it is missing".into()).suggest(example))?;
+        let line = options
+            .maybe_text("request")
+            .ok_or_else(|| invalid("request", "a value is required".into()).suggest(example))?;
         let (method, target) = line
             .split_once(' ')
             .filter(|(method, path)| path.starts_with('/') && method.chars().all(|c| c.is_ascii_uppercase()))
@@ -57,7 +58,7 @@ impl Request {
             let text = render(template, op, &header_content)?;
             let header =
                 HeaderName::from_bytes(name.as_bytes()).ok().zip(HeaderValue::from_bytes(text.as_bytes()).ok());
-            let (name, value) = header.ok_or_else(|| format!("the header {name:?} can't be sent"))?;
+            let (name, value) = header.ok_or_else(|| format!("the header {name:?} cannot be sent"))?;
             builder = builder.header(name, value);
         }
         let (body, is_json) = self.render_body(op)?;
@@ -99,7 +100,7 @@ fn percent_encoded(argument: &Argument, _: Context<'_>) -> Result<String, String
 fn header_content(argument: &Argument, _: Context<'_>) -> Result<String, String> {
     let text = &argument.text;
     match text.contains(char::is_control) || text.trim() != text {
-        true => Err(format!("a header can't carry {text:?}; use the format `base64`")),
+        true => Err(format!("a header cannot carry {text:?}; use the format `base64`")),
         false => Ok(text.clone()),
     }
 }

@@ -78,7 +78,7 @@ fn every_definite_error_comes_from_a_real_server() {
         }
         proven.extend(check_cluster(folder).await);
 
-        // A snapshot can't be written any more, and then takes long to load.
+        // A snapshot cannot be written any more, and then takes long to load.
         std::fs::create_dir(folder.join("data")).unwrap();
         let saves = ["--save", "3600 1000000", "--dir", "data", "--enable-protected-configs", "yes"];
         let saving = server(folder, &saves);

@@ -153,7 +153,7 @@ impl<D: Database> Execution<'_, '_, D> {
     async fn send(&mut self, sql: &str) -> Result<Vec<(Statement, Rows)>, Failure> {
         let dialect = self.database.dialect();
         let mut statements = dialect.statements(sql);
-        // A MySQL procedure returns any number of results, so later ones can't be matched with statements.
+        // A MySQL procedure returns any number of results, so later ones cannot be matched with statements.
         let opaque = |statement: &Statement| dialect.mysql && matches!(statement, Statement::Call | Statement::Other);
         if let Some(first) = statements.iter().position(opaque) {
             statements.truncate(first);

@@ -140,7 +140,7 @@ impl Dialect {
     pub(crate) fn escape(self, argument: &Argument, context: Context<'_>) -> Result<String, String> {
         let text = &argument.text;
         if !self.mysql && text.contains('\0') {
-            return Err("PostgreSQL can't store a NUL character".into());
+            return Err("PostgreSQL cannot store a NUL character".into());
         }
         let (statements, state) = self.scan(context.before);
         let words = statements.last().map_or(&[][..], Vec::as_slice);
@@ -173,7 +173,7 @@ impl Dialect {
                 Ok(text.clone())
             }
             _ if is_name && argument.is_word() => Ok(text.clone()),
-            _ if is_name => Err(format!("{text:?} can't be part of an unquoted SQL name")),
+            _ if is_name => Err(format!("{text:?} cannot be part of an unquoted SQL name")),
             _ => Ok(format!("'{}'", quoted_content(text, '\'', self.backslash_escapes))),
         }
     }

@@ -71,7 +71,7 @@ impl Tls {
 }
 
 fn read(path: &str) -> Result<Vec<u8>, String> {
-    let unreadable = |e: io::Error| format!("can't read {path}: {e}");
+    let unreadable = |e: io::Error| format!("cannot read {path}: {e}");
     let metadata = Path::new(path).metadata().map_err(unreadable)?;
     if !metadata.is_file() || metadata.len() > MAX_PEM {
         return Err(format!("{path} is not a regular file of at most {} MiB", MAX_PEM >> 20));

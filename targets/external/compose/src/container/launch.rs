@@ -100,7 +100,7 @@ struct ImageHealthcheck {
 impl Launch {
     /// Becomes the service's process. `image` is the image's configuration in JSON.
     pub(crate) fn run(self, image: &str) -> Result<Infallible, String> {
-        let image = serde_json::from_str(image).map_err(|e| format!("can't read the image's configuration: {e}"))?;
+        let image = serde_json::from_str(image).map_err(|e| format!("cannot read the image's configuration: {e}"))?;
         match self.stage {
             Stage::Completed { during_workload } => self.idle(during_workload),
             Stage::Retry => {

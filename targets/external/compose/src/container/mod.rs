@@ -66,5 +66,5 @@ impl Marker {
 
 /// Adds the failed action to an error.
 fn failed<E: Into<io::Error>>(action: impl std::fmt::Display) -> impl FnOnce(E) -> io::Error {
-    move |error| io::Error::other(format!("can't {action}: {}", error.into()))
+    move |error| io::Error::other(format!("cannot {action}: {}", error.into()))
 }

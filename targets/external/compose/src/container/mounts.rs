@@ -48,7 +48,7 @@ impl VolumeSeed {
     pub(crate) const ARCHIVE_ROOT: &str = "root";
 }
 
-/// The directory of an anonymous volume on the node's disk. It can't collide with the name of a volume.
+/// The directory of an anonymous volume on the node's disk. It cannot collide with the name of a volume.
 pub(crate) fn disk_name(target: &Path) -> String {
     target.to_string_lossy().replace('/', "+")
 }

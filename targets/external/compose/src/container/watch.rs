@@ -142,7 +142,7 @@ impl ReadinessWatch {
 
 /// Runs a command with the service's user, directory and environment, unless it has its own.
 async fn run(context: &Context, hook: &Hook, timeout: Duration) -> Result<(), String> {
-    let unstartable = |error: io::Error| format!("can't be started: {error}");
+    let unstartable = |error: io::Error| format!("cannot be started: {error}");
     let identity = Identity::lookup(hook.user.as_ref().unwrap_or(&context.user), &[]).map_err(unstartable)?;
     let [program, args @ ..] = &hook.command[..] else { return Ok(()) };
     let mut command = Command::new(program);
@@ -156,7 +156,7 @@ async fn run(context: &Context, hook: &Hook, timeout: Duration) -> Result<(), St
     let Ok(output) = tokio::time::timeout(timeout, child.wait_with_output()).await else {
         // The group may have ended just now.
         let _ = group.map(|group| killpg(group, Signal::SIGKILL));
-        return Err(format!("took more than {timeout:?}"));
+        return Err(format!("timed out after {timeout:?}"));
     };
     let output = output.map_err(unstartable)?;
     let text = shorten(String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).trim(), 300);

@@ -188,7 +188,7 @@ impl Loader {
             let files = paths("path")?;
             let main = files.first().ok_or_else(|| item.error("`path` is missing"))?;
             let identity =
-                main.canonicalize().map_err(|e| item.error(format!("can't read {}: {e}", main.display())))?;
+                main.canonicalize().map_err(|e| item.error(format!("cannot read {}: {e}", main.display())))?;
             if self.including.contains(&identity) {
                 return Err(item.error(format!("{} includes itself", main.display())));
             } else if self.including.len() >= MAX_CHAIN {
@@ -263,7 +263,7 @@ impl Loader {
         if self.reads > MAX_READS {
             return Err(format!("{}: the project refers to more than {MAX_READS} files", path.display()));
         }
-        let text = read_text(path).map_err(|e| format!("can't read {}: {e}", path.display()))?;
+        let text = read_text(path).map_err(|e| format!("cannot read {}: {e}", path.display()))?;
         self.charge(text.len())?;
         Ok(text)
     }

@@ -6,7 +6,7 @@ use super::ComposeDiagnostics;
 use crate::field::Field;
 use crate::yaml::Result;
 
-/// Checks an image reference, so that the engine can't mistake it for a flag.
+/// Checks an image reference, so that the engine cannot mistake it for a flag.
 pub(super) fn image_name(text: &str) -> Option<String> {
     let allowed = |c: char| c.is_ascii_alphanumeric() || "._-/:@[]".contains(c);
     (!text.starts_with('-') && !text.ends_with(':') && !text.is_empty() && text.chars().all(allowed))
@@ -32,7 +32,7 @@ pub(super) fn arguments(build: &Field<'_>, report: &mut ComposeDiagnostics) -> R
         match key {
             "context" => {}
             "dockerfile" if !build.at("dockerfile_inline").is_null() => {
-                return Err(field.error("can't be combined with `dockerfile_inline`"));
+                return Err(field.error("cannot be combined with `dockerfile_inline`"));
             }
             "dockerfile" if context.starts_with('/') => {
                 add("--file", Path::new(&context).join(field.text()?).display().to_string());

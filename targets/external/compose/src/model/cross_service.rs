@@ -66,7 +66,7 @@ pub(super) fn check_networks(services: &[Service], root: &Field<'_>, report: &mu
     for service in services {
         let (own, field) = (&service.network, root.at("services").at(&service.name));
         if service.replicas > 1 && (own.container_name.is_some() || !own.addresses.is_empty()) {
-            return Err(field.error("replicas can't share a `container_name` or an `ipv4_address`"));
+            return Err(field.error("replicas cannot share a `container_name` or an `ipv4_address`"));
         }
         if let Some(address) = own.addresses.iter().find(|address| !addresses.insert(**address)) {
             return Err(field.error(format!("the address {address} is used twice")));

@@ -29,7 +29,7 @@ pub(crate) struct Project {
 /// The findings of reading a project.
 #[derive(Debug, Default)]
 pub(crate) struct ComposeDiagnostics {
-    /// Invalid and unsupported keys. A project with errors can't run.
+    /// Invalid and unsupported keys. A project with errors cannot run.
     pub(crate) errors: Vec<String>,
     /// Keys that were accepted without effect.
     ignored: BTreeSet<String>,

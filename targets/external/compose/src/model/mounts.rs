@@ -130,7 +130,7 @@ fn definition<'a>(section: &str, name: &str, reference: &Field<'_>, root: &Field
         return Err(reference.error(format!("`{name}` is not defined in the top-level `{section}`")));
     }
     let (definition, reason) =
-        (root.at(section).at(name), "a test starts from scratch and can't use the engine's data");
+        (root.at(section).at(name), "a test starts from scratch and cannot use the engine's data");
     let external = definition.at("external");
     if !external.is_null() && (!external.is_text() || external.flag_or(false)?) {
         return external.unsupported(reason);

@@ -67,7 +67,7 @@ impl Networking {
                         if address.text()? == "host-gateway" {
                             report.differs(
                                 name,
-                                &format!("`{host}` does not resolve, because nodes can't reach the host"),
+                                &format!("`{host}` does not resolve, because nodes cannot reach the host"),
                             );
                         } else {
                             let parsed =

@@ -118,7 +118,7 @@ fn only_services_of_active_profiles_run() {
     assert!(
         Fixture::from_text(file).option("profiles", &["frnt"]).error().ends_with("no service has the profile `frnt`")
     );
-    assert!(Fixture::from_text(file).option("profiles", &["*"]).error().contains("can't read app/absent.env"));
+    assert!(Fixture::from_text(file).option("profiles", &["*"]).error().contains("cannot read app/absent.env"));
 }
 
 #[test]

@@ -176,5 +176,5 @@ secrets: {key: {environment: KEY}}";
 
     let missing =
         Fixture::from_text("services: {a: {image: x, ports: [1], volumes: [{type: bind, source: no, target: /a}]}}");
-    assert!(Compose.images(&missing.resolved().unwrap()).unwrap_err().starts_with("services.a: can't mount"));
+    assert!(Compose.images(&missing.resolved().unwrap()).unwrap_err().starts_with("services.a: cannot mount"));
 }

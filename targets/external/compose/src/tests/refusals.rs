@@ -39,7 +39,7 @@ fn a_bad_key_of_a_service_is_refused_with_its_line() {
         ("volumes: ['/var/run/docker.sock:/s']", "volumes: not supported"),
         ("volumes: [{type: npipe, target: /p}]", "volumes.type: `npipe` is not supported"),
         ("secrets: [key]", "secrets: `key` is not defined"),
-        ("env_file: absent.env", "env_file: can't read app/absent.env"),
+        ("env_file: absent.env", "env_file: cannot read app/absent.env"),
         ("extends: nobody", "extends: there is no service `nobody`"),
         ("extends: a", "extends: the service `a` extends itself"),
         ("user: [me]", "user: expected a string"),
@@ -66,7 +66,7 @@ fn a_bad_project_is_refused_with_its_line() {
             format!("{a}, links: [b]}}\n  b: {{image: x, depends_on: [a]}}"),
             "2: services.a: dependency cycle among a, b",
         ),
-        (format!("{a}, scale: 2, container_name: c}}"), "2: services.a: replicas can't share"),
+        (format!("{a}, scale: 2, container_name: c}}"), "2: services.a: replicas cannot share"),
         (format!("{a}, volumes: [/v], tmpfs: /v/}}"), "2: services.a: /v is mounted twice"),
         (
             format!("{a}, volumes: ['v:/v']}}\nvolumes:\n  v: {{external: true}}"),
@@ -74,7 +74,7 @@ fn a_bad_project_is_refused_with_its_line() {
         ),
         (format!("{a}, secrets: [s]}}\nsecrets:\n  s: {{environment: S}}"), "4: secrets.s.environment: the variable S"),
         (format!("{a}}}\nnetworks:\n  n: {{drivers: x}}"), "4: networks.n.drivers: unknown key"),
-        (format!("{a}}}\ninclude: [absent.yaml]"), "3: include: can't read app/absent.yaml"),
+        (format!("{a}}}\ninclude: [absent.yaml]"), "3: include: cannot read app/absent.yaml"),
     ] {
         let error = Fixture::from_text(&text).error();
         assert!(error.starts_with(&format!("app/compose.yaml:{expected}")), "{text}: {error}");
