@@ -122,7 +122,7 @@ pub trait ProgramAdapter: Send + Sync {
     /// Replaces this process with the entrypoint of the host's image. `image` describes how to start the image, if the
     /// host has one. Returns only on failure, with an error message.
     fn contained(&self, _config: serde_json::Value, _image: Option<String>) -> String {
-        "these nodes are in no images".into()
+        "this target does not use container images".into()
     }
 
     /// The configuration of client hosts that run `workload`. `hosts` has the nodes of all groups, and clients send

@@ -73,7 +73,7 @@ impl Case {
                 nodes: scenario.node_names(),
                 serving_nodes: scenario.target.facts().serving_nodes().into(),
                 clients: scenario.client_names(),
-                concurrency: usize::from(scenario.workload.concurrency()),
+                concurrency: scenario.slots(),
                 time: scenario.time,
                 min_time: self.last_fault_start(),
                 schedule: self.schedule.clone(),
@@ -229,6 +229,10 @@ impl<G: Generator> Generator for FilteredGenerator<'_, G> {
             executed.gap = Gap { until: now, ok: completion.outcome == Outcome::Ok };
         }
         self.inner.completed(slot, completion, now);
+    }
+
+    fn route(&self, slot: Slot) -> Option<(usize, usize)> {
+        self.inner.route(slot)
     }
 
     fn finale(&self) -> Vec<FinalOp> {

@@ -32,7 +32,7 @@ pub fn render(events: &[Event], core: &[usize]) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
     for (number, point) in points.into_iter().enumerate() {
         if count > MAX_STEPS && number == head {
-            lines.push(format!("… {} more …", count - head - tail));
+            lines.push(format!("… {} more steps …", count - head - tail));
         }
         if count <= MAX_STEPS || number < head || number >= count - tail {
             lines.push(format!("{}. At {}: {}", number + 1, point.at, point.text));
@@ -142,7 +142,7 @@ fn points(events: &[Event], scope: &Scope) -> Vec<Line> {
             EventKind::Phase { phase: Phase::Main } => renderer.in_main_phase = true,
             // A filtered counterexample shows the recovery only if a fault was still active.
             EventKind::Phase { phase: Phase::Recovery } if scope.keys.is_none() || !renderer.faults.is_empty() => {
-                renderer.push(at, "Everything has been healed.".into());
+                renderer.push(at, "All faults are healed.".into());
             }
             EventKind::Phase { phase: Phase::Final } if scope.keys.is_none() => {
                 renderer.final_phase = Some((at, false))
@@ -172,7 +172,7 @@ fn points(events: &[Event], scope: &Scope) -> Vec<Line> {
     let end = events.last().map(|event| event.time).unwrap_or_default();
     if scope.until >= events.len() {
         for (process, from) in std::mem::take(&mut renderer.pending) {
-            renderer.push(end, format!("{}{from} still waits for its answer.", process_name(process)));
+            renderer.push(end, format!("{}{from} is still waiting for a response.", process_name(process)));
         }
     }
     renderer.points
@@ -285,11 +285,11 @@ impl Renderer {
             // A report without a role only describes the log.
             (false, Some(_)) if report.role.is_some() => {
                 self.leading.remove(&report.node);
-                self.push(at, format!("{} leads no more.", report.node));
+                self.push(at, format!("{} steps down.", report.node));
             }
             (false, None) if report.role.as_deref() == Some("candidate") => {
-                let does = |verb| format!("{verb} for election in term {term}.");
-                self.push_shared(at, report.node.to_string(), (does("stands"), does("stand")), true);
+                let does = |verb| format!("{verb} an election in term {term}.");
+                self.push_shared(at, report.node.to_string(), (does("starts"), does("start")), true);
             }
             // The node is in a new term with no known leader. This is omitted during start-up.
             (false, None)
@@ -299,7 +299,7 @@ impl Renderer {
                     && self.terms.get(&report.node).is_some_and(|known| *known < term) =>
             {
                 let does = |verb| format!("{verb} to term {term}.");
-                self.push_shared(at, report.node.to_string(), (does("turns"), does("turn")), true);
+                self.push_shared(at, report.node.to_string(), (does("advances"), does("advance")), true);
             }
             _ => {}
         }
@@ -313,7 +313,7 @@ impl Renderer {
         if duress_core::history::kills(&fault.kind) {
             for host in &fault.hosts {
                 if self.leading.remove(host).is_some() && fault.hosts.len() > 1 {
-                    text.push_str(&format!(" {host} had led."));
+                    text.push_str(&format!(" {host} was the leader."));
                 }
             }
         }
@@ -327,15 +327,15 @@ impl Renderer {
             return self.push(at, describe_fault(fault, false));
         };
         let until = match fault.kind.as_str() {
-            "crash" | "power-loss" => format!("; started again at {at}."),
+            "crash" | "power-loss" => format!("; restarted at {at}."),
             _ => format!(", until {at}."),
         };
         point.text = point.text.trim_end_matches('.').to_owned() + &until;
     }
 
     fn on_invoke(&mut self, at: Time, invocation: &Invocation) {
-        let from = invocation.client.as_ref().map_or_else(String::new, |client| format!(" at {}", client.host));
-        let text = format!("{}{from} asks: {}.", process_name(invocation.process), invocation.op);
+        let from = invocation.client.as_ref().map_or_else(String::new, |client| format!(" on {}", client.host));
+        let text = format!("{}{from} invokes {}.", process_name(invocation.process), invocation.op);
         self.pending.insert(invocation.process, from);
         if self.final_phase.is_some() {
             // A final read is rendered together with its result.
@@ -347,12 +347,12 @@ impl Renderer {
     fn on_complete(&mut self, at: Time, completion: &Completion) {
         self.pending.remove(&completion.process);
         let (subject, op) = (process_name(completion.process), &completion.op);
-        let by = completion.node.as_ref().map_or_else(String::new, |node| format!(" by {node}"));
+        let by = completion.node.as_ref().map_or_else(String::new, |node| format!(" via {node}"));
         let error = completion.error.as_deref().unwrap_or("no reason given");
         if let (Some((_, known)), Outcome::Ok) = (&mut self.final_phase, completion.outcome) {
             let known = std::mem::replace(known, true);
-            let phrase = |verb| format!("{verb} told: {op}: {}.", completion.op.render_result(&completion.result));
-            self.push_shared(at, subject, (phrase("is"), phrase("are")), false);
+            let phrase = |verb| format!("{verb} {op}: {}.", completion.op.render_result(&completion.result));
+            self.push_shared(at, subject, (phrase("completes"), phrase("complete")), false);
             if let Some(point) = self.points.last_mut().filter(|_| !known) {
                 point.text = format!("{FINAL_PHASE} {}", point.text);
             }
@@ -367,10 +367,10 @@ impl Renderer {
             let prefix = point.text.trim_end_matches('.');
             point.text = match completion.outcome {
                 Outcome::Ok => {
-                    format!("{prefix}; it is told{by} at {at}: {}.", completion.op.render_result(&completion.result))
+                    format!("{prefix}; completes{by} at {at}: {}.", completion.op.render_result(&completion.result))
                 }
-                Outcome::Fail => format!("{prefix}; it is refused{by} at {at} ({error})."),
-                Outcome::Info => format!("{prefix}; it never learns what became of it ({error})."),
+                Outcome::Fail => format!("{prefix}; fails{by} at {at} ({error})."),
+                Outcome::Info => format!("{prefix}; the outcome is indeterminate ({error})."),
             };
             return;
         }
@@ -378,17 +378,17 @@ impl Renderer {
             at,
             match completion.outcome {
                 Outcome::Ok => {
-                    format!("{subject} is told{by}: {op}: {}.", completion.op.render_result(&completion.result))
+                    format!("{subject} completes {op}{by}: {}.", completion.op.render_result(&completion.result))
                 }
-                Outcome::Fail => format!("{subject} is refused{by}: {op} ({error})."),
-                Outcome::Info => format!("{subject} never learns what became of: {op} ({error})."),
+                Outcome::Fail => format!("{subject}'s {op} fails{by} ({error})."),
+                Outcome::Info => format!("{subject}'s {op} is indeterminate ({error})."),
             },
         );
     }
 }
 
 /// The line that marks the start of the final reads.
-const FINAL_PHASE: &str = "Every node answers again.";
+const FINAL_PHASE: &str = "All nodes have recovered.";
 
 #[cfg(test)]
 mod tests {
@@ -451,13 +451,13 @@ mod tests {
             render(&events, &[]),
             [
                 "1. At 0.002s: The link n1 -> n2 is cut, until 0.006s.",
-                "2. At 0.003s: p1 asks: write x = 1; it is told by n1 at 0.004s: ok.",
-                "3. At 0.005s: p2 asks: write x = 1.",
+                "2. At 0.003s: p1 invokes write x = 1; completes via n1 at 0.004s: ok.",
+                "3. At 0.005s: p2 invokes write x = 1.",
                 "4. At 0.006s: The link n1 <-> n2 is cut.",
-                "5. At 0.007s: p2 is told by n1: write x = 1: ok.",
-                "6. At 0.008s: p3 asks: write x = 1.",
-                "7. At 0.009s: Everything has been healed.",
-                "8. At 0.009s: p3 still waits for its answer.",
+                "5. At 0.007s: p2 completes write x = 1 via n1: ok.",
+                "6. At 0.008s: p3 invokes write x = 1.",
+                "7. At 0.009s: All faults are healed.",
+                "8. At 0.009s: p3 is still waiting for a response.",
             ]
         );
     }
@@ -471,10 +471,7 @@ mod tests {
         let phase = |ms, phase| event(ms, EventKind::Phase { phase });
         assert_eq!(
             render(&[phase(1, Phase::Main), phase(3, Phase::Final), invocation_at(4, 1), lost], &[]),
-            [
-                "1. At 0.003s: Every node answers again.",
-                "2. At 0.005s: p1 never learns what became of: write x = 1 (timeout).",
-            ]
+            ["1. At 0.003s: All nodes have recovered.", "2. At 0.005s: p1's write x = 1 is indeterminate (timeout).",]
         );
     }
 
@@ -483,7 +480,7 @@ mod tests {
         let events: Vec<Event> = (0..200).map(|n| cut(n, Stage::Start, &[("n1", "n2")])).collect();
         let lines = render(&events, &[]);
         assert_eq!(lines.len(), MAX_STEPS + 1);
-        assert!(lines.iter().any(|line| line == "… 160 more …"), "{lines:?}");
+        assert!(lines.iter().any(|line| line == "… 160 more steps …"), "{lines:?}");
         assert!(lines[MAX_STEPS].starts_with("200. "), "the last step is kept");
     }
 
@@ -512,10 +509,11 @@ mod tests {
         assert_eq!(
             render(&events, &[4, 6]),
             [
-                "1. At 0.005s: (After 2 operations on other keys.) p3 asks: write x = 1; it is told by n1 at 0.006s: ok.",
-                "2. At 0.007s: p4 asks: write x = 1; it is told by n1 at 0.008s: ok.",
+                "1. At 0.005s: (After 2 operations on other keys.) p3 invokes write x = 1; completes via n1 at \
+                 0.006s: ok.",
+                "2. At 0.007s: p4 invokes write x = 1; completes via n1 at 0.008s: ok.",
             ]
         );
-        assert_eq!(render(&events, &[]).len(), 8, "two wait for their answers");
+        assert_eq!(render(&events, &[]).len(), 8, "two operations are pending");
     }
 }

@@ -67,7 +67,7 @@ impl fmt::Display for Divergence {
             None => writeln!(f, "have different trace hashes")?,
         }
         f.write_str(
-            "Violations may not repeat. Look for HashMap iteration, system time, random numbers or global state.",
+            "Violations may not reproduce. Look for HashMap iteration, system time, random numbers or global state.",
         )
     }
 }

@@ -92,6 +92,7 @@ struct ChanceRow {
 struct TimedRow {
     number: u64,
     at: Span,
+    #[serde(alias = "duration")]
     lasts: Span,
     /// As in a scenario.
     fault: serde_yaml::Value,
@@ -196,7 +197,7 @@ impl<'de> Deserialize<'de> for Span {
         let shown: String = text.chars().take(40).collect();
         let error = |field: &str| serde::de::Error::custom(format!("`{shown}` is {field}"));
         match duration::parse(&text) {
-            None => Err(error("no duration such as 1s or 250ms")),
+            None => Err(error("not a duration such as 1s or 250ms")),
             Some(duration) if duration > DAY => Err(error("longer than a day")),
             Some(duration) => Ok(Span(duration)),
         }
@@ -241,8 +242,10 @@ impl Repro {
         };
         let body = serde_yaml::to_string(&file).expect("a repro can be written as YAML");
         format!(
-            "# A simulated run of Duress {}. This repeats it exactly, and with --trace step by step:\n\
-             #   duress replay THIS-FILE\n{CHECKSUM}{:016x}\n{body}",
+            "# Repro of a simulated run, written by Duress {}. To replay it (--trace prints every step):\n\
+             #   duress replay THIS-FILE\n\
+             {CHECKSUM}{:016x}\n\
+             {body}",
             self.version,
             checksum(&body)
         )
@@ -250,7 +253,7 @@ impl Repro {
 
     /// Whether the file has changed since it was written, apart from comments. `None` if it has no checksum.
     pub fn is_edited(text: &str) -> Option<bool> {
-        let written = text.lines().find_map(|line| line.strip_prefix(CHECKSUM))?;
+        let written = text.lines().find_map(|line| line.strip_prefix(CHECKSUM).or(line.strip_prefix(OLD_CHECKSUM)))?;
         Some(u64::from_str_radix(written.trim(), 16).ok() != Some(checksum(text)))
     }
 
@@ -261,9 +264,9 @@ impl Repro {
     pub fn parse(bytes: &[u8], file: &str, plugins: &PluginCatalog<'_>) -> Result<Repro, ReproError> {
         let read = || {
             if bytes.len() > MAX_FILE_BYTES {
-                return Err(format!("longer than {} KiB, so it is no repro file", MAX_FILE_BYTES >> 10));
+                return Err(format!("the file exceeds the limit of {} KiB for repro files", MAX_FILE_BYTES >> 10));
             }
-            let text = std::str::from_utf8(bytes).map_err(|e| format!("this is not UTF-8 text: {e}"))?;
+            let text = std::str::from_utf8(bytes).map_err(|e| format!("the file is not valid UTF-8: {e}"))?;
             let file: File = duress_yaml::from_str(text).map_err(|e| truncate(&e.to_string()))?;
             file.check(plugins)
         };
@@ -272,7 +275,9 @@ impl Repro {
 }
 
 /// The comment that holds a file's checksum.
-const CHECKSUM: &str = "# checksum of the lines below, by which an edited file is known: ";
+const CHECKSUM: &str = "# checksum (detects edits): ";
+/// The same comment in files written by version 0.1.
+const OLD_CHECKSUM: &str = "# checksum of the lines below, by which an edited file is known: ";
 
 /// A checksum of the lines that aren't comments.
 fn checksum(text: &str) -> u64 {
@@ -293,16 +298,19 @@ type ParseResult<T> = Result<T, String>;
 impl File {
     fn check(self, plugins: &PluginCatalog<'_>) -> ParseResult<Repro> {
         if self.format != FORMAT {
-            return Err(format!("its format is {}, and this version of Duress reads format {FORMAT}", self.format));
+            return Err(format!(
+                "unsupported repro format {}; this version of Duress reads format {FORMAT}",
+                self.format
+            ));
         }
         let name = |text: &str, field: &str, max_length: usize| {
             let fits = !text.is_empty() && text.len() <= max_length && !text.chars().any(char::is_control);
-            if fits { Ok(text.to_owned()) } else { Err(format!("{field} must be a short text")) }
+            if fits { Ok(text.to_owned()) } else { Err(format!("{field} must be a short string")) }
         };
         let scenario = serde_yaml::to_string(&self.scenario).map_err(|e| truncate(&e.to_string()))?;
-        let scenario = Scenario::parse(&scenario, "its scenario", &[], plugins).map_err(|e| e.to_string())?;
+        let scenario = Scenario::parse(&scenario, "embedded scenario", &[], plugins).map_err(|e| e.to_string())?;
         if scenario.seed.is_none() {
-            return Err("its scenario has no `seed`, so there is nothing to repeat".into());
+            return Err("the embedded scenario has no `seed`, so it cannot be replayed".into());
         }
         check_count("schedule", self.schedule.len(), MAX_FAULTS)?;
         check_count("operations.skipped", self.operations.skipped.len(), MAX_OPERATIONS)?;
@@ -314,7 +322,7 @@ impl File {
         let schedule = schedule.collect::<ParseResult<Vec<TimedFault>>>()?;
         let numbers: BTreeSet<u64> = schedule.iter().map(|timed| timed.number).collect();
         if numbers.len() < schedule.len() {
-            return Err("two faults of its schedule have the same number".into());
+            return Err("two faults in the schedule have the same number".into());
         }
         if !(1..=MAX_EVENTS).contains(&self.max_events) {
             return Err(format!("max_events must be from 1 to {MAX_EVENTS}"));
@@ -367,7 +375,7 @@ impl File {
 }
 
 fn check_count(field: &str, count: usize, max: usize) -> ParseResult<()> {
-    if count <= max { Ok(()) } else { Err(format!("{field} has {count} entries, and {max} is the most")) }
+    if count <= max { Ok(()) } else { Err(format!("{field} has {count} entries; the maximum is {max}")) }
 }
 
 fn share(field: &str, share: f64) -> ParseResult<f64> {
@@ -381,7 +389,7 @@ fn write_latency(latency: Latency) -> LatencyRow {
 
 fn read_latency(field: &str, row: &LatencyRow) -> ParseResult<Latency> {
     if row.low.0 > row.high.0 {
-        return Err(format!("{field}.low must not be more than {field}.high"));
+        return Err(format!("{field}.low must not exceed {field}.high"));
     }
     if row.high.0.saturating_add(row.spike.0) > 100 * SECOND {
         return Err(format!("{field} is longer than 100 s"));
@@ -433,16 +441,16 @@ fn read_chance(rows: Option<&Vec<ChanceRow>>, hosts: &BTreeSet<Host>) -> ParseRe
     let mut links = BTreeMap::new();
     for (number, ChanceRow { from, to, messages }) in rows.iter().enumerate() {
         let host = |name: &String| {
-            let unknown = || format!("chance[{number}]: there is no host named `{}`", clip_name(name));
+            let unknown = || format!("chance[{number}]: unknown host `{}`", clip_name(name));
             hosts.get(name.as_str()).cloned().ok_or_else(unknown)
         };
         check_count(&format!("chance[{number}].messages"), messages.len(), MAX_NAMES)?;
         if let Some((first, last)) = messages.iter().find(|(first, last)| first > last) {
-            return Err(format!("chance[{number}].messages: there are no messages from {first} to {last}"));
+            return Err(format!("chance[{number}].messages: invalid range from {first} to {last}"));
         }
         let ranges = messages.iter().map(|(first, last)| *first..=*last).collect();
         if links.insert((host(from)?, host(to)?), ranges).is_some() {
-            return Err(format!("chance[{number}]: this link was there before"));
+            return Err(format!("chance[{number}]: duplicate link"));
         }
     }
     Ok(RandomizedMessages::Only(links))
@@ -499,19 +507,19 @@ struct Reader<'a> {
 
 impl Reader<'_> {
     fn host(&self, name: &str) -> ParseResult<Host> {
-        let unknown = || format!("fault {}: there is no host named `{}`", self.number, clip_name(name));
+        let unknown = || format!("fault {}: unknown host `{}`", self.number, clip_name(name));
         self.hosts.get(name).cloned().ok_or_else(unknown)
     }
 
     /// A trigger may name a fault that does not exist. It then never fires.
     fn trigger(&self, row: &TriggerRow) -> ParseResult<Trigger> {
         let faults = |numbers: &[u64], turn| {
-            check_count("the faults that a fault waits for", numbers.len(), MAX_FAULTS)?;
+            check_count("a fault's dependency list", numbers.len(), MAX_FAULTS)?;
             Ok(Trigger::Faults { numbers: numbers.iter().copied().collect(), transition: turn })
         };
         match row {
             TriggerRow::Becomes { node, part, nth } => {
-                let unknown = || format!("fault {}: no node becomes `{}`", self.number, clip_name(part));
+                let unknown = || format!("fault {}: unknown role `{}`", self.number, clip_name(part));
                 let part = TriggerRole::named(part).filter(|part| part.fits(self.scenario.target.has_leader()));
                 let node = node.as_ref().map(|node| self.host(node)).transpose()?;
                 Ok(Trigger::Becomes { node, role: part.ok_or_else(unknown)?, nth: *nth })

@@ -60,7 +60,7 @@ fn binomial_cdf(failures: u64, runs: u64, rate: f64) -> f64 {
 pub fn describe(failures: u64, runs: u64) -> String {
     let counted = if runs == 1 { "run" } else { "runs" };
     if runs == 0 {
-        return "no run was judged: nothing is known".into();
+        return "no run was checked, so the failure rate is unknown".into();
     }
     let upper = percent(upper_bound(failures, runs));
     if failures == 0 {
@@ -69,7 +69,7 @@ pub fn describe(failures: u64, runs: u64) -> String {
     let lower = percent(lower_bound(failures, runs));
     let rate = percent(failures as f64 / runs as f64);
     format!(
-        "{} of {} {counted} failed: {rate}; at 95 % confidence each, not less than {lower} and not more than {upper}",
+        "{} of {} {counted} failed: {rate}; one-sided 95 % confidence bounds: {lower} to {upper}",
         grouped(failures),
         grouped(runs)
     )
@@ -136,7 +136,7 @@ mod tests {
     #[test]
     fn formats_bounds_and_numbers() {
         assert_eq!(describe(0, 20_000), "20,000 runs clean: failure rate below 0.015 % at 95 % confidence");
-        assert_eq!(describe(0, 0), "no run was judged: nothing is known");
+        assert_eq!(describe(0, 0), "no run was checked, so the failure rate is unknown");
         assert!(describe(3, 1000).starts_with("3 of 1,000 runs failed: 0.3 %; "), "{}", describe(3, 1000));
         assert_eq!(percent(1.0), "100 %");
         assert_eq!(

@@ -16,7 +16,7 @@ use duress_fault::{
     ClockChange, Clocks, DiskFault, Effect, Fault, HostFault, Kind, Leeway, LinkFault, Nanos, Plan, Selector, Share,
     Sides, TimedFault, Trigger,
 };
-use duress_scenario::{Faults, Heal, Scenario, Target};
+use duress_scenario::{Faults, Heal, Load, Scenario, StepAction, Target};
 use duress_sim::{Crash, Latency, Transport};
 
 use crate::Case;
@@ -179,7 +179,7 @@ pub fn draw(scenario: &Scenario, extras: &ExtraFaults, seed: Seed) -> Case {
     case.scenario.target = target(&scenario.target, &draw);
     let self_paced = scenario.workload.has_own_pace();
     case.scenario.clients = draw.biased_to_max(topic::SIZE, 0, 1, u64::from(scenario.clients)) as u16;
-    let hosts = scripted_clients(&scenario.faults).max(1);
+    let hosts = if scenario.steps.is_empty() { scripted_clients(&scenario.faults).max(1) } else { scenario.clients };
     case.scenario.clients = case.scenario.clients.max(hosts.min(scenario.clients));
     let pace = match &scenario.faults {
         Faults::Scripted(_) => {
@@ -201,6 +201,13 @@ pub fn draw(scenario: &Scenario, extras: &ExtraFaults, seed: Seed) -> Case {
     };
     let pace = if self_paced && pace < 1.0 { (4.0 * pace).min(1.0) } else { pace };
     case.scenario.time = round(scenario.time.mul_f64(pace)).max(Duration::from_secs(1)).min(scenario.time);
+    for step in &mut case.scenario.steps {
+        step.at = Duration::from_millis(step.at.mul_f64(pace).as_millis() as u64).min(case.scenario.time - ms(1));
+        // The case draws its own rate.
+        if let StepAction::Load(load @ Load::Rate(_)) = &mut step.action {
+            *load = Load::Start;
+        }
+    }
     let operations = 60 + draw.decide(topic::SIZE, 2).below(241);
     size_workload(&mut case.scenario, &draw, operations);
     case.schedule = match &scenario.faults {

@@ -59,7 +59,7 @@ pub fn line(step: &TraceStep) -> String {
     let at = format!("{:>10.6}", step.at.seconds());
     match &step.event {
         TraceEvent::Sent { from, to, message } => format!("{at}  {from} -> {to}  sends {message}"),
-        TraceEvent::Received { from, to, message } => format!("{at}  {to} <- {from}  gets {message}"),
+        TraceEvent::Received { from, to, message } => format!("{at}  {to} <- {from}  receives {message}"),
         TraceEvent::Lost { from, to, messages: 1 } => format!("{at}  {from} -x {to}  a message is lost"),
         TraceEvent::Lost { from, to, messages } => format!("{at}  {from} -x {to}  {messages} messages are lost"),
         TraceEvent::Local { node, event } => format!("{at}  {node}  {event}"),

@@ -90,7 +90,7 @@ impl RunCheck {
 pub fn check_run(run: &SimRun, checkers: &[Box<dyn Checker>], budget: &Budget) -> RunCheck {
     let mut checked = RunCheck::default();
     match Run::new(&run.events, false) {
-        Err(malformed) => checked.unknown = Some(format!("the history makes no sense: {malformed}")),
+        Err(malformed) => checked.unknown = Some(format!("malformed history: {malformed}")),
         Ok(history) => {
             let check = || check_all(&history, checkers, &(*budget).into()).reports;
             let mut reports = check();
@@ -110,20 +110,20 @@ pub fn check_run(run: &SimRun, checkers: &[Box<dyn Checker>], budget: &Budget) -
     match &run.ended {
         SimOutcome::Complete { converged: true, .. } => {}
         SimOutcome::Complete { converged: false, .. } => {
-            let message = "Everything was healed and every node serves, but their logs did not become the same.";
+            let message = "All faults were healed and every node responds, but the logs did not converge.";
             violated(Property::Convergence, message.into(), Vec::new());
         }
         SimOutcome::NeverServed => {
-            let message = "No client got an answer, though nothing had been done to the cluster.";
+            let message = "No client received a response, although no fault had been injected.";
             violated(Property::Unavailable, message.into(), Vec::new());
         }
         SimOutcome::Unavailable { away, stuck } => {
             let names: Vec<&str> = stuck.iter().map(|(host, _)| host.as_str()).collect();
             let healed = match away.is_empty() {
-                true => "Everything was healed".to_owned(),
-                false => format!("Everything but {} was healed, which is a quorum", away.join(", ")),
+                true => "All faults were healed".to_owned(),
+                false => format!("A quorum was healed (all nodes except {})", away.join(", ")),
             };
-            let message = format!("{healed}, and {} did not serve again.", names.join(", "));
+            let message = format!("{healed}, but {} did not recover.", names.join(", "));
             let why = stuck.iter().map(|(host, why)| format!("{host}: {why}"));
             violated(Property::Unavailable, message, why.collect());
         }
@@ -132,7 +132,7 @@ pub fn check_run(run: &SimRun, checkers: &[Box<dyn Checker>], budget: &Budget) -
         }
         SimOutcome::Panicked { node: None, message } => checked.harness_failure = Some(message.clone()),
         SimOutcome::OutOfEvents => {
-            checked.unknown.get_or_insert_with(|| "the run was cut short at its bound on events".into());
+            checked.unknown.get_or_insert_with(|| "the run stopped at the event limit".into());
         }
     }
     checked

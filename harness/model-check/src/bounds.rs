@@ -83,17 +83,17 @@ impl fmt::Display for Bounds {
         write!(f, ", {}", count(self.crashes.into(), "crash"))?;
         write!(f, ", {}", count(self.duplicates.into(), "duplicate"))?;
         write!(f, ", {}", if self.retries == 1 { "1 retry".into() } else { format!("{} retries", self.retries) })?;
-        write!(f, ", terms up to {}, any loss and delay", self.terms)?;
+        write!(f, ", terms up to {}, arbitrary message loss and delay", self.terms)?;
         if self.reordering {
-            f.write_str(" and order of messages")?;
+            f.write_str(", arbitrary reordering")?;
         } else {
-            write!(f, ", a link's messages in order and at most {} at once", self.in_flight.max(1))?;
+            write!(f, ", FIFO links with at most {} in flight", self.in_flight.max(1))?;
         }
-        f.write_str(if self.overlapping_syncs { ", disks at any speed" } else { ", a node waits for its disk" })?;
+        f.write_str(if self.overlapping_syncs { ", asynchronous disk syncs" } else { ", blocking disk syncs" })?;
         if self.skewed_clocks {
             f.write_str(", wall clocks an hour apart")?;
         }
-        f.write_str(if self.warm { ", from a cluster at work" } else { ", from the start" })
+        f.write_str(if self.warm { ", warm start" } else { ", cold start" })
     }
 }
 

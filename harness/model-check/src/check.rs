@@ -91,11 +91,11 @@ impl fmt::Display for Exploration {
         let extent = if self.is_complete() { "exhaustive" } else { "not exhaustive" };
         writeln!(f, "{} states, {} steps deep; {extent} up to: {}", self.unique_states, self.max_depth, self.bounds)?;
         for never in &self.never_seen {
-            writeln!(f, "Never seen: {never}.")?;
+            writeln!(f, "Never reached: {never}.")?;
         }
         match &self.counterexample {
             Some(trace) => write!(f, "{trace}"),
-            None => f.write_str("Nothing found broken."),
+            None => f.write_str("No violation found."),
         }
     }
 }

@@ -63,7 +63,9 @@ impl fmt::Display for PathStep {
 
 impl fmt::Display for ViolationPath {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "Broken: {}.", self.property)?;
+        // JSON output identifies a property by its name, so the name itself must not change.
+        let property = if self.property == AGREEMENT { "all nodes apply the same log entries" } else { self.property };
+        writeln!(f, "Violated property: {property}.")?;
         writeln!(f, "{}", self.start)?;
         let width = self.steps.len().to_string().len();
         for (i, step) in self.steps.iter().enumerate() {
@@ -119,7 +121,7 @@ fn location(cluster: &ModelCluster, action: &ModelAction) -> StepLocation {
 
 fn start(cluster: &ModelCluster, state: &ModelState) -> String {
     if !cluster.machines.facts().leads {
-        return "At first all nodes are up.".into();
+        return "Initially all nodes are up.".into();
     }
     let statuses = (0..).map(NodeId).zip(state.nodes.iter().map(|at| at.status));
     let leaders: Vec<String> = statuses
@@ -127,20 +129,20 @@ fn start(cluster: &ModelCluster, state: &ModelState) -> String {
         .map(|(node, status)| format!("{node} is {} in term {}", status.role, status.term))
         .collect();
     match leaders.is_empty() {
-        true => "At first nobody leads.".into(),
-        false => format!("At first {}.", leaders.join(" and ")),
+        true => "Initially there is no leader.".into(),
+        false => format!("Initially {}.", leaders.join(" and ")),
     }
 }
 
 fn end(cluster: &ModelCluster, property: &str, client_events: &[String], state: &ModelState) -> String {
     match property {
         ONE_LEADER => match state.led_twice {
-            Some(term) => format!("Two nodes have led in term {term}."),
+            Some(term) => format!("Term {term} had two leaders."),
             None => String::new(),
         },
         AGREEMENT => match disagreement(state) {
             Some((one, other, index)) => {
-                format!("{one} and {other} have both applied the log up to {index}, but not the same entries.")
+                format!("{one} and {other} applied different log entries up to index {index}.")
             }
             None => String::new(),
         },

@@ -10,18 +10,18 @@ use crate::state::{Envelope, ModelState};
 /// Describes a response to a client. [`is_response`] recognizes the text.
 pub(crate) fn describe_response(client: u8, node: NodeId, reads: bool, reply: &Reply) -> String {
     let answer = match (&reply.disposition, &reply.result) {
-        (Disposition::Ok, Value::Nil) if reads => "it is unset".into(),
-        (Disposition::Ok, value) if reads => format!("it is {}", unquoted(value)),
-        (Disposition::Ok, Value::Nil) => "done".into(),
-        (Disposition::Ok, value) => format!("done, with {}", unquoted(value)),
+        (Disposition::Ok, Value::Nil) if reads => "unset".into(),
+        (Disposition::Ok, value) if reads => format!("value {}", unquoted(value)),
+        (Disposition::Ok, Value::Nil) => "ok".into(),
+        (Disposition::Ok, value) => format!("ok, result {}", unquoted(value)),
         _ => reply.error.as_deref().unwrap_or("refused").to_owned(),
     };
-    format!("{node} tells client {}: {answer}", client + 1)
+    format!("{node} replies to client {}: {answer}", client + 1)
 }
 
 /// Whether the text came from [`describe_response`].
 pub(crate) fn is_response(text: &str) -> bool {
-    text.contains(" tells client ")
+    text.contains(" replies to client ")
 }
 
 /// Formats a value without quotes.
@@ -48,26 +48,26 @@ impl ModelCluster {
         };
         match action {
             ModelAction::Deliver { envelope: Envelope { from, to, message }, again } => {
-                let again = if *again { " (and will again)" } else { "" };
-                format!("{to} hears from {from}{again}: {}", self.machines.message_words(message))
+                let again = if *again { " (a duplicate remains in flight)" } else { "" };
+                format!("{to} receives from {from}{again}: {}", self.machines.message_words(message))
             }
             ModelAction::TimeOut { node, timer, pace } => {
                 let description = before.and_then(|state| state.nodes.get(usize::from(node.0))).map_or_else(
-                    || format!("has its timer {} run out", timer + 1),
+                    || format!("fires timer {}", timer + 1),
                     |at| self.machines.timer_words(at, *timer, *pace),
                 );
-                let prefix = if *pace == TimerDelay::Late { "much time passes; " } else { "" };
+                let prefix = if *pace == TimerDelay::Late { "after a long delay, " } else { "" };
                 format!("{prefix}{node} {description}")
             }
-            ModelAction::Receive { id } => format!("client {} hears the answer", (id.0 >> 16) + 1),
-            ModelAction::Synced { node } => format!("{node}'s disk is done"),
-            ModelAction::Crash { node, kept: count } => format!("{node} crashes{}, and starts again", kept(*count)),
+            ModelAction::Receive { id } => format!("client {} receives the reply", (id.0 >> 16) + 1),
+            ModelAction::Synced { node } => format!("{node} completes a disk sync"),
+            ModelAction::Crash { node, kept: count } => format!("{node} crashes{}, then restarts", kept(*count)),
             ModelAction::Fence { by, node, kept: count } => {
-                format!("{node} is shut off for {by}{}, and started again", kept(*count))
+                format!("{node} is fenced by {by}{}, then restarts", kept(*count))
             }
             ModelAction::Request { client, node } => match before.and_then(|state| self.operation(*client, state)) {
-                Some(op) => format!("client {} asks {node} to {}", client + 1, describe_op(&op)),
-                None => format!("client {} asks {node}", client + 1),
+                Some(op) => format!("client {} sends to {node}: {}", client + 1, describe_op(&op)),
+                None => format!("client {} sends a request to {node}", client + 1),
             },
         }
     }

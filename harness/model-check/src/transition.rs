@@ -110,7 +110,7 @@ impl ModelTransition<'_> {
                 ModelEffect::Send { to, message } => self.send(Envelope { from: node, to, message }),
                 ModelEffect::Respond { id, reply } => self.respond(id, node, reply),
                 ModelEffect::Fence(other) => {
-                    self.note(|_| format!("{node} asks the controller to shut off {other}"));
+                    self.note(|_| format!("{node} requests fencing of {other}"));
                     self.state.fences.insert((node, other));
                 }
             }
@@ -202,7 +202,7 @@ impl ModelTransition<'_> {
     /// Sends a response. It is delivered instantly unless a retry could make its delay matter.
     fn respond(&mut self, id: RequestId, node: NodeId, reply: Reply) {
         if reveals_state(&reply) && self.cluster.bounds.retries > 0 {
-            self.note(|_| format!("{node} answers client {}", (id.0 >> 16) + 1));
+            self.note(|_| format!("{node} sends a reply to client {}", (id.0 >> 16) + 1));
             self.state.answers.insert(id, (node, reply));
         } else {
             self.receive(id, node, reply);

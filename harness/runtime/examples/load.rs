@@ -110,7 +110,7 @@ fn load(mode: &str, nodes: usize, clients: usize, requests: usize) {
         let client = Arc::new(Client::new(http.to_vec(), POLICY));
         let started = Instant::now();
         client.call(RequestOrigin { client: 1, sequence: 0 }, &Op::on(Function::Write, "k", "v"), NodeId(0)).await;
-        println!("{nodes} nodes of {mode} serve after {:.0?}", started.elapsed());
+        println!("{nodes} {mode} nodes ready after {:.0?}", started.elapsed());
 
         let cpu = |process: &KillOnDrop| cpu_seconds(process.0.id());
         let before: Vec<f64> = processes.iter().map(cpu).collect();
@@ -135,8 +135,8 @@ fn load(mode: &str, nodes: usize, clients: usize, requests: usize) {
         let at =
             |share: f64| latencies.get(((latencies.len() as f64 - 1.0) * share) as usize).copied().unwrap_or_default();
         let count = latencies.len() as f64;
-        println!("{count} ok, {failures} not, {:.0} op/s", count / seconds);
-        println!("latency: median {:.0?}, 99% {:.0?}, longest {:.0?}", at(0.5), at(0.99), at(1.0));
+        println!("{count} ok, {failures} failed, {:.0} op/s", count / seconds);
+        println!("latency: median {:.0?}, p99 {:.0?}, max {:.0?}", at(0.5), at(0.99), at(1.0));
         let after: Vec<f64> = processes.iter().map(cpu).collect();
         for (id, (before, after)) in before.iter().zip(&after).enumerate() {
             println!("n{}: {:.0} µs CPU per request of the cluster", id + 1, (after - before) / count * 1e6);

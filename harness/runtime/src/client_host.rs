@@ -158,7 +158,7 @@ pub enum ClientHostError {
     #[error("the control channel failed: {0}")]
     Control(#[from] FrameError),
     /// An essential system call failed.
-    #[error("can't {action}: {source}")]
+    #[error("cannot {action}: {source}")]
     System {
         /// The action that failed.
         action: &'static str,
@@ -267,7 +267,7 @@ async fn run<C: TargetClient>(client: C, stream: tokio::net::UnixStream) -> Resu
 fn encode(completion: Completion, frames: &mut Vec<u8>) -> Result<(), FrameError> {
     match control::encode_into(&completion, frames) {
         Err(FrameError::TooLong { length, .. }) => {
-            warn!("an answer of {length} bytes is too long to be handed on");
+            warn!("a response of {length} bytes is too large to forward");
             let Completion::Called { call, .. } = completion else { return Ok(()) };
             control::encode_into(&Completion::Called { call, outcome: CallOutcome::Unknown { reply: None } }, frames)
         }

@@ -183,7 +183,7 @@ impl Driver {
             undecodable += u32::from(!self.step(ErasedInput::Message { from, bytes }));
         }
         if undecodable > 0 {
-            warn!("{undecodable} messages of {from} mean nothing here and were dropped");
+            warn!("dropped {undecodable} undecodable messages from {from}");
         }
     }
 
@@ -229,7 +229,7 @@ impl Driver {
         // Drop the requests of disconnected clients.
         self.out.waiting.retain(|_, waiting| !waiting.reply.is_closed());
         if self.out.reports_dropped > 0 {
-            warn!("the controller reads too slowly: {} reports were dropped", self.out.reports_dropped);
+            warn!("the control channel is full: dropped {} reports", self.out.reports_dropped);
             self.out.reports_dropped = 0;
         }
     }

@@ -12,19 +12,19 @@ use crate::log::LogError;
 #[derive(Debug, Error)]
 pub enum NodeError {
     /// The configuration is invalid.
-    #[error("the node's configuration is wrong: {0}")]
+    #[error("invalid node configuration: {0}")]
     Config(String),
     /// The log can't be opened or recovered.
-    #[error("can't open the log: {0}")]
+    #[error("cannot open the log: {0}")]
     Log(#[from] LogError),
     /// A log write failed. The durable state is now unknown, so the node exits and recovers at its next start.
-    #[error("the log can't be written, so this node stops: {0}")]
+    #[error("cannot write the log; stopping the node: {0}")]
     Disk(Arc<LogError>),
     /// The disk thread exited without reporting an error.
-    #[error("the disk thread ended, so this node stops")]
+    #[error("the disk thread exited; stopping the node")]
     DiskThread,
     /// Binding a listener failed.
-    #[error("can't listen on {address} for {purpose}: {source}")]
+    #[error("cannot listen on {address} for {purpose}: {source}")]
     Listen {
         /// The listener's purpose.
         purpose: &'static str,
@@ -34,7 +34,7 @@ pub enum NodeError {
         source: io::Error,
     },
     /// An essential system call failed.
-    #[error("can't {action}: {source}")]
+    #[error("cannot {action}: {source}")]
     System {
         /// The action that failed.
         action: &'static str,

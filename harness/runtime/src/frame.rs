@@ -29,7 +29,7 @@ pub enum FrameError {
     #[error(transparent)]
     Io(#[from] io::Error),
     /// The frame is longer than the stream allows.
-    #[error("a frame of {length} bytes is longer than the limit of {limit}")]
+    #[error("a frame of {length} bytes exceeds the limit of {limit}")]
     TooLong {
         /// The frame's length, in bytes.
         length: usize,
@@ -37,10 +37,10 @@ pub enum FrameError {
         limit: usize,
     },
     /// The payload cannot be decoded, because of a version mismatch or corruption.
-    #[error("a frame's contents mean nothing: {0}")]
+    #[error("cannot decode a frame: {0}")]
     Malformed(#[from] postcard::Error),
     /// A checksum does not match.
-    #[error("a frame was damaged on its way")]
+    #[error("frame checksum mismatch")]
     Corrupt,
     /// The stream ended within a frame.
     #[error("the stream ended in the middle of a frame")]

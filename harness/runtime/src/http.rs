@@ -186,8 +186,7 @@ impl Api {
         let (reply, answer) = oneshot::channel();
         let sent = self.commands.try_send(DriverCommand::Status(reply)).is_ok();
         let Some(StatusSnapshot { status, reading }) = (if sent { answer.await.ok() } else { None }) else {
-            let body =
-                json!({ "error": "unavailable", "definite": true, "message": "the node is overloaded or ending" });
+            let body = json!({ "error": "unavailable", "definite": true, "message": "the node is overloaded or shutting down" });
             return (StatusCode::SERVICE_UNAVAILABLE, Json(body)).into_response();
         };
         Json(json!({
@@ -214,12 +213,12 @@ struct BadRequest(String);
 fn number(headers: &HeaderMap, name: &'static str) -> Result<Option<u64>, BadRequest> {
     let Some(value) = headers.get(HeaderName::from_static(name)) else { return Ok(None) };
     let number = value.to_str().ok().and_then(|text| text.trim().parse().ok());
-    number.map(Some).ok_or_else(|| BadRequest(format!("the header `{name}` must be a whole number below 2^64")))
+    number.map(Some).ok_or_else(|| BadRequest(format!("the header `{name}` must be an unsigned 64-bit integer")))
 }
 
 /// Parses a JSON body. Ignores the content type, because `curl -d` sets its own.
 fn parse<T: for<'de> Deserialize<'de>>(bytes: &[u8]) -> Result<T, BadRequest> {
-    serde_json::from_slice(bytes).map_err(|error| BadRequest(format!("the body is not what is expected here: {error}")))
+    serde_json::from_slice(bytes).map_err(|error| BadRequest(format!("invalid request body: {error}")))
 }
 
 /// Like [`parse`], for a body that must match its checksum.
@@ -280,19 +279,19 @@ pub(crate) async fn serve(listener: TcpListener, router: Router) {
         let stream = match listener.accept().await {
             Ok((stream, _)) => stream,
             Err(error) => {
-                warn!("can't accept a connection of a client: {error}");
+                warn!("cannot accept a client connection: {error}");
                 sleep(Duration::from_millis(100)).await;
                 continue;
             }
         };
         if let Err(error) = set_options(&stream) {
-            debug!("a client's connection ended at once: {error}");
+            debug!("client connection closed during setup: {error}");
             continue;
         }
         let connection = protocol.serve_connection(TokioIo::new(stream), service.clone());
         tokio::spawn(async move {
             if let Err(error) = connection.await {
-                debug!("a client's connection ended: {error}");
+                debug!("client connection closed: {error}");
             }
             drop(permit);
         });

@@ -33,7 +33,7 @@ pub const MAX_LOG: u64 = 4 << 30;
 #[derive(Debug, Error)]
 pub enum LogError {
     /// The disk or the file system failed.
-    #[error("can't {action} {path}: {source}", path = path.display())]
+    #[error("cannot {action} {path}: {source}", path = path.display())]
     Io {
         /// The action that failed.
         action: &'static str,
@@ -60,7 +60,7 @@ pub enum LogError {
     #[error(transparent)]
     Encode(#[from] EncodeError),
     /// The log would be longer than [`MAX_LOG`].
-    #[error("{path} would be longer than the limit of {MAX_LOG} bytes", path = path.display())]
+    #[error("{path} would exceed the limit of {MAX_LOG} bytes", path = path.display())]
     Full {
         /// The log's file.
         path: PathBuf,
@@ -110,7 +110,7 @@ impl Log {
 
     /// Like [`open`](Log::open), but the bytes are read by `read`.
     pub fn open_with(directory: &Path, read: &mut LogDecoder<'_>) -> Result<Log, LogError> {
-        fs::create_dir_all(directory).map_err(io_error("make the directory", directory))?;
+        fs::create_dir_all(directory).map_err(io_error("create the directory", directory))?;
         let lock = lock(directory)?;
         let leftover = directory.join("log.new");
         match fs::remove_file(&leftover) {
@@ -131,12 +131,12 @@ impl Log {
         let mut allocated = length.max(bytes.len() as u64);
         if tail == Tail::Torn {
             // Otherwise, leftover bytes beyond a later append could be mistaken for records.
-            file.set_len(length).map_err(io_error("cut the torn tail off", &path))?;
+            file.set_len(length).map_err(io_error("truncate the torn tail of", &path))?;
             allocated = length;
         }
         // After a failed fsync, Linux marks the unwritten pages clean. They remain readable, but the next fsync skips
         // them unless they are rewritten.
-        file.write_all_at(bytes.get(..valid_length).unwrap_or(&bytes), 0).map_err(io_error("write again", &path))?;
+        file.write_all_at(bytes.get(..valid_length).unwrap_or(&bytes), 0).map_err(io_error("rewrite", &path))?;
         file.sync_all().map_err(io_error("sync", &path))?;
         sync_directory(directory)?;
         Ok(Log {

@@ -224,7 +224,7 @@ fn start_control(
             frames.clear();
             for report in batch.drain(..) {
                 if let Err(error) = control::encode_into(&report, &mut frames) {
-                    warn!("a report can't be sent: {error}");
+                    warn!("cannot send a report: {error}");
                 }
             }
             if writing.write_all(&frames).await.is_err() {
@@ -238,7 +238,7 @@ fn start_control(
             let command = match orders.next::<NodeCommand>().await {
                 Ok(Some(NodeCommand::Fenced { node })) => DriverCommand::Fenced(node),
                 Ok(Some(NodeCommand::Moved { node, peer, http })) => {
-                    info!("{node} is at {peer} from now on");
+                    info!("{node} moved to {peer}");
                     peers.set(node, peer);
                     clients.set(node, http);
                     continue;
@@ -248,8 +248,8 @@ fn start_control(
                     DriverCommand::Tamper { order, tamper, seed: Seed(seed) }
                 }
                 Ok(Some(NodeCommand::Shutdown)) => DriverCommand::Shutdown,
-                Ok(None) => return info!("the controller closed the control channel; the node goes on"),
-                Err(error) => return warn!("the control channel broke ({error}); the node goes on"),
+                Ok(None) => return info!("the controller closed the control channel; the node keeps running"),
+                Err(error) => return warn!("the control channel failed ({error}); the node keeps running"),
             };
             if commands.send(command).await.is_err() {
                 return;

@@ -155,7 +155,7 @@ impl PeerLinks {
     pub(crate) fn send(&mut self, to: NodeId, message: &dyn Encode) {
         let index = usize::from(to.0);
         let Some(Some(outbox)) = self.peers.get(index) else {
-            debug!("a message to {to}, who is not a peer, was dropped");
+            debug!("dropped a message to unknown peer {to}");
             return;
         };
         let mut queue = outbox.queue();
@@ -168,7 +168,7 @@ impl PeerLinks {
         }
         let before = queue.frames.len();
         if let Err(error) = frame::push_checksummed(message, MAX_FRAME, &mut queue.frames) {
-            warn!("a message to {to} can't be sent: {error}");
+            warn!("cannot send a message to {to}: {error}");
             return;
         }
         self.sent = (self.sent.0 + 1, self.sent.1 + (queue.frames.len() - before) as u64);
@@ -198,7 +198,7 @@ async fn keep_connected(hello: Hello, mut address: watch::Receiver<SocketAddr>, 
             () = address_changed(&mut address) => FrameError::Truncated,
         };
         let dropped = outbox.connected(false);
-        info!("the connection to {} ended ({}); {dropped} messages were dropped while it was full", hello.to, end);
+        info!("the connection to {} closed ({}); dropped {dropped} messages while its queue was full", hello.to, end);
         sleep(BACKOFF.0).await;
     }
 }
@@ -298,7 +298,7 @@ pub(crate) async fn accept(
         let stream = match listener.accept().await {
             Ok((stream, _)) => stream,
             Err(error) => {
-                warn!("can't accept a connection of a peer: {error}");
+                warn!("cannot accept a peer connection: {error}");
                 sleep(BACKOFF.1).await;
                 continue;
             }
@@ -314,11 +314,11 @@ pub(crate) async fn accept(
                 Ok(Ok(Some(hello))) => hello,
                 // The loser of two concurrent connection attempts closes without a handshake.
                 Ok(Ok(None)) | Err(_) => return,
-                Ok(Err(error)) => return warn!("a connection without a proper hello: {error}"),
+                Ok(Err(error)) => return warn!("peer handshake failed: {error}"),
             };
             let from = usize::from(hello.from.0);
             if hello.version != VERSION || hello.cluster != cluster || hello.to != me || from >= nodes {
-                return warn!("a connection that is not for us was refused: {hello:?}");
+                return warn!("rejected a handshake with an unexpected identity: {hello:?}");
             }
             if let Ok(handle) = handle_receiver.await {
                 let mut current = current.lock().unwrap_or_else(PoisonError::into_inner);
@@ -329,7 +329,7 @@ pub(crate) async fn accept(
             }
             match read(hello.from, &mut reader, &received).await {
                 Ok(()) => debug!("{} closed its connection", hello.from),
-                Err(error) => warn!("the connection of {} was closed: {error}", hello.from),
+                Err(error) => warn!("closed the connection from {}: {error}", hello.from),
             }
         });
         // The task may have ended already.

@@ -40,7 +40,7 @@ impl<M: Machine> Default for ModelHints<M> {
             round: |_, term| term,
             wound_up: false,
             message: |_, message| format!("{message:?}"),
-            timer: |_, timer, _| format!("has its timer {timer:?} run out"),
+            timer: |_, timer, _| format!("fires timer {timer:?}"),
         }
     }
 }

@@ -28,10 +28,10 @@ pub const MAX_RECORD: usize = 64 << 20;
 #[derive(Debug, Error)]
 pub enum EncodeError {
     /// Longer than [`MAX_RECORD`].
-    #[error("a log record of {0} bytes is longer than the limit of {MAX_RECORD}")]
+    #[error("a log record of {0} bytes exceeds the limit of {MAX_RECORD}")]
     TooLong(usize),
     /// Serialization failed.
-    #[error("a log record can't be encoded: {0}")]
+    #[error("cannot encode a log record: {0}")]
     Postcard(#[from] postcard::Error),
 }
 
@@ -116,9 +116,7 @@ pub enum Tail {
 #[derive(Debug, Error, PartialEq, Eq)]
 pub enum LogCorruption {
     /// A record is corrupt although another record marks it as synced, so durable data is lost.
-    #[error(
-        "log record {record} at byte {offset} was durable once and is damaged now: the record at byte {next} says so"
-    )]
+    #[error("log record {record} at byte {offset} is corrupt, and the record at byte {next} shows that it was synced")]
     Middle {
         /// The zero-based record index.
         record: usize,
@@ -128,7 +126,7 @@ pub enum LogCorruption {
         next: usize,
     },
     /// The checksum matches but the payload does not decode. Another version or program wrote the record.
-    #[error("log record {record} at byte {offset} can't be decoded: {reason}")]
+    #[error("cannot decode log record {record} at byte {offset}: {reason}")]
     Undecodable {
         /// The zero-based record index.
         record: usize,

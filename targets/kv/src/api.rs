@@ -97,6 +97,9 @@ pub enum Op {
     },
 }
 
+/// Writing this value deletes a key. Quorum replicas store it, so that read repair cannot resurrect the old value.
+pub(crate) const TOMBSTONE: &str = "\0deleted";
+
 /// One step of a transaction. A key is unset or holds a string or a list of strings.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Step {

@@ -207,6 +207,11 @@ impl Store {
 
     fn apply_write(&mut self, request: &Request, bug: Option<Bug>) -> Outcome {
         match &request.op {
+            Op::Write { key, value } if value == crate::api::TOMBSTONE => {
+                self.lists.remove(key);
+                self.entries.remove(key);
+                Ok(Reply::Done)
+            }
             Op::Write { key, value } => {
                 self.lists.remove(key);
                 self.entries.insert(key.clone(), value.clone());

@@ -14,20 +14,20 @@ pub(super) fn describe_fault(fault: &FaultEvent, is_injection: bool) -> String {
     match (fault.kind.as_str(), is_injection) {
         ("partition", _) if !links.is_empty() && links.len() <= MAX_LISTED_LINKS => {
             let (noun, is) = if links.len() == 1 { ("link", "is") } else { ("links", "are") };
-            let state = if is_injection { "cut" } else { "whole again" };
+            let state = if is_injection { "cut" } else { "restored" };
             format!("The {noun} {} {is} {state}.", links.join(", "))
         }
         // The description of a fault that was not injected already gives the reason.
         _ if hosts.is_empty() || fault.what.contains("not injected") => {
-            format!("{}{}.", if is_injection { "Fault: " } else { "Over: " }, fault.what)
+            format!("{}{}.", if is_injection { "Fault: " } else { "Healed: " }, fault.what)
         }
         ("crash", true) => format!("{subject} {}.", verb("crashes", "crash")),
-        ("power-loss", true) => format!("{subject} {} power: what was not synced may be gone.", verb("loses", "lose")),
-        ("crash" | "power-loss", false) => format!("{subject} {} again.", verb("is started", "are started")),
-        ("pause", true) => format!("{subject} {} still.", verb("stands", "stand")),
-        ("pause", false) => format!("{subject} {} on.", verb("goes", "go")),
+        ("power-loss", true) => format!("{subject} {} power: unsynced writes may be lost.", verb("loses", "lose")),
+        ("crash" | "power-loss", false) => format!("{subject} {}.", verb("restarts", "restart")),
+        ("pause", true) => format!("{subject} {} paused.", verb("is", "are")),
+        ("pause", false) => format!("{subject} {}.", verb("resumes", "resume")),
         ("full-disk", true) => format!("The {} of {subject} {} full.", verb("disk", "disks"), verb("is", "are")),
-        ("full-disk", false) => format!("{subject} {} room on disk again.", verb("has", "have")),
+        ("full-disk", false) => format!("{subject} {} free disk space again.", verb("has", "have")),
         ("exit" | "fence", _) => format!("{}.", fault.what),
         (_, true) => format!("Fault: {}.", fault.what),
         (_, false) => format!("Healed: {}.", fault.what),
@@ -55,7 +55,9 @@ pub(super) fn process_name(process: Process) -> String {
 /// A line about an event of the history, for a trace.
 pub fn describe_event(event: &Event) -> Option<String> {
     match &event.kind {
-        EventKind::Invoke(invocation) => Some(format!("{} asks: {}", process_name(invocation.process), invocation.op)),
+        EventKind::Invoke(invocation) => {
+            Some(format!("{} invokes {}", process_name(invocation.process), invocation.op))
+        }
         EventKind::Complete(completion) => {
             let ret = match completion.outcome {
                 Outcome::Ok => completion.op.render_result(&completion.result),

@@ -36,7 +36,7 @@ pub(super) fn read(rows: Option<&Vec<NumbersRow>>, hosts: &BTreeSet<Host>) -> Pa
     let (mut links, mut seen, mut count) = (Vec::new(), BTreeSet::new(), 0);
     for (row, NumbersRow { from, to, sent }) in rows.iter().enumerate() {
         let host = |name: &String| {
-            let unknown = || format!("numbers[{row}]: there is no host named `{}`", clip_name(name));
+            let unknown = || format!("numbers[{row}]: unknown host `{}`", clip_name(name));
             hosts.get(name.as_str()).cloned().ok_or_else(unknown)
         };
         let pair = |text: &str| {
@@ -46,13 +46,15 @@ pub(super) fn read(rows: Option<&Vec<NumbersRow>>, hosts: &BTreeSet<Host>) -> Pa
         let numbers: Option<Vec<(u64, u64)>> = sent.split_whitespace().map(pair).collect();
         let numbers = numbers.filter(|numbers| numbers.is_sorted_by_key(|(at, _)| *at));
         let numbers = numbers.ok_or_else(|| {
-            format!("numbers[{row}].sent must be ascending times with a number each, such as 52034511:7 52100000:8")
+            format!(
+                "numbers[{row}].sent must be TIME:NUMBER pairs in ascending time order, such as 52034511:7 52100000:8"
+            )
         })?;
         count += numbers.len();
         check_count("numbers", count, MAX_NUMBERS)?;
         let link = (host(from)?, host(to)?);
         if !seen.insert(link.clone()) {
-            return Err(format!("numbers[{row}]: this link was there before"));
+            return Err(format!("numbers[{row}]: duplicate link"));
         }
         links.push((link, numbers));
     }

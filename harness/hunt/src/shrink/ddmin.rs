@@ -57,7 +57,7 @@ mod tests {
                 })
             });
             assert_eq!(kept, wanted);
-            assert!(tests < 250, "{tests} questions for {wanted:?}");
+            assert!(tests < 250, "{tests} tests for {wanted:?}");
         }
     }
 

@@ -57,7 +57,7 @@ impl Shrinker<'_> {
 
 /// Limits each slot to end with its last operation in `executed`.
 fn truncate_slots(case: &mut Case, executed: &[ExecutedOp]) {
-    let slots = usize::from(case.scenario.workload.concurrency());
+    let slots = case.scenario.slots();
     let mut limits: BTreeMap<usize, u64> = (0..slots).map(|slot| (slot, 0)).collect();
     limits.extend(executed.iter().map(|executed| (executed.id.0, executed.id.1 + 1)));
     let within = |(slot, number): &(usize, u64)| limits.get(slot).is_some_and(|limit| number < limit);

@@ -64,7 +64,7 @@ impl Shrinker<'_> {
 
     /// Ends the run soon after the violation, by bisecting the number of operations per slot.
     fn stop_early(&mut self) {
-        let slots = usize::from(self.best.scenario.workload.concurrency());
+        let slots = self.best.scenario.slots();
         let run = self.workers.simulate(&self.best);
         // The total number of invocations is an upper bound for each slot.
         let begun = run.events.iter().filter(|event| matches!(event.kind, EventKind::Invoke(_))).count() as u64;
@@ -124,7 +124,7 @@ impl Shrinker<'_> {
     /// Removes slots, then reduces the number of client hosts and keys.
     fn slots(&mut self) {
         let silent = |case: &Case, slot: &usize| case.operations.limits.get(slot) == Some(&0);
-        let slots = usize::from(self.best.scenario.workload.concurrency());
+        let slots = self.best.scenario.slots();
         let active: Vec<usize> = (0..slots).filter(|slot| !silent(&self.best, slot)).collect();
         let base = self.best.clone();
         self.minimize(&active, |kept| {
@@ -136,7 +136,8 @@ impl Shrinker<'_> {
         });
         // Drop trailing idle slots.
         let last = (0..slots).rev().find(|slot| !silent(&self.best, slot)).unwrap_or(0);
-        let count = (last + 1) as u16;
+        // The slot of scripted operations follows those of the workload, and cannot be dropped.
+        let count = ((last + 1) as u16).min(self.best.scenario.workload.concurrency());
         self.attempt(|case| {
             dimensions::set_concurrency(&mut case.scenario.workload, count);
             case.operations.limits.retain(|slot, _| *slot < usize::from(count));

@@ -126,7 +126,7 @@ struct Writes {
 
 impl Generator for Writes {
     fn next(&mut self, _: Slot, _: Duration) -> Next {
-        assert!(!self.harness, "the harness is out of order");
+        assert!(!self.harness, "injected harness failure");
         let Some(left) = self.left.checked_sub(1) else { return Next::Done };
         self.left = left;
         Next::Op(Op::on(Function::Write, "x", i64::from(left)))
@@ -239,14 +239,14 @@ fn a_panic_names_its_node_and_says_why() {
 fn a_target_that_never_serves_is_unavailable() {
     let hunted = hunted(Flaw::Silent, 5);
     let found = &hunted.findings[&Property::Unavailable];
-    assert!(found.violation.summary.starts_with("No client got an answer"), "{}", found.violation.summary);
+    assert!(found.violation.summary.starts_with("No client received a response"), "{}", found.violation.summary);
 }
 
 #[test]
 fn a_target_that_stops_serving_is_unavailable_and_named() {
     let hunted = hunted(Flaw::StopsAfter(1), 5);
     let violation = &hunted.findings[&Property::Unavailable].violation;
-    assert!(violation.summary.contains("n2 did not serve again"), "{}", violation.summary);
+    assert!(violation.summary.contains("n2 did not recover"), "{}", violation.summary);
     assert!(violation.explanation.iter().any(|line| line.starts_with("n2: ")), "{violation:?}");
 }
 
@@ -255,8 +255,8 @@ fn a_harness_that_fails_is_no_finding() {
     let hunted = hunted(Flaw::Harness, 1_000);
     assert!(hunted.findings.is_empty(), "{:?}", hunted.findings.keys());
     let (_, message) = hunted.harness_failure.expect("the failure is recorded");
-    assert_eq!(message, "the harness is out of order");
-    assert!(hunted.runs < 1_000, "and the hunt ended");
+    assert_eq!(message, "injected harness failure");
+    assert!(hunted.runs < 1_000, "the hunt must stop");
 }
 
 /// A checker that reports an exhausted budget a given number of times, as if its process had been stopped.

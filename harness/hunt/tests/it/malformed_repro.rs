@@ -61,7 +61,7 @@ fn with(good: &str, line: &str, replacement: &str) -> Vec<u8> {
 fn refused(name: &str, bytes: &[u8]) -> String {
     let began = Instant::now();
     let error = match Repro::parse(bytes, "hostile.repro.yaml", &plugins()) {
-        Ok(_) => panic!("{name} was taken"),
+        Ok(_) => panic!("{name} was accepted"),
         Err(error) => error.to_string(),
     };
     // A generous bound. Expanding an alias bomb would take far longer.
@@ -76,7 +76,7 @@ fn rejects_and_locates_each_invalid_field() {
     let good = good();
     // The line to replace, its replacement, and text that the error must contain.
     let wrong = [
-        ("format:", "format: 1", "format is 1"),
+        ("format:", "format: 1", "unsupported repro format 1"),
         ("format:", "format: -1", "format"),
         ("format:", "format: 1e400", "line 4"),
         ("format:", "format: 99999999999999999999", "line 4"),
@@ -96,9 +96,9 @@ fn rejects_and_locates_each_invalid_field() {
         ("time:", "time: 1000000h", "time"),
         ("time:", "time: soon", "time"),
         ("lasts:", "lasts: 48h", "longer than a day"),
-        ("lasts:", "lasts: -1s", "no duration"),
-        ("lasts:", "lasts: 5", "no duration"),
-        ("at:", "at: 99999999999999999999s", "no duration"),
+        ("lasts:", "lasts: -1s", "not a duration"),
+        ("lasts:", "lasts: 5", "not a duration"),
+        ("at:", "at: 99999999999999999999s", "not a duration"),
         ("number:", "number: 18446744073709551616", "number"),
         ("partition:", "earthquake:", "unknown key `earthquake`"),
         ("one_way:", "one_way: perhaps", "true or false"),
@@ -113,8 +113,8 @@ fn rejects_and_locates_each_invalid_field() {
         ("corruption:", "corruption: .inf", "disk.corruption"),
         ("crash: kill", "crash: maybe", "unknown variant `maybe`"),
         ("drift_ppm:", "drift_ppm: 4294967295", "clocks.drift_ppm"),
-        ("from: n1", "from: n9", "chance[0]: there is no host named `n9`"),
-        ("to: c1", "to: 17", "chance[0]: there is no host named `17`"),
+        ("from: n1", "from: n9", "chance[0]: unknown host `n9`"),
+        ("to: c1", "to: 17", "chance[0]: unknown host `17`"),
         ("low:", "low: 23h", "low"),
     ];
     assert!(wrong.len() >= 30);
@@ -213,7 +213,7 @@ proptest! {
         }
         // A file that still parses must round-trip.
         if let Ok(repro) = Repro::parse(&bytes, "tampered", &plugins()) {
-            let again = Repro::parse(repro.to_yaml().as_bytes(), "again", &plugins()).expect("what was read can be written");
+            let again = Repro::parse(repro.to_yaml().as_bytes(), "again", &plugins()).expect("a parsed repro round-trips");
             prop_assert_eq!(again, repro);
         }
     }

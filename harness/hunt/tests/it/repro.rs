@@ -134,17 +134,17 @@ fn errors_name_the_problem() {
     let scenario = &scenarios()[0];
     let good = repro(draw(scenario, &ExtraFaults::default(), Seed(1))).to_yaml();
     for (from, to, expected) in [
-        ("format: 2", "format: 1", "format is 1"),
+        ("format: 2", "format: 1", "unsupported repro format 1"),
         ("format: 2", "format: 2\nextra: 3", "unknown field `extra`"),
-        ("- n2", "- n9", "no host named `n9`"),
+        ("- n2", "- n9", "unknown host `n9`"),
         ("    partition:", "    meteorite:", "meteorite"),
         ("failover: timeout", "failover: prayer", "prayer"),
         ("trace_hash: 0123456789abcdef", "trace_hash: xyz", "16 hexadecimal digits"),
         ("seed: 1", "seed: null", "no `seed`"),
         ("spread: 1.0", "spread: .nan", "network.spread"),
         ("max_events: 2000000", "max_events: 0", "max_events"),
-        ("disk:", "numbers: [{from: n1, to: n2, sent: '7:1 5:2'}]\ndisk:", "ascending times"),
-        ("disk:", "numbers: [{from: n1, to: n9, sent: ''}]\ndisk:", "no host named `n9`"),
+        ("disk:", "numbers: [{from: n1, to: n2, sent: '7:1 5:2'}]\ndisk:", "ascending time order"),
+        ("disk:", "numbers: [{from: n1, to: n9, sent: ''}]\ndisk:", "unknown host `n9`"),
     ] {
         if !good.contains(from) {
             assert!(from.starts_with("spread"), "`{from}` is not in the file:\n{good}");
@@ -155,7 +155,7 @@ fn errors_name_the_problem() {
         assert!(error.starts_with("bad.repro.yaml: ") && error.contains(expected), "{from} -> {to}: {error}");
     }
     let error = Repro::parse(&vec![b'a'; 2 << 20], "big", &plugins()).unwrap_err().to_string();
-    assert!(error.contains("longer than 1024 KiB"), "{error}");
+    assert!(error.contains("limit of 1024 KiB"), "{error}");
 }
 
 #[test]
@@ -165,6 +165,17 @@ fn detects_an_edited_file() {
     assert_eq!(Repro::is_edited(&format!("# a remark\n{}", written.replace('\n', "\r\n"))), Some(false));
     assert_eq!(Repro::is_edited(&written.replace("seed: 1", "seed: 2")), Some(true));
     assert_eq!(Repro::is_edited("format: 2\n"), None);
+    let released = written.replace(" (detects edits)", " of the lines below, by which an edited file is known");
+    assert_ne!(released, written);
+    assert_eq!(Repro::is_edited(&released), Some(false));
+}
+
+#[test]
+fn a_scheduled_fault_accepts_duration_for_lasts() {
+    let written = repro(draw(&scenarios()[0], &ExtraFaults::default(), Seed(1))).to_yaml();
+    let parse = |text: &str| Repro::parse(text.as_bytes(), "file", &plugins()).unwrap();
+    assert!(written.contains("lasts:"), "{written}");
+    assert_eq!(parse(&written.replace("lasts:", "duration:")), parse(&written));
 }
 
 #[test]

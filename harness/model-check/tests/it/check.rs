@@ -60,7 +60,7 @@ fn clean(config: Config, bounds: Bounds, states: usize) {
 fn broken(config: Config, bounds: Bounds, steps: usize) -> Exploration {
     let outcome = check(config, bounds, 1);
     let path = outcome.counterexample.as_ref().unwrap_or_else(|| panic!("{outcome}"));
-    assert_eq!((path.property, path.steps.len()), ("what clients are told is linearizable", steps), "{outcome}");
+    assert_eq!((path.property, path.steps.len()), ("the history is linearizable", steps), "{outcome}");
     assert!(!outcome.is_complete());
     outcome
 }
@@ -124,7 +124,7 @@ fn without_write_back_reads_go_backwards() {
     let config = quorum::Config { write_back: false, ..quorum_of(3, 2, 2) };
     let outcome = broken(Config::Quorum(config), bounds(3, 0, 0), 9);
     let path = outcome.counterexample.unwrap();
-    assert!(path.to_string().contains("n1 tells client 2: it is a"), "{path}");
+    assert!(path.to_string().contains("n1 replies to client 2: value a"), "{path}");
 }
 
 #[test]
@@ -140,13 +140,13 @@ fn failover_by_timeout_splits_the_brain() {
     let outcome = broken(primary_backup(2, Failover::Timeout), bounds(2, 1, 0), 3);
     let path = outcome.counterexample.unwrap().to_string();
     let expected = "\
-Broken: what clients are told is linearizable.
-At first n1 is primary in term 0.
-1. n2 has heard from no primary → n2 is backup in term 1; n2 is primary in term 1; n2 has applied the log up to 2
-2. client 1 asks n2 to write a → n2 has applied the log up to 3; n2 tells client 1: done
-3. client 2 asks n1 to read → n1 tells client 2: it is unset
-No order of the operations explains what clients saw: client 1 asks n2 to write a; n2 tells client 1: done; \
-                    client 2 asks n1 to read; n1 tells client 2: it is unset.";
+Violated property: the history is linearizable.
+Initially n1 is primary in term 0.
+1. n2 reaches its failover timeout → n2 is backup in term 1; n2 is primary in term 1; n2 has applied the log up to 2
+2. client 1 sends to n2: write a → n2 has applied the log up to 3; n2 replies to client 1: ok
+3. client 2 sends to n1: read → n1 replies to client 2: unset
+The history is not linearizable: client 1 sends to n2: write a; n2 replies to client 1: ok; \
+                    client 2 sends to n1: read; n1 replies to client 2: unset.";
     assert_eq!(path, expected);
 }
 

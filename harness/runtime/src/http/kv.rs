@@ -119,7 +119,7 @@ async fn lock(
         "acquire" => parse(&body).map(|Acquire { lease_ms }| Op::Acquire { lock, lease: millis(lease_ms) }),
         "renew" => parse(&body).map(|Renew { token, lease_ms }| Op::Renew { lock, token, lease: millis(lease_ms) }),
         "release" => parse(&body).map(|Release { token }| Op::Release { lock, token }),
-        other => Err(BadRequest(format!("a lock can't `{other}`; it can `acquire`, `renew` and `release`"))),
+        other => Err(BadRequest(format!("unknown lock operation `{other}`; use `acquire`, `renew` or `release`"))),
     };
     respond(&api, &headers, &uri, op).await
 }
@@ -184,23 +184,25 @@ fn describe(refusal: &Refusal) -> (StatusCode, &'static str, &'static str) {
     let (unavailable, conflict) = (StatusCode::SERVICE_UNAVAILABLE, StatusCode::CONFLICT);
     match refusal {
         Refusal::NotLeader { leader: Some(_) } => {
-            (unavailable, "not-leader", "this node does not lead; ask the leader")
+            (unavailable, "not-leader", "this node is not the leader; retry on the leader")
         }
         Refusal::NotLeader { leader: None } => {
-            (unavailable, "not-leader", "this node does not lead and knows of no leader; try again")
+            (unavailable, "not-leader", "this node is not the leader and no leader is known; retry later")
         }
-        Refusal::Unavailable => (unavailable, "unavailable", "this node can't serve now; try again"),
-        Refusal::CasMismatch { .. } => (conflict, "cas-mismatch", "the key holds something else"),
-        Refusal::LockHeld => (conflict, "lock-held", "somebody else holds the lock"),
+        Refusal::Unavailable => (unavailable, "unavailable", "this node is unavailable; retry later"),
+        Refusal::CasMismatch { .. } => {
+            (conflict, "cas-mismatch", "the current value does not match the expected value")
+        }
+        Refusal::LockHeld => (conflict, "lock-held", "another client holds the lock"),
         Refusal::NotHolder => {
-            (conflict, "not-holder", "the token is not the present holder's, or its lease has run out")
+            (conflict, "not-holder", "the token does not match the current holder, or the lease has expired")
         }
         Refusal::NotSupported => {
-            (StatusCode::NOT_IMPLEMENTED, "not-supported", "this mode does not have this operation")
+            (StatusCode::NOT_IMPLEMENTED, "not-supported", "this mode does not support the operation")
         }
-        Refusal::Superseded => (conflict, "superseded", "a later request of this client has been seen"),
+        Refusal::Superseded => (conflict, "superseded", "a later request from this client superseded this request"),
         Refusal::Unknown => {
-            (StatusCode::GATEWAY_TIMEOUT, "unknown", "the operation was begun; whether it takes effect is unknown")
+            (StatusCode::GATEWAY_TIMEOUT, "unknown", "the operation started, but its outcome is indeterminate")
         }
     }
 }

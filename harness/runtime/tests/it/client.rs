@@ -139,7 +139,7 @@ fn possibly_applied_requests_are_never_reported_as_failed() {
                 ok += 1;
             }
             Outcome::Failed { .. } => {
-                assert!(!effective.contains(&sequence), "{sequence} may have taken effect and is said to have failed");
+                assert!(!effective.contains(&sequence), "{sequence} may have taken effect but was reported as failed");
                 failed += 1;
             }
             Outcome::Unknown { .. } => unknown += 1,

@@ -58,7 +58,7 @@ impl ClientHostFixture {
         self.perform(call, op);
         match self.receive() {
             Completion::Called { call: called, outcome } if called == call => outcome,
-            other => panic!("not the end of call {call}: {other:?}"),
+            other => panic!("expected the completion of call {call}: {other:?}"),
         }
     }
 
@@ -143,7 +143,7 @@ fn a_pause_between_check_and_write_lets_a_stale_write_through() {
         .set_read_timeout(Some(lease.saturating_sub(acquired.elapsed()) + Duration::from_millis(1)))
         .unwrap();
     let silent = control::read_blocking::<Completion>(&mut fixture.channel);
-    assert!(silent.is_err(), "a stopped process said {silent:?}");
+    assert!(silent.is_err(), "a stopped process sent {silent:?}");
     assert!(acquired.elapsed() > lease);
     fixture.host.signal(Signal::SIGCONT);
     fixture.channel.set_read_timeout(Some(Duration::from_secs(20))).unwrap();

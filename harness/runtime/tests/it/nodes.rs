@@ -299,7 +299,7 @@ fn full_disk_stops_the_node_with_an_error() {
     let mut output = String::new();
     node.0.stdout.take().unwrap().read_to_string(&mut output).unwrap();
     assert_eq!(node.0.wait().unwrap().code(), Some(1));
-    assert!(output.contains("NODE ENDED: the log can't be written, so this node stops: can't extend"), "{output}");
+    assert!(output.contains("NODE ENDED: cannot write the log; stopping the node: cannot extend"), "{output}");
     // Acknowledged writes are readable once the disk has space again.
     let _node = Process::reexec("nodes::child_node", &child_config(&layout, 0), None);
     assert!(acknowledged > 0);
@@ -331,7 +331,7 @@ fn node_out_of_descriptors_serves_open_connections_without_spinning() {
         assert!(matches!(put("before").await, Outcome::Ok { .. }));
         // Open more connections than the node has descriptors. The kernel queues the excess.
         let connections: Vec<_> = (0..100).map(|_| std::net::TcpStream::connect(layout.http[0]).unwrap()).collect();
-        eventually("all are in use", || if open() >= 40 { Ok(()) } else { Err(open()) });
+        eventually("file descriptor exhaustion", || if open() >= 40 { Ok(()) } else { Err(open()) });
         let used = || {
             let clock = nix::time::ClockId::pid_cpu_clock_id(nix::unistd::Pid::from_raw(pid as i32)).unwrap();
             Duration::from(nix::time::clock_gettime(clock).unwrap())
@@ -343,7 +343,7 @@ fn node_out_of_descriptors_serves_open_connections_without_spinning() {
         }
         std::thread::sleep(Duration::from_millis(500));
         let (took, used) = (began.elapsed(), used() - before);
-        assert!(used < took / 2, "it used {used:?} of {took:?} without anything to do");
+        assert!(used < took / 2, "the idle node used {used:?} of CPU in {took:?}");
         drop(connections);
     });
     let (code, ..) = eventually("a new connection", || op(layout.http[0], r#"{"f": "read", "key": "k"}"#));

@@ -64,5 +64,5 @@ fn nothing_durable_is_lost_to_sigkill() {
         let last = found.last().map(|(i, _)| *i);
         assert!(last >= durable, "incarnation {incarnation}: {durable:?} was durable, {last:?} is the last");
     }
-    assert!(durable > Some(500), "the writer wrote next to nothing: {durable:?}");
+    assert!(durable > Some(500), "the writer made too little progress: {durable:?}");
 }

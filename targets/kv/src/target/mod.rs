@@ -42,7 +42,8 @@ const TIMEOUT_RANGE_MS: std::ops::RangeInclusive<u64> = 1..=60_000;
 const MAX_NODES: u64 = crate::MAX_NODES as u64;
 
 /// The operations that every mode supports: registers, sets and locks.
-static BASIC_FUNCTIONS: &[&str] = &["read", "write", "add", "remove", "contains", "acquire", "renew", "release"];
+static BASIC_FUNCTIONS: &[&str] =
+    &["read", "write", "add", "remove", "contains", "acquire", "renew", "release", "delete"];
 
 /// The operations that the log-based modes support.
 static ALL_FUNCTIONS: &[&str] = &[
@@ -62,6 +63,7 @@ static ALL_FUNCTIONS: &[&str] = &[
     "transfer",
     "generate",
     "txn",
+    "delete",
 ];
 
 const fn heartbeat(doc: &'static str) -> Opt {
@@ -70,7 +72,7 @@ const fn heartbeat(doc: &'static str) -> Opt {
 
 /// Snapshots are rare by default. Scenarios and hunts can lower the interval.
 const fn snapshot_every() -> Opt {
-    let doc = "After how many records of its log a node writes a snapshot.";
+    let doc = "Number of log records between snapshots.";
     Opt::integer("snapshot_every", 1..=1_000_000_000, 10_000, doc).hunted(4, 400).shrunk(Shrink::Less)
 }
 
@@ -99,8 +101,8 @@ fn count(options: &Opts, name: &str) -> u16 {
 /// Warns that an even number of voters adds no fault tolerance.
 fn even_size_warning(nodes: u16) -> Option<Rule> {
     nodes.is_multiple_of(2).then_some(Rule::costs(
-        "the number of nodes is even: it survives no more failures than one node less would",
-        "a majority of 4 is 3, as of 5, and of 2 it is both",
+        "the cluster size is even, so it tolerates no more failures than with one node fewer",
+        "4 nodes need a majority of 3 and tolerate one failure, like 3 nodes; 2 nodes tolerate none",
     ))
 }
 
@@ -117,7 +119,8 @@ fn check_heartbeat(heartbeat: Duration, key: &'static str, timeout: Duration) ->
     let message = format!(
         "target.heartbeat ({heartbeat:?}) is more than half of target.{key} ({timeout:?}), so every delay would look like a failure"
     );
-    Err(OptionError::new(&["heartbeat", key], message).suggest("make the heartbeat shorter or the timeout longer"))
+    Err(OptionError::new(&["heartbeat", key], message)
+        .suggest("shorten the heartbeat interval or increase the timeout"))
 }
 
 #[cfg(test)]

@@ -17,40 +17,35 @@ static OPTIONS: &[Opt] = &[
     Opt::choice(
         "reads",
         &[
-            ("log", "through the log, or as safely"),
-            ("lease", "by the leader alone while it holds a lease, which relies on clocks"),
-            ("local", "by any node from what it has applied: stale on purpose"),
+            ("log", "through the log or a read index"),
+            ("lease", "by the leader while it holds a lease; relies on clocks"),
+            ("local", "by any node from its local state; may be stale"),
         ],
         "How reads are served.",
     ),
     Opt::choice(
         "isolation",
         &[
-            ("serializable", "at one moment"),
+            ("serializable", "each transaction executes atomically"),
+            ("snapshot", "reads from a snapshot and aborts on write conflicts; allows write skew"),
             (
-                "snapshot",
-                "they read what was there when they began, and are refused if somebody has changed since then what they change: write skew",
+                "read-atomic",
+                "reads from a snapshot and never aborts, like MariaDB's repeatable read; also allows lost updates",
             ),
-            ("read-atomic", "the same, and nobody is refused, as MariaDB's repeatable read: lost updates as well"),
-            ("read-committed", "they read as they go: read skew as well"),
+            ("read-committed", "reads the latest committed values; also allows read skew"),
         ],
-        "How transactions that both read and change are kept apart from each other.",
+        "Isolation level of read-write transactions.",
     ),
-    Opt::millis("lease", TIMEOUT_RANGE_MS, 200, "How long a leader's lease lasts; used by `reads: lease`.")
+    Opt::millis("lease", TIMEOUT_RANGE_MS, 200, "Duration of the leader's lease, with `reads: lease`.")
         .hunted(60, 1_000),
-    heartbeat("How often a leader shows that it is there."),
-    Opt::millis(
-        "election_timeout",
-        TIMEOUT_RANGE_MS,
-        300,
-        "How long a node waits for a leader before it stands for election.",
-    )
-    .hunted(150, 600),
+    heartbeat("Interval between the leader's heartbeats."),
+    Opt::millis("election_timeout", TIMEOUT_RANGE_MS, 300, "Time without a leader before a node starts an election.")
+        .hunted(150, 600),
     Opt::integer(
         "max_clock_drift_ppm",
         0..=1_000_000,
         10_000,
-        "By how much the rates of two nodes' clocks may differ, in parts per million, for the lease to be safe.",
+        "Maximum difference in clock rates that leases tolerate, in parts per million.",
     )
     .hunted(1_000, 500_000),
     Opt::attempt_timeout(500).hunted(100, 1_000),
@@ -64,7 +59,7 @@ impl Target for Paxos {
     }
 
     fn about(&self) -> &'static str {
-        "Multi-Paxos replicated state machine: a stable leader, any minority may fail"
+        "Multi-Paxos replicated state machine with a stable leader; tolerates the failure of a minority"
     }
 
     fn family(&self) -> &'static str {
@@ -83,9 +78,10 @@ impl Target for Paxos {
         let lease = options.duration("lease");
         if reads == "lease" && lease < heartbeat {
             let message = format!(
-                "target.lease ({lease:?}) is shorter than target.heartbeat ({heartbeat:?}), so no lease would ever be in force"
+                "target.lease ({lease:?}) is shorter than target.heartbeat ({heartbeat:?}), so leases would expire \
+                 before renewal"
             );
-            return Err(OptionError::new(&["lease"], message).suggest("make the lease longer"));
+            return Err(OptionError::new(&["lease"], message).suggest("increase target.lease"));
         }
         Ok(TargetFacts {
             groups: vec![Group::servers(nodes)],
@@ -102,14 +98,17 @@ impl Target for Paxos {
             probe: "write",
             functions: super::ALL_FUNCTIONS.into(),
             promises: match (reads, options.choice("isolation")) {
-                ("local", _) => "writes and locks are linearizable, a read returns what was once true",
-                (_, "serializable") => "every key is linearizable, and everything takes effect once at most",
-                _ => "every key is linearizable, everything takes effect once at most, and transactions are isolated as `isolation` says",
+                ("local", _) => "writes and locks are linearizable; reads may be stale",
+                (_, "serializable") => "every key is linearizable, and each operation takes effect at most once",
+                _ => {
+                    "every key is linearizable, each operation takes effect at most once, and transactions have the \
+                     configured `isolation`"
+                }
             }
             .into(),
             isolation: isolation(options),
             assumes: match reads {
-                "lease" => "the rates of two nodes' clocks differ by no more than `max_clock_drift_ppm`",
+                "lease" => "clock rates differ by at most `max_clock_drift_ppm`",
                 _ => "",
             }
             .into(),
@@ -128,12 +127,12 @@ fn rules(nodes: u16, reads: &str, lease_exceeds_timeout: bool) -> Vec<Rule> {
     let rules = [
         (reads == "local").then_some(super::primary_backup::STALE_READS),
         leased.then_some(Rule::costs(
-            "reads rely on clocks: if the rates of two differ by more than max_clock_drift_ppm, they may be stale",
-            "a lease is over for its holder and for those who gave it by different clocks",
+            "lease reads may be stale if clock rates differ by more than max_clock_drift_ppm",
+            "the leader and its followers each measure the lease with their own clock",
         )),
         (leased && lease_exceeds_timeout).then_some(Rule::costs(
-            "the lease is longer than election_timeout, so a crash of the leader costs the rest of it",
-            "nobody may lead while somebody might count on a lease",
+            "the lease is longer than election_timeout, so failover waits for the lease to expire",
+            "no new leader can be elected while the old leader's lease may be valid",
         )),
         super::even_size_warning(nodes),
     ];

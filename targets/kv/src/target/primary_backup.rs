@@ -18,14 +18,14 @@ static OPTIONS: &[Opt] = &[
         "failover",
         &[
             ("none", "never"),
-            ("timeout", "when it hasn't heard of the primary for a while; two may lead: split brain"),
-            ("fenced", "after the old primary has been shut off out of band"),
-            ("oracle", "when a witness says so that both obey: a node of its own, `o1`"),
-            ("vote", "when a majority of the nodes agrees"),
+            ("timeout", "after a heartbeat timeout; allows split brain"),
+            ("fenced", "after fencing the old primary out of band"),
+            ("oracle", "when the witness node `o1` approves"),
+            ("vote", "by majority vote"),
         ],
         "How a backup becomes primary.",
     )
-    .or("`vote`; of two nodes `fenced`", |draft| {
+    .or("`vote`; `fenced` with two nodes", |draft| {
         let third = draft.integer("nodes").is_none_or(|nodes| nodes >= 3);
         Value::Name(if third { "vote" } else { "fenced" })
     }),
@@ -34,22 +34,17 @@ static OPTIONS: &[Opt] = &[
     }),
     Opt::choice(
         "replication",
-        &[("sync", "when the backups have it"), ("async", "when the primary has it")],
+        &[("sync", "after the backups have stored it"), ("async", "after the primary has stored it")],
         "When a write is acknowledged.",
     ),
     Opt::choice(
         "reads",
-        &[("primary", "the primary"), ("any", "any node, from what it has applied: stale on purpose")],
-        "Who serves reads.",
+        &[("primary", "the primary"), ("any", "any node, from its local state; may be stale")],
+        "Nodes that serve reads.",
     ),
-    heartbeat("How often a primary shows that it is there."),
-    Opt::millis(
-        "failover_timeout",
-        TIMEOUT_RANGE_MS,
-        400,
-        "How long a node waits for another before it takes it for dead.",
-    )
-    .hunted(200, 800),
+    heartbeat("Interval between the primary's heartbeats."),
+    Opt::millis("failover_timeout", TIMEOUT_RANGE_MS, 400, "Time before an unresponsive node is considered failed.")
+        .hunted(200, 800),
     Opt::attempt_timeout(500).hunted(100, 1_000),
     snapshot_every(),
     Opt::bug(),
@@ -57,26 +52,27 @@ static OPTIONS: &[Opt] = &[
 
 /// The warning for reading from any node.
 pub(super) const STALE_READS: Rule = Rule::breaks(
-    "any node answers reads from what it has applied, so they may be stale",
-    "a node that lags, or is cut off, doesn't know that it does",
+    "every node serves reads from its local state, so reads may be stale",
+    "a lagging or partitioned node cannot detect that its state is outdated",
 );
 
 fn rules(options: &Opts) -> Vec<Rule> {
     let failover = match (options.choice("failover"), options.choice("replication")) {
         ("timeout", _) => Some(Rule::breaks(
-            "a backup that hears no primary takes over, so two may lead at once",
-            "silence of a dead node and silence of a line can't be told apart",
+            "a backup takes over after a timeout, so two primaries can be active at once",
+            "a timeout cannot distinguish a crash from a network partition",
         )),
         ("fenced" | "oracle" | "vote", "async") => Some(Rule::breaks(
-            "a write is acknowledged before a backup has it, so a change of primaries may lose it",
-            "whoever takes over has only what had reached it",
+            "replication is asynchronous, so a failover can lose acknowledged writes",
+            "the new primary has only the writes that were replicated to it",
         )),
-        ("oracle", _) => {
-            Some(Rule::costs("while the witness is away nobody takes over, and nobody is left out", "it is one node"))
-        }
+        ("oracle", _) => Some(Rule::costs(
+            "failover and the removal of a failed backup are blocked while the witness is unreachable",
+            "the witness is not replicated",
+        )),
         ("none", _) => Some(Rule::costs(
-            "nobody takes over, so the service stops while n1 is away",
-            "one node is one point of failure",
+            "failover is disabled, so the service is unavailable while n1 is down",
+            "the primary is a single point of failure",
         )),
         _ => None,
     };
@@ -92,7 +88,7 @@ impl Target for PrimaryBackup {
     }
 
     fn about(&self) -> &'static str {
-        "a primary that sends its log to backups; five ways to fail over, three of them safe"
+        "primary-backup log replication with five failover modes"
     }
 
     fn family(&self) -> &'static str {
@@ -109,7 +105,7 @@ impl Target for PrimaryBackup {
         if vote && nodes < 3 {
             let message = format!("target.failover: vote needs at least 3 nodes, and target.nodes is {nodes}");
             return Err(OptionError::new(&["failover"], message)
-                .suggest("of 2 nodes neither can outvote the other; use 3 nodes, or failover: fenced"));
+                .suggest("a majority of 2 nodes tolerates no failure; use 3 nodes, or failover: fenced"));
         }
         let failover_timeout = options.duration("failover_timeout");
         check_heartbeat(options.duration("heartbeat"), "failover_timeout", failover_timeout)?;
@@ -137,15 +133,15 @@ impl Target for PrimaryBackup {
             probe: "write",
             functions: super::ALL_FUNCTIONS.into(),
             promises: match (options.choice("failover"), options.choice("replication")) {
-                ("timeout", _) => "the service goes on when the primary has crashed",
-                ("fenced" | "oracle" | "vote", "async") => "one node serves at a time",
-                _ if any => "writes and locks are linearizable, a read returns what was once true",
-                _ => "every key is linearizable, and everything takes effect once at most",
+                ("timeout", _) => "the service remains available after the primary crashes",
+                ("fenced" | "oracle" | "vote", "async") => "only one primary is active at a time",
+                _ if any => "writes and locks are linearizable; reads may be stale",
+                _ => "every key is linearizable, and each operation takes effect at most once",
             }
             .into(),
             assumes: match options.choice("failover") {
-                "timeout" => "a node that is silent is dead",
-                "fenced" => "the controller shuts a node off when it says so",
+                "timeout" => "an unresponsive node has crashed",
+                "fenced" => "fencing reliably stops the fenced node",
                 _ => "",
             }
             .into(),

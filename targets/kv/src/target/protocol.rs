@@ -38,6 +38,8 @@ fn service_op(op: &Op) -> Option<api::Op> {
     Some(match (op.name(), op.value.as_sequence()) {
         ("read", _) => api::Op::Read { key },
         ("scan", _) => api::Op::Scan { prefix: key },
+        ("write", _) if op.value.is_nil() => api::Op::Write { key, value: api::TOMBSTONE.into() },
+        ("delete", _) => api::Op::Write { key, value: api::TOMBSTONE.into() },
         ("write", _) => api::Op::Write { key, value: text(&op.value)? },
         ("cas", Some([from, to])) => api::Op::Cas { key, from: text(from), to: text(to)? },
         ("acquire", _) => api::Op::Acquire { lock: key, lease: lease()? },
@@ -151,6 +153,7 @@ fn held(held: &Held) -> Value {
 fn text(value: &Value) -> Option<SmolStr> {
     match value {
         Value::Nil => None,
+        Value::Text(text) if text == api::TOMBSTONE => None,
         Value::Text(text) => Some(text.clone()),
         other => Some(other.to_smolstr()),
     }
@@ -158,7 +161,7 @@ fn text(value: &Value) -> Option<SmolStr> {
 
 /// The inverse of [`text`]. Only the canonical spelling of an integer is a number, so `007` and `+7` stay text.
 fn value(stored: Option<&SmolStr>) -> Value {
-    let Some(text) = stored else { return Value::Nil };
+    let Some(text) = stored.filter(|text| *text != api::TOMBSTONE) else { return Value::Nil };
     let is_canonical = text == "0" || !(text.starts_with(['+', '0']) || text.starts_with("-0"));
     text.parse().ok().filter(|_| is_canonical).map_or_else(|| Value::Text(text.clone()), Value::Int)
 }
@@ -194,7 +197,7 @@ macro_rules! protocol {
             fn config(options: &Opts, seed: u64) -> Self::Config {
                 match $kit.config(options, Seed(seed)) {
                     $mode(config) => config,
-                    other => unreachable!("{} is another mode", other.mode()),
+                    other => unreachable!("{} is configured for a different mode", other.mode()),
                 }
             }
 

@@ -20,21 +20,24 @@ fn majority_of_replicas(draft: &Draft<'_>) -> Value {
 static OPTIONS: &[Opt] = &[
     Opt::nodes(1..=MAX_NODES, 5),
     // Bounded only by `MAX_NODES` here, because `replicas > nodes` gets its own error message.
-    Opt::integer("replicas", 1..=MAX_NODES, 5, "N: how many of them hold each key.")
+    Opt::integer("replicas", 1..=MAX_NODES, 5, "N: number of replicas of each key.")
         .or("all nodes", |draft| Value::Integer(draft.integer("nodes").unwrap_or(1)))
         .shrunk(Shrink::AtMost("nodes")),
-    Opt::integer("read_quorum", 1..=MAX_NODES, 3, "R: how many replicas a read waits for.")
+    Opt::integer("read_quorum", 1..=MAX_NODES, 3, "R: number of replicas that a read waits for.")
         .or("a majority of the replicas", majority_of_replicas),
-    Opt::integer("write_quorum", 1..=MAX_NODES, 3, "W: how many replicas a write waits for.")
+    Opt::integer("write_quorum", 1..=MAX_NODES, 3, "W: number of replicas that a write waits for.")
         .or("a majority of the replicas", majority_of_replicas),
     Opt::choice(
         "timestamps",
-        &[("logical", "counters, asked of R replicas before each write"), ("wall", "the coordinator's wall clock")],
-        "What orders writes.",
+        &[
+            ("logical", "logical counters, read from R replicas before each write"),
+            ("wall", "the coordinator's wall clock"),
+        ],
+        "Source of the timestamps that order writes.",
     ),
-    Opt::flag("write_back", true, "Whether a read writes what it found back to W replicas before it answers."),
-    Opt::flag("read_repair", true, "Whether a read updates the stale replicas that it saw, after it has answered."),
-    Opt::millis("request_timeout", TIMEOUT_RANGE_MS, 500, "How long a node tries to reach a quorum."),
+    Opt::flag("write_back", true, "Whether a read writes its result back to W replicas before returning."),
+    Opt::flag("read_repair", true, "Whether a read updates stale replicas after returning."),
+    Opt::millis("request_timeout", TIMEOUT_RANGE_MS, 500, "Timeout for reaching a quorum."),
     // Quorum writes are never retried, so the timeout is three times that of the other modes.
     Opt::attempt_timeout(1_500),
     snapshot_every(),
@@ -85,9 +88,13 @@ impl Target for Quorum {
             notice: options.duration("request_timeout"),
             probe: "write",
             functions: super::BASIC_FUNCTIONS.into(),
-            promises: if safe { "every key is linearizable" } else { "a read returns what was written at some time" }
-                .into(),
-            assumes: if wall { "clocks differ by less than the time between two writes" } else { "" }.into(),
+            promises: if safe {
+                "every key is linearizable"
+            } else {
+                "a read returns a previously written value, which may be stale"
+            }
+            .into(),
+            assumes: if wall { "clock skew is smaller than the interval between writes" } else { "" }.into(),
             rules: rules(replicas, read, write, options.flag("write_back"), wall),
             ..TargetFacts::default()
         })
@@ -101,24 +108,24 @@ impl Target for Quorum {
 fn rules(replicas: u16, read: u16, write: u16, write_back: bool, wall: bool) -> Vec<Rule> {
     let rules = [
         (read + write <= replicas).then_some(Rule::breaks(
-            "read_quorum + write_quorum is not more than the replicas, so a read may miss the last write",
-            "only two sets that together are more than all have a member in common",
+            "read_quorum + write_quorum does not exceed replicas, so a read may miss the latest write",
+            "read and write quorums always overlap only if R + W > N",
         )),
         (!write_back).then_some(Rule::breaks(
-            "readers don't write back what they found, so the next one may find less",
-            "a write that is under way or was cut short is on fewer replicas than write_quorum",
+            "reads do not write back, so a later read may return an older value",
+            "a pending or interrupted write is stored on fewer than write_quorum replicas",
         )),
         wall.then_some(Rule::costs(
-            "wall clocks order writes, so a later write is lost if its clock is behind",
-            "no clock tells which of two events came first, unless it is exact to less than what lies between them",
+            "wall clocks order writes, so a write from a node with a lagging clock can be lost",
+            "timestamps misorder two writes if the clock skew exceeds the interval between them",
         )),
         (write * 2 <= replicas).then_some(Rule::costs(
-            "write_quorum is no majority, so fewer than half of the disks may hold the only copies of a write",
-            "what is acknowledged survives write_quorum - 1 lost disks, and no more",
+            "write_quorum is not a majority, so losing half of the disks can lose an acknowledged write",
+            "an acknowledged write is only guaranteed to survive the loss of write_quorum - 1 disks",
         )),
         (replicas > 1 && read.max(write) == replicas).then_some(Rule::costs(
-            "all replicas are asked, so one that is away stops reads or writes",
-            "an operation goes on without as many replicas as its quorum leaves out",
+            "a quorum includes all replicas, so one unreachable replica blocks reads or writes",
+            "a quorum of Q out of N replicas tolerates N - Q failures",
         )),
         super::even_size_warning(replicas),
     ];

@@ -149,7 +149,7 @@ fn log_reads_are_linearizable_under_faults() {
         check_registers(&cluster.history).unwrap_or_else(|problem| panic!("seed {seed}: {problem}"));
         answered += cluster.history.iter().filter(|call| call.ok().is_some()).count();
     }
-    assert!(answered as u64 > SEEDS * 50, "only {answered} calls were answered in {SEEDS} storms");
+    assert!(answered as u64 > SEEDS * 50, "only {answered} calls completed in {SEEDS} runs");
 }
 
 #[test]
@@ -163,7 +163,7 @@ fn lease_reads_are_linearizable_under_faults() {
 #[test]
 fn local_reads_go_stale() {
     let stale = (0..20).find_map(|seed| stale_read(&run_with_faults(seed, 3, Reads::Local).history));
-    assert!(stale.is_some(), "twenty storms and no stale read");
+    assert!(stale.is_some(), "no stale read in twenty runs");
 }
 
 #[test]

@@ -95,7 +95,7 @@ fn a_deposed_leader_gives_no_stale_lease_reads_while_clocks_keep_their_bound() {
 #[test]
 fn a_leader_with_a_slow_clock_gives_stale_lease_reads() {
     let config = Config { reads: Reads::Lease, ..Config::new(3, Seed(1)) };
-    assert!(read_at_a_deposed_leader(config, 0.2, false).is_some(), "leases do not depend on clocks after all?");
+    assert!(read_at_a_deposed_leader(config, 0.2, false).is_some(), "clock faults never broke a lease");
 }
 
 #[test]
@@ -148,7 +148,7 @@ fn a_log_cut_after_any_record_gives_a_prefix_of_what_was_committed() {
             // The test cluster compares the digest with that of the other nodes at this index.
             cluster.start(node);
             let commit = cluster.status(node).map_or(0, |status| status.commit_index);
-            assert!(commit >= last, "{node} knows less after {cut} records");
+            assert!(commit >= last, "{node} recovered less state from {cut} records");
             last = commit;
             cluster.crash(node);
         }
@@ -337,13 +337,13 @@ fn a_follower_keeps_the_lease_it_granted_even_if_it_restarts() {
     let mut follower = SingleNode::start_as(N2, &config, Vec::new());
     follower.receive(N1, heartbeat());
     follower.now += milliseconds(899);
-    assert!(!follower.promises(2), "promised another while its grant ran");
+    assert!(!follower.promises(2), "promised another ballot during a granted lease");
     follower.now += milliseconds(1);
     assert!(follower.promises(2));
 
     let mut restarted = SingleNode::start_as(N2, &config, vec![Record::Promise { ballot }]);
     restarted.now += milliseconds(899);
-    assert!(!restarted.promises(2), "forgot in a restart that it may have granted a lease");
+    assert!(!restarted.promises(2), "a restarted node must honour a lease that it may have granted");
     restarted.now += milliseconds(1);
     assert!(restarted.promises(2));
 }

@@ -95,7 +95,7 @@ fn assert_safe_under_faults(failover: Failover, seeds: std::ops::Range<u64>) {
         let cluster = run_with_faults(config, settings, seed % 5 == 0);
         ok += assert_safe(&cluster, &format!("{failover:?}, seed {seed}"));
     }
-    assert!(ok as u64 > count * 50, "only {ok} operations succeeded: the test shows little");
+    assert!(ok as u64 > count * 50, "too few operations succeeded: {ok}");
 }
 
 #[test]

@@ -81,7 +81,7 @@ fn a_node_promises_nothing_to_a_shorter_log_or_while_it_hears_a_primary() {
     n2.message(0, append(0, 1, false, start(), vec![noop(0), noop(0)], 0));
     n2.durable();
     let ask = |index| Message::ViewChange { view: 2, firm: false, position: Position { view: 0, index } };
-    assert!(!granted(&n2.message(2, ask(2))), "it has just heard n1");
+    assert!(!granted(&n2.message(2, ask(2))), "the primary n1 was recently active");
     n2.advance(Duration::from_millis(450), Tick);
     assert!(!granted(&n2.message(2, ask(1))), "n3's log is shorter");
     assert!(granted(&n2.message(2, ask(2))));
@@ -129,10 +129,10 @@ fn candidate_without_its_primary() -> Stepper<PrimaryBackup> {
 fn fencing_the_primary_is_not_enough_while_another_node_may_follow_another() {
     let mut n2 = candidate_without_its_primary();
     n2.durable();
-    assert_ne!(role(&n2), Role::Primary, "n3 has promised nothing");
+    assert_ne!(role(&n2), Role::Primary, "n3 has not voted");
     n2.message(2, promise(1, false, true, 1));
     n2.durable();
-    assert_ne!(role(&n2), Role::Primary, "n3 has promised nothing firm");
+    assert_ne!(role(&n2), Role::Primary, "n3 has only pre-voted");
     let effects = n2.message(2, promise(1, true, true, 1));
     assert_ne!(role(&n2), Role::Primary, "n1 may have been started and admitted by n3 before n3's promise");
     assert_eq!(fences(&effects), [0]);

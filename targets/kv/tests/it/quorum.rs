@@ -78,7 +78,7 @@ fn intersecting_quorums_with_write_back_are_linearizable() {
         }
         ok += cluster.history.iter().filter(|call| call.ok().is_some()).count();
     }
-    assert!(ok > 10_000, "only {ok} operations succeeded: the test shows little");
+    assert!(ok > 10_000, "too few operations succeeded: {ok}");
 }
 
 #[test]
@@ -173,7 +173,7 @@ fn refusals_are_definite_only_where_nothing_can_happen() {
     cluster.partition(&[NodeId(0)]);
     assert_eq!(read(&mut cluster, 0, "k"), Err(Some(Refusal::Unavailable)));
     let Outcome::Failed { answer: Some(answer) } = write(&mut cluster, 0, "k", "v") else {
-        panic!("the tag query can't have been answered")
+        panic!("the tag query cannot have completed")
     };
     assert_eq!(answer.result, Err(Refusal::Unavailable));
     // With R = 1 the tag query succeeds and the store begins, so the outcome is unknown.
@@ -259,7 +259,7 @@ fn leases_never_overlap_and_tokens_grow() {
             Err(error) => panic!("seed {seed}: {error}"),
         }
     }
-    assert!(granted > 1000, "only {granted} leases were granted: the test shows little");
+    assert!(granted > 1000, "too few leases were granted: {granted}");
 }
 
 #[test]

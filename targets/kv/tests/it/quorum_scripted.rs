@@ -76,11 +76,11 @@ fn a_token_is_used_once() {
     let mut stepper = replica();
     assert_eq!(ask(&mut stepper, 1, grant(1, 1)), GRANTED);
     assert_eq!(ask(&mut stepper, 1, grant(1, 1)), GRANTED, "a duplicate request");
-    assert_eq!(ask(&mut stepper, 2, grant(2, 2)), REFUSED, "it is held");
+    assert_eq!(ask(&mut stepper, 2, grant(2, 2)), REFUSED, "the lock is held");
     stepper.advance(LEASE, Tick);
-    assert_eq!(ask(&mut stepper, 2, grant(2, 2)), REFUSED, "a late copy of what was refused");
+    assert_eq!(ask(&mut stepper, 2, grant(2, 2)), REFUSED, "a delayed duplicate of a rejected request");
     assert_eq!(ask(&mut stepper, 3, grant(1, 3)), REFUSED, "an old token");
-    assert_eq!(ask(&mut stepper, 1, grant(1, 1)), REFUSED, "its lease is over");
+    assert_eq!(ask(&mut stepper, 1, grant(1, 1)), REFUSED, "the lease has expired");
     assert_eq!(ask(&mut stepper, 4, grant(3, 3)), GRANTED);
     stepper.restart();
     let token = Ask::Token { lock: "l".into() };
@@ -120,7 +120,7 @@ fn restarted_coordinator_ignores_stale_responses() {
         sent(&effects)
             .into_iter()
             .find_map(|(_, m)| if let Message::Ask { round, .. } = m { Some(round) } else { None })
-            .expect("a read asks others")
+            .expect("a read queries other replicas")
     };
     let before = read(&mut stepper);
     stepper.restart();

@@ -17,10 +17,10 @@ static OPTIONS: &[Opt] = &[
     Opt::nodes(2..=9, 3),
     Opt::choice(
         "order",
-        &[("total", "one node, n1, numbers everything"), ("fifo", "only each sender's messages keep their order")],
-        "In which order nodes carry out what was broadcast.",
+        &[("total", "the sequencer, n1, orders all messages"), ("fifo", "messages are ordered per sender only")],
+        "Delivery order of broadcast messages.",
     ),
-    Opt::millis("retry_after", 10..=10_000, 100, "How long a node waits for something before it asks again."),
+    Opt::millis("retry_after", 10..=10_000, 100, "Retransmission timeout."),
     Opt::attempt_timeout(1_000),
 ];
 
@@ -30,7 +30,7 @@ impl Target for BroadcastTarget {
     }
 
     fn about(&self) -> &'static str {
-        "every operation is sent to all nodes, which carry out what they receive (active replication)"
+        "active replication over total-order or FIFO broadcast"
     }
 
     fn family(&self) -> &'static str {
@@ -44,12 +44,10 @@ impl Target for BroadcastTarget {
     fn facts(&self, options: &Opts) -> Result<TargetFacts, OptionError> {
         let total = options.choice("order") == "total";
         let rule = match total {
-            true => {
-                Rule::costs("while n1 is down or cut off, nothing happens", "it is the one that numbers everything")
-            }
+            true => Rule::costs("no operation completes while n1 is down or partitioned", "n1 is the only sequencer"),
             false => Rule::breaks(
-                "copies can end up different",
-                "two nodes carry out what two others have sent in different orders",
+                "replicas can diverge",
+                "nodes can apply messages from different senders in different orders",
             ),
         };
         Ok(TargetFacts {
@@ -60,8 +58,10 @@ impl Target for BroadcastTarget {
             attempt_timeout: options.duration("attempt_timeout"),
             probe: PING,
             functions: (&["append", "read", PING]).into(),
-            promises: "all nodes carry out the same operations in the same order, each before it is answered".into(),
-            assumes: if total { "n1 comes back" } else { "" }.into(),
+            promises: "all nodes apply the same operations in the same order, and each operation is applied before it \
+                       is acknowledged"
+                .into(),
+            assumes: if total { "n1 eventually recovers" } else { "" }.into(),
             rules: vec![rule],
             ..TargetFacts::default()
         })

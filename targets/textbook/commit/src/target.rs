@@ -12,17 +12,13 @@ struct TwoPhaseCommitTarget;
 
 static OPTIONS: &[Opt] = &[
     Opt::nodes(2..=9, 3),
-    Opt::flag(
-        "unilateral",
-        false,
-        "Whether a node that has voted yes and hears nothing undoes its part by itself. With that, transfers happen by halves.",
-    ),
+    Opt::flag("unilateral", false, "Whether a prepared participant aborts on timeout. This breaks atomicity."),
     Opt::flag(
         "three_phases",
         false,
-        "Whether everybody hears that all have voted yes before it is decided. Then those who are left go on without the coordinator.",
+        "Whether to use three-phase commit, whose pre-commit phase lets participants finish without the coordinator.",
     ),
-    Opt::millis("retry_after", 20..=10_000, 100, "How long a node waits for an answer before it repeats itself."),
+    Opt::millis("retry_after", 20..=10_000, 100, "Retransmission timeout."),
     Opt::attempt_timeout(500),
 ];
 
@@ -32,7 +28,7 @@ impl Target for TwoPhaseCommitTarget {
     }
 
     fn about(&self) -> &'static str {
-        "accounts on several nodes; a transfer happens on all that it touches, or on none"
+        "bank transfers across nodes by two-phase or three-phase commit"
     }
 
     fn family(&self) -> &'static str {
@@ -47,18 +43,18 @@ impl Target for TwoPhaseCommitTarget {
         let three = options.flag("three_phases");
         let mut rules = vec![match three {
             false => Rule::costs(
-                "a coordinator that dies after the votes blocks the accounts of its transaction",
-                "who has voted yes may do nothing until it knows what was decided",
+                "a coordinator crash after the vote leaves the transaction's accounts locked",
+                "a prepared participant must wait for the decision",
             ),
             true => Rule::breaks(
-                "a cut can split a decision",
-                "those on either side take the others for dead, and come to an end by what they know",
+                "a partition can cause conflicting decisions",
+                "each side assumes that the other has crashed and decides independently",
             ),
         }];
         if options.flag("unilateral") {
             rules.push(Rule::breaks(
-                "a transfer can happen by halves",
-                "a node undoes its part of what others have been told to carry out",
+                "a transfer can be partially applied",
+                "a participant can abort a transaction that the others commit",
             ));
         }
         Ok(TargetFacts {
@@ -69,12 +65,10 @@ impl Target for TwoPhaseCommitTarget {
             functions: (&["transfer", "read", PING]).into(),
             synchronous: three,
             notice: if three { options.duration("retry_after") } else { TargetFacts::default().notice },
-            promises: "a transfer happens on all nodes that it touches, or on none, and reads see either".into(),
+            promises: "transfers are atomic and isolated".into(),
             assumes: match three {
-                false => {
-                    "nodes that are down come back: until then what they decided is unknown, and accounts are locked"
-                }
-                true => "a node that is silent is dead, and never are all dead who take part in a transfer",
+                false => "failed nodes eventually recover; until then their transactions are in doubt and hold locks",
+                true => "an unresponsive node has crashed, and at least one participant of each transfer survives",
             }
             .into(),
             rules,

@@ -103,8 +103,8 @@ pub(crate) fn node_and_traitor_counts(options: &Opts) -> Result<(u16, u16), Opti
     if traitors < nodes {
         return Ok((nodes, traitors));
     }
-    let message = format!("target.traitors is {traitors}, and target.nodes {nodes}: nobody would serve clients");
-    Err(OptionError::new(&["traitors", "nodes"], message).suggest("have fewer traitors than nodes"))
+    let message = format!("target.traitors is {traitors} and target.nodes is {nodes}, so no node would serve clients");
+    Err(OptionError::new(&["traitors", "nodes"], message).suggest("use fewer traitors than nodes"))
 }
 
 /// The facts shared by all consensus targets.
@@ -115,7 +115,8 @@ pub(crate) fn facts(options: &Opts) -> TargetFacts {
         attempt_timeout: options.duration("attempt_timeout"),
         probe: PING,
         functions: (&[PROPOSE, PING]).into(),
-        promises: "whoever asks about a thing is told the same value, and somebody proposed it".into(),
+        promises: "all clients learn the same value for a key (agreement), and that value was proposed (validity)"
+            .into(),
         ..TargetFacts::default()
     }
 }

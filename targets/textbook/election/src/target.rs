@@ -23,27 +23,23 @@ static OPTIONS: &[Opt] = &[
     Opt::choice(
         "by",
         &[
-            ("bully", "whoever gets no answer from those with higher numbers"),
-            ("ring", "whose number comes back round a ring"),
+            ("bully", "a node wins if no higher-numbered node responds"),
+            ("ring", "a node wins if its ID travels around the whole ring"),
         ],
-        "How the leader is chosen.",
+        "Election algorithm.",
     ),
     Opt::choice(
         "order",
-        &[("falling", "each after the next higher one, which costs most"), ("random", "drawn from the seed")],
-        "How nodes stand on a `ring`.",
+        &[("falling", "descending IDs, the worst case"), ("random", "shuffled by the seed")],
+        "Order of the nodes in a `ring` election.",
     ),
     Opt::flag(
         "votes",
         true,
-        "Whether a leader needs a majority, for its term and for each number. Without that, two can lead at once.",
+        "Whether a leader needs a majority for its term and for each ID that it issues. Without votes, two nodes can \
+         lead at once.",
     ),
-    Opt::millis(
-        "timeout",
-        20..=60_000,
-        300,
-        "How long a node hears nothing of the leader before it takes it for dead.",
-    ),
+    Opt::millis("timeout", 20..=60_000, 300, "Time before an unresponsive leader is considered failed."),
     Opt::attempt_timeout(500),
 ];
 
@@ -53,7 +49,7 @@ impl Target for ElectionTarget {
     }
 
     fn about(&self) -> &'static str {
-        "a leader elected by the bully algorithm or round a ring, who hands out numbers"
+        "bully or ring leader election; the leader issues unique IDs"
     }
 
     fn family(&self) -> &'static str {
@@ -67,16 +63,16 @@ impl Target for ElectionTarget {
     fn facts(&self, options: &Opts) -> Result<TargetFacts, OptionError> {
         let (nodes, votes) = (options.integer("nodes") as u16, options.flag("votes"));
         if options.choice("by") == "bully" && nodes > MAX_BULLY_NODES {
-            let message = format!("{nodes} bullies send each other more messages than can be simulated");
+            let message = format!("a bully election among {nodes} nodes sends too many messages to simulate");
             return Err(
-                OptionError::new(&["nodes", "by"], message).suggest("have 128 at most, or elect round a `ring`")
+                OptionError::new(&["nodes", "by"], message).suggest("use at most 128 nodes, or the `ring` algorithm")
             );
         }
         let mut rules = Vec::new();
         if !votes {
             rules.push(Rule::breaks(
                 "two nodes can lead at once",
-                "silence is taken for death, and a node that is cut off, slow or asleep is only silent",
+                "a timeout cannot distinguish a crashed leader from a partitioned, slow or paused one",
             ));
         }
         Ok(TargetFacts {
@@ -90,8 +86,8 @@ impl Target for ElectionTarget {
             notice: options.duration("timeout"),
             probe: PING,
             functions: (&["generate", PING]).into(),
-            promises: "one node leads at a time, and no number is handed out twice".into(),
-            assumes: if votes { "" } else { "a node that is silent for `timeout` is dead" }.into(),
+            promises: "there is at most one leader at a time, and no ID is issued twice".into(),
+            assumes: if votes { "" } else { "a node that is unresponsive for `timeout` has crashed" }.into(),
             rules,
             ..TargetFacts::default()
         })

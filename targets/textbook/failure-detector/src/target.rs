@@ -11,13 +11,9 @@ struct DetectorTarget;
 
 static OPTIONS: &[Opt] = &[
     Opt::nodes(2..=9, 4),
-    Opt::millis("heartbeat", 5..=10_000, 50, "How often each node says that it is there."),
-    Opt::millis("timeout", 5..=60_000, 500, "Who is silent for longer is suspected."),
-    Opt::flag(
-        "learns",
-        false,
-        "Whether a node that was suspected and is heard again may be silent for one `timeout` longer from then on.",
-    ),
+    Opt::millis("heartbeat", 5..=10_000, 50, "Interval between heartbeats."),
+    Opt::millis("timeout", 5..=60_000, 500, "Time without a heartbeat before a node is suspected."),
+    Opt::flag("learns", false, "Whether each false suspicion extends the suspected node's timeout by `timeout`."),
     Opt::attempt_timeout(500),
 ];
 
@@ -27,7 +23,7 @@ impl Target for DetectorTarget {
     }
 
     fn about(&self) -> &'static str {
-        "a failure detector: every node says that it is there, and suspects whoever doesn't"
+        "a heartbeat failure detector"
     }
 
     fn family(&self) -> &'static str {
@@ -45,7 +41,7 @@ impl Target for DetectorTarget {
                 "target.heartbeat ({heartbeat:?}) is more than half of target.timeout ({timeout:?}), so every delay would look like a failure"
             );
             let problem = OptionError::new(&["heartbeat", "timeout"], message);
-            return Err(problem.suggest("make the heartbeat shorter or the timeout longer"));
+            return Err(problem.suggest("shorten the heartbeat interval or increase the timeout"));
         }
         Ok(TargetFacts {
             groups: vec![Group::servers(options.integer("nodes") as u16)],
@@ -56,8 +52,8 @@ impl Target for DetectorTarget {
             synchronous: true,
             probe: PING,
             functions: (&[SUSPECTS, PING]).into(),
-            promises: "whoever is dead is suspected soon, and nobody else is".into(),
-            assumes: "no message and no node is late by as much as the timeout".into(),
+            promises: "every crashed node is soon suspected (completeness), and no live node is (accuracy)".into(),
+            assumes: "message delays and process pauses are shorter than the timeout".into(),
             ..TargetFacts::default()
         })
     }

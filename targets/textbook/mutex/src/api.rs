@@ -19,9 +19,7 @@ pub(crate) fn facts(options: &Opts) -> TargetFacts {
         attempt_timeout: options.duration("attempt_timeout"),
         probe: PING,
         functions: (&["acquire", "renew", "release", PING]).into(),
-        promises:
-            "one client at a time is in the critical section, and every grant's token is greater than the last one's"
-                .into(),
+        promises: "at most one client is in the critical section, and fencing tokens strictly increase".into(),
         ..TargetFacts::default()
     }
 }

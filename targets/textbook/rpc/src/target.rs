@@ -11,17 +11,17 @@ struct RpcTarget;
 
 static OPTIONS: &[Opt] = &[
     Opt::nodes(1..=1, 1),
-    Opt::flag("repeats", true, "Whether clients call again when they hear nothing: then a call is done at least once."),
+    Opt::flag("repeats", true, "Whether clients retry after a timeout, so that each call executes at least once."),
     Opt::choice(
         "remembers",
         &[
-            ("disk", "a repeated call is answered as before, also after a restart: exactly once"),
-            ("memory", "a repeated call is answered as before, until the server is started again"),
-            ("nothing", "a repeated call is done again"),
+            ("disk", "cached replies survive restarts; calls execute exactly once"),
+            ("memory", "cached replies are lost on restart"),
+            ("nothing", "no cache; a retried call executes again"),
         ],
-        "What the server remembers of the calls that it has answered.",
+        "Storage of the reply cache that deduplicates retries.",
     ),
-    Opt::millis("attempt_timeout", 1..=60_000, 200, "How long clients wait for an answer before they call again."),
+    Opt::millis("attempt_timeout", 1..=60_000, 200, "Timeout before a client retries."),
 ];
 
 impl Target for RpcTarget {
@@ -30,7 +30,7 @@ impl Target for RpcTarget {
     }
 
     fn about(&self) -> &'static str {
-        "remote calls to one server with counters and queues, done at most, at least or exactly once"
+        "RPC to a counter and queue server: at most once, at least once or exactly once"
     }
 
     fn family(&self) -> &'static str {
@@ -46,14 +46,14 @@ impl Target for RpcTarget {
         let mut rules = Vec::new();
         if repeats && options.choice("remembers") != "disk" {
             rules.push(Rule::breaks(
-                "a call can be done twice",
-                "its answer is lost, it comes again, and the server doesn't know it any more",
+                "a call can execute twice",
+                "the client retries after a lost reply, and the server has no record of the first attempt",
             ));
         }
         if !repeats {
             rules.push(Rule::costs(
-                "clients often don't know what was done",
-                "a call whose answer is lost is not repeated",
+                "many calls have an indeterminate outcome",
+                "a call whose reply is lost is not retried",
             ));
         }
         Ok(TargetFacts {
@@ -63,7 +63,7 @@ impl Target for RpcTarget {
             attempt_timeout: options.duration("attempt_timeout"),
             probe: "increment",
             functions: (&["increment", "read", "enqueue", "dequeue"]).into(),
-            promises: "what was answered was done once, and what was not answered once at most".into(),
+            promises: "acknowledged calls execute exactly once, and other calls at most once".into(),
             rules,
             ..TargetFacts::default()
         })

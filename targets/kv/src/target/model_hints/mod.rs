@@ -29,7 +29,7 @@ fn describe_operation(op: &Op) -> String {
 fn describe_commands<'a>(commands: impl Iterator<Item = &'a Command>) -> String {
     let descriptions: Vec<String> = commands
         .map(|command| match command {
-            Command::Noop => "nothing".into(),
+            Command::Noop => "no-op".into(),
             Command::Request { request, .. } | Command::Transaction { request, .. } => describe_operation(&request.op),
         })
         .collect();

@@ -28,40 +28,40 @@ fn timer_delays(node: &Paxos, _: &Config, timer: Timer) -> &'static [TimerDelay]
 fn message(_: &Config, message: &Message) -> String {
     let name = |ballot: &Ballot| format!("ballot {}.{}", ballot.round, ballot.node);
     match message {
-        Message::PreVote { ballot, .. } => format!("would you promise {}?", name(ballot)),
-        Message::PreVoted { ballot, granted: true, .. } => format!("I would promise {}", name(ballot)),
-        Message::PreVoted { ballot, granted: false, .. } => format!("I would not promise {}", name(ballot)),
+        Message::PreVote { ballot, .. } => format!("pre-vote request for {}", name(ballot)),
+        Message::PreVoted { ballot, granted: true, .. } => format!("pre-vote granted for {}", name(ballot)),
+        Message::PreVoted { ballot, granted: false, .. } => format!("pre-vote denied for {}", name(ballot)),
         Message::Prepare { ballot, commit } => format!("prepare {} from slot {}", name(ballot), commit + 1),
         Message::Promise { ballot, first, entries, .. } if entries.is_empty() => {
-            format!("promise of {}, nothing accepted from slot {first} on", name(ballot))
+            format!("promise for {}, nothing accepted from slot {first}", name(ballot))
         }
         Message::Promise { ballot, first, entries, .. } => format!(
-            "promise of {}, accepted from slot {first} on: {}",
+            "promise for {}, accepted from slot {first}: {}",
             name(ballot),
             describe_commands(entries.iter().map(|(_, command)| command))
         ),
-        Message::Reject { ballot, promised } => format!("no to {}: {} is promised", name(ballot), name(promised)),
+        Message::Reject { ballot, promised } => format!("reject {}: already promised {}", name(ballot), name(promised)),
         Message::Accept { ballot, commit, commands, .. } if commands.is_empty() => {
             format!("heartbeat of {}, chosen up to {commit}", name(ballot))
         }
         Message::Accept { ballot, commit, first, commands, .. } => format!(
-            "accept in {} from slot {first} on: {}; chosen up to {commit}",
+            "accept in {} from slot {first}: {}; chosen up to {commit}",
             name(ballot),
             describe_commands(commands.iter())
         ),
         Message::Accepted { ballot, through, .. } => format!("accepted in {} up to slot {through}", name(ballot)),
         Message::Snapshot { index, .. } => format!("snapshot up to slot {index}"),
         Message::SnapshotReceived { index, received, .. } => {
-            format!("{received} bytes of the snapshot up to slot {index} are here")
+            format!("ack {received} bytes of the snapshot up to slot {index}")
         }
     }
 }
 
 fn timer(_: &Paxos, timer: Timer, delay: TimerDelay) -> String {
     let description = match (timer, delay) {
-        (Timer::Election, _) => "has heard from no leader",
+        (Timer::Election, _) => "reaches its election timeout",
         (Timer::Tick, TimerDelay::OnTime) => "sends heartbeats",
-        (Timer::Tick, TimerDelay::Late) => "asks itself who still follows",
+        (Timer::Tick, TimerDelay::Late) => "checks its quorum",
     };
     description.into()
 }

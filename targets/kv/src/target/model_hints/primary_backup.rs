@@ -31,38 +31,38 @@ fn message(_: &Config, message: &Message) -> String {
             format!("heartbeat of term {view}, committed up to {commit}")
         }
         Message::Append { view, previous, entries, commit, .. } => format!(
-            "append in term {view} from {} on: {}; committed up to {commit}",
+            "append in term {view} from index {}: {}; committed up to {commit}",
             previous.index + 1,
             describe_commands(entries.iter().map(|entry| &entry.command))
         ),
-        Message::Ack { view, matched, .. } => format!("I have everything up to {matched} in term {view}"),
-        Message::Reject { view, last, .. } => format!("your log of term {view} doesn't join mine at {last}"),
+        Message::Ack { view, matched, .. } => format!("ack up to index {matched} in term {view}"),
+        Message::Reject { view, last, .. } => format!("reject append in term {view}: log mismatch at index {last}"),
         Message::Snapshot { view, position, .. } => format!("snapshot up to {} of term {view}", position.index),
         Message::SnapshotAck { index, received, .. } => {
-            format!("{received} bytes of the snapshot up to {index} are here")
+            format!("ack {received} bytes of the snapshot up to index {index}")
         }
-        Message::Newer { view } => format!("it is term {view} already"),
-        Message::ViewChange { view, firm: false, .. } => format!("would you let me lead in term {view}?"),
-        Message::ViewChange { view, firm: true, .. } => format!("let me lead in term {view}"),
+        Message::Newer { view } => format!("reject: the current term is {view}"),
+        Message::ViewChange { view, firm: false, .. } => format!("pre-vote request for term {view}"),
+        Message::ViewChange { view, firm: true, .. } => format!("vote request for term {view}"),
         Message::Promise { view, firm, granted, .. } => format!(
-            "{} follow you in term {view}",
+            "{} for term {view}",
             match (firm, granted) {
-                (false, true) => "I would",
-                (false, false) => "I would not",
-                (true, true) => "I will",
-                (true, false) => "I won't",
+                (false, true) => "pre-vote granted",
+                (false, false) => "pre-vote denied",
+                (true, true) => "vote granted",
+                (true, false) => "vote denied",
             }
         ),
-        Message::Rule(Ruling { view, members, .. }) => format!("let term {view} hold, with members {members:?}"),
-        Message::Ruling(Ruling { view, members, .. }) => format!("term {view} holds, with members {members:?}"),
+        Message::Rule(Ruling { view, members, .. }) => format!("propose term {view} with members {members:?}"),
+        Message::Ruling(Ruling { view, members, .. }) => format!("confirm term {view} with members {members:?}"),
     }
 }
 
 fn timer(node: &PrimaryBackup, _: Tick, delay: TimerDelay) -> String {
     let description = match (node.status(NOW).role.leads(), delay) {
-        (true, TimerDelay::OnTime) => "ticks, and gives the silent up",
-        (true, TimerDelay::Late) => "ticks late, and sends again",
-        (false, _) => "has heard from no primary",
+        (true, TimerDelay::OnTime) => "ticks and times out unresponsive backups",
+        (true, TimerDelay::Late) => "ticks late and retransmits",
+        (false, _) => "reaches its failover timeout",
     };
     description.into()
 }

@@ -15,23 +15,23 @@ fn timer_delays(_: &Quorum, _: &Config, _: Tick) -> &'static [TimerDelay] {
 
 fn message(_: &Config, message: &Message) -> String {
     match message {
-        Message::Ask { ask: Ask::Query { .. }, .. } => "what have you?".into(),
+        Message::Ask { ask: Ask::Query { .. }, .. } => "read request".into(),
         Message::Ask { ask: Ask::Store { tag, value, .. }, .. } => {
-            format!("keep {value} with tag {}.{}", tag.time, tag.round.node)
+            format!("store {value} with tag {}.{}", tag.time, tag.round.node)
         }
         Message::Ask { ask, .. } => format!("{ask:?}"),
-        Message::Answer { answer: Answer::Value(None), .. } => "I have nothing".into(),
+        Message::Answer { answer: Answer::Value(None), .. } => "read reply: unset".into(),
         Message::Answer { answer: Answer::Value(Some((tag, value))), .. } => {
-            format!("I have {value} with tag {}.{}", tag.time, tag.round.node)
+            format!("read reply: {value} with tag {}.{}", tag.time, tag.round.node)
         }
-        Message::Answer { answer: Answer::Stored, .. } => "it is kept".into(),
+        Message::Answer { answer: Answer::Stored, .. } => "stored".into(),
         Message::Answer { answer, .. } => format!("{answer:?}"),
         Message::Repair { value, tag, .. } => {
-            format!("{value} with tag {}.{} is newer than yours", tag.time, tag.round.node)
+            format!("superseded by {value} with tag {}.{}", tag.time, tag.round.node)
         }
     }
 }
 
 fn timer(_: &Quorum, _: Tick, _: TimerDelay) -> String {
-    "gives up on what took too long".into()
+    "times out pending requests".into()
 }

@@ -128,7 +128,7 @@ fn recover<M: Service>(cluster: &mut Cluster<M>, policy: RetryPolicy) -> Result<
         }
     }
     Err(format!(
-        "not available and at rest {RECOVERY_TIMEOUT:?} after the heal: {:?}",
+        "not available and idle {RECOVERY_TIMEOUT:?} after the heal: {:?}",
         cluster.node_ids().into_iter().map(|node| cluster.status(node)).collect::<Vec<_>>()
     ))
 }

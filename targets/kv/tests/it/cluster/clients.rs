@@ -238,7 +238,7 @@ impl<M: Service> Cluster<M> {
 
     pub(super) fn respond(&mut self, node: NodeId, id: RequestId, response: Response) {
         let Some((client, attempt, recipient)) = self.waiting.remove(&id) else {
-            self.violations.push(format!("{node} answers request {id:?} twice or out of nowhere"));
+            self.violations.push(format!("{node} sent a duplicate or unsolicited response to {id:?}"));
             return;
         };
         assert_eq!(recipient, node, "{node} responded to a request sent to {recipient}");

@@ -16,9 +16,9 @@ struct PaxosCommitTarget;
 
 static OPTIONS: &[Opt] = &[
     Opt::nodes(2..=9, 3),
-    Opt::integer("acceptors", 1..=7, 3, "How many acceptors there are: a1, a2, … A majority of them has to be there."),
-    Opt::flag("durable", true, "Whether acceptors keep on disk what they promised and accepted."),
-    Opt::millis("retry_after", 20..=10_000, 100, "How long a node waits for an answer before it repeats itself."),
+    Opt::integer("acceptors", 1..=7, 3, "Number of acceptors (a1, a2, …). Progress requires a majority."),
+    Opt::flag("durable", true, "Whether acceptors persist their promised ballots and accepted values."),
+    Opt::millis("retry_after", 20..=10_000, 100, "Retransmission timeout."),
     Opt::attempt_timeout(500),
 ];
 
@@ -28,7 +28,7 @@ impl Target for PaxosCommitTarget {
     }
 
     fn about(&self) -> &'static str {
-        "accounts on several nodes, as with two-phase-commit; acceptors know who has promised what, so nobody waits for a coordinator"
+        "bank transfers by Paxos Commit, which does not block on a failed coordinator"
     }
 
     fn family(&self) -> &'static str {
@@ -44,14 +44,14 @@ impl Target for PaxosCommitTarget {
         let mut rules = Vec::new();
         if !options.flag("durable") {
             rules.push(Rule::breaks(
-                "a transfer can happen by halves",
-                "acceptors that were restarted have forgotten who had promised, and whoever asks them undoes its part",
+                "a transfer can be partially applied",
+                "restarted acceptors lose the votes, so a participant can abort a committed transaction",
             ));
         }
         if acceptors == 1 {
             rules.push(Rule::costs(
-                "while the one acceptor is away the accounts of whatever is under way are blocked",
-                "it is what the coordinator is with two phases",
+                "pending transactions keep their accounts locked while the only acceptor is unreachable",
+                "a single acceptor is equivalent to the coordinator of two-phase commit",
             ));
         }
         let group = Group {
@@ -67,8 +67,10 @@ impl Target for PaxosCommitTarget {
             attempt_timeout: options.duration("attempt_timeout"),
             probe: PING,
             functions: (&["transfer", "read", PING]).into(),
-            promises: "a transfer happens on all nodes that it touches, or on none, reads see either, and nobody waits for who is down unless it has an account that he wants".into(),
-            assumes: "a majority of acceptors is there: until then accounts can stay locked".into(),
+            promises: "transfers are atomic and isolated, and a failed node blocks only transfers that use its \
+                       accounts"
+                .into(),
+            assumes: "a majority of acceptors is reachable; otherwise accounts can stay locked".into(),
             rules,
             ..TargetFacts::default()
         })

@@ -155,11 +155,15 @@ fn crashed_coordinator_blocks_unless_participant_aborts() {
         }
         cluster.answers.clear();
         cluster.ask(2, RequestKind::Read(vec![1]));
-        assert_eq!(cluster.answers.pop(), Some(Err(Refusal::Locked)), "n2 has promised");
+        assert_eq!(cluster.answers.pop(), Some(Err(Refusal::Locked)), "n2 is prepared");
         cluster.advance(RETRY);
         cluster.advance(RETRY * 4);
         cluster.ask(2, RequestKind::Read(vec![1]));
-        assert_eq!(cluster.answers.pop().unwrap().is_ok(), unilateral, "n2 keeps its promise, or doesn't");
+        assert_eq!(
+            cluster.answers.pop().unwrap().is_ok(),
+            unilateral,
+            "n2 stays prepared unless it aborts unilaterally"
+        );
         cluster.restart(0, unilateral);
         cluster.advance(RETRY * 2);
         cluster.advance(RETRY * 2);

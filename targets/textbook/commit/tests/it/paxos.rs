@@ -44,7 +44,11 @@ fn message_count_matches_paper() {
         let done = ask(&mut network, 0, RequestKind::Read((1..=parts.into()).collect()));
         assert!(matches!(&answers(&done)[..], [Ok(held)] if held.len() == usize::from(parts)), "{done:?}");
         let sent = done.iter().filter(|(_, effect)| matches!(effect, Effect::Send { .. })).count();
-        assert_eq!(sent, usize::from((parts + 1) * (faulty + 3) - 2), "{parts} take part, {faulty} may fail");
+        assert_eq!(
+            sent,
+            usize::from((parts + 1) * (faulty + 3) - 2),
+            "{parts} participants, {faulty} tolerated failures"
+        );
     }
 }
 
@@ -65,7 +69,7 @@ fn without_coordinator(prepared: &[NodeId]) -> Result<Vec<(u64, i64)>, Refusal> 
     });
     network.step(prepares.collect::<Vec<_>>());
     let read = RequestKind::Read(prepared.iter().map(|node| node.0.into()).collect());
-    assert_eq!(answers(&ask(&mut network, 2, read)), [Err(Refusal::Locked)], "they have promised");
+    assert_eq!(answers(&ask(&mut network, 2, read)), [Err(Refusal::Locked)], "the participants are prepared");
     (0..12).for_each(|_| drop(advance(&mut network, RETRY / 2)));
     answers(&ask(&mut network, 2, RequestKind::Read(vec![1, 2]))).remove(0)
 }

@@ -15,8 +15,8 @@ pub struct BenOrTarget;
 
 static OPTIONS: &[Opt] = &[
     Opt::nodes(2..=9, 4),
-    Opt::flag("coin", true, "Whether a node that sees no majority tosses a coin. Otherwise it keeps its preference."),
-    Opt::millis("retry_after", 10..=10_000, 100, "How long a node waits for others before it repeats itself."),
+    Opt::flag("coin", true, "Whether a node that sees no majority flips a coin instead of keeping its preference."),
+    Opt::millis("retry_after", 10..=10_000, 100, "Retransmission timeout."),
     Opt::attempt_timeout(1_000),
 ];
 
@@ -26,7 +26,7 @@ impl Target for BenOrTarget {
     }
 
     fn about(&self) -> &'static str {
-        "nodes agree on 0 or 1 in rounds of votes, and toss coins where they are split"
+        "Ben-Or's randomized binary consensus"
     }
 
     fn family(&self) -> &'static str {
@@ -42,8 +42,8 @@ impl Target for BenOrTarget {
         let mut rules = Vec::new();
         if !options.flag("coin") {
             rules.push(Rule::costs(
-                "nodes that are split evenly may never decide",
-                "nothing makes them change their minds",
+                "an evenly split cluster may never decide",
+                "without the coin, nothing breaks the tie",
             ));
         }
         Ok(TargetFacts {

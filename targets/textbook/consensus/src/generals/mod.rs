@@ -15,13 +15,13 @@ pub struct GeneralsTarget;
 
 static OPTIONS: &[Opt] = &[
     Opt::nodes(2..=7, 4),
-    Opt::integer("faulty", 0..=3, 1, "How many liars it is made for: there is one round more than that."),
-    Opt::integer("traitors", 0..=6, 1, "How many nodes lie: the last ones. They serve no clients."),
-    Opt::flag("signed", false, "Whether messages are signed, so that nobody can change what others said."),
-    Opt::integer("rounds", 1..=4, 2, "How many rounds there are.").or("one more than `faulty`", |draft| {
+    Opt::integer("faulty", 0..=3, 1, "Number of Byzantine nodes to tolerate."),
+    Opt::integer("traitors", 0..=6, 1, "Number of Byzantine nodes. They are the last nodes and serve no clients."),
+    Opt::flag("signed", false, "Whether messages are signed, so that relayed orders cannot be forged."),
+    Opt::integer("rounds", 1..=4, 2, "Number of rounds.").or("one more than `faulty`", |draft| {
         duress_core::plugin::Value::Integer(draft.integer("faulty").unwrap_or(1) + 1)
     }),
-    Opt::millis("round", 5..=10_000, 100, "How long a round lasts. A message that takes longer doesn't count."),
+    Opt::millis("round", 5..=10_000, 100, "Duration of a round. Late messages are ignored."),
     Opt::attempt_timeout(2_000),
 ];
 
@@ -31,7 +31,7 @@ impl Target for GeneralsTarget {
     }
 
     fn about(&self) -> &'static str {
-        "orders are passed on among nodes of which some lie (the Byzantine generals), with or without signatures"
+        "the Byzantine generals algorithm, with oral or signed messages"
     }
 
     fn family(&self) -> &'static str {
@@ -48,13 +48,13 @@ impl Target for GeneralsTarget {
         if !options.flag("signed") && traitors > 0 && nodes <= 3 * traitors {
             rules.push(Rule::breaks(
                 "loyal nodes can act on different orders",
-                "without signatures more than two thirds of all have to be loyal: a liar's word stands against another's",
+                "without signatures, more than two thirds of the nodes must be loyal",
             ));
         }
         if options.integer("rounds") <= traitors.into() {
             rules.push(Rule::breaks(
                 "loyal nodes can act on different orders",
-                "there are no more rounds than liars: the last of them can tell one node and not the other",
+                "f traitors require f + 1 rounds; otherwise a traitor can equivocate in the last round",
             ));
         }
         Ok(TargetFacts {
@@ -62,8 +62,9 @@ impl Target for GeneralsTarget {
             roles: &["loyal", "traitor"],
             synchronous: true,
             notice: options.duration("round"),
-            promises: "loyal nodes all act on the same order, or on none, and on the commander's if that one is loyal".into(),
-            assumes: "messages arrive within a round, wall clocks agree to much less than that, and who fails counts as a liar"
+            promises: "all loyal nodes follow the same order or none, and they follow a loyal commander's order".into(),
+            assumes: "messages arrive within a round, clock skew is much smaller than a round, and failed nodes count \
+                      as traitors"
                 .into(),
             rules,
             ..facts(options)

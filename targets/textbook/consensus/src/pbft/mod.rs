@@ -15,17 +15,13 @@ pub struct PbftTarget;
 
 static OPTIONS: &[Opt] = &[
     Opt::nodes(2..=9, 4),
-    Opt::integer("traitors", 0..=8, 1, "How many nodes lie: the last ones. They serve no clients."),
-    Opt::flag(
-        "commit",
-        true,
-        "Whether something is decided only when a quorum knows that a quorum was told the same. Otherwise the next primary may not hear of it.",
-    ),
+    Opt::integer("traitors", 0..=8, 1, "Number of Byzantine nodes. They are the last nodes and serve no clients."),
+    Opt::flag("commit", true, "Whether to run the commit phase. Without it, a view change can lose a decision."),
     Opt::millis(
         "retry_after",
         10..=10_000,
         100,
-        "How long a node waits for others before it repeats itself. A primary has twice as long, the next one four times, and so on.",
+        "Retransmission timeout. The view-change timeout is twice as long and doubles with each view.",
     ),
     Opt::attempt_timeout(2_000),
 ];
@@ -36,7 +32,7 @@ impl Target for PbftTarget {
     }
 
     fn about(&self) -> &'static str {
-        "nodes of which less than a third lie agree, however late messages are (practical Byzantine fault tolerance)"
+        "Practical Byzantine Fault Tolerance (PBFT): safe under any message delay"
     }
 
     fn family(&self) -> &'static str {
@@ -52,14 +48,14 @@ impl Target for PbftTarget {
         let mut rules = Vec::new();
         if nodes <= 3 * traitors {
             rules.push(Rule::breaks(
-                "loyal nodes can decide on different things",
-                "more than two thirds of all have to be loyal: otherwise two quorums may have nobody but liars in common",
+                "loyal nodes can decide different values",
+                "unless more than two thirds of the nodes are loyal, two quorums may overlap only in traitors",
             ));
         }
         if !options.flag("commit") {
             rules.push(Rule::breaks(
-                "two values can be decided on for one thing",
-                "who was told the same by a quorum acts on it before anybody knows that it did, and the next primary asks others",
+                "two values can be decided for one key",
+                "a node decides as soon as it is prepared, and the next view's quorum may not include that node",
             ));
         }
         Ok(TargetFacts {
@@ -68,8 +64,8 @@ impl Target for PbftTarget {
             // Traitors cannot be relied on to complete a quorum.
             quorum: Some(machine::quorum(nodes) as u16).filter(|_| traitors == 0 && options.flag("commit")),
             liars: (nodes.saturating_sub(1) / 3).saturating_sub(traitors),
-            promises: "loyal nodes all decide on the same, and it is what somebody proposed, or nothing".into(),
-            assumes: "less than a third of all nodes lie".into(),
+            promises: "all loyal nodes decide the same value, which is either a proposed value or empty".into(),
+            assumes: "fewer than a third of the nodes are Byzantine".into(),
             rules,
             ..facts(options)
         })

@@ -14,16 +14,16 @@ use crate::api::{Request, Response, facts};
 pub struct SynodTarget;
 
 static OPTIONS: &[Opt] = &[
-    Opt::integer("nodes", 1..=5, 2, "How many proposers there are. Clients ask them."),
-    Opt::integer("acceptors", 1..=7, 3, "How many acceptors there are: a1, a2, …"),
-    Opt::integer("learners", 1..=3, 1, "How many learners there are: l1, l2, … One of them must be there."),
-    Opt::flag("durable", true, "Whether acceptors keep on disk what they promised and accepted."),
+    Opt::integer("nodes", 1..=5, 2, "Number of proposers. Proposers serve clients."),
+    Opt::integer("acceptors", 1..=7, 3, "Number of acceptors (a1, a2, …)."),
+    Opt::integer("learners", 1..=3, 1, "Number of learners (l1, l2, …). Progress requires at least one."),
+    Opt::flag("durable", true, "Whether acceptors persist their promised ballots and accepted values."),
     Opt::flag(
         "back_off",
         true,
-        "Whether a proposer that was pushed aside waits before it tries again. Otherwise two can push each other aside for ever.",
+        "Whether a preempted proposer backs off before retrying. Without backoff, proposers can livelock.",
     ),
-    Opt::millis("retry_after", 10..=10_000, 100, "How long a proposer hears nothing before it begins another ballot."),
+    Opt::millis("retry_after", 10..=10_000, 100, "Timeout before a proposer starts a new ballot."),
     Opt::attempt_timeout(1_000),
 ];
 
@@ -33,7 +33,7 @@ impl Target for SynodTarget {
     }
 
     fn about(&self) -> &'static str {
-        "single-decree Paxos, its proposers, acceptors and learners on nodes of their own"
+        "single-decree Paxos with separate proposer, acceptor and learner nodes"
     }
 
     fn family(&self) -> &'static str {
@@ -57,15 +57,12 @@ impl Target for SynodTarget {
         let mut rules = Vec::new();
         if !options.flag("durable") {
             rules.push(Rule::breaks(
-                "two values can be decided on for one thing",
-                "an acceptor that was restarted has forgotten what it promised and accepted",
+                "two values can be decided for one key",
+                "a restarted acceptor loses its promised ballot and accepted value",
             ));
         }
         if !options.flag("back_off") && proposers > 1 {
-            rules.push(Rule::costs(
-                "proposers can keep each other from ever getting through",
-                "each ballot ends the one before it",
-            ));
+            rules.push(Rule::costs("duelling proposers can livelock", "each new ballot preempts the previous one"));
         }
         Ok(TargetFacts {
             groups: vec![

@@ -15,20 +15,15 @@ pub struct TwoGeneralsTarget;
 
 static OPTIONS: &[Opt] = &[
     Opt::nodes(2..=2, 2),
-    Opt::integer("acknowledgements", 0..=10, 2, "How many acknowledgements follow the proposal to attack."),
-    Opt::integer("copies", 1..=10, 1, "How often each message is sent."),
+    Opt::integer("acknowledgements", 0..=10, 2, "Number of acknowledgements that follow the proposal to attack."),
+    Opt::integer("copies", 1..=10, 1, "Number of copies sent of each message."),
     Opt::millis(
         "patience",
         10..=10_000,
         150,
-        "After which time a general who has not heard all that he was to hear stays where he is.",
+        "Timeout after which a general with missing messages decides not to attack.",
     ),
-    Opt::millis(
-        "attempt_timeout",
-        1..=60_000,
-        1_000,
-        "How long their clients wait for an answer before they ask the other.",
-    ),
+    Opt::millis("attempt_timeout", 1..=60_000, 1_000, "Timeout before a client retries on the other node."),
 ];
 
 impl Target for TwoGeneralsTarget {
@@ -37,7 +32,7 @@ impl Target for TwoGeneralsTarget {
     }
 
     fn about(&self) -> &'static str {
-        "two nodes attack together or not at all, and can't be sure of each other"
+        "the two generals problem: agreement over a lossy link"
     }
 
     fn family(&self) -> &'static str {
@@ -56,8 +51,8 @@ impl Target for TwoGeneralsTarget {
             notice: options.duration("patience"),
             assumes: "no message is lost or late".into(),
             rules: vec![Rule::breaks(
-                "one of them can attack alone",
-                "the last message can be lost, and who has sent it doesn't know",
+                "one general can attack alone",
+                "the sender of the last message cannot detect its loss",
             )],
             ..facts(options)
         })

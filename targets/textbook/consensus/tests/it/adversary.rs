@@ -100,9 +100,9 @@ fn only_a_coin_beats_an_adversary() {
     };
     let head: String = shown.iter().map(|round| format!(" {round} |")).collect();
     let table = format!("| undecided after round |{head}\n|---|{}\n", "---|".repeat(shown.len()))
-        + &row("without a coin, messages come by chance", &fair)
-        + &row("without a coin, an adversary chooses", &without_coin)
-        + &row("with a coin, an adversary chooses", &with_coin);
+        + &row("no coin, random delivery", &fair)
+        + &row("no coin, adversarial delivery", &without_coin)
+        + &row("coin, adversarial delivery", &with_coin);
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/targets.md");
     let written = std::fs::read_to_string(&file).unwrap();
     let fresh =
@@ -110,5 +110,5 @@ fn only_a_coin_beats_an_adversary() {
     if std::env::var_os("DURESS_WRITE_DOCS").is_some() {
         return std::fs::write(file, fresh).unwrap();
     }
-    assert!(written == fresh, "{} is not fresh: run this test with DURESS_WRITE_DOCS=1", file.display());
+    assert!(written == fresh, "{} is out of date: run this test with DURESS_WRITE_DOCS=1", file.display());
 }

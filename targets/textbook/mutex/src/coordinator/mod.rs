@@ -18,14 +18,14 @@ static OPTIONS: &[Opt] = &[
     Opt::flag(
         "durable",
         true,
-        "Whether the coordinator, n1, keeps on disk who is inside. Without that a restart lets in a second one.",
+        "Whether the coordinator, n1, persists the lock holder. Otherwise a restart can grant the lock twice.",
     ),
-    Opt::millis("retry_after", 20..=10_000, 250, "How long a node waits for the coordinator before it asks again."),
+    Opt::millis("retry_after", 20..=10_000, 250, "Timeout before a node resends a request to the coordinator."),
     Opt::millis(
         "attempt_timeout",
         1..=60_000,
         1_000,
-        "How long its clients wait for a node's answer before they ask another; a node answers after half of it.",
+        "Timeout before a client retries on another node. Nodes respond within half of this time.",
     ),
 ];
 
@@ -35,7 +35,7 @@ impl Target for CoordinatorTarget {
     }
 
     fn about(&self) -> &'static str {
-        "mutual exclusion by one node that everybody asks"
+        "mutual exclusion with a central coordinator"
     }
 
     fn family(&self) -> &'static str {
@@ -48,20 +48,20 @@ impl Target for CoordinatorTarget {
 
     fn facts(&self, options: &Opts) -> Result<TargetFacts, OptionError> {
         let mut rules = vec![Rule::costs(
-            "while n1 is down or cut off, nobody gets in",
-            "it is the only one that knows who is inside",
+            "the lock is unavailable while n1 is down or partitioned",
+            "only n1 tracks the lock holder",
         )];
         if !options.flag("durable") {
             rules.push(Rule::breaks(
-                "a restart of n1 can let in a second client",
-                "it comes back with an empty queue, and nobody tells it who is inside",
+                "a restart of n1 can grant the lock to a second client",
+                "n1 restarts with an empty queue and no record of the holder",
             ));
         }
         Ok(TargetFacts {
             groups: vec![Group::servers(options.integer("nodes") as u16)],
             roles: &["coordinator", "member"],
             clock_drift_ppm: Some(DRIFT_PPM),
-            assumes: "n1 is there: while it is down or cut off, nobody gets in".into(),
+            assumes: "n1 is reachable; otherwise the lock is unavailable".into(),
             rules,
             ..facts(options)
         })

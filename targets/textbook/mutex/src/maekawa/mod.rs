@@ -15,17 +15,13 @@ pub struct MaekawaTarget;
 
 static OPTIONS: &[Opt] = &[
     Opt::nodes(2..=9, 9),
-    Opt::flag(
-        "inquire",
-        true,
-        "Whether a node asks for its vote back when somebody older wants it. Otherwise some can wait for each other for ever.",
-    ),
-    Opt::millis("retry_after", 20..=10_000, 250, "How long a node waits for an answer before it asks again."),
+    Opt::flag("inquire", true, "Whether a node reclaims its vote for an older request. Otherwise nodes can deadlock."),
+    Opt::millis("retry_after", 20..=10_000, 250, "Retransmission timeout."),
     Opt::millis(
         "attempt_timeout",
         1..=60_000,
         1_000,
-        "How long its clients wait for a node's answer before they ask another; a node answers after half of it.",
+        "Timeout before a client retries on another node. Nodes respond within half of this time.",
     ),
 ];
 
@@ -35,7 +31,7 @@ impl Target for MaekawaTarget {
     }
 
     fn about(&self) -> &'static str {
-        "mutual exclusion by the votes of a row and a column of nodes (Maekawa)"
+        "Maekawa's mutual exclusion with grid quorums"
     }
 
     fn family(&self) -> &'static str {
@@ -48,20 +44,20 @@ impl Target for MaekawaTarget {
 
     fn facts(&self, options: &Opts) -> Result<TargetFacts, OptionError> {
         let mut rules = vec![Rule::costs(
-            "while a node is down or cut off, nobody gets in who needs its vote",
-            "every vote of a node's row and column is needed",
+            "an unreachable node blocks every node that needs its vote",
+            "a node needs every vote in its row and column",
         )];
         if !options.flag("inquire") {
             rules.push(Rule::costs(
-                "some can wait for each other for ever",
-                "each has a vote that the next one needs, and nobody gives one back",
+                "nodes can deadlock",
+                "each node holds a vote that another needs, and votes are never reclaimed",
             ));
         }
         Ok(TargetFacts {
             groups: vec![Group::servers(options.integer("nodes") as u16)],
             roles: &["outside", "wanting", "inside"],
             clock_drift_ppm: Some(DRIFT_PPM),
-            assumes: "nobody fails: who needs the vote of a node that is gone waits for it".into(),
+            assumes: "no node fails; a failed node blocks every node that needs its vote".into(),
             rules,
             ..facts(options)
         })

@@ -18,19 +18,20 @@ static OPTIONS: &[Opt] = &[
     Opt::flag(
         "merge_clocks",
         true,
-        "Whether a node's logical clock goes on from the latest time that it hears of. Without that, two can be inside.",
+        "Whether a node advances its Lamport clock to the timestamps that it receives. Otherwise two clients can hold \
+         the lock.",
     ),
     Opt::millis(
         "retry_after",
         20..=10_000,
         250,
-        "How long a node waits for the others' answers before it asks again those who have not answered.",
+        "Timeout before a node resends its request to nodes that have not replied.",
     ),
     Opt::millis(
         "attempt_timeout",
         1..=60_000,
         1_000,
-        "How long its clients wait for a node's answer before they ask another; a node answers after half of it.",
+        "Timeout before a client retries on another node. Nodes respond within half of this time.",
     ),
 ];
 
@@ -40,7 +41,7 @@ impl Target for RicartAgrawalaTarget {
     }
 
     fn about(&self) -> &'static str {
-        "mutual exclusion by asking everybody, in the order of logical clocks"
+        "Ricart-Agrawala mutual exclusion, ordered by Lamport clocks"
     }
 
     fn family(&self) -> &'static str {
@@ -53,20 +54,20 @@ impl Target for RicartAgrawalaTarget {
 
     fn facts(&self, options: &Opts) -> Result<TargetFacts, OptionError> {
         let mut rules = vec![Rule::costs(
-            "one node that is down or cut off keeps everybody out",
-            "each of them has to say yes, and silence is none",
+            "the lock is unavailable while any node is down or partitioned",
+            "acquiring the lock requires a reply from every node",
         )];
         if !options.flag("merge_clocks") {
             rules.push(Rule::breaks(
-                "two clients can be inside at once",
-                "clocks that are not merged don't tell who asked first, so two nodes can each be the older one to the other",
+                "two clients can hold the lock at once",
+                "unmerged clocks do not reflect request order, so two nodes can each grant the other priority",
             ));
         }
         Ok(TargetFacts {
             groups: vec![Group::servers(options.integer("nodes") as u16)],
             roles: &["inside", "wanting", "outside", "starting"],
             clock_drift_ppm: Some(DRIFT_PPM),
-            assumes: "nobody fails: while one node is down or cut off, nobody gets in".into(),
+            assumes: "no node fails; one unreachable node makes the lock unavailable".into(),
             rules,
             ..facts(options)
         })

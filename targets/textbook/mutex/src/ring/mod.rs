@@ -19,26 +19,21 @@ static OPTIONS: &[Opt] = &[
         "witnesses",
         0..=8,
         0,
-        "Nodes that vote and are not in the ring: they never have the token, and clients don't ask them.",
+        "Number of voting nodes outside the ring. Witnesses never hold the token or serve clients.",
     ),
     Opt::millis(
         "regenerate_after",
         50..=60_000,
         400,
-        "How long a node hears nothing of the token before it makes another, with a higher epoch.",
+        "Timeout before a node regenerates the token with a higher epoch.",
     ),
-    Opt::millis("pass_after", 1..=1_000, 10, "How long a node that has no use for the token keeps it."),
-    Opt::millis(
-        "retry_after",
-        5..=10_000,
-        50,
-        "How long a node waits for an acknowledgement before it repeats itself; a successor that is silent four times is skipped.",
-    ),
+    Opt::millis("pass_after", 1..=1_000, 10, "Time for which an idle node holds the token."),
+    Opt::millis("retry_after", 5..=10_000, 50, "Retransmission timeout. A successor is skipped after four timeouts."),
     Opt::millis(
         "attempt_timeout",
         1..=60_000,
         500,
-        "How long its clients wait for a node's answer before they ask another; a node answers after half of it.",
+        "Timeout before a client retries on another node. Nodes respond within half of this time.",
     ),
 ];
 
@@ -48,7 +43,7 @@ impl Target for RingTarget {
     }
 
     fn about(&self) -> &'static str {
-        "mutual exclusion by a token that goes round a ring, and is made anew when it seems lost"
+        "token-ring mutual exclusion with token regeneration"
     }
 
     fn family(&self) -> &'static str {
@@ -64,17 +59,19 @@ impl Target for RingTarget {
         let [regenerate_after, pass] = ["regenerate_after", "pass_after"].map(|name| options.duration(name));
         if pass * 4 > regenerate_after {
             let message = format!(
-                "target.pass_after ({pass:?}) is more than a quarter of target.regenerate_after ({regenerate_after:?}), so a resting token would look lost"
+                "target.pass_after ({pass:?}) is more than a quarter of target.regenerate_after \
+                 ({regenerate_after:?}), so an idle token would appear lost"
             );
             let problem = OptionError::new(&["pass_after", "regenerate_after"], message);
-            return Err(problem.suggest("pass the token on sooner or regenerate it later"));
+            return Err(problem.suggest("decrease target.pass_after or increase target.regenerate_after"));
         }
         let witnesses = options.integer("witnesses") as u16;
         if witnesses >= nodes {
             let message = format!(
-                "target.witnesses is {witnesses}, and target.nodes {nodes}: a majority could be witnesses only, and nobody would serve"
+                "target.witnesses is {witnesses} and target.nodes is {nodes}, so a majority might contain no node \
+                 that serves clients"
             );
-            return Err(OptionError::new(&["witnesses", "nodes"], message).suggest("have fewer witnesses than nodes"));
+            return Err(OptionError::new(&["witnesses", "nodes"], message).suggest("use fewer witnesses than nodes"));
         }
         let (all, majority) = (nodes + witnesses, (nodes + witnesses) / 2 + 1);
         let witnesses = Group {
@@ -91,7 +88,8 @@ impl Target for RingTarget {
             // A regenerated token carries no record of the lost token's grants.
             regrants: true,
             notice: regenerate_after,
-            assumes: "no node stands still or is cut off for `regenerate_after`; token numbers grow regardless".into(),
+            assumes: "no node is paused or partitioned for `regenerate_after`; fencing tokens increase regardless"
+                .into(),
             ..facts(options)
         })
     }
