@@ -1,10 +1,12 @@
-# Somebody chooses which message comes next. Expected: valid.
+# Ben-Or consensus under an adversarial message scheduler.
+# Expected: valid.
 #
 #   duress run examples/adversary.yaml
 #
-# Four nodes agree on 0 or 1. Nothing is lost and nobody fails, but a message by which its receiver would come closer to a
-# decision arrives last. Nothing that leaves nothing to chance can promise to come to an end there (Fischer, Lynch and
-# Paterson, 1985). These nodes toss coins, which nobody foresees. Without them most questions stay open for ever:
+# Four nodes agree on 0 or 1. No message is lost and no node fails, but messages that would bring a
+# decision closer are delivered last. No deterministic protocol that tolerates a crash can guarantee
+# termination here (Fischer, Lynch and Paterson, 1985). Ben-Or terminates by flipping coins. Without
+# them, most instances never decide:
 #
 #   duress run examples/adversary.yaml --set target.coin=false
 
@@ -15,9 +17,9 @@ target:
 
 workload: {kind: consensus, concurrency: 8, keys: 2, ops_per_key: 8, values: 2}
 
-time: 10s
+duration: 10s
 
 faults:
-  - {at: 200ms, lasts: 9s, adversary: {who: all, by: 30ms}}   # longer than a busy machine keeps a node waiting
+  - {at: 200ms, duration: 9s, adversary: {hosts: all, by: 30ms}}  # longer than scheduling delays on a busy machine
 
 limits: {min_available: 50}

@@ -1,16 +1,16 @@
-# A bank with two computers that both believe to be in charge. Expected: invalid (transfers that were
-# confirmed are gone), although the books balance at every moment.
+# Split brain in a bank.
+# Expected: invalid (acknowledged transfers are lost), although the total is always correct.
 #
 #   duress run examples/bank-split-brain.yaml
 #
-# At 3 s the line between n1 and n2 fails, and c2 can't reach n1. n2 takes n1 for dead and serves c2,
-# while n1 goes on with c1. When the line is back, one of the two sets of books is thrown away.
+# At 3 s the links n1-n2 and c2-n1 are cut. n2 promotes itself and serves c2, while n1 keeps serving
+# c1. When the partition heals, one node's transfers are discarded.
 #
-# A transfer takes from one account and gives to another at one moment, so every set of books sums to
-# zero, and a check of the total (`bank-overdraft`) sees nothing. Single balances tell (`bank-bounds`):
-# what was confirmed before somebody read them must be in them.
+# Transfers are atomic, so balances sum to zero on both nodes and the check of the total
+# (`bank-overdraft`) passes. `bank-bounds` detects the loss: each balance must reflect all transfers
+# acknowledged before the read.
 #
-# With a majority vote the same story is valid:
+# With failover by majority vote, the run is valid:
 #
 #   duress run examples/bank-split-brain.yaml --set target.failover=vote
 
@@ -22,10 +22,10 @@ workload:
   kind: bank
   rate: 300
 
-time: 10s
+duration: 10s
 
 faults:
   - at: 3s
-    lasts: 4s
+    duration: 4s
     partition:
       links: [[n1, n2], [c2, n1]]

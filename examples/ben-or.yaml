@@ -1,10 +1,12 @@
-# Voters who may be split, and the coin that ends it. Expected: valid.
+# Ben-Or's randomized consensus.
+# Expected: valid.
 #
 #   duress run examples/ben-or.yaml
 #
-# Four nodes agree on 0 or 1, whatever is late, lost or dead. No protocol that leaves nothing to chance can promise to come
-# to an end there (Fischer, Lynch and Paterson, 1985). This one tosses a coin when votes are split. Without the coin two
-# that are for 0 and two that are for 1 stay so for ever: nothing wrong is decided, but often nothing at all.
+# Four nodes agree on 0 or 1 despite a partition and a crash. No deterministic protocol can
+# guarantee termination in an asynchronous network (Fischer, Lynch and Paterson, 1985), so nodes
+# flip a coin when the vote is split. Without the coin the protocol stays safe, but a 2-2 tie is
+# never broken:
 #
 #   duress run examples/ben-or.yaml --set target.coin=false
 
@@ -14,10 +16,10 @@ target:
 
 workload: {kind: consensus, concurrency: 8, keys: 2, ops_per_key: 8, values: 2}
 
-time: 10s
+duration: 10s
 
 faults:
-  - {at: 3s, lasts: 2s, partition: {links: [[n1, n2]]}}
-  - {at: 6s, lasts: 1s, crash: n3}
+  - {at: 3s, duration: 2s, partition: {links: [[n1, n2]]}}
+  - {at: 6s, duration: 1s, kill: n3}
 
 limits: {min_available: 50}

@@ -1,14 +1,15 @@
-# Calls whose answers get lost. Expected: valid.
+# Exactly-once RPC with lost replies and server restarts.
+# Expected: valid.
 #
 #   duress run examples/calls.yaml
 #
-# One server counts. A client that hears nothing calls again, for it can't know whether the call or the answer was lost. The
-# server has on disk whose calls it has done, and answers a repeated one as before: exactly once. If it only remembers, a
-# restart makes it count again what it had counted:
+# Clients increment a counter and retry on timeout, because a lost request looks the same as a lost
+# reply. The server deduplicates retries with a reply cache on disk. With an in-memory cache, a
+# retry after a restart is counted twice:
 #
-#   duress run examples/calls.yaml --set target.remembers=memory
+#   duress run examples/calls.yaml --set target.deduplication=memory
 #
-# If clients don't repeat calls, nothing is done twice, and they often don't know what was done: --set target.repeats=false
+# With `--set target.retry=false`, calls execute at most once, but many outcomes are indeterminate.
 
 target: {kind: calls}
 
@@ -16,8 +17,8 @@ clients: 3
 
 workload: {kind: counter, concurrency: 9}
 
-time: 10s
+duration: 10s
 
 faults:
-  - {at: 1s, times: 4, every: 2s, lasts: 300ms, crash: n1}
-  - {at: 2s, times: 4, every: 2s, lasts: 400ms, partition: {links: [{from: n1, to: c1}], one_way: true}}
+  - {at: 1s, times: 4, every: 2s, duration: 300ms, kill: n1}
+  - {at: 2s, times: 4, every: 2s, duration: 400ms, partition: {links: [{from: n1, to: c1}], one_way: true}}

@@ -1,12 +1,13 @@
-# All or nothing, on several nodes. Expected: valid.
+# Two-phase commit with coordinator failures.
+# Expected: valid.
 #
 #   duress run examples/commit-in-doubt.yaml
 #
-# Accounts lie on three nodes, and money goes from one to the other by two-phase commit: everybody votes, one decides. Then
-# whoever decides is gone, between the votes and the decision. The others have promised, and may do nothing but wait: their
-# accounts are locked until it is back. Nobody loses money, and some wait for long.
+# Transfers span accounts on three nodes. If the coordinator fails between the vote and the
+# decision, the prepared participants are in doubt and keep their accounts locked until it recovers.
+# Transfers block, but stay atomic.
 #
-# What if they don't wait, and undo their part by themselves? Then it can happen by halves, which a hunt finds:
+# If participants abort on timeout instead, a hunt finds a partially applied transfer:
 #
 #   duress hunt examples/commit-in-doubt.yaml --set target.unilateral=true
 
@@ -16,11 +17,11 @@ target:
 
 workload: {kind: bank, concurrency: 6}
 
-time: 12s
+duration: 12s
 
 faults:
-  - {at: 1s, lasts: 1s, crash: n1}
-  - {at: 3s, lasts: 1s, partition: {links: [[n1, n2], [n1, n3]]}}
-  - {at: 5s, lasts: 1s, crash: n2}
-  - {at: 7s, lasts: 1s, partition: {links: [[n2, n3]]}}
-  - {at: 9s, lasts: 1s, pause: n3}
+  - {at: 1s, duration: 1s, kill: n1}
+  - {at: 3s, duration: 1s, partition: {links: [[n1, n2], [n1, n3]]}}
+  - {at: 5s, duration: 1s, kill: n2}
+  - {at: 7s, duration: 1s, partition: {links: [[n2, n3]]}}
+  - {at: 9s, duration: 1s, pause: n3}

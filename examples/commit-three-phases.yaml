@@ -1,12 +1,14 @@
-# Three phases, so that nobody waits for a coordinator that is dead. Expected: valid.
+# Three-phase commit, which does not block on a crashed coordinator.
+# Expected: valid.
 #
 #   duress run examples/commit-three-phases.yaml
 #
-# Accounts lie on three nodes. Before a transfer is decided everybody hears that all have voted for it. So when the coordinator
-# dies, those who are left can tell from each other how it ends, and go on. With two phases they would have to wait for it.
+# Transfers span accounts on three nodes. A pre-commit phase informs every participant that all
+# voted yes, so the survivors can finish a transaction without its coordinator.
 #
-# That takes silence for death. If the line is cut instead, those on either side come to an end of their own, and some
-# transfers happen by halves. Two phases wait, and are right:
+# The protocol assumes that an unresponsive node has crashed. In a partition, the two sides can
+# decide differently and apply a transfer partially. Two-phase commit blocks instead, and stays
+# atomic:
 #
 #   duress hunt examples/commit-three-phases.yaml --set 'faults=[partition]'
 #   duress hunt examples/commit-three-phases.yaml --set 'faults=[partition]' --set target.three_phases=false
@@ -15,6 +17,6 @@ target: {kind: two-phase-commit, nodes: 3, three_phases: true}
 
 workload: {kind: bank, concurrency: 6, rate: 200}
 
-time: 10s
+duration: 10s
 
-faults: [{at: 1s, times: 4, every: 2s, lasts: 1s, crash: minority}]
+faults: [{at: 1s, times: 4, every: 2s, duration: 1s, kill: minority}]

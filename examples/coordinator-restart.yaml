@@ -1,12 +1,12 @@
-# The one who knows who is inside is started again. Expected: valid.
+# A central lock coordinator restarts while a client holds the lock.
+# Expected: valid.
 #
 #   duress run examples/coordinator-restart.yaml
 #
-# Everybody asks n1, and n1 lets one client in after the other: three messages, the cheapest mutual exclusion that
-# there is. Then n1 crashes while a client is inside. That client notices nothing, and does nothing wrong. n1 comes
-# back, reads on its disk whom it had let in, and waits until that one is surely out.
+# n1 grants the lock to one client at a time, at a cost of three messages. After a crash it recovers
+# the holder from disk and waits for that lease to expire.
 #
-# Without the disk it has an empty queue and a clean conscience, and lets in the next one:
+# Without durable state, n1 restarts with an empty queue and grants the lock to a second client:
 #
 #   duress run examples/coordinator-restart.yaml --set target.durable=false
 
@@ -25,7 +25,7 @@ workload:
   work: 20ms
   fencing: false
 
-time: 12s
+duration: 12s
 
 faults:
-  - {at: 1500ms, lasts: 100ms, crash: n1, times: 5, every: 2s}
+  - {at: 1500ms, duration: 100ms, kill: n1, times: 5, every: 2s}

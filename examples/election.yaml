@@ -1,16 +1,17 @@
-# Who leads when some can't hear each other? Expected: valid.
+# Leader election under partitions, a crash and a pause.
+# Expected: valid.
 #
 #   duress run examples/election.yaml
 #
-# Five nodes elect one of them, by the bully algorithm: whoever hears nothing of the leader asks those with higher
-# numbers, and leads if none of them answers. The leader hands out numbers, none twice. Here it also needs a majority,
-# for its term and for every number.
+# Five nodes run the bully algorithm: a node that suspects the leader takes over if no
+# higher-numbered node responds. The leader issues unique IDs. In this variant it also needs a
+# majority for its term and for each ID.
 #
-# As the algorithm is taught it doesn't: silence is taken for death. Then a cut makes two leaders, each sure of itself:
+# The textbook algorithm has no majority vote, so a partition produces two leaders:
 #
 #   duress run examples/election.yaml --set target.votes=false
 #
-# It is no matter of the algorithm. Numbers that go round a ring (Chang and Roberts) end the same way:
+# Ring election (Chang and Roberts) fails in the same way:
 #
 #   duress run examples/election.yaml --set target.by=ring --set target.votes=false
 
@@ -20,10 +21,10 @@ target:
 
 workload: {kind: unique-ids, concurrency: 6, rate: 400}
 
-time: 13s
+duration: 13s
 
 faults:
-  - {at: 2s, lasts: 2s, partition: majority-minority}
-  - {at: 5s, lasts: 2s, partition: primary-alone}
-  - {at: 8s, lasts: 1s, crash: primary}
-  - {at: 10s, lasts: 1500ms, pause: primary}
+  - {at: 2s, duration: 2s, partition: majority-minority}
+  - {at: 5s, duration: 2s, partition: leader-alone}
+  - {at: 8s, duration: 1s, kill: leader}
+  - {at: 10s, duration: 1500ms, pause: leader}

@@ -1,28 +1,29 @@
-# Four generals, one of whom lies. Expected: valid.
+# The Byzantine generals: four nodes, including one traitor.
+# Expected: valid.
 #
 #   duress run examples/generals.yaml
 #
-# One gives an order, the others tell each other what they have heard, and all do the same. The fourth tells half of them
-# something else. Three that are loyal see through it; two don't, for a liar's word stands against another's:
+# A commander sends an order, and the other nodes relay it to each other. The traitor sends
+# conflicting messages. Three loyal nodes outvote it, but two cannot:
 #
 #   duress run examples/generals.yaml --set target.nodes=3
 #
-# Unless messages are signed, so that nobody can change what others said:
+# With signed messages, relayed orders cannot be forged and three nodes suffice:
 #
 #   duress run examples/generals.yaml --set target.nodes=3 --set target.signed=true
 #
-# It takes one round more than there are liars. With one round it fails again: add --set target.rounds=1
+# Tolerating f traitors requires f + 1 rounds. Add `--set target.rounds=1` to break agreement again.
 
 target:
   kind: generals
   nodes: 4
   traitors: 1
-  # Who is late by a round counts as a liar, and a busy machine keeps a process waiting for tenths of a second.
+  # A node that misses a round counts as a traitor, so allow for scheduling delays on a busy machine.
   round: 400ms
   attempt_timeout: 4s
 
 workload: {kind: consensus, concurrency: 6, keys: 6, ops_per_key: 6, values: 1000}
 
-time: 8s
+duration: 8s
 
 faults: none

@@ -1,13 +1,13 @@
-# A queue of jobs whose service forgets what it has already done. Expected: invalid (a job is handed out
-# twice, or put in twice).
+# A job queue that does not deduplicate retries.
+# Expected: invalid (a job is enqueued or delivered twice).
 #
 #   duress run examples/jobs-twice.yaml
 #
-# Links lose messages, so answers get lost and clients ask again. The service should know a repeated
-# request by its number and give the first answer once more; this one has a planted bug and carries it
-# out again. A register wouldn't tell: writing the same value twice changes nothing.
+# Packet loss makes clients retry. The service should recognize a retry by its sequence number and
+# return the cached reply, but a planted bug executes the request again. A queue exposes this more
+# readily than a register, because its operations are not idempotent.
 #
-# Without the bug the same story is valid:
+# Without the bug, the run is valid:
 #
 #   duress run examples/jobs-twice.yaml --bug none
 
@@ -20,9 +20,9 @@ workload:
   kind: queue
   rate: 500
 
-time: 8s
+duration: 8s
 
 faults:
   - at: 1s
-    lasts: 5s
+    duration: 5s
     loss: {links: [{from: c1, to: all}, {from: c2, to: all}], share: 20%}

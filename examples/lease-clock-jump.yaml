@@ -1,21 +1,18 @@
-# Reads without asking anybody, on the strength of a lease, until clocks jump. Expected: invalid
-# (stale reads).
+# Lease reads under a clock jump.
+# Expected: invalid (stale reads).
 #
 #   duress run examples/lease-clock-jump.yaml
-#   duress run examples/lease-clock-jump.yaml --world sim
+#   duress run examples/lease-clock-jump.yaml --backend sim
 #
-# A Paxos leader that a majority has promised to follow nobody else for three seconds may answer
-# reads alone. It counts those seconds by its monotonic clock, and its followers count them by
-# theirs. Here the leader is cut off at 3 s, some clients with it, and a moment later the followers'
-# monotonic clocks leap ahead by 2.5 s, as they do on a machine that was suspended and counts the
-# time that it slept.
+# A Paxos leader serves reads locally while it holds a 3 s lease from a majority. Each node measures
+# the lease with its own monotonic clock. At 3 s the leader and some clients are partitioned from
+# the followers, whose clocks then jump ahead by 2.5 s.
 #
-# - The followers take their promise for kept, elect another leader, and take writes.
-# - The old leader still believes in its lease, and answers reads from what it knew before.
+# - The followers consider the lease expired, elect a new leader and accept writes.
+# - The old leader still considers its lease valid and serves stale reads.
 #
-# `max_clock_drift_ppm` says how far clocks may differ over a lease; the leader uses only what is
-# left of the lease then. Two and a half of three seconds are 83 %, and with a bound that covers
-# them, 90 %, the same schedule is valid. The price: a lease of 0.3 s where three were promised.
+# The leader shortens its lease by `max_clock_drift_ppm`. The jump is 83 % of the lease, so a bound
+# of 90 % makes the run valid, at the cost of an effective lease of only 0.3 s:
 #
 #   duress run examples/lease-clock-jump.yaml --set target.max_clock_drift_ppm=900000
 
@@ -24,7 +21,7 @@ target:
   nodes: 3
   reads: lease
   lease: 3s
-  election_timeout: 1500ms      # the leader steps down that long after the last it heard
+  election_timeout: 1500ms      # the leader steps down after this long without a quorum
   max_clock_drift_ppm: 10000
 
 clients: 4                      # two stay with the old leader
@@ -34,16 +31,16 @@ workload:
   concurrency: 40
   rate: 400
   keys: 3
-  mix: {read: 90, write: 10}    # whoever writes through the old leader waits in vain
+  mix: {read: 90, write: 10}    # writes to the old leader block their client
 
-time: 9s
+duration: 9s
 
 faults:
   - name: cut
     at: 3s
-    lasts: 3s
-    partition: {grudge: primary-alone, clients: split}
+    duration: 3s
+    partition: {grudge: leader-alone, clients: split}
   - when: {starts: cut}
-    after: 100ms                # what was under way has arrived
-    lasts: 2500ms
-    clock-jump: {who: backups, by: 2500ms, clocks: monotonic}
+    after: 100ms                # let in-flight messages arrive
+    duration: 2500ms
+    clock-jump: {hosts: followers, by: 2500ms, clocks: monotonic}

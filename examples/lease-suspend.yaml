@@ -1,18 +1,18 @@
-# A virtual machine is moved while the leader of a cluster runs on it. Expected: invalid (stale reads).
+# Lease reads while the leader's virtual machine is migrated.
+# Expected: invalid (stale reads).
 #
 #   duress run examples/lease-suspend.yaml
-#   duress run examples/lease-suspend.yaml --world sim
+#   duress run examples/lease-suspend.yaml --backend sim
 #
-# A Paxos leader that a majority has promised to follow nobody else for a second may answer reads
-# alone. At 3 s its machine is suspended, for three seconds, and its clocks stand still with it.
+# A Paxos leader serves reads locally while it holds a 1 s lease from a majority. At 3 s its machine
+# is suspended for three seconds, which also stops its clocks.
 #
-# - The others' promise runs out. They elect another leader, and take writes.
-# - The old leader goes on from where it stood. By its clock no time has passed: it believes in its
-#   lease, and answers reads from what it knew before, until somebody tells it or the lease runs out.
+# - The lease expires on the followers, which elect a new leader and accept writes.
+# - The old leader resumes with time left on its lease and serves stale reads.
 #
-# No bound on drift covers a clock that stands still. `pause` in the place of `suspend` stops the
-# leader and leaves its clock alone: then it sees that its lease is over. So does nobody who asks a
-# majority before each read; that is valid:
+# No drift bound covers a stopped clock. With `pause` instead of `suspend`, the clock keeps running
+# and the leader sees that its lease has expired. Reads that a majority confirms are safe in both
+# cases:
 #
 #   duress run examples/lease-suspend.yaml --set target.reads=log
 
@@ -21,7 +21,7 @@ target:
   nodes: 3
   reads: lease
   lease: 1s
-  election_timeout: 600ms       # the leader steps down that long after the last it heard
+  election_timeout: 600ms       # the leader steps down after this long without a quorum
 
 clients: 4                      # two stay with the old leader
 
@@ -30,16 +30,16 @@ workload:
   concurrency: 40
   rate: 400
   keys: 3
-  mix: {read: 90, write: 10}    # whoever writes through the old leader waits in vain
+  mix: {read: 90, write: 10}    # writes to the old leader block their client
 
-time: 9s
+duration: 9s
 
 faults:
-  - name: moved                 # its network comes back a little later than the machine
+  - name: moved                 # the network recovers after the machine resumes
     at: 3s
-    lasts: 4s
-    partition: {grudge: primary-alone, clients: split}
+    duration: 4s
+    partition: {grudge: leader-alone, clients: split}
   - when: {starts: moved}
     after: 20ms
-    lasts: 3s
-    suspend: primary
+    duration: 3s
+    suspend: leader

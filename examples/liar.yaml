@@ -1,10 +1,11 @@
-# One of four nodes lies to the others. Expected: valid.
+# PBFT with an injected Byzantine fault.
+# Expected: valid.
 #
 #   duress run examples/liar.yaml
 #
-# Half of what n4 sends is forged: held back, replaced by what it said before, perhaps to somebody else, or changed. Three that
-# tell the truth are enough here (practical Byzantine fault tolerance). Paxos counts on everybody's word, and one liar is
-# enough to have it decide on what nobody proposed:
+# Half of n4's messages are withheld, modified or replaced with earlier messages. PBFT tolerates one
+# Byzantine node in four. Paxos tolerates only crashes, and one Byzantine node can make it decide a
+# value that was never proposed:
 #
 #   duress hunt --target synod --faults byzantine
 
@@ -15,8 +16,8 @@ target:
 
 workload: {kind: consensus, concurrency: 6, keys: 6, ops_per_key: 6, values: 1000}
 
-time: 10s
+duration: 10s
 
 faults:
-  - {at: 1s, lasts: 8s, byzantine: {who: n4, share: 50%}}
-  - {at: 4s, lasts: 1s, crash: n1}
+  - {at: 1s, duration: 8s, byzantine: {hosts: n4, share: 50%}}
+  - {at: 4s, duration: 1s, kill: n1}

@@ -1,15 +1,17 @@
-# All or nothing on several nodes, and nobody waits for a dead coordinator. Expected: valid.
+# Paxos Commit: atomic commit that does not block on the coordinator.
+# Expected: valid.
 #
 #   duress run examples/paxos-commit.yaml
 #
-# Accounts lie on three nodes, and money goes from one to the other. Three acceptors know who has promised to do its part. So
-# when the coordinator is gone, or the lines between the nodes are cut, whoever has promised asks a majority of acceptors how it
-# ends, and lets go of its accounts. With two phases it would have to wait, with three it could be wrong:
+# Transfers span accounts on three nodes, and three acceptors store the participants' votes. After a
+# coordinator crash or a partition, a prepared participant learns the outcome from a majority of
+# acceptors. In the same situation two-phase commit blocks, and three-phase commit can lose
+# atomicity:
 #
 #   duress run examples/commit-in-doubt.yaml
 #   duress hunt examples/commit-three-phases.yaml --set 'faults=[partition]'
 #
-# All rests on what acceptors keep. If they forget it when they are killed, transfers happen by halves:
+# If acceptors lose their state on restart, transfers can be partially applied:
 #
 #   duress hunt examples/paxos-commit.yaml --set target.durable=false
 
@@ -17,10 +19,10 @@ target: {kind: paxos-commit, nodes: 3, acceptors: 3}
 
 workload: {kind: bank, concurrency: 6, rate: 200}
 
-time: 14s
+duration: 14s
 
 faults:
-  - {at: 1s, lasts: 1s, crash: n1}
-  - {at: 3s, lasts: 1s, crash: a1}
-  - {at: 5s, lasts: 1s, partition: {links: [[n1, n2], [n1, n3], [n2, n3]]}}
-  - {at: 7s, times: 3, every: 2s, lasts: 500ms, crash: all}
+  - {at: 1s, duration: 1s, kill: n1}
+  - {at: 3s, duration: 1s, kill: a1}
+  - {at: 5s, duration: 1s, partition: {links: [[n1, n2], [n1, n3], [n2, n3]]}}
+  - {at: 7s, times: 3, every: 2s, duration: 500ms, kill: all}

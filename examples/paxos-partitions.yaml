@@ -1,11 +1,12 @@
-# Five Paxos nodes while the network falls apart in every way we know. Expected: valid.
+# Five Paxos nodes under random network partitions.
+# Expected: valid.
 #
 #   duress run examples/paxos-partitions.yaml
 #
-# A majority that can talk elects a leader and goes on; whoever is cut off from it stops answering
-# rather than answer wrongly. So some operations time out, and none may contradict another.
-# What if reads didn't go through the log? This one is invalid, because a node that is cut off
-# answers from what it last knew:
+# A connected majority elects a leader and keeps serving. Operations on the minority side fail or
+# time out, and the history stays linearizable.
+#
+# With local reads, a partitioned node returns stale values and the run is invalid:
 #
 #   duress run examples/paxos-partitions.yaml --set target.reads=local
 
@@ -14,12 +15,12 @@ target:
   nodes: 5
 
 workload:
-  kind: register          # reads, writes and compare-and-sets; must be linearizable
+  kind: register          # reads, writes and compare-and-set, checked for linearizability
   concurrency: 10
 
-time: 14s
+duration: 14s
 
 faults:
   kinds: [partition]
-  interval: 3500ms        # one partition every 3.5 s on average …
-  duration: 2s            # … each healed after about 2 s
+  interval: 3500ms        # average time between partitions
+  duration: 2s            # average length of a partition

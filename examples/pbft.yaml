@@ -1,13 +1,14 @@
-# Four nodes, one of which lies, on a network that fails. Expected: valid.
+# PBFT with one Byzantine node in four, on an unreliable network.
+# Expected: valid.
 #
 #   duress run examples/pbft.yaml
 #
-# Each thing has a primary, who tells the others what to decide on. They tell each other what they were told, and whatever three of
-# four agree on is decided. The fourth tells everybody something else. When it is the primary, the others lose patience with
-# it, and the next one begins. Unlike the generals they need no rounds of a known length: here a line is cut, a node stands
-# still, and another is killed.
+# For each key, a leader proposes a value, and three matching votes decide it. The traitor sends
+# conflicting messages. When it is the leader, the others time out and change the view. Unlike
+# generals.yaml, this needs no synchronous rounds, so it also survives a partition, a pause and a
+# crash.
 #
-# Two liars can be all that two groups of three have in common, and each group decides for itself:
+# With two traitors, two quorums can overlap only in traitors and decide different values:
 #
 #   duress run examples/pbft.yaml --set target.traitors=2
 
@@ -18,9 +19,9 @@ target:
 
 workload: {kind: consensus, concurrency: 6, keys: 6, ops_per_key: 6, values: 1000}
 
-time: 12s
+duration: 12s
 
 faults:
-  - {at: 2s, lasts: 1s, partition: {links: [[n1, n2]]}}
-  - {at: 5s, lasts: 1s, pause: n2}
-  - {at: 8s, lasts: 1s, crash: n3}
+  - {at: 2s, duration: 1s, partition: {links: [[n1, n2]]}}
+  - {at: 5s, duration: 1s, pause: n2}
+  - {at: 8s, duration: 1s, kill: n3}

@@ -1,21 +1,15 @@
-# A read that goes backwards. Five replicas, majorities of three, logical tags: quorums overlap,
-# and still: without the write-back two reads in a row can see the new value and then the old one.
-# Expected: invalid.
+# Overlapping quorums without write-back.
+# Expected: invalid (a read returns an older value than an earlier read).
 #
 #   duress run examples/quorum-no-write-back.yaml
 #
-# How it happens, with n1's lines to n3, n4 and n5 slow:
+# There are five replicas with R = W = 3. Messages from n1 to n3, n4 and n5 are delayed.
 #
-#   1. A client writes through n1. n1 and n2 have the new value at once; to n3, n4 and n5 it is
-#      still on its way. Two of five is no quorum, so the write is not acknowledged yet.
-#   2. A client reads through n2. n2 asks n3 and n4 as well, and answers with the newest of the
-#      three: the new value, from its own disk.
-#   3. Then a client reads through n3. n4 and n5 answer it first. All three have the old value,
-#      and the old value is what it gets.
+# - A write through n1 reaches n1 and n2. It has no quorum yet and stays pending.
+# - A read from n2, n3 and n4 returns the new value.
+# - A later read from n3, n4 and n5 returns the old value.
 #
-# Each read met a majority and told the newest it saw. But the second began after the first had
-# ended, and went back in time. A read that first stores what it found at a majority can't do that;
-# the same schedule is valid with
+# If each read stores its result on a majority before returning, the run is valid:
 #
 #   duress run examples/quorum-no-write-back.yaml --set target.write_back=true
 
@@ -26,20 +20,20 @@ target:
   write_quorum: 3
   timestamps: logical
   write_back: false
-  read_repair: false      # repair would close the window sooner, but not always in time
+  read_repair: false      # read repair would narrow the window, but not close it
 
 workload:
   kind: register
-  concurrency: 25         # five clients at each node
+  concurrency: 25         # five clients per node
   keys: 20
   mix: {read: 80, write: 20}
 
-time: 10s
+duration: 10s
 
 faults:
   - at: 1s
-    lasts: 8s
+    duration: 8s
     delay:
       links: [[n1, n3], [n1, n4], [n1, n5]]
-      one_way: true       # what the others say to n1 arrives at once
+      one_way: true       # messages to n1 are not delayed
       by: 150ms

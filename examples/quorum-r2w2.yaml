@@ -1,13 +1,14 @@
-# Three replicas; a read asks two of them and a write is stored at two. Any two overlap in one, so
-# a read always meets the last write. Expected: valid.
+# Three replicas with overlapping quorums (R = W = 2).
+# Expected: valid.
 #
 #   duress run examples/quorum-r2w2.yaml
 #
-# Two more things make this linearizable and not just likely (H. Attiya, A. Bar-Noy and D. Dolev,
-# "Sharing memory robustly in message-passing systems", JACM 1995):
-# - a write first asks two replicas for the newest tag and takes a larger one (timestamps: logical);
-# - a read writes what it found back to two replicas before it answers (write_back: true), or a
-#   later read could miss it. examples/quorum-no-write-back.yaml shows that.
+# Linearizability also requires two more steps (Attiya, Bar-Noy and Dolev, "Sharing memory robustly
+# in message-passing systems", JACM 1995):
+#
+# - A write reads the highest tag from a quorum and uses a higher one (`timestamps: logical`).
+# - A read stores its result on a quorum before returning (`write_back: true`); see
+#   quorum-no-write-back.yaml.
 
 target:
   kind: quorum
@@ -18,10 +19,10 @@ target:
   write_back: true
 
 workload:
-  kind: register          # without compare-and-set: quorums of registers can't do one
+  kind: register          # quorum registers do not support compare-and-set
   concurrency: 10
 
-time: 12s
+duration: 12s
 
 faults:
   kinds: [partition, pause]

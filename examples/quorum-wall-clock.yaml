@@ -1,17 +1,15 @@
-# The last write wins, by the clock of whoever took it. Expected: invalid (acknowledged writes are
-# lost).
+# Last-write-wins under clock skew.
+# Expected: invalid (acknowledged writes are lost).
 #
 #   duress run examples/quorum-wall-clock.yaml
-#   duress run examples/quorum-wall-clock.yaml --world sim
+#   duress run examples/quorum-wall-clock.yaml --backend sim
 #
-# Three replicas order writes by the wall clock of the node that each came to: no question need be
-# asked before a write, and as long as all clocks agree, the later write has the later time. Then
-# somebody sets n1's clock two seconds ahead (a leap, a virtual machine that was moved, an operator).
-# From now on whatever is written through n1 carries a time that hasn't come yet. What n2 and n3
-# write after it is acknowledged, stored, and loses against n1's older value: nobody ever reads it.
-# No node has crashed, no message was lost, and no error was told to anybody.
+# Three replicas order writes by the coordinator's wall clock, which saves a round trip. n1's clock
+# then jumps two seconds ahead. Later writes through n2 and n3 are acknowledged, but have lower
+# timestamps than n1's writes and are never read. No node crashes, no message is lost, and no client
+# sees an error.
 #
-# Counters don't depend on anybody's clock: with them the same schedule is valid.
+# With logical timestamps, the run is valid:
 #
 #   duress run examples/quorum-wall-clock.yaml --set target.timestamps=logical
 
@@ -29,9 +27,9 @@ workload:
   keys: 5
   mix: {read: 50, write: 50}
 
-time: 8s
+duration: 8s
 
 faults:
   - at: 2s
-    lasts: 4s
-    clock-jump: {who: n1, by: 2s}
+    duration: 4s
+    clock-jump: {hosts: n1, by: 2s}

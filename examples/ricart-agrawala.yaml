@@ -1,16 +1,16 @@
-# Whoever wants to enter asks everybody. Expected: valid.
+# Ricart-Agrawala mutual exclusion.
+# Expected: valid.
 #
 #   duress run examples/ricart-agrawala.yaml
 #
-# Five nodes let one client at a time into a critical section, with no leader, no token and no log: who wants
-# to enter asks all others, and whoever asked earlier goes first. "Earlier" is told by logical clocks: a node
-# that hears of a later time goes on from there. Take that away, and two nodes can each be the older one in the
-# other's eyes. Both get in:
+# A node needs permission from all other nodes, and Lamport clocks order competing requests. If
+# nodes do not advance their clocks to the timestamps that they receive, two nodes can each grant
+# the other priority, and both enter the critical section:
 #
 #   duress run examples/ricart-agrawala.yaml --set target.merge_clocks=false
 #
-# The faults make messages late and nodes slow, which it stands. What it doesn't stand is a node that is gone:
-# nobody gets in then, and it says so itself ("assumes that nobody fails").
+# The algorithm tolerates the delays and the pause below. It assumes that no node fails: one crash
+# blocks the lock.
 
 target:
   kind: ricart-agrawala
@@ -27,9 +27,9 @@ workload:
   work: 5ms
   fencing: false
 
-time: 10s
+duration: 10s
 
 faults:
-  - {at: 1s, lasts: 3500ms, delay: {grudge: halves, by: 20ms, jitter: 15ms, shape: uniform}}
-  - {at: 4s, lasts: 500ms, pause: n2}
-  - {at: 5s, lasts: 4500ms, delay: {grudge: halves, by: 20ms, jitter: 15ms, shape: uniform}}
+  - {at: 1s, duration: 3500ms, delay: {grudge: halves, by: 20ms, jitter: 15ms, shape: uniform}}
+  - {at: 4s, duration: 500ms, pause: n2}
+  - {at: 5s, duration: 4500ms, delay: {grudge: halves, by: 20ms, jitter: 15ms, shape: uniform}}

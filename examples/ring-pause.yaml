@@ -1,16 +1,13 @@
-# A node that sleeps while its client is in the critical section. Expected: invalid (two holders).
+# A token-ring node pauses while its client holds the lock.
+# Expected: invalid (two holders).
 #
 #   duress run examples/ring-pause.yaml
 #
-# A token goes round a ring of three nodes; whoever has it may let one client into the critical
-# section, for a lease of one second. Then that node stands still. The others hear nothing of the
-# token any more, take it for lost, and make a new one: what else should they do? The client that
-# got in by the old token is awake all the time, keeps to its lease, and has done nothing wrong.
-# Nor has the one that gets in by the new token.
+# The node with the token grants a 1 s lease and then pauses. The other nodes time out, regenerate
+# the token and grant the lock again, although the first client's lease is still valid.
 #
-# The new token has a higher epoch, and no node grants anything before a majority has told it that
-# its epoch is still the highest. So every grant's number is greater than the one before, and a
-# resource that looks at numbers turns the first client away. With that the same schedule is valid:
+# The new token has a higher epoch, and a majority confirms the epoch before each grant, so fencing
+# tokens always increase. If the resource rejects outdated tokens, the run is valid:
 #
 #   duress run examples/ring-pause.yaml --set workload.fencing=true
 
@@ -30,7 +27,7 @@ workload:
   work: 50ms
   fencing: false
 
-time: 14s
+duration: 14s
 
-faults:                   # sooner or later it is the node that has just let somebody in
-  - {at: 1s, every: 1250ms, times: 10, lasts: 750ms, pause: one}
+faults:                   # repeated so that a pause is likely to hit the node with the token
+  - {at: 1s, every: 1250ms, times: 10, duration: 750ms, pause: one}

@@ -1,16 +1,16 @@
-# Two nodes of a token ring, and a witness: a third that only votes. Expected: valid.
+# A two-node token ring with a voting witness.
+# Expected: valid.
 #
 #   duress run examples/ring-witness.yaml
 #
-# n1 is killed. n2 may only make a new token with the consent of a majority, lest two of them go round.
-# Of two nodes it would have none; with w1 it has, and goes on alone. Clients never ask w1, and it never
-# has the token: it needs no more than a small machine somewhere else.
+# After n1 is killed, n2 needs a majority to regenerate the token, and the witness w1 provides the
+# second vote. A witness never holds the token or serves clients.
 #
-# Without it the service stands still for as long as n1 is away, and its service level is broken:
+# Without a witness, the lock is unavailable while n1 is down, which violates `min_available`:
 #
 #   duress run examples/ring-witness.yaml --set target.witnesses=0 --set faults.1.pause=n2
 #
-# While both nodes run, the witness may be away: that is the second fault, which names the whole group.
+# The second fault pauses the `witnesses` group, which is harmless while both nodes are up.
 
 target:
   kind: ring
@@ -21,11 +21,11 @@ workload:
   kind: lock
   fencing: true
 
-time: 14s
+duration: 14s
 
 faults:
-  - {at: 2s, lasts: 7s, crash: n1}
-  - {at: 11s, lasts: 1s, pause: witnesses}
+  - {at: 2s, duration: 7s, kill: n1}
+  - {at: 11s, duration: 1s, pause: witnesses}
 
 limits:
   min_available: 50

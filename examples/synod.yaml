@@ -1,12 +1,12 @@
-# Paxos, each role on nodes of its own. Expected: valid.
+# Single-decree Paxos with two proposers, three acceptors and a learner.
+# Expected: valid.
 #
 #   duress run examples/synod.yaml
 #
-# Two proposers are asked by clients, three acceptors vote, and a learner tells what was decided. Here the acceptors are
-# killed, then everybody is, while values are proposed for the same things as before. Whoever asks is told the same as
-# ever: what an acceptor says is on its disk before it is said.
+# An acceptor is killed, then all nodes, then the learner, while clients keep proposing values for
+# the same keys. Acceptors sync their state before replying, so decisions never change.
 #
-# If it isn't, the acceptors have forgotten what they accepted, and decide again:
+# Without durable state, restarted acceptors can decide a second value:
 #
 #   duress run examples/synod.yaml --set target.durable=false
 
@@ -18,9 +18,9 @@ target:
 
 workload: {kind: consensus, concurrency: 4, rate: 50, keys: 4, ops_per_key: 1000, values: 1000}
 
-time: 10s
+duration: 10s
 
 faults:
-  - {at: 2s, lasts: 1s, crash: a1}
-  - {at: 5s, lasts: 500ms, crash: all}
-  - {at: 8s, lasts: 1s, crash: l1}
+  - {at: 2s, duration: 1s, kill: a1}
+  - {at: 5s, duration: 500ms, kill: all}
+  - {at: 8s, duration: 1s, kill: l1}

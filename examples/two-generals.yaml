@@ -1,14 +1,16 @@
-# Two generals who win only together, and messengers who get lost. Expected: invalid.
+# The two generals problem: agreement over a lossy link.
+# Expected: invalid.
 #
 #   duress run examples/two-generals.yaml
 #
-# Whoever has heard all that he was to hear attacks. The last message can be lost, however many there are, and then one
-# of them goes alone. More acknowledgements, or more messengers for each, make it rarer, and it is found all the same:
+# A general attacks after receiving all expected messages. If the last message is lost, one general
+# attacks alone. More acknowledgements or copies cannot rule this out:
 #
 #   duress hunt examples/two-generals.yaml --set target.acknowledgements=10
 #
-# Only a line that loses nothing ends it, if they wait longer than a busy machine keeps them: --set faults=none
-# --set target.patience=2s --set target.attempt_timeout=5s
+# The run is valid only on a reliable link, with timeouts that exceed scheduling delays:
+#
+#   duress run examples/two-generals.yaml --set faults=none --set target.timeout=2s --set target.attempt_timeout=5s
 
 target:
   kind: two-generals
@@ -16,6 +18,6 @@ target:
 
 workload: {kind: consensus, concurrency: 4, keys: 4, ops_per_key: 4, values: 1000}
 
-time: 10s
+duration: 10s
 
-faults: [{at: 1s, lasts: 8s, loss: {grudge: halves, share: 20%}}]
+faults: [{at: 1s, duration: 8s, loss: {grudge: halves, share: 20%}}]

@@ -1,5 +1,6 @@
-# A primary and two backups: whoever takes over or goes on alone first has the other shut off.
-# Expected: valid.
+# Fenced failover with three nodes. A node must fence an unresponsive peer before continuing without
+# it.
+# Expected: valid without a planted bug.
 #
 #   duress hunt examples/bugs/fenced.yaml --bug backup-dropped-without-fencing
 
@@ -15,10 +16,10 @@ workload:
   kind: register
   concurrency: 10
 
-time: 3s
+duration: 3s
 
 faults:
-  kinds: [partition, crash, pause, delay]
+  kinds: [partition, kill, pause, delay]
   interval: 300ms
   duration: 100ms
   delay: 80ms

@@ -1,5 +1,6 @@
-# Five Paxos nodes. n1 leads, is followed by n2, and leads again; by then it hears what n3 had answered the first time.
-# Expected: valid.
+# Five Paxos nodes. Leadership moves from n1 to n2 and back, then n1 receives n3's delayed replies
+# to its first ballot.
+# Expected: valid without a planted bug.
 #
 #   duress hunt examples/bugs/paxos-five.yaml --bug answers-to-older-ballot-count
 
@@ -14,20 +15,20 @@ workload:
   kind: register
   concurrency: 10
 
-time: 3s
+duration: 3s
 
 faults:
-  - {at: 0s, lasts: 300ms, partition: {links: [[n1, n2], [n1, n3], [n1, n4], [n1, n5]]}}
-  # n1 leads.
-  - {at: 300ms, lasts: 800ms, partition: {links: [[n2, n3], [n2, n4], [n2, n5], [n3, n4], [n3, n5], [n4, n5]]}}
-  # Only n3 hears it, and answers late.
-  - {at: 1s, lasts: 100ms, partition: {links: [[n1, n2], [n1, n4], [n1, n5]]}}
-  - {at: 1s, lasts: 100ms, delay: {links: [[n3, n1]], one_way: true, by: 480ms}}
-  # n2 leads, and proposes something else, which only n4 hears of.
-  - {at: 1100ms, lasts: 400ms, partition: {links: [[n1, n2], [n1, n3], [n1, n4], [n1, n5], [n3, n2], [n3, n4], [n3, n5], [n4, n5]]}}
-  - {when: {node: n2, becomes: primary}, lasts: 2s, partition: {links: [[n2, n5]]}}
-  # n1 leads again, with n3 and n5, and hears the late answers. n3 has gone before it hears anything new.
-  - {at: 1500ms, lasts: 90ms, partition: {links: [[n1, n2], [n1, n4], [n3, n2], [n3, n4], [n3, n5], [n4, n5]]}}
-  - {when: {node: n1, becomes: primary, nth: 2}, lasts: 100ms, crash: n3}
-  # Of those who are left one has heard n2.
-  - {at: 1590ms, lasts: 1410ms, partition: {links: [[n1, n2], [n1, n3], [n1, n4], [n5, n2], [n5, n3], [n5, n4]]}}
+  - {at: 0s, duration: 300ms, partition: {links: [[n1, n2], [n1, n3], [n1, n4], [n1, n5]]}}
+  # n1 is elected.
+  - {at: 300ms, duration: 800ms, partition: {links: [[n2, n3], [n2, n4], [n2, n5], [n3, n4], [n3, n5], [n4, n5]]}}
+  # Only n3 receives n1's proposals, and its replies are delayed.
+  - {at: 1s, duration: 100ms, partition: {links: [[n1, n2], [n1, n4], [n1, n5]]}}
+  - {at: 1s, duration: 100ms, delay: {links: [[n3, n1]], one_way: true, by: 480ms}}
+  # n2 is elected and proposes other values, which reach only n4.
+  - {at: 1100ms, duration: 400ms, partition: {links: [[n1, n2], [n1, n3], [n1, n4], [n1, n5], [n3, n2], [n3, n4], [n3, n5], [n4, n5]]}}
+  - {when: {node: n2, becomes: leader}, duration: 2s, partition: {links: [[n2, n5]]}}
+  # n3 and n5 re-elect n1, which receives the delayed replies. n3 is killed before any new proposal arrives.
+  - {at: 1500ms, duration: 90ms, partition: {links: [[n1, n2], [n1, n4], [n3, n2], [n3, n4], [n3, n5], [n4, n5]]}}
+  - {when: {node: n1, becomes: leader, nth: 2}, duration: 100ms, kill: n3}
+  # The remaining majority includes a node that accepted n2's values.
+  - {at: 1590ms, duration: 1410ms, partition: {links: [[n1, n2], [n1, n3], [n1, n4], [n5, n2], [n5, n3], [n5, n4]]}}

@@ -1,5 +1,6 @@
-# Three Paxos nodes. What the others answer the first leader is late by more than their patience with a silent one;
-# then it is cut off, and hears old answers while another one leads. Expected: valid.
+# Three Paxos nodes. Replies to the leader are delayed beyond the election timeout. The leader is
+# then partitioned, and receives old replies after it has been replaced.
+# Expected: valid without a planted bug.
 #
 #   duress hunt examples/bugs/paxos-late-answers.yaml --bug read-joins-round-under-way
 
@@ -17,14 +18,14 @@ workload:
   concurrency: 12
   keys: 1
 
-time: 3s
+duration: 3s
 
 faults:
-  # The first leader hears the others later and later, and never misses them for long.
-  - {at: 500ms, lasts: 2500ms, delay: {links: [{from: backups, to: primary}], one_way: true, by: 60ms}}
-  - {at: 600ms, lasts: 2400ms, delay: {links: [{from: backups, to: primary}], one_way: true, by: 120ms}}
-  - {at: 750ms, lasts: 2250ms, delay: {links: [{from: backups, to: primary}], one_way: true, by: 180ms}}
-  - {at: 950ms, lasts: 2050ms, delay: {links: [{from: backups, to: primary}], one_way: true, by: 240ms}}
-  - {at: 1200ms, lasts: 1800ms, delay: {links: [{from: backups, to: primary}], one_way: true, by: 300ms}}
-  # Cut off, it hears them for a while after another has begun to lead.
-  - {at: 2s, lasts: 1s, partition: {grudge: primary-alone, clients: split}}
+  # Increase the delay gradually, so that the leader never times out.
+  - {at: 500ms, duration: 2500ms, delay: {links: [{from: followers, to: leader}], one_way: true, by: 60ms}}
+  - {at: 600ms, duration: 2400ms, delay: {links: [{from: followers, to: leader}], one_way: true, by: 120ms}}
+  - {at: 750ms, duration: 2250ms, delay: {links: [{from: followers, to: leader}], one_way: true, by: 180ms}}
+  - {at: 950ms, duration: 2050ms, delay: {links: [{from: followers, to: leader}], one_way: true, by: 240ms}}
+  - {at: 1200ms, duration: 1800ms, delay: {links: [{from: followers, to: leader}], one_way: true, by: 300ms}}
+  # Delayed replies keep arriving after a new leader is elected.
+  - {at: 2s, duration: 1s, partition: {grudge: leader-alone, clients: split}}

@@ -1,5 +1,6 @@
-# Three Paxos nodes that snapshot all the time, so that whoever missed a little is sent a snapshot,
-# on links so slow that it may come late. Expected: valid.
+# Three Paxos nodes with frequent snapshots and slow links, so that lagging nodes receive outdated
+# snapshots.
+# Expected: valid without a planted bug.
 #
 #   duress hunt examples/bugs/paxos-late-snapshots.yaml --bug commit-index-regresses
 
@@ -15,7 +16,7 @@ workload:
   kind: register
   concurrency: 10
 
-time: 3s
+duration: 3s
 
 faults:
   kinds: {delay: 3, partition: 1}

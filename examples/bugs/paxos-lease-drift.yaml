@@ -1,6 +1,6 @@
-# Three Paxos nodes that answer reads from leases as long as their patience with a silent leader.
-# Clocks run at wrong rates, within what the target says it can stand; leaders are cut off, and some
-# clients with them. Expected: valid.
+# Three Paxos nodes with a read lease as long as the election timeout. Clocks drift within the
+# configured bound, and leaders are partitioned with some clients.
+# Expected: valid without a planted bug.
 #
 #   duress hunt examples/bugs/paxos-lease-drift.yaml --bug lease-ignores-clock-drift
 
@@ -9,18 +9,18 @@ target:
   nodes: 3
   reads: lease
   lease: 300ms
-  max_clock_drift_ppm: 600000   # clocks may be wrong by half: what a hunt draws is within this
+  max_clock_drift_ppm: 600000   # hunts keep clock drift within this bound
   attempt_timeout: 100ms
 
 workload:
   kind: register
   concurrency: 10
 
-time: 3s
+duration: 3s
 
 faults:
   kinds: [partition]
   interval: 1s
   duration: 800ms
-  grudges: [primary-alone, primary-minority]
+  grudges: [leader-alone, leader-minority]
   clients: split

@@ -1,5 +1,6 @@
-# Three Paxos nodes that answer reads from long leases. First one follower loses the leader, n1, and when its grant
-# has run out, the other one does. That one has granted a lease that holds for a while. Expected: valid.
+# Three Paxos nodes with long read leases. One follower loses its link to n1. After its grant
+# expires, the other follower loses its link while its own grant is still valid.
+# Expected: valid without a planted bug.
 #
 #   duress hunt examples/bugs/paxos-lease-grants.yaml --bug candidate-ignores-own-grant
 
@@ -17,8 +18,8 @@ workload:
   concurrency: 10
   keys: 1
 
-time: 16s
+duration: 16s
 
 faults:
-  - {at: 1s, lasts: 15s, partition: {links: [[n1, n3]]}}
-  - {at: 8s, lasts: 8s, partition: {links: [[n1, n2]]}}
+  - {at: 1s, duration: 15s, partition: {links: [[n1, n3]]}}
+  - {at: 8s, duration: 8s, partition: {links: [[n1, n2]]}}

@@ -1,5 +1,5 @@
-# Five Paxos nodes that answer reads from leases. Leaders are cut off together with one follower, and some clients
-# with them; the others soon ask elsewhere. Expected: valid.
+# Five Paxos nodes with lease reads. Leaders are partitioned with one follower and some clients.
+# Expected: valid without a planted bug.
 #
 #   duress hunt examples/bugs/paxos-lease-minority.yaml --bug lease-from-one-answer
 
@@ -17,11 +17,11 @@ workload:
   concurrency: 10
   keys: 2
 
-time: 3s
+duration: 3s
 
 faults:
   kinds: [partition]
   interval: 500ms
   duration: 400ms
-  grudges: [primary-minority]
+  grudges: [leader-minority]
   clients: split

@@ -1,6 +1,6 @@
-# A leader that answers reads from its lease is paused, is cut off from the other nodes while it
-# sleeps, and wakes up when they have another leader: what had arrived before it fell asleep says
-# nothing of now. Expected: valid.
+# A Paxos leader with lease reads is paused and partitioned. It resumes after a new election, and
+# must not renew its lease from replies that arrived before the partition.
+# Expected: valid without a planted bug.
 #
 #   duress hunt examples/bugs/paxos-lease-pause.yaml --bug lease-counted-from-answer
 
@@ -16,8 +16,8 @@ workload:
   kind: register
   concurrency: 10
 
-time: 8s
+duration: 8s
 
 faults:
-  - {at: 2s, lasts: 1500ms, pause: primary}
-  - {at: 2040ms, lasts: 4s, partition: primary-alone}
+  - {at: 2s, duration: 1500ms, pause: leader}
+  - {at: 2040ms, duration: 4s, partition: leader-alone}

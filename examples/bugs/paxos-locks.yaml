@@ -1,5 +1,6 @@
-# Locks with leases, kept by three Paxos nodes; clients come late. The resource looks at no token, so
-# that two holders at once do harm. Expected: valid.
+# Leased locks on three Paxos nodes, with delayed clients. Fencing is off, so overlapping holders
+# are a violation.
+# Expected: valid without a planted bug.
 #
 #   duress hunt examples/bugs/paxos-locks.yaml --bug lock-released-by-stale-holder
 
@@ -22,10 +23,10 @@ workload:
   work: 1ms
   fencing: false
 
-time: 3s
+duration: 3s
 
 faults:
-  kinds: [partition, crash, pause, delay]
+  kinds: [partition, kill, pause, delay]
   interval: 300ms
   duration: 200ms
   overlap: 2

@@ -1,4 +1,5 @@
-# Four Paxos nodes that are cut in halves: two of four are no majority. Expected: valid.
+# Four Paxos nodes under partitions. Neither side of a 2-2 split has a majority.
+# Expected: valid without a planted bug.
 #
 #   duress hunt examples/bugs/paxos-of-four.yaml --bug off-by-one-majority
 
@@ -13,7 +14,7 @@ workload:
   kind: register
   concurrency: 10
 
-time: 3s
+duration: 3s
 
 faults:
   kinds: [partition, pause]

@@ -1,5 +1,5 @@
-# Three Paxos nodes whose power fails, on disks that are slow at times. What a node has promised,
-# accepted or acknowledged must be on its disk before it says so. Expected: valid.
+# Three Paxos nodes under power losses and slow disks. A node must sync its state before replying.
+# Expected: valid without a planted bug.
 #
 #   duress hunt examples/bugs/paxos-power-cuts.yaml --bug ack-before-durable
 
@@ -15,11 +15,11 @@ workload:
   kind: register
   concurrency: 10
 
-time: 3s
+duration: 3s
 
 faults:
-  kinds: [crash, partition]
+  kinds: [kill, partition]
   interval: 300ms
   duration: 100ms
   overlap: 2
-  crash: [one, minority, primary, majority, all]
+  kill: [one, minority, leader, majority, all]

@@ -1,6 +1,6 @@
-# Two of three Paxos nodes, n1 and n3, can't hear each other, and the disk of the one between them is slow. Whenever n3
-# is elected, the power of n2, which has voted for it, fails, and then n2 hears only n1 for a while: what it had promised
-# must hold. Expected: valid.
+# Three Paxos nodes. The link n1-n3 is cut, and n2 has a slow disk. When n3 is elected, n2 loses
+# power and can then reach only n1. Its Paxos promise to n3 must survive.
+# Expected: valid without a planted bug.
 #
 #   duress hunt examples/bugs/paxos-promises.yaml --bug promise-before-durable
 
@@ -16,10 +16,10 @@ workload:
   concurrency: 3
   keys: 2
 
-time: 9s
+duration: 9s
 
 faults:
-  - {at: 1s, lasts: 8s, partition: {links: [[n1, n3]]}}
-  - {at: 1s, lasts: 8s, slow-disk: {who: n2, by: 15ms}}
-  - {when: {node: n3, becomes: primary}, lasts: 20ms, power-loss: n2}
-  - {when: {node: n3, becomes: primary}, lasts: 1s, partition: {links: [[n2, n3]]}}
+  - {at: 1s, duration: 8s, partition: {links: [[n1, n3]]}}
+  - {at: 1s, duration: 8s, slow-disk: {hosts: n2, by: 15ms}}
+  - {when: {node: n3, becomes: leader}, duration: 20ms, power-loss: n2}
+  - {when: {node: n3, becomes: leader}, duration: 1s, partition: {links: [[n2, n3]]}}

@@ -1,5 +1,6 @@
-# Five Paxos nodes. n3 writes slowly what only n1 has sent it, and has promised n2 to follow it by then; when that
-# is on its disk, it hears from n2, and not yet what that one proposes. Expected: valid.
+# Five Paxos nodes. n3 promises n2's ballot while it is still syncing entries from n1. It must not
+# acknowledge those entries under n2's ballot.
+# Expected: valid without a planted bug.
 #
 #   duress hunt examples/bugs/paxos-slow-disks.yaml --bug acceptance-outlives-promise
 
@@ -14,19 +15,19 @@ workload:
   kind: register
   concurrency: 10
 
-time: 3s
+duration: 3s
 
 faults:
-  # n1 leads.
-  - {at: 0s, lasts: 1s, partition: {links: [[n2, n3], [n2, n4], [n2, n5], [n3, n4], [n3, n5], [n4, n5]]}}
-  # Only n3 hears it, and writes slowly.
-  - {at: 1s, lasts: 780ms, slow-disk: {who: n3, by: 300ms}}
-  - {at: 1s, lasts: 780ms, partition: {links: [[n1, n2], [n1, n4], [n1, n5], [n3, n4], [n3, n5]]}}
-  - {at: 1s, lasts: 180ms, partition: {links: [[n4, n5]]}}
-  - {at: 1100ms, lasts: 680ms, partition: {links: [[n1, n3]]}}
-  # n2 leads instead; n3 has promised, and hears of what it proposes only later.
-  - {when: {node: n2, becomes: primary}, lasts: 350ms, partition: {links: [[n2, n3]], one_way: true}}
-  - {when: {node: n2, becomes: primary}, lasts: 600ms, slow-disk: {who: n5, by: 1s}}
-  # And is all that n1 and n5 can ask.
-  - {at: 1780ms, lasts: 50ms, power-loss: [n3, n5]}
-  - {at: 1780ms, lasts: 1220ms, partition: {links: [[n2, n1], [n2, n3], [n2, n5], [n4, n1], [n4, n3], [n4, n5]]}}
+  # n1 is elected.
+  - {at: 0s, duration: 1s, partition: {links: [[n2, n3], [n2, n4], [n2, n5], [n3, n4], [n3, n5], [n4, n5]]}}
+  # Only n3 receives n1's proposals, and syncs them slowly.
+  - {at: 1s, duration: 780ms, slow-disk: {hosts: n3, by: 300ms}}
+  - {at: 1s, duration: 780ms, partition: {links: [[n1, n2], [n1, n4], [n1, n5], [n3, n4], [n3, n5]]}}
+  - {at: 1s, duration: 180ms, partition: {links: [[n4, n5]]}}
+  - {at: 1100ms, duration: 680ms, partition: {links: [[n1, n3]]}}
+  # n2 is elected with n3's vote, but its proposals reach n3 late.
+  - {when: {node: n2, becomes: leader}, duration: 350ms, partition: {links: [[n2, n3]], one_way: true}}
+  - {when: {node: n2, becomes: leader}, duration: 600ms, slow-disk: {hosts: n5, by: 1s}}
+  # n1, n3 and n5 form the next majority.
+  - {at: 1780ms, duration: 50ms, power-loss: [n3, n5]}
+  - {at: 1780ms, duration: 1220ms, partition: {links: [[n2, n1], [n2, n3], [n2, n5], [n4, n1], [n4, n3], [n4, n5]]}}

@@ -1,5 +1,5 @@
-# The same while leaders die, are paused and cut off, so that others take over with transactions under way.
-# Expected: valid, that is snapshot isolation with snapshots that are never stale.
+# Strong snapshot isolation on three Paxos nodes, with failovers during transactions.
+# Expected: valid without a planted bug.
 #
 #   duress hunt examples/bugs/paxos-snapshot-fail-over.yaml --bug stale-snapshot-after-fail-over
 
@@ -15,9 +15,9 @@ workload:
   kind: list-append
   concurrency: 10
 
-time: 4s
+duration: 4s
 
 faults:
-  kinds: [partition, crash, pause]
+  kinds: [partition, kill, pause]
   interval: 400ms
   duration: 200ms

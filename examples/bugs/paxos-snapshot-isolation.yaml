@@ -1,5 +1,6 @@
-# Three Paxos nodes whose transactions read when they begin, and are refused if somebody overtakes them.
-# Nothing but load. Expected: valid, that is snapshot isolation with snapshots that are never stale.
+# Strong snapshot isolation on three Paxos nodes. Transactions abort on write conflicts. Load alone
+# exposes the bug.
+# Expected: valid without a planted bug.
 #
 #   duress hunt examples/bugs/paxos-snapshot-isolation.yaml --bug lost-update-at-retry
 
@@ -12,4 +13,4 @@ workload:
   kind: list-append
   concurrency: 8
 
-time: 2s
+duration: 2s

@@ -1,5 +1,5 @@
-# Three Paxos nodes that snapshot all the time, so that whoever missed a little is sent a snapshot,
-# and clients who repeat what is not answered soon. Expected: valid.
+# Three Paxos nodes with frequent snapshots, and clients that retry after a short timeout.
+# Expected: valid without a planted bug.
 #
 #   duress hunt examples/bugs/paxos-snapshots.yaml --bug client-table-lost-in-snapshot
 
@@ -15,10 +15,10 @@ workload:
   kind: register
   concurrency: 10
 
-time: 3s
+duration: 3s
 
 faults:
-  kinds: [partition, crash, pause, delay]
+  kinds: [partition, kill, pause, delay]
   interval: 200ms
   duration: 100ms
   overlap: 2

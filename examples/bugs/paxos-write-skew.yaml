@@ -1,5 +1,6 @@
-# Three Paxos nodes under transactions that read two registers and write one of them. Nothing but load.
-# Expected: valid, that is strictly serializable.
+# Strict serializability on three Paxos nodes. Each transaction reads two registers and writes one.
+# Load alone exposes the bug.
+# Expected: valid without a planted bug.
 #
 #   duress hunt examples/bugs/paxos-write-skew.yaml --bug write-skew-let-through
 
@@ -11,4 +12,4 @@ workload:
   kind: write-skew
   concurrency: 6
 
-time: 2s
+duration: 2s

@@ -1,5 +1,6 @@
-# Locks with short leases that are renewed for longer, kept by a quorum of three nodes that are killed and restarted
-# while clients hold them. The resource looks at no token, so that two holders at once do harm. Expected: valid.
+# Quorum locks whose renewals lengthen the lease, on three nodes that restart while the lock is
+# held. Fencing is off, so overlapping holders are a violation.
+# Expected: valid without a planted bug.
 #
 #   duress hunt examples/bugs/quorum-locks-renewals.yaml --bug longer-renewal-not-written
 
@@ -22,11 +23,11 @@ workload:
   work: 1ms
   fencing: false
 
-time: 3s
+duration: 3s
 
 faults:
-  kinds: [crash, partition]
+  kinds: [kill, partition]
   interval: 200ms
   duration: 60ms
   overlap: 2
-  crash: [majority, all]
+  kill: [majority, all]

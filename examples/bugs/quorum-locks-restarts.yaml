@@ -1,5 +1,6 @@
-# Locks with leases, kept by a quorum of three nodes that are killed and restarted while clients hold them. The
-# resource looks at no token, so that two holders at once do harm. Expected: valid.
+# Quorum locks on three nodes that restart while the lock is held. Fencing is off, so overlapping
+# holders are a violation.
+# Expected: valid without a planted bug.
 #
 #   duress hunt examples/bugs/quorum-locks-restarts.yaml --bug lock-lease-forgotten-on-restart
 
@@ -21,11 +22,11 @@ workload:
   work: 1ms
   fencing: false
 
-time: 3s
+duration: 3s
 
 faults:
-  kinds: [crash]
+  kinds: [kill]
   interval: 200ms
   duration: 60ms
   overlap: 2
-  crash: [majority, all]
+  kill: [majority, all]

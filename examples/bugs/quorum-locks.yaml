@@ -1,5 +1,6 @@
-# Locks with leases, kept by a quorum of three nodes; clients come late. The resource looks at no token, so
-# that two holders at once do harm. Expected: valid.
+# Quorum locks on three nodes, with delayed clients. Fencing is off, so overlapping holders are a
+# violation.
+# Expected: valid without a planted bug.
 #
 #   duress hunt examples/bugs/quorum-locks.yaml --bug lock-released-by-stale-holder
 
@@ -21,10 +22,10 @@ workload:
   work: 1ms
   fencing: false
 
-time: 3s
+duration: 3s
 
 faults:
-  kinds: [partition, crash, pause, delay]
+  kinds: [partition, kill, pause, delay]
   interval: 300ms
   duration: 200ms
   overlap: 2

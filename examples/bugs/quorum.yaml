@@ -1,4 +1,5 @@
-# Registers on three replicas, read and written at majorities, without a leader. Expected: valid.
+# Leaderless registers on three replicas, with majority reads and writes.
+# Expected: valid without a planted bug.
 #
 #   duress hunt examples/bugs/quorum.yaml --bug tie-broken-by-arrival
 
@@ -13,10 +14,10 @@ workload:
   kind: register
   concurrency: 10
 
-time: 3s
+duration: 3s
 
 faults:
-  kinds: [partition, crash, pause, delay]
+  kinds: [partition, kill, pause, delay]
   interval: 200ms
   duration: 100ms
   overlap: 2

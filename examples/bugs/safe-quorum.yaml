@@ -1,10 +1,10 @@
-# Majorities of five nodes.
-# Hunts draw its timeouts and snapshots. Expected: valid, with every workload that it serves.
+# Majority quorums on five nodes. Hunts vary the timeouts and the snapshot interval.
+# Expected: valid with every supported workload.
 #
 #   duress hunt examples/bugs/safe-quorum.yaml --workload set
 
 target: {kind: quorum}
 
 faults:
-  kinds: [partition, crash, pause, delay, loss, reorder, duplicate, reset, flap, power-loss, slow-disk, crash-loop, full-disk, sync-fails]
+  kinds: [partition, kill, pause, delay, loss, reorder, duplicate, reset, flap, power-loss, slow-disk, crash-loop, full-disk, sync-fails]
   overlap: 3

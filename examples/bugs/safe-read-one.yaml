@@ -1,10 +1,11 @@
-# Three replicas among five nodes, all written and one read.
-# Hunts draw its timeouts and snapshots. Expected: valid, with every workload that it serves.
+# Three replicas on five nodes, with R = 1 and W = 3. Hunts vary the timeouts and the snapshot
+# interval.
+# Expected: valid with every supported workload.
 #
 #   duress hunt examples/bugs/safe-read-one.yaml --workload set
 
 target: {kind: quorum, replicas: 3, read_quorum: 1, write_quorum: 3}
 
 faults:
-  kinds: [partition, crash, pause, delay, loss, reorder, duplicate, reset, flap, power-loss, slow-disk, crash-loop, full-disk, sync-fails]
+  kinds: [partition, kill, pause, delay, loss, reorder, duplicate, reset, flap, power-loss, slow-disk, crash-loop, full-disk, sync-fails]
   overlap: 3

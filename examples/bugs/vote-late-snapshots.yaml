@@ -1,5 +1,6 @@
-# A primary and two backups that elect. n2 has what n1 and it had agreed on, and something of its own behind it; n1 sends
-# it a snapshot that ends before both. Expected: valid.
+# Failover by vote with three nodes. n2's log has committed entries followed by divergent ones. n1
+# sends it a snapshot that ends before both.
+# Expected: valid without a planted bug.
 #
 #   duress hunt examples/bugs/vote-late-snapshots.yaml --bug snapshot-replaces-whole-log
 
@@ -16,19 +17,19 @@ workload:
   kind: register
   concurrency: 10
 
-time: 3500ms
+duration: 3500ms
 
 faults:
-  # n3 falls behind n1, which leads, and n2. Both start again, n1 with more than it could pass on.
-  - {at: 1s, lasts: 300ms, partition: {links: [[n3, n1], [n3, n2]]}}
-  - {at: 1250ms, lasts: 1050ms, partition: {links: [[n1, n2]]}}
-  - {at: 1300ms, lasts: 20ms, crash: [n1, n2]}
-  # n2 leads, alone.
-  - {at: 1300ms, lasts: 650ms, partition: {links: [[n1, n3]]}}
-  - {when: {node: n2, becomes: primary}, lasts: 600ms, partition: {links: [[n2, n3]]}}
-  # n1 leads instead, thanks to n3, and sends n2 what it has applied.
-  - {at: 1950ms, lasts: 495ms, partition: {links: [[n2, n3]]}}
-  - {when: {node: n1, becomes: primary}, lasts: 1s, partition: {links: [[n1, n3]]}}
-  - {at: 2300ms, lasts: 500ms, delay: {links: [[n1, n2]], by: 40ms}}
-  # And is gone before the rest has arrived.
-  - {at: 2445ms, lasts: 1s, crash: n1}
+  # n3 falls behind. n1 (the primary) and n2 restart, n1 with unreplicated entries.
+  - {at: 1s, duration: 300ms, partition: {links: [[n3, n1], [n3, n2]]}}
+  - {at: 1250ms, duration: 1050ms, partition: {links: [[n1, n2]]}}
+  - {at: 1300ms, duration: 20ms, kill: [n1, n2]}
+  # n2 is elected and then isolated.
+  - {at: 1300ms, duration: 650ms, partition: {links: [[n1, n3]]}}
+  - {when: {node: n2, becomes: leader}, duration: 600ms, partition: {links: [[n2, n3]]}}
+  # n1 is elected with n3's vote and sends n2 a snapshot.
+  - {at: 1950ms, duration: 495ms, partition: {links: [[n2, n3]]}}
+  - {when: {node: n1, becomes: leader}, duration: 1s, partition: {links: [[n1, n3]]}}
+  - {at: 2300ms, duration: 500ms, delay: {links: [[n1, n2]], by: 40ms}}
+  # n1 is killed before the entries after the snapshot arrive.
+  - {at: 2445ms, duration: 1s, kill: n1}

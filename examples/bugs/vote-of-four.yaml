@@ -1,4 +1,5 @@
-# A primary and three backups that are cut in halves: two of four are no majority. Expected: valid.
+# A primary and three backups under partitions. Neither side of a 2-2 split has a majority.
+# Expected: valid without a planted bug.
 #
 #   duress hunt examples/bugs/vote-of-four.yaml --bug off-by-one-majority
 
@@ -14,7 +15,7 @@ workload:
   kind: register
   concurrency: 10
 
-time: 3s
+duration: 3s
 
 faults:
   kinds: [partition, pause]

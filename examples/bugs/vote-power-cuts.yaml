@@ -1,5 +1,6 @@
-# A primary and two backups whose power fails, on disks that are slow at times. What a node has
-# promised, stored or acknowledged must be on its disk before it says so. Expected: valid.
+# A primary and two backups under power losses and slow disks. A node must sync its state before
+# replying.
+# Expected: valid without a planted bug.
 #
 #   duress hunt examples/bugs/vote-power-cuts.yaml --bug leader-counts-itself-before-durable
 
@@ -16,11 +17,11 @@ workload:
   kind: register
   concurrency: 10
 
-time: 4s
+duration: 4s
 
 faults:
-  kinds: [crash, partition]
+  kinds: [kill, partition]
   interval: 300ms
   duration: 100ms
   overlap: 2
-  crash: [one, minority, primary, majority, all]
+  kill: [one, minority, leader, majority, all]

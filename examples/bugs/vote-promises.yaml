@@ -1,5 +1,6 @@
-# A primary is cut off, and just when another node is elected, the power of the one that voted fails and the new
-# primary is cut off instead: what was promised before must hold after. Expected: valid.
+# The primary is partitioned. As soon as a successor is elected, it is partitioned too and its voter
+# loses power. The vote must survive the restart.
+# Expected: valid without a planted bug.
 #
 #   duress hunt examples/bugs/vote-promises.yaml --bug promise-before-durable
 
@@ -15,9 +16,9 @@ workload:
   kind: register
   concurrency: 10
 
-time: 8s
+duration: 8s
 
 faults:
-  - {at: 2s, lasts: 2s, partition: primary-alone}
-  - {when: {becomes: primary}, lasts: 3s, partition: primary-alone}
-  - {when: {becomes: primary}, lasts: 20ms, crash: backup}
+  - {at: 2s, duration: 2s, partition: leader-alone}
+  - {when: {becomes: leader}, duration: 3s, partition: leader-alone}
+  - {when: {becomes: leader}, duration: 20ms, kill: follower}

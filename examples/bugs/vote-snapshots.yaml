@@ -1,5 +1,6 @@
-# A primary and two backups that are killed and restarted again and again, from snapshots, and clients
-# who repeat what is not answered soon. Expected: valid.
+# A primary and two backups that repeatedly restart from snapshots, and clients that retry after a
+# short timeout.
+# Expected: valid without a planted bug.
 #
 #   duress hunt examples/bugs/vote-snapshots.yaml --bug client-table-lost-in-snapshot
 
@@ -18,11 +19,11 @@ workload:
   keys: 2
   mix: {read: 20, write: 60, cas: 20}
 
-time: 4s
+duration: 4s
 
 faults:
-  kinds: [crash]
+  kinds: [kill]
   interval: 200ms
   duration: 60ms
   overlap: 2
-  crash: [primary, majority, all]
+  kill: [leader, majority, all]

@@ -1,5 +1,6 @@
-# A primary and two backups that vote on every change of primary and on every write, with slow disks,
-# power cuts, and clients who repeat what is not answered soon. Expected: valid.
+# A primary and two backups with majority votes for failovers and writes, under slow disks, power
+# losses and client retries.
+# Expected: valid without a planted bug.
 #
 #   duress hunt examples/bugs/vote.yaml --bug promotion-without-catch-up
 
@@ -16,10 +17,10 @@ workload:
   kind: register
   concurrency: 10
 
-time: 3s
+duration: 3s
 
 faults:
-  kinds: [partition, crash, pause, delay]
+  kinds: [partition, kill, pause, delay]
   interval: 200ms
   duration: 100ms
   overlap: 2
