@@ -48,3 +48,13 @@ pub(crate) fn collect_errors(results: impl IntoIterator<Item = Result<(), String
     let errors: Vec<String> = results.into_iter().filter_map(Result::err).collect();
     if errors.is_empty() { Ok(()) } else { Err(errors.join("\n")) }
 }
+
+/// Runs a command and returns its standard output.
+pub(crate) fn capture(command: &mut Command) -> Result<String, String> {
+    let program = command.get_program().display().to_string();
+    let output = command.output().map_err(|error| format!("cannot run `{program}`: {error}"))?;
+    if !output.status.success() {
+        return Err(format!("`{program}` failed: {}\n{}", output.status, String::from_utf8_lossy(&output.stderr)));
+    }
+    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+}

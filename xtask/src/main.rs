@@ -10,6 +10,7 @@ mod new;
 mod scripts;
 mod test;
 
+use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
@@ -43,11 +44,14 @@ enum Task {
         #[arg(long)]
         check: bool,
     },
-    /// Build a static binary, target/release/duress-PROCESSOR
+    /// Build release archives, Debian packages and checksums in target/dist
     Dist {
-        /// The processor architecture
-        #[arg(default_value = std::env::consts::ARCH, value_parser = ["x86_64", "aarch64"])]
-        processor: String,
+        /// The architectures [default: all whose Rust target is installed]
+        #[arg(value_parser = dist::ARCHITECTURES)]
+        architectures: Vec<String>,
+        /// Package this binary instead of building one; requires exactly one architecture
+        #[arg(long, value_name = "FILE")]
+        binary: Option<PathBuf>,
     },
     /// Create a plugin from a template and register it in the binary
     New {
@@ -65,7 +69,7 @@ fn main() -> ExitCode {
         Task::Test { filters } => test::run(&root, &filters),
         Task::Check { only } => check::run(&root, &only),
         Task::Docs { check } => docs::run(&root, check),
-        Task::Dist { processor } => dist::run(&root, &processor),
+        Task::Dist { architectures, binary } => dist::run(&root, &architectures, binary.as_deref()),
         Task::New { kind, name } => new::create(&root, kind, &name).map(|created| print!("{created}")),
     };
     match done {

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use crate::command::{collect_errors, execute, tool};
 
-const EXEMPT: &str = include_str!("../../.ci/lint-exempt.txt");
+const EXEMPT: &str = ".ci/lint-exempt.txt";
 
 const RUFF: &str = "ruff check --no-cache --quiet";
 const MYPY: &str = "mypy --strict --ignore-missing-imports --cache-dir=target/mypy";
@@ -14,9 +14,13 @@ const SHELLCHECK: &str = "shellcheck --external-sources";
 pub(crate) fn lint(root: &Path) -> Result<(), String> {
     let listed = tool(root, "git", &["ls-files", "-z", "--cached", "--others", "--exclude-standard"]).output();
     let listed = listed.ok().filter(|git| git.status.success()).ok_or("`git ls-files` failed")?;
+    let exempt = fs::read_to_string(root.join(EXEMPT)).map_err(|error| format!("cannot read {EXEMPT}: {error}"))?;
     let mut results = Vec::new();
     // One file at a time, because mypy refuses two scripts with the same name.
     for file in String::from_utf8_lossy(&listed.stdout).split_terminator('\0') {
+        if exempt.lines().any(|exempt| exempt == file) {
+            continue;
+        }
         let Ok(text) = fs::read_to_string(root.join(file)) else { continue };
         for linter in linters(file, &text) {
             let words: Vec<&str> = linter.split(' ').collect();
@@ -31,9 +35,7 @@ fn linters(file: &str, text: &str) -> &'static [&'static str] {
     let shebang = text.strip_prefix("#!").and_then(|rest| rest.lines().next()).unwrap_or_default();
     let runs_with = |programs: &[&str]| shebang.split(['/', ' ']).any(|word| programs.contains(&word));
     let is_test = file.split('/').any(|part| part == "tests" || part.starts_with("test_"));
-    if EXEMPT.lines().any(|exempt| exempt == file) {
-        &[]
-    } else if file.ends_with(".py") || runs_with(&["python", "python3"]) {
+    if file.ends_with(".py") || runs_with(&["python", "python3"]) {
         if is_test { &[RUFF] } else { &[RUFF, MYPY] }
     } else if file.ends_with(".sh") || runs_with(&["sh", "bash"]) {
         &[SHELLCHECK]
@@ -57,10 +59,10 @@ mod tests {
     }
 
     #[test]
-    fn exempt_files_exist_and_are_skipped() {
-        for file in EXEMPT.lines().filter(|line| !line.starts_with('#')) {
+    fn exempt_files_exist() {
+        let exempt = fs::read_to_string(crate::command::root().join(EXEMPT)).unwrap();
+        for file in exempt.lines().filter(|line| !line.starts_with('#')) {
             assert!(crate::command::root().join(file).is_file(), "{file} has moved or was deleted");
-            assert!(linters(file, "").is_empty());
         }
     }
 }

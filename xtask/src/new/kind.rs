@@ -35,7 +35,7 @@ impl Kind {
             Kind::Target => ("target", "targets", TARGET_LIST, "hunt --seeds 100 --target"),
             Kind::Workload => ("workload", "workloads", "CRATE::WORKLOADS", "run --time 5s --workload"),
             Kind::Checker => ("checker", "checkers", "CRATE::CHECKERS", "check RUN --model"),
-            Kind::Backend => ("backend", "harness/deploy", "CRATE::BACKENDS", "run --time 5s --faults crash --world"),
+            Kind::Backend => ("backend", "harness/deploy", "CRATE::BACKENDS", "run --time 5s --faults kill --backend"),
         };
         Template { name, parent, list, usage }
     }

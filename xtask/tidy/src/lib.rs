@@ -7,6 +7,7 @@ mod cycles;
 mod dependencies;
 mod layout;
 mod modules;
+mod publishing;
 mod purity;
 mod tokens;
 mod workspace;

@@ -62,7 +62,7 @@ pub(crate) fn rust_files(folder: &Path) -> Vec<(String, String)> {
     for path in std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()) {
         let name = path.file_name().unwrap().to_string_lossy();
         let is_output = name == "duress-runs" || (name == "target" && folder.join("Cargo.toml").exists());
-        if path.is_dir() && !is_output && !name.starts_with('.') {
+        if path.is_dir() && !path.is_symlink() && !is_output && !name.starts_with('.') {
             files.extend(rust_files(&path));
         } else if name.ends_with(".rs") {
             files.push((relative(&path), std::fs::read_to_string(&path).unwrap()));

@@ -31,7 +31,7 @@ struct TemplateBackend;
 
 /// The error for a fault family that this backend does not support.
 fn unsupported(family: FaultFamily) -> UnsupportedFamily {
-    let why = "template-backend does not support them yet; use --faults crash, or another --world".into();
+    let why = "template-backend does not support them yet; use --faults kill, or another --backend".into();
     UnsupportedFamily { family, needs: "a backend that supports them".into(), why }
 }
 
@@ -41,7 +41,7 @@ impl Backend for TemplateBackend {
     }
 
     fn about(&self) -> &'static str {
-        "plain processes of this machine"
+        "local processes without isolation"
     }
 
     fn lacks(&self, family: FaultFamily, _: &Placement) -> Option<UnsupportedFamily> {
@@ -121,7 +121,7 @@ impl Deployment for LoopbackHosts {
     fn spawn(&self, host: &str, spec: ProcessSpec) -> Result<Arc<dyn Process>, Error> {
         match self.hosts.contains_key(host) {
             true => Ok(Arc::new(process::ChildProcess::start(spec)?)),
-            false => Err(Error::failed(format!("there is no host {host}"))),
+            false => Err(Error::failed(format!("unknown host {host}"))),
         }
     }
 

@@ -1,0 +1,19 @@
+//! Rules that keep the workspace ready for a release.
+
+use std::fs::read_to_string;
+
+use crate::workspace::{assert_none, root};
+
+#[test]
+fn the_stated_rust_version_is_the_tested_one() {
+    let toolchain = read_to_string(root().join("rust-toolchain.toml")).unwrap();
+    assert!(toolchain.contains(concat!("channel = \"", env!("CARGO_PKG_RUST_VERSION"), ".")), "{toolchain}");
+}
+
+#[test]
+fn instructions_name_the_current_version() {
+    let version = env!("CARGO_PKG_VERSION");
+    let files = ["CHANGELOG.md", "docs/install.md", "docs/ci.md", "examples/ci/github.yml", "examples/ci/gitlab.yml"];
+    let outdated = files.iter().filter(|file| !read_to_string(root().join(file)).unwrap().contains(version));
+    assert_none(outdated.map(|file| format!("{file} does not mention version {version}")));
+}
