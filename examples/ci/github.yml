@@ -1,9 +1,8 @@
-# GitHub Actions: copy it to .github/workflows/duress.yml, and put your repository's suite in place of this one.
+# GitHub Actions: copy this file to .github/workflows/duress.yml, and set the paths of your two suites.
 name: duress
 on:
   push: {branches: [main]}
   pull_request:
-  # Every night a longer look for what nobody has thought of.
   schedule: [{cron: "17 2 * * *"}]
 permissions:
   contents: read
@@ -13,20 +12,27 @@ jobs:
     runs-on: ubuntu-24.04
     strategy:
       fail-fast: false
-      matrix: {part: [1, 2]}
+      matrix: {shard: [1, 2]}
     steps:
       - uses: actions/checkout@v4
-      - uses: OWNER/duress@main
+      # Hunts save their failing seeds only if this directory exists.
+      - run: mkdir -p duress-seeds
+      - uses: OWNER/duress@v0.2.0
         id: duress
         with:
-          suite: duress/suite.yaml
-          partition: hash:${{ matrix.part }}/2
-          time: ${{ github.event_name == 'schedule' && '120m' || '15m' }}
-      - name: Findings beside the code
+          # The suite sets the length of each hunt. The time limit is only an upper bound.
+          suite: ${{ github.event_name == 'schedule' && 'examples/ci/nightly.yaml' || 'examples/ci/suite.yaml' }}
+          time-limit: ${{ github.event_name == 'schedule' && '120m' || '15m' }}
+          shard: ${{ matrix.shard }}/${{ strategy.job-total }}
+      - name: Upload findings to code scanning
         if: always() && hashFiles(steps.duress.outputs.sarif) != ''
         uses: github/codeql-action/upload-sarif@v3
-        with: {sarif_file: "${{ steps.duress.outputs.sarif }}", category: "duress-${{ matrix.part }}"}
-      - name: Reports, findings and histories
+        with: {sarif_file: "${{ steps.duress.outputs.sarif }}", category: "duress-${{ matrix.shard }}"}
+      - name: Upload reports and histories
         if: always()
         uses: actions/upload-artifact@v4
-        with: {name: "duress-${{ matrix.part }}", path: duress-runs, retention-days: 14}
+        with: {name: "duress-${{ matrix.shard }}", path: duress-runs, retention-days: 14}
+      - name: Upload failing seeds
+        if: always()
+        uses: actions/upload-artifact@v4
+        with: {name: "duress-seeds-${{ matrix.shard }}", path: duress-seeds, if-no-files-found: ignore}

@@ -1,19 +1,19 @@
-# What must hold on every change: `duress suite examples/ci/suite.yaml`. It takes some seconds.
+# A short suite for every change: `duress suite examples/ci/suite.yaml`. Fixed seeds make it repeatable.
 name: example
 runs:
-  # A majority vote keeps its promises whatever fails.
+  # Paxos stays linearizable when nodes crash.
   - scenario: ../paxos-crashes.yaml
     hunt: 5s
     seed: 1
-  # The split brain is found: a tester that finds nothing may just be blind.
+  # A known bug must be detected. This entry tests the test setup.
   - name: split-brain-is-found
     scenario: ../atc-split-brain.yaml
-    world: sim
+    backend: sim
     seed: 1
     expect: {invalid: linearizable}
-  # The same with a vote is no split brain.
+  # Failover by majority vote prevents the split brain.
   - name: no-split-brain-by-vote
     scenario: ../atc-split-brain.yaml
-    world: sim
+    backend: sim
     seed: 1
     set: {target.failover: vote}

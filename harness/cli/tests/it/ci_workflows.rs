@@ -44,9 +44,12 @@ fn workflows_fit_their_hosts() {
     );
     let gitlab = json!({ "type": "object", "properties": { "stages": {}, "variables": texts, "default": {}, "include": {}, "workflow": {} },
         "additionalProperties": job });
-    for (file, schema) in
-        [("examples/ci/github.yml", github), ("action.yml", action), ("examples/ci/gitlab.yml", gitlab)]
-    {
+    for (file, schema) in [
+        (".github/workflows/release.yml", github.clone()),
+        ("examples/ci/github.yml", github),
+        ("action.yml", action),
+        ("examples/ci/gitlab.yml", gitlab),
+    ] {
         let text = std::fs::read_to_string(root().join(file)).unwrap();
         let workflow: Value = serde_yaml::from_str(&text).unwrap();
         let validator = jsonschema::validator_for(&schema).unwrap();
