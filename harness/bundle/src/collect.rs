@@ -29,7 +29,10 @@ pub(crate) fn run_directory(from: &Path) -> Result<RunDir, Failure> {
         Ok(directory) if directory.scenario().is_file() => Ok(directory),
         _ => match check::find_run(from)? {
             Some(directory) => Ok(directory),
-            None => Err(Failure::Usage(format!("{} is neither a run, a hunt nor a finding", from.display()))),
+            None => Err(Failure::Usage(format!(
+                "{} is not a run directory, a hunt directory or a repro file",
+                from.display()
+            ))),
         },
     }
 }
@@ -118,7 +121,7 @@ fn read_repro(engine: &Engine, path: &Path) -> Result<Repro, Failure> {
     let repro = repro.map_err(|error| Failure::Usage(error.to_string()))?;
     assemble::require_simulatable(engine, &repro.case.scenario)?;
     if let Some(mismatch) = trace::repro_mismatch(&repro, &simulator(engine).simulate(&repro.case)) {
-        engine.warn(&format!("warning: {}: {mismatch}. The file is packed as it is.", path.display()));
+        engine.warn(&format!("warning: {}: {mismatch}. The file is packed unchanged.", path.display()));
     }
     Ok(repro)
 }

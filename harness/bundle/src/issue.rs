@@ -18,15 +18,15 @@ use crate::portable::PortableScenario;
 const MAX_LINES: usize = 30;
 
 const CONTENTS: &str = "
-## What is in this file
+## Bundle contents
 
-| file | |
+| file | contents |
 |---|---|
-| `report.html` | everything about the run, to be opened in a browser |
-| `scenario.yaml`, `*.repro.yaml` | what was run, in full |
+| `report.html` | the HTML report |
+| `scenario.yaml`, `*.repro.yaml` | the complete scenario |
 | `files/` | the scripts and configuration that the scenario refers to |
-| `history.jsonl` | every operation, fault and measurement, a line each |
-| `nodes/*/log` | what the nodes logged |
+| `history.jsonl` | every operation, fault and measurement, one per line |
+| `nodes/*/log` | node logs |
 | `manifest.json` | versions, machine, hashes |
 ";
 
@@ -50,7 +50,7 @@ impl Issue<'_> {
         let summary = repro.map(|repro| &repro.summary).or(failed_report.map(|report| &report.summary));
         let (system, details) = self.system();
         let headline = format!("{system}: {}", summary.map_or("no violation was found", String::as_str));
-        let mut text = format!("# {}\n\n## What was tested\n\n", self.inline(&headline));
+        let mut text = format!("# {}\n\n## System under test\n\n", self.inline(&headline));
         // A minimized repro has only the faults in its schedule.
         let run = match repro.map(|repro| repro.case.schedule.len()) {
             None => scenario::describe(scenario),
@@ -62,14 +62,14 @@ impl Issue<'_> {
         self.block(&mut text, &details);
 
         let property = repro.map(|repro| repro.property.name()).or(failed_report.map(|report| &*report.checker));
-        let _ = writeln!(text, "## What was expected\n\n{}\n", explain_property(property.unwrap_or_default()));
+        let _ = writeln!(text, "## Expected behavior\n\n{}\n", explain_property(property.unwrap_or_default()));
         let facts = scenario.target.facts();
-        for (label, claim) in [("promises", &facts.promises), ("assumes", &facts.assumes)] {
+        for (label, claim) in [("Guarantees", &facts.promises), ("Assumptions", &facts.assumes)] {
             if !claim.is_empty() {
-                let _ = writeln!(text, "What this configuration {label}: {}\n", self.inline(claim));
+                let _ = writeln!(text, "{label}: {}\n", self.inline(claim));
             }
         }
-        text.push_str("## What happened\n\n");
+        text.push_str("## Actual behavior\n\n");
         match (repro, failed_report) {
             (Some(repro), _) => self.counterexample(&mut text, repro),
             (None, Some(report)) => self.block(&mut text, &report.explanation),
@@ -90,32 +90,32 @@ impl Issue<'_> {
             return format!("{name} replay {file}");
         }
         if self.simulated {
-            return format!("unzip -p {file} scenario.yaml | {name} run /dev/stdin --world sim");
+            return format!("unzip -p {file} scenario.yaml | {name} run /dev/stdin --backend sim");
         }
         let consent = if self.portable.is_some() { " --allow-programs" } else { "" };
         let needs_images = self.scenario.target.kind() == "compose" || self.scenario.hosts.image.is_some();
-        let world = if needs_images { " --world docker" } else { "" };
+        let world = if needs_images { " --backend docker" } else { "" };
         // The scenario configures both the cluster and its clients, so any value works as a password.
         let required = self.portable.into_iter().flat_map(PortableScenario::required).zip(1..);
         let variables: String =
             required.map(|(secret, number)| format!("{0}=\"${{{0}:-stand-in-{number}}}\" ", secret.variable)).collect();
-        format!("{variables}{name} replay {file}{consent}{world} --times 10")
+        format!("{variables}{name} replay {file}{consent}{world} --runs 10")
     }
 
     fn instructions(&self, text: &mut String, file: &Path) {
         let _ = writeln!(
             text,
-            "## How to see it again\n\nDuress {} runs a cluster, injects faults, and checks what clients saw. With it:\n",
+            "## Steps to reproduce\n\nDuress {} runs a cluster, injects faults and checks the client history. Run:\n",
             program::version()
         );
         let command = self.command(file);
         let fence = "`".repeat(command.matches('`').count().max(2) + 1);
         let remark = match (self.repro, self.simulated) {
-            (Some(_), _) => "This is a simulation: it gives the same run every time, and `--trace` shows each message.",
+            (Some(_), _) => "The simulation is deterministic. Add `--trace` to print every message.",
             (None, true) => {
-                "This is a simulation: the version that stored it gives the same run every time. Others may not."
+                "The simulation is deterministic, but another version of Duress may produce a different run."
             }
-            (None, false) => "These are real processes: the faults come at the same times, but not every run may fail.",
+            (None, false) => "The replay uses real processes and the same fault schedule. Some runs may pass.",
         };
         let _ = writeln!(text, "{fence}sh\n{command}\n{fence}\n\n{remark}");
         let Some(portable) = self.portable else { return };
@@ -126,13 +126,13 @@ impl Issue<'_> {
             text.push_str(
                 "\nCredentials were masked. The command uses stand-in values unless you export these variables:\n\n",
             );
-            text.push_str("| variable | stands for |\n|---|---|\n");
+            text.push_str("| variable | used as |\n|---|---|\n");
         }
         for secret in portable.required() {
             let _ = writeln!(text, "| `{}` | {} |", secret.variable, self.inline(&secret.origin));
         }
         if !portable.external.is_empty() {
-            text.push_str("\nThe scenario also needs these paths, which are not in this file:\n\n");
+            text.push_str("\nThe scenario also needs these paths, which are not in the bundle:\n\n");
         }
         for path in &portable.external {
             let _ = writeln!(text, "- {}", markdown(&path.to_string_lossy()));
@@ -161,7 +161,7 @@ impl Issue<'_> {
             lines.push(command.iter().map(|word| shell_word(word).to_string()).collect::<Vec<_>>().join(" "));
             names.push(program_name(&command).unwrap_or(&self.scenario.name));
         }
-        lines.extend(self.scenario.hosts.image.iter().map(|image| format!("in the image {image}")));
+        lines.extend(self.scenario.hosts.image.iter().map(|image| format!("image: {image}")));
         (if names.is_empty() { target.kind().into() } else { names.join(", ") }, lines)
     }
 
@@ -170,7 +170,7 @@ impl Issue<'_> {
         let mut simulator = simulator(self.engine);
         let run = simulator.simulate(&repro.case);
         if let Some(mismatch) = trace::repro_mismatch(repro, &run) {
-            let note = format!("The finding's steps are left out, because {mismatch}.");
+            let note = format!("The finding's steps are omitted because {mismatch}.");
             let _ = writeln!(text, "{}\n\n{}\n", self.inline(&repro.summary), self.inline(&note));
             return;
         }
@@ -212,13 +212,13 @@ fn program_name<'a>(command: &[&'a str]) -> Option<&'a str> {
 fn explain_property(property: &str) -> &'static str {
     match property {
         "linearizable" => {
-            "That every operation takes effect at one moment between question and answer, for all clients alike."
+            "Linearizability: every operation takes effect atomically between its request and its response."
         }
-        "split-brain" => "That no two nodes act as leader at once.",
-        "mutual-exclusion" => "That nobody else gets a lock while somebody holds it.",
-        "unavailable" => "That the cluster serves again once everything is healed.",
-        "convergence" => "That all nodes come to have the same once everything is healed.",
-        "node-ends" | "panic" | "log-patterns" => "That no node fails by itself.",
-        _ => "That no answer contradicts another.",
+        "split-brain" => "At most one node acts as leader at a time.",
+        "mutual-exclusion" => "At most one client holds a lock at a time.",
+        "unavailable" => "The cluster serves requests again after all faults are healed.",
+        "convergence" => "All replicas converge after all faults are healed.",
+        "node-ends" | "panic" | "log-patterns" => "No node crashes or exits unexpectedly.",
+        _ => "All responses satisfy the workload's consistency model.",
     }
 }

@@ -69,7 +69,7 @@ impl Mask {
         for (value, replacement, description) in [
             (&machine.directory, ".", "the current directory (now .)"),
             (&machine.home, "~", "the home directory (now ~)"),
-            (&machine.name, "this-machine", "this machine's name"),
+            (&machine.name, "this-machine", "the host name"),
         ] {
             if is_distinctive(value) {
                 add(value, replacement);

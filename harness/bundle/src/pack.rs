@@ -53,14 +53,14 @@ impl BundleSource {
         let is_stdout = output.as_os_str() == "-";
         let has_programs = engine.target_of(&scenario)?.programs().is_some();
         let portable = has_programs.then(|| PortableScenario::new(&scenario.to_yaml(), include_files)).transpose();
-        let portable = portable.map_err(|e| Failure::infrastructure("can't mask the scenario", e))?;
+        let portable = portable.map_err(|e| Failure::infrastructure("cannot mask the scenario", e))?;
         let no_secrets = Secrets::default();
         let secrets = portable.as_ref().map_or(&no_secrets, |portable| &portable.secrets);
         let mask = Mask::new(secrets, &HostDetails::current())
-            .map_err(|e| Failure::infrastructure("can't mask the run", e))?;
+            .map_err(|e| Failure::infrastructure("cannot mask the run", e))?;
         if secrets.iter().next().is_some() && parts.extract_if(.., |part| part.name == RunDir::CAPTURE).count() > 0 {
             engine.warn(&format!(
-                "warning: {} is left out, because credentials in captured frames can't be masked",
+                "warning: {} is left out, because credentials in captured frames cannot be masked",
                 RunDir::CAPTURE
             ));
         }

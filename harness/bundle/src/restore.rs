@@ -78,7 +78,7 @@ pub(crate) fn unpack(
     let (mut values, mut missing) = (Vec::new(), Vec::new());
     for variable in archive.list("variables") {
         if !is_name(&variable) {
-            return Err(archive.invalid(&format!("{variable:?} is not the name of a variable")));
+            return Err(archive.invalid(&format!("{variable:?} is not a valid variable name")));
         }
         match environment(&variable) {
             Some(value) => values.push((token(&variable), value)),
@@ -95,11 +95,11 @@ pub(crate) fn unpack(
         duress_yaml::from_slice(yaml).map_err(|error| archive.invalid(&format!("scenario.yaml: {error}")))?;
     let files = read_files(archive)?;
 
-    let failed = |error| Failure::infrastructure(&format!("can't unpack the bundle in {}", out.display()), error);
+    let failed = |error| Failure::infrastructure(&format!("cannot unpack the bundle in {}", out.display()), error);
     let root = new_directory(&out.join(UNPACKED)).map_err(failed)?;
     let Some(root_text) = root.to_str() else {
         return Err(Failure::Usage(format!(
-            "a scenario can't refer to {}, which is not UTF-8; choose another --out",
+            "a scenario cannot refer to {}, which is not UTF-8; choose another --runs-dir",
             root.display()
         )));
     };

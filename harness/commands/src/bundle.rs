@@ -14,16 +14,19 @@ use crate::json;
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
-  duress bundle duress-runs/atc/latest               a run: what happened, logs, report, ISSUE.md
-  duress bundle duress-runs/atc-hunt/latest          a hunt with its findings
-  duress bundle linearizable.repro.yaml -o bug.zip   a finding alone
-  duress replay bug.zip                              whoever has it sees the same
+  # Pack a run: history, logs, HTML report and ISSUE.md
+  duress bundle duress-runs/atc/latest
+  # Pack a hunt with its findings
+  duress bundle duress-runs/atc-hunt/latest
+  # Pack one repro file, then reproduce the bug from the bundle
+  duress bundle linearizable.repro.yaml -o bug.zip
+  duress replay bug.zip
 
-What is in it, and what was masked, is listed. --dry-run lists only.";
+The command lists the packed files and the masked credentials.";
 
 #[derive(Debug, Args)]
 pub(crate) struct BundleArgs {
-    /// A run's or a hunt's directory, or a *.repro.yaml file
+    /// A run or hunt directory, or a *.repro.yaml file
     from: PathBuf,
     /// The output file [default: duress-NAME.zip]
     #[arg(short, long, value_name = "FILE")]
@@ -44,7 +47,7 @@ pub(crate) fn bundle(args: &BundleArgs) -> Result<ExitCode, Failure> {
     let output = args.output.as_deref().unwrap_or(source.default_name()).to_owned();
     let is_stdout = output.as_os_str() == "-";
     if args.json && !args.dry_run && is_stdout {
-        return Err(Failure::Usage("--json and `-o -` both want the standard output; name a file by -o".into()));
+        return Err(Failure::Usage("--json and `-o -` both write to standard output; pass a file name to -o".into()));
     }
     let bundle = source.pack(engine(), &output, !args.no_files)?;
     let listed = match (args.dry_run, is_stdout) {
@@ -52,7 +55,7 @@ pub(crate) fn bundle(args: &BundleArgs) -> Result<ExitCode, Failure> {
         (false, true) => bundle.write(&mut io::stdout()),
         (false, false) => bundle.save(&output),
     };
-    let listed = listed.map_err(|e| Failure::infrastructure(&format!("can't write {}", output.display()), e))?;
+    let listed = listed.map_err(|e| Failure::infrastructure(&format!("cannot write {}", output.display()), e))?;
     if args.json {
         let file =
             |file: &BundleEntry| json::FileRow { name: file.name.to_string(), bytes: file.bytes, masked: file.masked };
@@ -69,10 +72,14 @@ pub(crate) fn bundle(args: &BundleArgs) -> Result<ExitCode, Failure> {
         );
     } else if args.dry_run {
         print_listing(&bundle, &listed);
-        println!("nothing was written");
+        println!("Dry run: nothing was written.");
     } else if !is_stdout {
         print_listing(&bundle, &listed);
-        println!("{}: attach it, and begin with its ISSUE.md\nreplay: {}", output.display(), bundle.replay_command);
+        println!(
+            "Wrote {}. Use its ISSUE.md as the text of your bug report.\nReplay: {}",
+            output.display(),
+            bundle.replay_command
+        );
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -82,8 +89,8 @@ fn print_listing(bundle: &Bundle, listed: &[BundleEntry]) {
         let masked = if *masked > 0 { format!("  {masked} masked") } else { String::new() };
         println!("{:>10.1} KiB  {name}{masked}", *bytes as f64 / 1024.0);
     }
-    println!("\nmasked: {}", bundle.masked().join("; "));
+    println!("\nMasked: {}", bundle.masked().join("; "));
     for path in bundle.external_paths() {
-        println!("not included: {}", path.display());
+        println!("Not included: {}", path.display());
     }
 }

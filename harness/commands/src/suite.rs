@@ -19,47 +19,51 @@ use crate::{console, report_files, reports};
 pub(crate) const EXAMPLES: &str = "\
 Examples:
   duress suite examples/ci/suite.yaml
-  duress suite suite.yaml --time 20m --jobs 4 --junit junit.xml
-  duress suite suite.yaml --partition hash:2/5         the second of five machines
-  duress suite suite.yaml --resume                     go on where the last one was ended
-  duress suite suite.yaml --bisect v1.2 main -- make   which commit broke it? Each is built by `make`
+  duress suite suite.yaml --time-limit 20m --jobs 4 --junit junit.xml
+  # Run the second of five shards
+  duress suite suite.yaml --shard 2/5
+  # Continue an interrupted suite
+  duress suite suite.yaml --resume
+  # Find the first bad commit, building each one with make
+  duress suite suite.yaml --bisect v1.2 main -- make
 
-A suite names scenarios and what must come of each:
+A suite lists scenarios and their expected results:
 
   runs:
     - scenario: paxos.yaml                 # expect: valid
     - scenario: atc.yaml
       expect: {invalid: linearizable}
-      world: sim
+      backend: sim
     - scenario: queue.yaml
       hunt: 60s
       expect: {known: https://example.org/issues/7 until 2027-01-31}
       set: {target.nodes: 5}
 
-Only what the infrastructure failed is tried again. Exit codes: 0 everything as expected; 1 something
-else came of a scenario; 2 of some it can't be told, or time was over; 254 the harness failed; 255 usage.";
+Only infrastructure failures are retried. An unmet expectation makes the suite
+exit with 1. Unknown results and entries skipped at the time limit make it exit
+with 2. See `duress explain ci`.";
 
 #[derive(Debug, Args)]
 pub(crate) struct SuiteArgs {
-    /// The suite's file
+    /// The suite file
     file: PathBuf,
     /// Number of entries to run in parallel [default: half the cores]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=256))]
     jobs: Option<u16>,
     /// Time limit for the whole suite; entries that have not started by then are unknown
-    #[arg(long, value_name = "DURATION")]
+    #[arg(long = "time-limit", alias = "time", value_name = "DURATION")]
     time: Option<String>,
     /// Free memory required to start an entry while others are running, such as 2GiB
     #[arg(long, value_name = "SIZE", value_parser = size)]
     memory: Option<u64>,
-    /// Run only one shard of the entries, such as hash:2/5 for the second of five
-    #[arg(long, value_name = "PART")]
+    /// Run only one shard of the entries, such as 2/5 for the second of five
+    #[arg(long = "shard", alias = "partition", value_name = "INDEX/COUNT")]
     partition: Option<Partition>,
     /// Reuse the last results of entries whose scenario, files, expectation and Duress binary are unchanged
     #[arg(long)]
     resume: bool,
     /// Directory for stored runs
-    #[arg(long, value_name = "DIR", default_value = "duress-runs")]
+    #[arg(long = "runs-dir", alias = "out", value_name = "DIR", default_value = "duress-runs")]
     out: PathBuf,
     /// Print the results as JSON instead of a summary
     #[arg(long)]
@@ -81,7 +85,7 @@ pub(crate) fn suite(args: &SuiteArgs) -> Result<ExitCode, Failure> {
     if let Some([good, bad]) = args.bisect.as_deref() {
         return run_bisection(args, &suite, good, bad);
     }
-    let time = args.time.as_ref().map(|text| scenario::duration("--time", text)).transpose()?;
+    let time = args.time.as_ref().map(|text| scenario::duration("--time-limit", text)).transpose()?;
     let ReportArgs { no_report, junit, sarif, markdown } = &args.reports;
     let options = Options {
         jobs: args.jobs,
@@ -109,7 +113,7 @@ pub(crate) fn suite(args: &SuiteArgs) -> Result<ExitCode, Failure> {
     } else {
         println!("\n{}", outcome.summary());
         if directory.report().is_file() {
-            println!("the whole story: {}", directory.report().display());
+            println!("Report: {}", directory.report().display());
         }
     }
     let code = reports::publish_with_exit_code(&args.reports, &outcome.ci_reports(), verdict, args.json);
@@ -123,9 +127,13 @@ fn show_progress(args: &SuiteArgs, progress: Progress<'_>) {
         Progress::CiReports(finished) => report_files::progress(&args.reports, finished),
         _ if args.json => {}
         Progress::Started { name, count, reused, outdated, directory } => {
-            println!("{name}: {count} scenarios, {reused} done before; kept in {}", directory.display());
+            println!(
+                "Suite {name}: {} to run, {reused} reused\nRun directory: {}",
+                count - reused,
+                directory.display()
+            );
             if !outdated.is_empty() {
-                println!("run again because their inputs may have changed: {}", outdated.join(", "));
+                println!("Rerunning entries whose inputs may have changed: {}", outdated.join(", "));
             }
             println!();
         }
@@ -133,14 +141,14 @@ fn show_progress(args: &SuiteArgs, progress: Progress<'_>) {
     }
 }
 
-/// `ok       atc   12.3 s  As expected: …`.
+/// `ok       atc   12.3 s  Expected violation: …`.
 fn result_line(result: &EntryResult) -> String {
     let label = match result.verdict {
         Verdict::Valid => "ok",
         Verdict::Unknown => "unknown",
         Verdict::Invalid => "FAILED",
     };
-    let tries = if result.tries > 1 { format!(" ({} tries)", result.tries) } else { String::new() };
+    let tries = if result.tries > 1 { format!(" ({} attempts)", result.tries) } else { String::new() };
     format!("{label:<8} {:<24} {:>6.1} s{tries}  {}", result.name, result.seconds, result.words)
 }
 
@@ -150,6 +158,7 @@ fn run_bisection(args: &SuiteArgs, suite: &Suite, good: &str, bad: &str) -> Resu
         build: &args.build,
         time: args.time.clone(),
         jobs: args.jobs,
+        memory: args.memory,
         out: &args.out,
     };
     let show = |tested: &TestedCommit| {
@@ -175,9 +184,9 @@ fn run_bisection(args: &SuiteArgs, suite: &Suite, good: &str, bad: &str) -> Resu
         };
         console::json(None, &output);
     } else if unsure == 0 {
-        println!("\nThe first bad commit is {bad} of {date}: {subject}");
+        println!("\nThe first bad commit is {bad} ({date}): {subject}");
     } else {
-        println!("\nIt is {bad:.10} ({subject}) or one of {unsure} before it of which it can't be told.");
+        println!("\nThe first bad commit is {bad:.10} ({subject}) or one of {unsure} skipped commits before it.");
     }
     Ok(if unsure == 0 { ExitCode::SUCCESS } else { exit::code_for(Verdict::Unknown) })
 }

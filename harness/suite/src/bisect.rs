@@ -27,6 +27,8 @@ pub struct Options<'a> {
     pub time: Option<String>,
     /// The `--jobs` of each suite run.
     pub jobs: Option<u16>,
+    /// The free memory, in bytes, that an entry needs to start while others are running.
+    pub memory: Option<u64>,
     /// The folder in which runs are stored.
     pub out: &'a Path,
 }
@@ -102,9 +104,7 @@ pub fn bisect(
         let found = test(commit)?;
         if found != result {
             let found = format!("{found:?}").to_lowercase();
-            return Err(Failure::Usage(format!(
-                "{claim} ({commit:.10}) came out {found}: there is nothing to look for"
-            )));
+            return Err(Failure::Usage(format!("cannot bisect: the {claim} commit {commit:.10} tested as {found}")));
         }
     }
     let mut goods = vec![good.clone()];
@@ -130,7 +130,7 @@ pub fn bisect(
 /// Runs git in `folder` and returns its output.
 fn git(folder: &Path, args: &[&str]) -> Result<String, Failure> {
     let spawned = Command::new("git").arg("-C").arg(folder).args(args).stdin(Stdio::null()).output();
-    let finished = spawned.map_err(|e| Failure::infrastructure("can't ask git", e))?;
+    let finished = spawned.map_err(|e| Failure::infrastructure("cannot run git", e))?;
     if !finished.status.success() {
         let stderr = String::from_utf8_lossy(&finished.stderr);
         return Err(Failure::Usage(format!("git {}: {}", args.join(" "), stderr.trim())));
@@ -190,7 +190,7 @@ impl<'a> Worktree<'a> {
 
     fn test_commit(&self, commit: &str) -> Result<TestedCommit, Failure> {
         git(&self.tree, &["checkout", "--quiet", "--force", "--detach", commit])?;
-        let failed = |e| Failure::infrastructure("can't prepare the work tree", e);
+        let failed = |e| Failure::infrastructure("cannot prepare the worktree", e);
         for (from, to) in &self.overlay {
             to.parent().map_or(Ok(()), std::fs::create_dir_all).map_err(failed)?;
             // The commit may have a symbolic link here.
@@ -198,10 +198,10 @@ impl<'a> Worktree<'a> {
         }
         let (result, reason) = match self.build_commit().map_err(failed)? {
             true => self.run_suite().map_err(failed)?,
-            false => (CommitResult::Skipped, format!("it can't be built: {}", self.log.display())),
+            false => (CommitResult::Skipped, format!("build failed; see {}", self.log.display())),
         };
         if self.stop.load(Ordering::SeqCst) {
-            return Err(Failure::Interrupted("before the commit was found".into()));
+            return Err(Failure::Interrupted("interrupted before the first bad commit was found".into()));
         }
         let subject = git(self.root, &["show", "-s", "--format=%s", commit])?;
         Ok(TestedCommit { commit: commit.into(), subject, came: result, words: reason })
@@ -218,9 +218,10 @@ impl<'a> Worktree<'a> {
     /// Runs the suite in the worktree, and returns the result with its reason.
     fn run_suite(&self) -> std::io::Result<(CommitResult, String)> {
         let mut command = Command::new(std::env::current_exe()?);
-        command.arg("suite").arg(&self.overlay[0].1).arg("--json").arg("--out").arg(&self.out);
+        command.arg("suite").arg(&self.overlay[0].1).arg("--json").arg("--runs-dir").arg(&self.out);
         let jobs = self.options.jobs.map(|jobs| jobs.to_string());
-        for (flag, value) in [("--time", &self.options.time), ("--jobs", &jobs)] {
+        let memory = self.options.memory.map(|bytes| bytes.to_string());
+        for (flag, value) in [("--time-limit", &self.options.time), ("--jobs", &jobs), ("--memory", &memory)] {
             command.args(value.iter().flat_map(|value| [flag, value]));
         }
         command.env_remove("GITHUB_ACTIONS").stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -242,7 +243,7 @@ impl<'a> Worktree<'a> {
 impl Drop for Worktree<'_> {
     fn drop(&mut self) {
         if let Err(error) = git(self.root, &["worktree", "remove", "--force", &self.tree.to_string_lossy()]) {
-            self.engine.warn(&format!("the work tree stays: {error}"));
+            self.engine.warn(&format!("warning: cannot remove the worktree: {error}"));
         }
     }
 }

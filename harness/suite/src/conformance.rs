@@ -56,9 +56,9 @@ pub fn run_on_backend(
     files::write(&directory.script(), &files::read(file)?)?;
     let checked = real::execute(engine, backend, &directory, &script.scenario, real::LaunchOptions::QUIET, |_| {})?;
     if checked.interrupted {
-        return Err(Failure::Interrupted(format!("interrupted while {} was played: nothing follows", file.display())));
+        return Err(Failure::Interrupted(format!("interrupted while running {}; no verdict", file.display())));
     }
-    let failed = |e: &dyn std::fmt::Display| Failure::infrastructure("can't read the history back", e);
+    let failed = |e: &dyn std::fmt::Display| Failure::infrastructure("cannot read the history", e);
     let history = std::fs::File::open(directory.history()).map_err(|e| failed(&e))?;
     let stored = jsonl::read(std::io::BufReader::new(history)).map_err(|e| failed(&e))?;
     Ok(script_run(backend.name(), script, &directory, &stored.events, &checked))
@@ -119,8 +119,8 @@ fn unverified(events: &[Event]) -> Vec<String> {
     });
     evidence
         .map(|evidence| {
-            let stage = if evidence.stage == Stage::Start { "at its start" } else { "at its end" };
-            format!("fault {} not proven {stage}: {}", evidence.fault, evidence.what)
+            let stage = if evidence.stage == Stage::Start { "after injection" } else { "after healing" };
+            format!("fault {} not verified {stage}: {}", evidence.fault, evidence.what)
         })
         .collect()
 }
@@ -128,13 +128,14 @@ fn unverified(events: &[Event]) -> Vec<String> {
 /// Describes each unmet expectation, and each line with a single expected result on which the two runs differ.
 pub fn mismatches(script: &Script, runs: &[ScriptRun]) -> Vec<String> {
     let mut mismatches = Vec::new();
-    let ended =
-        |completion: &Option<Completion>| completion.as_ref().map_or_else(|| "never ended".into(), describe_completion);
+    let ended = |completion: &Option<Completion>| {
+        completion.as_ref().map_or_else(|| "never completed".into(), describe_completion)
+    };
     for (at, line) in script.lines.iter().enumerate() {
         for run in runs {
             let ending = &run.completions[at];
             if !ending.as_ref().is_some_and(|ending| line.expects(ending)) {
-                mismatches.push(format!("{}   but in {}: {}", line.text, run.world, ended(ending)));
+                mismatches.push(format!("{}   actual result on {}: {}", line.text, run.world, ended(ending)));
             }
         }
         if let [one, other] = runs
@@ -143,7 +144,7 @@ pub fn mismatches(script: &Script, runs: &[ScriptRun]) -> Vec<String> {
             && !is_equivalent(one, other)
         {
             mismatches.push(format!(
-                "{}   differs: {} or {}",
+                "{}   backends differ: {} versus {}",
                 line.text,
                 describe_completion(one),
                 describe_completion(other)
@@ -161,8 +162,13 @@ pub fn mismatches(script: &Script, runs: &[ScriptRun]) -> Vec<String> {
         expected.sort();
         failed_checkers.sort();
         if expected != failed_checkers {
-            let named = |names: &[String]| if names.is_empty() { "nothing".to_owned() } else { names.join(", ") };
-            mismatches.push(format!("{}: invalid is {}, not {}", run.world, named(&failed_checkers), named(&expected)));
+            let named = |names: &[String]| if names.is_empty() { "none".to_owned() } else { names.join(", ") };
+            mismatches.push(format!(
+                "{}: failed checkers: {}; expected: {}",
+                run.world,
+                named(&failed_checkers),
+                named(&expected)
+            ));
         }
         mismatches.extend(run.unverified.iter().map(|description| format!("{}: {description}", run.world)));
     }

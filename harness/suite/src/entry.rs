@@ -80,29 +80,29 @@ fn run(entry: &Entry, out: &Path, running: &RunningChildren) -> ChildOutput {
     let failure = |error: String| ChildOutput { results: Value::Null, error, failed: true, interrupted: false };
     let mut command = match std::env::current_exe() {
         Ok(program) => Command::new(program),
-        Err(error) => return failure(format!("this program is gone: {error}")),
+        Err(error) => return failure(format!("cannot find the current executable: {error}")),
     };
     command
         .arg(if entry.hunt.is_some() { "hunt" } else { "run" })
         .arg(&entry.scenario)
         .arg("--json")
-        .arg("--out")
+        .arg("--runs-dir")
         .arg(out);
-    let time = if entry.hunt.is_some() { &entry.hunt } else { &entry.time };
+    let time = entry.hunt.as_ref().map_or(("--duration", entry.time.as_ref()), |limit| ("--time-limit", Some(limit)));
     let seed = entry.seed.map(|seed| seed.to_string());
     let world = entry.world.as_ref().filter(|_| entry.hunt.is_none());
-    for (flag, value) in [("--time", time.as_ref()), ("--world", world), ("--seed", seed.as_ref())] {
+    for (flag, value) in [time, ("--backend", world), ("--seed", seed.as_ref())] {
         command.args(value.into_iter().flat_map(|value| [flag, value]));
     }
     command.args(entry.set.iter().flat_map(|one| ["--set", one]));
-    // A hunt's `--time` is the length of the whole hunt; the entry's `time` is that of each run.
+    // In a hunt, the entry's duration applies to each run.
     if let (Some(_), Some(time)) = (&entry.hunt, &entry.time) {
         command.args(["--set", &format!("time={time}")]);
     }
     // Only the suite emits GitHub annotations, not its individual runs.
     command.env_remove("GITHUB_ACTIONS").stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
     match output(&mut command, running) {
-        Err(error) => failure(format!("can't have a process: {error}")),
+        Err(error) => failure(format!("cannot start the run: {error}")),
         Ok(output) => {
             let error = String::from_utf8_lossy(&output.stderr).trim().to_owned();
             let json_error = serde_json::from_str::<Value>(error.lines().last().unwrap_or_default());
@@ -162,7 +162,7 @@ fn evaluate(entry: &Entry, child: &ChildOutput) -> EntryResult {
                     with_verdict(results.verdict).next().map_or_else(String::new, |report| report.summary.clone());
                 (Some(results.verdict), results.class, first)
             }
-            Err(_) => (None, None, "its results can't be read".into()),
+            Err(_) => (None, None, "cannot parse the run's results".into()),
         },
     };
     let Some(verdict) = verdict else { return result };
@@ -187,27 +187,29 @@ fn apply_expectation(
     match (expect, verdict) {
         (_, Verdict::Unknown) => (Verdict::Unknown, class.or(Some(Class::Inconclusive)), summary),
         (Expect::Valid, Verdict::Valid) => (Verdict::Valid, None, summary),
-        (Expect::Valid, Verdict::Invalid) => (Verdict::Invalid, class.or(bug), summary),
-        (Expect::Invalid(None), Verdict::Invalid) => (Verdict::Valid, None, format!("As expected: {summary}")),
+        (Expect::Valid, Verdict::Invalid) => {
+            (Verdict::Invalid, class.or(bug), format!("{} failed: {summary}", failed_checkers.join(", ")))
+        }
+        (Expect::Invalid(None), Verdict::Invalid) => (Verdict::Valid, None, format!("Expected violation: {summary}")),
         (Expect::Invalid(Some(checker)), Verdict::Invalid) if failed_checkers.contains(checker) => {
-            (Verdict::Valid, None, format!("As expected: {summary}"))
+            (Verdict::Valid, None, format!("Expected violation: {summary}"))
         }
         (Expect::Invalid(Some(checker)), Verdict::Invalid) => (
             Verdict::Invalid,
             bug,
-            format!("{} found something, and not {checker}: {summary}", failed_checkers.join(", ")),
+            format!("Expected {checker} to fail, but only {} failed: {summary}", failed_checkers.join(", ")),
         ),
         (Expect::Invalid(_), Verdict::Valid) => {
-            (Verdict::Invalid, bug, format!("It should have been found invalid, and was valid: {summary}"))
+            (Verdict::Invalid, bug, format!("Expected a violation, but found none: {summary}"))
         }
         (Expect::Known { issue, .. }, Verdict::Valid) => {
-            (Verdict::Valid, None, format!("Valid, though {issue} is known: is it resolved?"))
+            (Verdict::Valid, None, format!("Known issue {issue} did not occur; it may be fixed."))
         }
         (Expect::Known { issue, until }, Verdict::Invalid) if today() <= *until => {
-            (Verdict::Valid, None, format!("Known until {until}, {issue}: {summary}"))
+            (Verdict::Valid, None, format!("Known issue {issue}, allowed until {until}: {summary}"))
         }
         (Expect::Known { issue, until }, Verdict::Invalid) => {
-            (Verdict::Invalid, class.or(bug), format!("Known only until {until}, {issue}: {summary}"))
+            (Verdict::Invalid, class.or(bug), format!("Known issue {issue} expired on {until}: {summary}"))
         }
     }
 }
@@ -220,8 +222,14 @@ pub(crate) fn today() -> String {
 impl EntryResult {
     /// Describes the entry for CI reports.
     pub(crate) fn ci_report(&self, entry: &Entry) -> CiRun {
+        // CI systems track a test by its name, so the name must not depend on the result.
+        let name = match entry.expect {
+            Expect::Valid => "must-be-valid",
+            Expect::Invalid(_) => "must-be-invalid",
+            Expect::Known { .. } => "known-issue",
+        };
         let guarantee = CiCheck {
-            name: "as expected".into(),
+            name: name.into(),
             verdict: self.verdict,
             class: self.class,
             summary: self.words.clone(),

@@ -45,7 +45,7 @@ impl Entry {
         let invalid = |message: String| Failure::Usage(format!("{}: {message}", self.name));
         if let (Some(_), Some(world)) = (&self.hunt, self.world.as_deref().filter(|world| *world != SIM)) {
             return Err(invalid(format!(
-                "a hunt runs in the simulator, not in `world: {world}`; remove one of the two"
+                "a hunt runs in the simulator, not on the {world} backend; remove `hunt` or `backend`"
             )));
         }
         let time = self.time.iter().map(|time| format!("time={time}"));
@@ -59,7 +59,10 @@ impl Entry {
         let checkers: Vec<&str> = checkers.iter().map(|checker| checker.name()).chain(EXTRA_PROPERTIES).collect();
         match checkers.contains(&&**checker) {
             true => Ok(scenario),
-            false => Err(invalid(format!("no judge of it is called {checker}; there are {}", checkers.join(", ")))),
+            false => Err(invalid(format!(
+                "the scenario has no checker named {checker}; its checkers: {}",
+                checkers.join(", ")
+            ))),
         }
     }
 }
@@ -93,10 +96,12 @@ struct RawEntry {
     name: Option<String>,
     #[serde(default)]
     expect: Value,
-    world: Option<String>,
+    #[serde(alias = "world")]
+    backend: Option<String>,
     hunt: Option<String>,
     seed: Option<u64>,
-    time: Option<String>,
+    #[serde(alias = "time")]
+    duration: Option<String>,
     #[serde(default)]
     set: BTreeMap<String, Value>,
 }
@@ -117,11 +122,11 @@ pub fn read(file: &Path) -> Result<Suite, Failure> {
         let name = raw.name.unwrap_or_else(|| stem(&raw.scenario));
         let invalid = |message: String| invalid(format!("runs[{at}] ({name}): {message}"));
         if !names.insert(name.clone()) {
-            return Err(invalid("another entry has this name, too; give it a `name` of its own".into()));
+            return Err(invalid("duplicate entry name; set a unique `name`".into()));
         }
         let scenario = folder.join(&raw.scenario);
         if !scenario.is_file() {
-            return Err(invalid(format!("there is no file {}", scenario.display())));
+            return Err(invalid(format!("scenario file not found: {}", scenario.display())));
         }
         let set = raw.set.iter().map(|(key, value)| Ok(format!("{key}={}", scalar_text(value)?)));
         entries.push(Entry {
@@ -129,10 +134,10 @@ pub fn read(file: &Path) -> Result<Suite, Failure> {
             set: set.collect::<Result<_, String>>().map_err(invalid)?,
             scenario,
             name,
-            world: raw.world,
+            world: raw.backend,
             hunt: raw.hunt,
             seed: raw.seed,
-            time: raw.time,
+            time: raw.duration,
         });
     }
     Ok(Suite { name: raw.name.unwrap_or_else(|| stem(file)), retries: raw.retries.unwrap_or(2), entries })
@@ -143,13 +148,13 @@ fn scalar_text(value: &Value) -> Result<String, String> {
         Value::String(text) => Ok(text.clone()),
         Value::Bool(flag) => Ok(flag.to_string()),
         Value::Number(number) => Ok(number.to_string()),
-        _ => Err("`set` takes texts, numbers, true and false".into()),
+        _ => Err("values in `set` must be strings, numbers or booleans".into()),
     }
 }
 
 /// Parses `valid`, `invalid`, `invalid: CHECKER`, or `known: ISSUE until YYYY-MM-DD`.
 fn expect(value: &Value) -> Result<Expect, String> {
-    const FORMS: &str = "`expect` is valid, invalid, {invalid: JUDGE} or {known: ISSUE until YYYY-MM-DD}";
+    const FORMS: &str = "`expect` must be valid, invalid, {invalid: CHECKER} or {known: ISSUE until YYYY-MM-DD}";
     let (word, argument) = match value {
         Value::Null => return Ok(Expect::Valid),
         Value::String(text) => match text.split_once(':') {
@@ -168,14 +173,14 @@ fn expect(value: &Value) -> Result<Expect, String> {
         ("known", Some(argument)) => {
             let (issue, until) = argument.rsplit_once(" until ").ok_or(FORMS)?;
             let day = humantime::parse_rfc3339_weak(&format!("{} 00:00:00", until.trim()));
-            day.map_err(|_| format!("{until} is no day such as 2027-01-31"))?;
+            day.map_err(|_| format!("invalid date {until}; expected YYYY-MM-DD"))?;
             Ok(Expect::Known { issue: issue.trim().into(), until: until.trim().into() })
         }
         _ => Err(FORMS.into()),
     }
 }
 
-/// A shard of a suite, selected by a hash of the entry names: `hash:2/5` is the second of five.
+/// A shard of a suite, selected by a hash of the entry names: `2/5` (or `hash:2/5`) is the second of five.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Partition {
     part: u64,
@@ -186,11 +191,11 @@ impl std::str::FromStr for Partition {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Partition, String> {
-        let parts = text.strip_prefix("hash:").and_then(|parts| parts.split_once('/'));
+        let parts = text.strip_prefix("hash:").unwrap_or(text).split_once('/');
         let numbers = parts.and_then(|(part, total)| Some((part.parse().ok()?, total.parse().ok()?)));
         match numbers {
             Some((part, total)) if part >= 1 && part <= total => Ok(Partition { part, total }),
-            _ => Err("it is hash:PART/PARTS, such as hash:2/5".into()),
+            _ => Err("expected INDEX/COUNT with 1 <= INDEX <= COUNT, such as 2/5".into()),
         }
     }
 }
@@ -228,7 +233,8 @@ mod tests {
         for name in ["atc", "ring", "bank", "x1", "x2", "x3"] {
             assert_eq!(parts.iter().filter(|part| part.contains(name)).count(), 1, "{name}");
         }
-        for invalid in ["2/5", "hash:0/5", "hash:6/5", "hash:1", "hash:a/b"] {
+        assert_eq!("2/3".parse(), Ok(parts[1]));
+        for invalid in ["0/5", "6/5", "count:2/5", "hash:0/5", "hash:6/5", "hash:1", "hash:a/b"] {
             assert!(invalid.parse::<Partition>().is_err(), "{invalid}");
         }
     }

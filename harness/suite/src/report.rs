@@ -41,8 +41,8 @@ fn summarize(all: &[EntryResult]) -> String {
     let count = |verdict| all.iter().filter(|done| done.verdict == verdict).count();
     let [ok, bad, unknown] = [Verdict::Valid, Verdict::Invalid, Verdict::Unknown].map(count);
     let tries: u32 = all.iter().map(|done| done.tries.saturating_sub(1)).sum();
-    let retried = if tries > 0 { format!("; {tries} were tried again") } else { String::new() };
-    format!("{ok} of {} as expected, {bad} not, {unknown} unknown{retried}", all.len())
+    let retried = if tries > 0 { format!("; retries: {tries}") } else { String::new() };
+    format!("{ok} of {} passed, {bad} failed, {unknown} unknown{retried}", all.len())
 }
 
 pub(crate) fn write_html(engine: &Engine, suite: &Suite, done: &[EntryResult], directory: &RunDir, out: &Path) {

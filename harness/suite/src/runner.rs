@@ -77,7 +77,7 @@ pub fn run(
     }
     suite.entries.retain(is_selected);
     let folder = format!("{}-suite", suite.name);
-    let failed = |e| Failure::infrastructure(&format!("can't make a directory in {}", options.out.display()), e);
+    let failed = |e| Failure::infrastructure(&format!("cannot create a directory in {}", options.out.display()), e);
     let previous = RunDir::latest(&options.out.join(&folder)).filter(|_| options.resume);
     let previous = previous.map(|previous| PreviousResults::read(previous.path())).unwrap_or_default();
     let (reused, outdated) = previous.reusable(&suite.entries, &fingerprints);
@@ -172,7 +172,7 @@ impl SuiteRunner<'_> {
         entries
             .iter()
             .zip(done)
-            .map(|(entry, done)| done.unwrap_or_else(|| skipped(entry, "It was not begun.")))
+            .map(|(entry, done)| done.unwrap_or_else(|| skipped(entry, "Skipped: the entry did not start.")))
             .collect()
     }
 
@@ -214,9 +214,9 @@ impl SuiteRunner<'_> {
         let stop = || self.stop.load(Ordering::SeqCst);
         if stop() {
             let reason = if self.is_past_deadline() {
-                "Time was over before it began."
+                "Skipped: the suite reached its time limit."
             } else {
-                "The suite was ended before it began."
+                "Skipped: the suite was interrupted."
             };
             return skipped(entry, reason);
         }
@@ -226,7 +226,7 @@ impl SuiteRunner<'_> {
     /// Records and reports the result of the entry at index `at`.
     fn record(&self, at: usize, done: &EntryResult) {
         if let Err(error) = self.journal.append(done, self.fingerprints[at].as_deref()) {
-            self.engine.warn(&format!("what came of {} is not kept: {error}", done.name));
+            self.engine.warn(&format!("warning: cannot save the result of {}: {error}", done.name));
         }
         (self.progress)(Progress::Finished(done));
     }

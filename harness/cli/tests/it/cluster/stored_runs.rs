@@ -25,7 +25,7 @@ fn follow_issue(workspace: &Workspace, bundle: &str) -> (Option<i32>, String) {
     assert_eq!(shell(&format!("python3 -m zipfile -e \"{bundle}\" unpacked && ! grep -r made-up unpacked")), Some(0));
     let issue = workspace.read("unpacked/ISSUE.md");
     let command = issue.lines().skip_while(|line| *line != "```sh").nth(1).unwrap();
-    (shell(&command.replace("--times 10", "--times 1")), issue)
+    (shell(&command.replace("--runs 10", "--runs 1")), issue)
 }
 
 #[requires("userns", "python3")]
