@@ -54,6 +54,9 @@ fn part(history: &TransactionHistory, transactions: &[u32]) -> Option<Transactio
                 StepOp::Read(_) | StepOp::Unseen => {}
             }
         }
+        if let Some(timestamp) = history.commits.get(*transaction as usize) {
+            builder.committed(builder.len() as u32, *timestamp);
+        }
         builder.end(history.transactions[*transaction as usize]);
     }
     let mut part = builder.finish().ok()?;

@@ -1,6 +1,7 @@
 //! Independently verifies results from the raw steps. Deliberately simple: it shares no version order, graph or code
 //! with the checker.
 
+mod key_orders;
 mod schedules;
 mod views;
 
@@ -9,6 +10,7 @@ use std::time::Instant;
 
 use duress_checker_api::isolation::{Order, Phenomenon};
 
+use self::key_orders::WriterPairs;
 use self::schedules::ScheduleSearch;
 use crate::anomaly::{Anomaly, AnomalyEvidence, CycleEdge, EdgeEvidence};
 use crate::history::{NONE, StepOp, TransactionHistory, TransactionKind, TransactionOutcome, TransactionStep};
@@ -38,7 +40,8 @@ fn writers<'h>(history: &'h TransactionHistory, steps: &'h [TransactionStep]) ->
     steps.iter().filter_map(|step| returned(history, step)).flatten().map(|version| history.writer[*version as usize])
 }
 
-/// Confirms an anomaly. Linear in the steps of the transactions involved, or O(n) if any is indeterminate.
+/// Confirms an anomaly. Linear in the steps of the transactions involved, or O(n) per edge if any is indeterminate or a
+/// key order is assumed.
 pub fn verify(history: &TransactionHistory, anomaly: &Anomaly) -> VerifyResult {
     let confirmed = verify_within(history, anomaly, None)?;
     require(confirmed, || "the counterexample has too many transactions to confirm".into())
@@ -65,21 +68,21 @@ pub fn verify_within(history: &TransactionHistory, anomaly: &Anomaly, until: Opt
             if transactions.len() > MAX_PERMUTED {
                 return Ok(false);
             }
-            let mut order = transactions.clone();
-            require(!verifier.some_order(&mut order, 0, anomaly.order), || "there is an order after all".into())?;
+            let (mut order, required) = (transactions.clone(), key_orders::required_pairs(history, transactions));
+            require(!verifier.some_order(&mut order, 0, anomaly.order, &required), || "a valid order exists".into())?;
         }
         AnomalyEvidence::Together(transactions) if transactions.len() > MAX_SCHEDULED => return Ok(false),
         AnomalyEvidence::Together(transactions) => {
             let snapshots = anomaly.phenomenon == Phenomenon::NoSnapshots;
             let mut search = ScheduleSearch::new(history, transactions, snapshots, anomaly.order, until);
-            require(!search.can_complete(0), || "there is an order after all".into())?;
+            require(!search.can_complete(0), || "a valid order exists".into())?;
             return Ok(search.budget > 0);
         }
     }
     Ok(!passed(until))
 }
 
-/// Confirms that running the transactions serially in `order` reproduces all reads. O(micro-operations + elements).
+/// Confirms that running the transactions serially in `order` reproduces all reads and satisfies the assumed key order.
 pub fn replay(history: &TransactionHistory, order: &[u32]) -> VerifyResult {
     let mut lists: HashMap<u32, Vec<u32>> = HashMap::new();
     let mut done = vec![false; history.len()];
@@ -96,12 +99,15 @@ pub fn replay(history: &TransactionHistory, order: &[u32]) -> VerifyResult {
                 StepOp::List { from, length } => state[..] == *history.list(from, length),
                 StepOp::Unseen => true,
             };
-            require(fits, || format!("transaction {transaction} would have read something else of key {}", step.key))?;
+            require(fits, || {
+                format!("transaction {transaction} would have read a different value of key {}", step.key)
+            })?;
         }
     }
     let missing =
         (0..history.len()).find(|at| !done[*at] && history.transactions[*at].end == TransactionOutcome::Committed);
-    require(missing.is_none(), || format!("{missing:?} was committed and is not in the order"))
+    require(missing.is_none(), || format!("{missing:?} was committed and is not in the order"))?;
+    key_orders::verify_order(history, order)
 }
 
 /// Confirms that an order doesn't contradict real time. O(n).
@@ -110,7 +116,9 @@ pub fn in_time(history: &TransactionHistory, order: &[u32]) -> VerifyResult {
     let mut earliest = NONE;
     for transaction in order.iter().rev() {
         let info = history.transactions[*transaction as usize];
-        require(info.invoked < earliest || earliest == NONE, || format!("{transaction} comes too early"))?;
+        require(info.invoked < earliest || earliest == NONE, || {
+            format!("the position of transaction {transaction} contradicts real time")
+        })?;
         earliest = earliest.min(info.completed);
     }
     Ok(())
@@ -123,13 +131,16 @@ struct EvidenceVerifier<'h> {
 
 impl EvidenceVerifier<'_> {
     /// Whether some write order lets every transaction see all writes of its dependencies.
-    fn some_order(&self, order: &mut Vec<u32>, from: usize, sessions: Order) -> bool {
+    fn some_order(&self, order: &mut Vec<u32>, from: usize, sessions: Order, required: &WriterPairs) -> bool {
         if from == order.len() {
-            return !passed(self.until) && self.nothing_missed(order, sessions);
+            let position = |transaction: &u32| order.iter().position(|other| other == transaction);
+            return !passed(self.until)
+                && required.iter().all(|(earlier, later)| position(earlier) < position(later))
+                && self.nothing_missed(order, sessions);
         }
         (from..order.len()).any(|at| {
             order.swap(from, at);
-            let found = self.some_order(order, from + 1, sessions);
+            let found = self.some_order(order, from + 1, sessions, required);
             order.swap(from, at);
             found
         })
@@ -254,7 +265,7 @@ impl EvidenceVerifier<'_> {
                 return Ok(());
             }
             let next = links[(at + 1) % links.len()];
-            require(link.to == next.from, || format!("{link:?} doesn't lead to {next:?}"))?;
+            require(link.to == next.from, || format!("{link:?} does not lead to {next:?}"))?;
             require(self.took_effect(link.from), || format!("{} was not committed", link.from))?;
             self.link(anomaly, link)?;
         }
@@ -278,7 +289,7 @@ impl EvidenceVerifier<'_> {
             }
             _ => true,
         };
-        require(fits, || format!("the cycle is no {}", anomaly.name()))?;
+        require(fits, || format!("the cycle is not a {}", anomaly.name()))?;
         let timed = count(|because| *because == EdgeEvidence::RealTime) > 0;
         let session = count(|because| *because == EdgeEvidence::Session) > 0;
         let fits = match anomaly.order {
@@ -302,7 +313,8 @@ impl EvidenceVerifier<'_> {
                         .history
                         .writer
                         .get(seen as usize)
-                        .is_none_or(|seen| self.history.committed_before(*seen, to));
+                        .is_none_or(|seen| self.history.committed_before(*seen, to))
+                    || key_orders::orders_versions(self.history, seen, missed);
                 later && self.wrote(to, missed) && self.lists(from, key(missed)).any(|list| fits(&list))
             }
             EdgeEvidence::Overwrote { earlier, later, seen_by } => {
@@ -314,15 +326,18 @@ impl EvidenceVerifier<'_> {
                 self.wrote(from, earlier)
                     && self.wrote(to, later)
                     && key(earlier) == key(later)
-                    && match seen_by {
-                        NONE => self.history.committed_before(from, to),
-                        reader if self.history.kind == TransactionKind::Register => {
-                            let mut rest =
-                                self.history.steps(to).iter().skip_while(|step| step.what != StepOp::Read(earlier));
-                            reader == to && rest.any(|step| step.what == StepOp::Write(later))
-                        }
-                        reader => self.is_committed(reader) && self.lists(reader, key(earlier)).any(|list| fits(&list)),
-                    }
+                    && (key_orders::orders_versions(self.history, earlier, later)
+                        || match seen_by {
+                            NONE => self.history.committed_before(from, to),
+                            reader if self.history.kind == TransactionKind::Register => {
+                                let mut rest =
+                                    self.history.steps(to).iter().skip_while(|step| step.what != StepOp::Read(earlier));
+                                reader == to && rest.any(|step| step.what == StepOp::Write(later))
+                            }
+                            reader => {
+                                self.is_committed(reader) && self.lists(reader, key(earlier)).any(|list| fits(&list))
+                            }
+                        })
             }
             EdgeEvidence::Session => self.follows(from, to),
             EdgeEvidence::RealTime => self.history.precedes(from, to),
@@ -335,7 +350,7 @@ impl EvidenceVerifier<'_> {
                 writes_key && self.wrote(to, version) && self.read_despite(anomaly, by, from, key(version), version)
             }
         };
-        require(shown, || format!("{link:?} is not shown"))
+        require(shown, || format!("the history does not support {link:?}"))
     }
 
     fn follows(&self, earlier: u32, later: u32) -> bool {
@@ -400,7 +415,7 @@ impl EvidenceVerifier<'_> {
             _ => false,
         };
         require(shown && self.shows(reader, version), || {
-            format!("transaction {reader}'s read of {version} is no {}", phenomenon.name())
+            format!("transaction {reader}'s read of {version} is not a {}", phenomenon.name())
         })
     }
 
@@ -411,6 +426,11 @@ impl EvidenceVerifier<'_> {
         };
         let writes = |transaction: u32| own(transaction).iter().any(|step| matches!(step.what, StepOp::Write(_)));
         let shown = match phenomenon {
+            Phenomenon::IncompatibleOrder if self.history.kind == TransactionKind::Register => {
+                key_orders::precedes(self.history, first, second)
+                    && (writes(first) || self.lists(first, key).any(|read| !read.is_empty()))
+                    && self.lists(second, key).any(|read| read.is_empty())
+            }
             Phenomenon::IncompatibleOrder => self.lists(first, key).any(|one| {
                 let appended: Vec<u32> = own(second)
                     .iter()

@@ -5,6 +5,7 @@ use std::time::Instant;
 
 use duress_checker_api::isolation::Order;
 
+use super::key_orders::{WriterPairs, required_pairs};
 use super::passed;
 use crate::history::{StepOp, TransactionHistory, TransactionOutcome};
 
@@ -14,6 +15,8 @@ pub(super) struct ScheduleSearch<'h> {
     transactions: &'h [u32],
     snapshots: bool,
     order: Order,
+    /// Writers whose order is given.
+    required: WriterPairs,
     /// Per transaction: 0 not begun, 1 begun, 2 committed.
     done: Vec<u8>,
     /// The writers of each key so far, in commit order.
@@ -37,6 +40,7 @@ impl<'h> ScheduleSearch<'h> {
             transactions,
             snapshots,
             order,
+            required: required_pairs(history, transactions),
             done,
             writers: HashMap::new(),
             budget: 20_000_000,
@@ -114,7 +118,7 @@ impl<'h> ScheduleSearch<'h> {
             // Two writers of a key must not overlap.
             let own = self.writes(at);
             let conflicts = self.done[other] == 1 && self.writes(other).iter().any(|key| own.contains(key));
-            self.done[other] != 2 && (before || conflicts)
+            self.done[other] != 2 && (before || conflicts || self.required.contains(&(earlier, transaction)))
         };
         if (0..self.transactions.len()).any(|other| other != at && must_wait(other)) {
             return false;

@@ -9,7 +9,7 @@ use std::time::Instant;
 
 use duress_checker_api::isolation::{Level, Order};
 
-use super::{Refuted, returned, writers};
+use super::{Refuted, key_orders, returned, writers};
 use crate::history::{NONE, StepOp, TransactionHistory, TransactionKind, TransactionOutcome, TransactionStep};
 
 /// Why the confirmation ended early.
@@ -88,6 +88,10 @@ impl Axioms<'_> {
             }
         }
         self.version_order()?;
+        for (earlier, later) in key_orders::assumed_pairs(history, |_| true) {
+            let stale = || Stop::Refuted(format!("the initial state was read after transaction {earlier}'s write"));
+            self.before.get_mut(later as usize).ok_or_else(stale)?.insert(earlier);
+        }
         self.commit_order().map(drop)
     }
 

@@ -2,6 +2,7 @@
 
 mod exhaustive;
 mod explanations;
+mod key_orders;
 mod metamorphic;
 mod oracle;
 mod random;
@@ -49,7 +50,7 @@ fn agree(history: &TransactionHistory) -> Result<Levels, String> {
         let above = level.implying().iter().find(|above| violated && !report.violated.contains(*above));
         let below = level.implied().iter().find(|below| holds && !report.holds.contains(*below));
         if let Some(other) = above.or(below) {
-            return Err(format!("{level} and {other} don't go together"));
+            return Err(format!("the results for {level} and {other} are inconsistent"));
         }
         if !holds && !violated {
             open = open.union(Levels::single(level));

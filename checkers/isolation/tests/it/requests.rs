@@ -16,7 +16,7 @@ const LISTS: TransactionKind = TransactionKind::ListAppend;
 const REGISTERS: TransactionKind = TransactionKind::Register;
 
 /// The operations of some transactions, with each key and value as written there.
-fn written(kind: TransactionKind, parsed: &[ParsedTransaction]) -> Vec<Operation> {
+pub(crate) fn written(kind: TransactionKind, parsed: &[ParsedTransaction]) -> Vec<Operation> {
     let without_steps: Vec<ParsedTransaction> =
         parsed.iter().map(|parsed| ParsedTransaction { steps: Vec::new(), ..parsed.clone() }).collect();
     let mut operations = operations(&history(kind, &without_steps).unwrap());
@@ -41,7 +41,7 @@ fn written(kind: TransactionKind, parsed: &[ParsedTransaction]) -> Vec<Operation
 }
 
 /// A request from words: a level, `+anomaly` to prohibit, `-anomaly` to allow, or a key order.
-fn request(spec: &str) -> Levels {
+pub(crate) fn request(spec: &str) -> Levels {
     spec.split(' ').fold(Levels::default(), |all, token| match token.split_at(1) {
         ("+", name) => all.prohibiting(name.parse().unwrap()),
         ("-", name) => all.allowing(name.parse().unwrap()),
@@ -54,10 +54,9 @@ fn request(spec: &str) -> Levels {
 fn decision(kind: TransactionKind, operations: &[Operation], request: Levels) -> Decision {
     let mut read = read_any(operations, kind, true, &|_, _| None).unwrap();
     let decision = decide(&mut read, request, Effort::new(None, 1 << 30, false));
-    if request.key_order() == KeyOrder::Unknown {
-        for anomaly in &decision.report.anomalies {
-            assert_eq!(verify(&read.history, anomaly), Ok(()), "{anomaly:?} in {operations:?}");
-        }
+
+    for anomaly in &decision.report.anomalies {
+        assert_eq!(verify(&read.history, anomaly), Ok(()), "{anomaly:?} in {operations:?}");
     }
     decision
 }
