@@ -97,7 +97,7 @@ fn assert_round_trips(history: &Imported) {
     operations(&history.events().events).expect("converted events are well-formed");
     for format in Format::ALL {
         let mut text = Vec::new();
-        let lost = write(history, format, &mut text).expect("memory can be written to");
+        let lost = write(history, format, &mut text).expect("writing to memory cannot fail");
         // These formats deliberately omit operations that carry no information.
         let whole = match format {
             Format::JsonLines | Format::Porcupine => false,

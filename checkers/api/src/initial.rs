@@ -55,10 +55,10 @@ impl std::str::FromStr for Initial {
         }
         let pair = |pair: &str| match pair.split_once('=') {
             Some((key, initial)) => Ok((value(key)?, value(initial)?)),
-            None => Err(format!("{pair} is no key=value")),
+            None => Err(format!("{pair} is not a key=value pair")),
         };
         let pairs = text.split(',').map(pair).collect::<Result<_, String>>()?;
-        Value::map(pairs).map(Initial::Given).map_err(|duplicate| format!("{duplicate} is there twice"))
+        Value::map(pairs).map(Initial::Given).map_err(|duplicate| format!("duplicate key {duplicate}"))
     }
 }
 
@@ -68,7 +68,7 @@ pub const INITIAL: Opt = Opt::text(
     "a value, a map such as x=0,y=0, or any",
     |text| text.parse::<Initial>().is_ok(),
     "nil",
-    "The initial value; any if it is unknown.",
+    "The initial value, or `any` if it is unknown.",
 )
 .unset();
 

@@ -29,12 +29,12 @@ impl Reads {
         }
         let all = self.used + self.discarded;
         if self.used == 0 {
-            downgrade(report, "Every read returned nil and was discarded: nothing to judge.");
+            downgrade(report, "Nothing to check: every read returned nil and was discarded.");
         }
         report.set_metric("discarded_reads", self.discarded as f64);
         report.explanation.retain(|line| !line.starts_with(NOTE));
         report.explanation.push(format!(
-            "{NOTE}{} of {}. Use --nil-read unset if nil means that there was no value.",
+            "{NOTE}{} of {}. Use --nil-read unset if nil means that the key was unset.",
             self.discarded,
             text::count(all, "read")
         ));
@@ -60,7 +60,7 @@ pub fn account(run: &Run<'_>, report: &mut Report) {
     // `exceptions` only counts errors.
     let uses_values = report.checker != "exceptions";
     if uses_values && run.foreign && run.operations.iter().all(is_blank) && !run.operations.iter().any(is_lock) {
-        downgrade(report, "No operation has a value: nothing to judge.");
+        downgrade(report, "Nothing to check: no operation has a value.");
     }
 }
 

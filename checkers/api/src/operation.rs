@@ -29,7 +29,7 @@ pub fn validate_add_result(operation: &Operation) -> Result<(), String> {
     match result {
         Value::Nil | Value::Bool(true) | Value::Text(_) | Value::Keyword(_) => Ok(()),
         result if *result == operation.op.value => Ok(()),
-        result => Err(format!("it gave {result}, which isn't heeded: a count, or that nothing was added")),
+        result => Err(format!("the result {result} is ambiguous: it may be a count, or mean that nothing was added")),
     }
 }
 
@@ -72,6 +72,9 @@ pub fn validate_lock_result(operation: &Operation) -> Result<(), String> {
     };
     match done {
         true => Ok(()),
-        false => Err(format!("a successful {} gave {result}, which says nothing of a lock", operation.op.f)),
+        false => Err(format!(
+            "a successful {} returned {result}, which does not indicate whether the lock is held",
+            operation.op.f
+        )),
     }
 }

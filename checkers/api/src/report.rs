@@ -171,7 +171,7 @@ impl Report {
 
     /// Creates an `unknown` report for an unsupported operation at `location`.
     pub fn unsupported(checker: &str, location: &str, reason: &str) -> Report {
-        let summary = format!("{} has no meaning for {checker}: {reason}.", text::capitalize(location));
+        let summary = format!("{} is not supported by {checker}: {reason}.", text::capitalize(location));
         let mut report = Report::unknown(checker, Class::Inconclusive, summary);
         report.set_metric(Report::UNSUPPORTED, 1.0);
         report
@@ -187,7 +187,11 @@ impl Report {
 
     /// Creates an `unknown` report for a history that never observes the state.
     pub fn no_observations(checker: &str) -> Report {
-        Report::unknown(checker, Class::Inconclusive, "Nothing was read or taken out: nothing to judge.")
+        Report::unknown(
+            checker,
+            Class::Inconclusive,
+            "Nothing to check: the history has no successful read or removal.",
+        )
     }
 
     /// The metric that marks an abandoned search.

@@ -36,14 +36,14 @@ pub fn unfinished(run: &Run<'_>) -> Option<Report> {
         return None;
     }
     if !run.complete {
-        let message = format!("The run was cut short after {}: what it would still have shown is not known.", run.end);
+        let message = format!("The run was interrupted after {}, so its history is incomplete.", run.end);
         return Some(Report::unknown("complete", Class::Inconclusive, message));
     }
     // Recovery cannot be assessed without phases.
     run.phases.iter().find(|(phase, ..)| matches!(phase, Phase::Main | Phase::Recovery))?;
     let last = run.phases.iter().find(|(phase, ..)| *phase == Phase::Final).map(|(_, _, at)| *at);
     let message = match last {
-        None => "not every node answered again".to_string(),
+        None => "some nodes did not recover".to_string(),
         Some(last) => {
             let final_operations =
                 run.operations.iter().zip(&run.spans).rev().take_while(|(_, span)| span.invoked > last);
@@ -51,10 +51,10 @@ pub fn unfinished(run: &Run<'_>) -> Option<Report> {
             if outcomes.is_empty() || outcomes.contains(&Outcome::Ok) {
                 return None;
             }
-            format!("none of {} succeeded", text::count(outcomes.len(), "last question"))
+            format!("none of {} succeeded", text::count(outcomes.len(), "final operation"))
         }
     };
-    let message = format!("Everything was healed, and {message}: what the target still holds is not known.");
+    let message = format!("The final state is unknown: all faults were healed, but {message}.");
     Some(Report::unknown("complete", Class::Unavailable, message))
 }
 
@@ -64,9 +64,9 @@ fn panic_report(checker: &str, panic: &(dyn std::any::Any + Send)) -> Report {
         .map(String::as_str)
         .or_else(|| panic.downcast_ref::<&'static str>().copied())
         .unwrap_or("no message");
-    let mut report = Report::unknown(checker, Class::Infrastructure, format!("The {checker} checker itself failed."));
-    report.explanation.push(format!("It panicked: {message}"));
-    report.explanation.push("This is a fault of the harness; it says nothing about the target.".into());
+    let mut report = Report::unknown(checker, Class::Infrastructure, format!("The {checker} checker crashed."));
+    report.explanation.push(format!("Panic message: {message}"));
+    report.explanation.push("This is a bug in Duress, not in the target.".into());
     report
 }
 

@@ -89,8 +89,8 @@ pub(crate) fn interval(operation: &Operation) -> String {
 
 /// Describes `n` unsupported operations, citing the first.
 pub fn unsupported(subject: &str, n: usize, first: &Operation) -> String {
-    let (have, location) = (if n == 1 { "has" } else { "have" }, first.invoked.location());
-    format!("{} {have} no meaning for {subject}, the first at {location}: {}.", count(n, "operation"), first.op)
+    let (are, location) = (pluralize(n, "is", "are"), first.invoked.location());
+    format!("{} {are} not supported for {subject}; the first is at {location}: {}.", count(n, "operation"), first.op)
 }
 
 /// Lists the faults active between two times, if any.
@@ -103,7 +103,7 @@ pub fn faults(run: &Run<'_>, from: Time, to: Time) -> Option<String> {
             format!("{} (from {start}, {end})", fault.what)
         })
         .collect();
-    (!spans.is_empty()).then(|| format!("Faults in force meanwhile: {}.", spans.join("; ")))
+    (!spans.is_empty()).then(|| format!("Active faults: {}.", spans.join("; ")))
 }
 
 #[cfg(test)]

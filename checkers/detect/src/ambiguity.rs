@@ -50,8 +50,9 @@ pub fn unknown_if_ambiguous(report: Report, assumption: &str, verdict: Verdict) 
         return report;
     }
     let (model, otherwise) = (&report.checker, report.verdict);
-    let summary =
-        format!("It depends on whether {assumption}: {verdict} if so, else {otherwise}, as --model {model} says.");
+    let summary = format!(
+        "The verdict depends on whether {assumption}: {verdict} if so, otherwise {otherwise} (--model {model})."
+    );
     let unknown = Report::unknown("history", Class::Inconclusive, summary);
-    Report { explanation: vec![format!("{model} says {otherwise}: {}", report.summary)], ..unknown }
+    Report { explanation: vec![format!("{model} reports {otherwise}: {}", report.summary)], ..unknown }
 }

@@ -150,76 +150,74 @@ impl HistoryFeatures<'_> {
                 (&[&["kafka"]], "messages are sent and polled")
             }
             _ if self.appends && (self.has("txn") || self.micro) => {
-                (&[&["list-append"]], "there are transactions that append")
+                (&[&["list-append"]], "transactions append to lists")
             }
-            _ if self.has("txn") && self.adds => (&[&["set-add"]], "there are transactions that add to sets"),
-            _ if self.rewritten && only(&["txn"]) => {
-                (&[&["multi-register"]], "there are transactions that repeat values")
-            }
+            _ if self.has("txn") && self.adds => (&[&["set-add"]], "transactions add to sets"),
+            _ if self.rewritten && only(&["txn"]) => (&[&["multi-register"]], "transactions write repeated values"),
             _ if self.micro && only(&["read", "write"]) => {
                 (&[&["long-fork"]], "reads and writes are lists of micro-operations")
             }
             _ if self.has("txn") || self.micro && self.has_any(&["read", "write"]) => {
-                (&[&["rw-register"]], "there are transactions on registers")
+                (&[&["rw-register"]], "transactions read and write registers")
             }
-            _ if self.has("transfer") => (&[&["bank"], &["bank-bounds"]], "there are transfers"),
-            _ if self.has("generate") => (&[&["unique-ids"]], "ids are generated"),
-            _ if self.has("propose") => (&[&["consensus"]], "there are proposals"),
-            _ if self.has("echo") => (&[&["echo"]], "there are echoes"),
-            _ if self.has("read-init") => (&[&["causal-register"]], "there are reads of the initial value"),
+            _ if self.has("transfer") => (&[&["bank"], &["bank-bounds"]], "the history has transfers"),
+            _ if self.has("generate") => (&[&["unique-ids"]], "IDs are generated"),
+            _ if self.has("propose") => (&[&["consensus"]], "the history has proposals"),
+            _ if self.has("echo") => (&[&["echo"]], "the history has echo requests"),
+            _ if self.has("read-init") => (&[&["causal-register"]], "the history has reads of the initial value"),
             _ if self.has("broadcast") => (&[&["set-full"]], "values are broadcast"),
-            _ if self.inserts_pairs() => (&[&["g2"]], "there are only inserts of pairs"),
+            _ if self.inserts_pairs() => (&[&["g2"]], "all operations insert pairs"),
             _ if self.functions.iter().any(|f| f.contains("front") || f.contains("back") || f.contains("-left")) => {
                 (&[&["deque"]], "both ends of a queue are used")
             }
             _ if self.has_any(&["enqueue", "dequeue", "enq", "deq", "offer"]) => {
-                (&[&["queue"], &["total-queue"]], "there are enqueues and dequeues")
+                (&[&["queue"], &["total-queue"]], "the history has enqueues and dequeues")
             }
             _ if self.has_any(&["extract-max", "delete-max", "pop-max"]) => {
-                (&[&["max-priority-queue"]], "the greatest is extracted")
+                (&[&["max-priority-queue"]], "the maximum is extracted")
             }
             _ if self.has_any(&["extract-min", "delete-min", "pop-min"]) => {
-                (&[&["priority-queue"]], "the smallest is extracted")
+                (&[&["priority-queue"]], "the minimum is extracted")
             }
             _ if self.has("insert") && self.has_any(&["extract", "poll", "pop"]) => {
                 (&[&["priority-queue"], &["max-priority-queue"]], "elements are inserted and extracted")
             }
-            _ if self.has("push") || self.has("pop") => (&[&["stack"], &["queue"]], "there are pushes and pops"),
+            _ if self.has("push") || self.has("pop") => (&[&["stack"], &["queue"]], "the history has pushes and pops"),
             _ if self.has("take") => (&[&["bag"]], "elements are added and taken"),
-            _ if self.modes => (&[&["rw-lock"]], "locks are taken to read or to write"),
+            _ if self.modes => (&[&["rw-lock"]], "read and write locks are acquired"),
             _ if self.tokens => (&[&["lock"]], "locks are granted with tokens"),
             _ if self.locks => match self.reacquires {
-                true => (&[&["mutex"], &["reentrant-mutex"]], "there are acquisitions and releases"),
-                false => (&[&["mutex"], &["owned-mutex"]], "there are acquisitions and releases"),
+                true => (&[&["mutex"], &["reentrant-mutex"]], "locks are acquired and released"),
+                false => (&[&["mutex"], &["owned-mutex"]], "locks are acquired and released"),
             },
             _ if self.versions => (&[&["versioned-register"], &["register"]], "values may have versions"),
-            _ if self.has("cas") => (&[&["cas-register"]], "there is a cas"),
-            _ if self.has("append") => (&[&["kv"], &["append-log"]], "something is appended to"),
-            _ if self.has("put") && self.texts => (&[&["kv"]], "texts are put"),
+            _ if self.has("cas") => (&[&["cas-register"]], "the history has a cas"),
+            _ if self.has("append") => (&[&["kv"], &["append-log"]], "the history has appends"),
+            _ if self.has("put") && self.texts => (&[&["kv"]], "puts write strings"),
             _ if self.has_any(&["increment", "decrement", "inc", "dec"]) || self.has("add") && self.numbers => {
                 match self.finals {
                     true => (&[&["pn-counter"]], "amounts are added, and some reads are final"),
                     false => (
                         &[&["counter"], &["counter-bounds"], &["pn-counter"]],
-                        "amounts are added, and reads give numbers",
+                        "amounts are added, and reads return numbers",
                     ),
                 }
             }
             _ if self.has("remove") || self.has("contains") => (&[&["set"]], "elements are added and removed"),
             _ if self.has("add") && self.finals => (&[&["set-full"]], "elements are added, and some reads are final"),
-            _ if self.has("add") => (&[&["set-full"], &["set"]], "elements are added, and reads give collections"),
+            _ if self.has("add") => (&[&["set-full"], &["set"]], "elements are added, and reads return collections"),
             _ if self.maps && only(&["read"]) => {
-                (&[&["bank"], &["multi-register"]], "reads give maps, and nothing says what of")
+                (&[&["bank"], &["multi-register"]], "reads without arguments return maps")
             }
             _ if self.rows && only(&["read"]) => {
-                (&[&["bank"], &["register"]], "reads give rows of numbers, and nothing says what of")
+                (&[&["bank"], &["register"]], "reads without arguments return lists of numbers")
             }
-            _ if self.maps => (&[&["multi-register"], &["register"]], "reads give maps"),
+            _ if self.maps => (&[&["multi-register"], &["register"]], "reads return maps"),
             _ if self.has("write") && self.collections && !self.unwritten_elements => {
-                (&[&["comments"]], "values are written, and reads give collections of them")
+                (&[&["comments"]], "values are written, and reads return collections of them")
             }
             _ if only(&["read", "write", "get", "put", "set", "delete"]) => {
-                (&[&["register"]], "there are only reads and writes")
+                (&[&["register"]], "the history has only reads and writes")
             }
             _ => (&[], ""),
         }

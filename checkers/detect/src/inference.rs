@@ -41,7 +41,7 @@ impl ModelInference {
             let functions: Vec<&str> = features.functions.iter().copied().take(10).collect();
             let names: Vec<&str> = models::all().iter().map(|model| model.name()).collect();
             return Err(format!(
-                "no model is known for operations such as {}; choose one by --model: {}",
+                "cannot infer a model for operations such as {}; choose one with --model: {}",
                 functions.join(", "),
                 names.join(", ")
             ));

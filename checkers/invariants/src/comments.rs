@@ -17,7 +17,7 @@ use crate::operations::{by_key, elements, end};
 
 pub(crate) const COMMENTS: InvariantChecker = InvariantChecker {
     name: "comments",
-    description: "who sees a write sees all that were over before it began: write id, read -> all ids",
+    description: "a read that sees a write also sees all earlier writes: write id, read -> all ids",
     check,
 };
 
@@ -67,7 +67,7 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
             if !unexpected.is_empty() {
                 let (ids, description) = (list_values(&unexpected), describe_op(operation));
                 findings.add_violation(
-                    format!("No operation wrote {ids}{}, which {description} shows.", of_key(key)),
+                    format!("No operation wrote {ids}{}, which {description} returned.", of_key(key)),
                     vec![at],
                 );
             }
@@ -80,12 +80,12 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
             if let Some(first) = missing.first() {
                 let (early, late) = (writes[*first], writes[last]);
                 let lines = vec![
-                    format!("{} was over before", describe_op(&history.operations[early])),
-                    format!("{} began; yet", describe_op(&history.operations[late])),
-                    format!("{} shows {last} without {}.", describe_op(operation), list_values(&missing)),
+                    format!("Earlier write: {}", describe_op(&history.operations[early])),
+                    format!("Later write: {}", describe_op(&history.operations[late])),
+                    format!("{} returned {last} without {}.", describe_op(operation), list_values(&missing)),
                 ];
                 let message = format!(
-                    "A read{} shows {last} and not {}, which was there before it.",
+                    "A read{} returned {last} but not {}, which was written earlier.",
                     of_key(key),
                     list_values(&missing)
                 );
@@ -94,9 +94,9 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
         }
     }
     if count == 0 {
-        findings.unknown_reasons.push("Nothing was read.".into());
+        findings.unknown_reasons.push("No read succeeded.".into());
     }
     findings.metric("reads", count);
-    findings.valid_summary = format!("{} show every write that came before one they show.", text::count(count, "read"));
+    findings.valid_summary = format!("{} observed the writes in real-time order.", text::count(count, "read"));
     Ok(findings)
 }

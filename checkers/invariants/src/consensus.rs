@@ -67,7 +67,7 @@ fn check(history: &Run<'_>, _: &Settings) -> Result<Findings, UnsupportedInput> 
                 Some((other, by)) => {
                     let name = |value: &Value| if value.is_nil() { "nothing".to_string() } else { abbreviate(value) };
                     let message = format!(
-                        "Two decisions{}: {} for {}, and {} for {}.",
+                        "Conflicting decisions{}: {} in {}, but {} in {}.",
                         of_key(key),
                         name(other),
                         describe_op(&history.operations[by]),
@@ -80,11 +80,11 @@ fn check(history: &Run<'_>, _: &Settings) -> Result<Findings, UnsupportedInput> 
         }
     }
     if answers == 0 {
-        findings.unknown_reasons.push("Nothing was ever decided.".into());
+        findings.unknown_reasons.push("No value was decided.".into());
     }
     findings.metric("decided", decided);
     findings.metric("answers", answers);
     findings.valid_summary =
-        format!("{} told the same of {}.", text::count(answers, "question"), text::count(decided, "thing"));
+        format!("Agreement holds for {} in {}.", text::count(answers, "proposal"), text::count(decided, "instance"));
     Ok(findings)
 }

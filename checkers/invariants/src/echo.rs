@@ -9,8 +9,11 @@ use crate::describe::describe_op;
 use crate::findings::Findings;
 use crate::invariant::{InvariantChecker, UnsupportedInput};
 
-pub(crate) const ECHO: InvariantChecker =
-    InvariantChecker { name: "echo", description: "Maelstrom's echo: what was sent comes back: echo x -> x", check };
+pub(crate) const ECHO: InvariantChecker = InvariantChecker {
+    name: "echo",
+    description: "Maelstrom's echo: each reply equals its request: echo x -> x",
+    check,
+};
 
 fn check(history: &Run<'_>, _: &Settings) -> Result<Findings, UnsupportedInput> {
     let mut findings = Findings::default();
@@ -25,15 +28,15 @@ fn check(history: &Run<'_>, _: &Settings) -> Result<Findings, UnsupportedInput> 
         let body = |value: &'_ Value| value.get("echo").unwrap_or(value).clone();
         let reply = body(result);
         if reply != body(&operation.op.value) {
-            let subject = if reply.is_nil() { "Nothing" } else { "Something else" };
-            findings.add_violation(format!("{subject} came back: {}.", describe_op(operation)), vec![at]);
+            let problem = if reply.is_nil() { "is empty" } else { "does not match its request" };
+            findings.add_violation(format!("An echo reply {problem}: {}.", describe_op(operation)), vec![at]);
         }
     }
     if answered == 0 {
-        findings.unknown_reasons.push("Nothing ever came back.".into());
+        findings.unknown_reasons.push("No echo request succeeded.".into());
     }
     findings.metric("answered", answered);
     findings.coverage.push(("echoes compared", answered, history.operations.len()));
-    findings.valid_summary = format!("{} came back as sent.", text::count(answered, "message"));
+    findings.valid_summary = format!("{} echoed correctly.", text::count(answered, "message"));
     Ok(findings)
 }

@@ -47,7 +47,7 @@ fn check(history: &Run<'_>, _: &Settings) -> Result<Findings, UnsupportedInput> 
         Some((kind, (n, _))) => {
             let all = text::count(total, "indeterminate operation");
             format!(
-                "{all} with an error, of {}; the commonest, {}: {kind}.",
+                "{all} with an error, of {}; most common ({}): {kind}.",
                 text::count(kinds.len(), "kind"),
                 text::count(*n, "time")
             )

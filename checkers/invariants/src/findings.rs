@@ -85,7 +85,7 @@ impl Findings {
         for (name, value) in names.into_iter().zip(values) {
             self.metrics.insert(name, value as f64 / 1e6);
         }
-        let columns = ["", "median", "p99", "longest"].map(Into::into).into();
+        let columns = ["", "median", "p99", "max"].map(Into::into).into();
         let mut row = vec![label.to_string()];
         row.extend(values.map(|value| text::span(Duration::from_nanos(value))));
         match self.tables.last_mut() {

@@ -15,7 +15,7 @@ use crate::invariant::{InvariantChecker, UnsupportedInput};
 
 pub(crate) const G2: InvariantChecker = InvariantChecker {
     name: "g2",
-    description: "Jepsen's G2: of the inserts of one key, each made only if there is none, one succeeds: insert [key [a b]]",
+    description: "Jepsen's G2: at most one conditional insert per key succeeds: insert [key [a b]]",
     check,
 };
 
@@ -28,7 +28,7 @@ fn check(history: &Run<'_>, _: &Settings) -> Result<Findings, UnsupportedInput> 
         }
         let key = match (&operation.op.key, operation.op.value.as_sequence()) {
             (Some(key), _) | (None, Some([key, _])) => key,
-            _ => return Err(UnsupportedInput::new(operation, format!("{} is no [key [a b]]", operation.op.value))),
+            _ => return Err(UnsupportedInput::new(operation, format!("{} is not [key [a b]]", operation.op.value))),
         };
         let inserted = keys.entry(key).or_default();
         inserted.extend((operation.outcome == Outcome::Ok).then_some(at));
@@ -50,6 +50,6 @@ fn check(history: &Run<'_>, _: &Settings) -> Result<Findings, UnsupportedInput> 
     findings.metric("key-count", keys.len());
     findings.metric("legal-count", legal);
     findings.metric("illegal-count", findings.violations.len());
-    findings.valid_summary = format!("{}, each with one insert at most.", text::count(keys.len(), "key"));
+    findings.valid_summary = format!("{}, each with at most one successful insert.", text::count(keys.len(), "key"));
     Ok(findings)
 }

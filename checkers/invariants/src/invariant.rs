@@ -25,7 +25,10 @@ impl UnsupportedInput {
 
     /// The error for an operation with an unsupported function.
     pub(crate) fn function(operation: &Operation, known: &str) -> UnsupportedInput {
-        UnsupportedInput::new(operation, format!("it is a {}, and only {known} are known", operation.op.f))
+        UnsupportedInput::new(
+            operation,
+            format!("unknown operation {}; supported operations are {known}", operation.op.f),
+        )
     }
 }
 

@@ -36,7 +36,7 @@ fn steps<'h>(operation: &'h Operation, value: &'h Value) -> Result<Vec<Step<'h>>
     };
     let micro = value.as_sequence();
     let micro = micro
-        .ok_or_else(|| UnsupportedInput::new(operation, format!("{value} is no list of [:r k v] and [:w k v]")))?;
+        .ok_or_else(|| UnsupportedInput::new(operation, format!("{value} is not a list of [:r k v] and [:w k v]")))?;
     let unknown =
         |micro| UnsupportedInput::new(operation, format!("{micro} is neither [:r key value] nor [:w key value]"));
     micro.iter().map(|micro| step(micro).ok_or_else(|| unknown(micro))).collect()
@@ -60,7 +60,7 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
             let requested = steps(operation, &operation.op.value)?;
             if requested.iter().any(|(writes, ..)| *writes) {
                 let &[(true, written, value)] = &requested[..] else {
-                    return Err(UnsupportedInput::new(operation, "it does more than write one key"));
+                    return Err(UnsupportedInput::new(operation, "a write transaction must contain exactly one write"));
                 };
                 if operation.outcome == Outcome::Fail {
                     continue;
@@ -74,7 +74,7 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
                 if let Some((earlier, _)) = writes.insert(written, (at, value)) {
                     let location = history.operations[earlier].invoked.location();
                     let reason =
-                        format!("it writes {written}, which {location} does too: each key may be written once");
+                        format!("it writes {written}, which {location} also writes; each key may be written only once");
                     return Err(UnsupportedInput::new(operation, reason));
                 }
             } else if let (Outcome::Ok, Some(result)) = (operation.outcome, &operation.result) {
@@ -96,7 +96,7 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
             if let Some((register, value)) = unexpected {
                 let description = describe_op(&history.operations[*at]);
                 findings.add_violation(
-                    format!("No operation wrote {value} to {register}{}, which {description} shows.", of_key(key)),
+                    format!("No operation wrote {value} to {register}{}, which {description} returned.", of_key(key)),
                     vec![*at],
                 );
             }
@@ -104,7 +104,7 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
         forks(history, key, &reads, &writes, &is_initial, &mut findings);
     }
     if count == 0 {
-        findings.unknown_reasons.push("Nothing was read.".into());
+        findings.unknown_reasons.push("No read succeeded.".into());
     }
     findings.metric("reads", count);
     findings.valid_summary = format!(
@@ -145,7 +145,7 @@ fn forks(
             let Some(only) = few.iter().find(|key| many.binary_search(key).is_err()) else { continue };
             let Some(other) = many.iter().find(|key| few.binary_search(key).is_err()) else { continue };
             let (a, b) = (describe_op(&history.operations[*first]), describe_op(&history.operations[*second]));
-            let lines = vec![format!("{a} saw {only} and not {other}"), format!("{b} saw {other} and not {only}")];
+            let lines = vec![format!("{a} saw {only} but not {other}"), format!("{b} saw {other} but not {only}")];
             let adds = [only, other].into_iter().filter_map(|key| Some(writes.get(*key)?.0));
             let core = [*first, *second].into_iter().chain(adds).collect();
             findings.add_explained_violation(

@@ -34,7 +34,10 @@ pub(crate) fn elements<'h>(history: &Run<'_>, read: &'h Operation) -> Result<Opt
         Some(Value::Nil) => Ok(Some(&[])),
         Some(other) => match other.as_elements() {
             Some(elements) => Ok(Some(elements)),
-            None => Err(UnsupportedInput::new(read, format!("it read {}, no collection", abbreviate(other)))),
+            None => Err(UnsupportedInput::new(
+                read,
+                format!("the read returned {}, which is not a collection", abbreviate(other)),
+            )),
         },
     }
 }

@@ -14,7 +14,7 @@ use crate::findings::Findings;
 use crate::invariant::{InvariantChecker, UnsupportedInput};
 
 pub(crate) const UNIQUE_IDS: InvariantChecker =
-    InvariantChecker { name: "unique-ids", description: "no id is given out twice: generate -> id", check };
+    InvariantChecker { name: "unique-ids", description: "every generated ID is unique: generate -> id", check };
 
 fn check(history: &Run<'_>, _: &Settings) -> Result<Findings, UnsupportedInput> {
     let mut findings = Findings::default();
@@ -36,18 +36,20 @@ fn check(history: &Run<'_>, _: &Settings) -> Result<Findings, UnsupportedInput> 
             twice.insert((operation.op.key.as_ref(), id));
             let (first, again) = (*first, describe_op(operation));
             let message =
-                format!("Id {id} was given out twice: {} and {again}.", describe_op(&history.operations[first]));
+                format!("ID {id} was generated twice: {} and {again}.", describe_op(&history.operations[first]));
             findings.add_violation(message, vec![first, at]);
         } else {
             issued.insert((operation.op.key.as_ref(), id), at);
         }
     }
     if acknowledged == 0 {
-        findings.unknown_reasons.push("No id was ever given out.".into());
+        findings.unknown_reasons.push("No ID was generated.".into());
     }
     if missing_id > 0 {
         let n = text::count(missing_id, "request");
-        findings.unknown_reasons.push(format!("{n} succeeded without an id: which was given out is not known."));
+        findings
+            .unknown_reasons
+            .push(format!("{n} succeeded without returning an ID, so uniqueness cannot be checked."));
     }
     findings.metric("attempted-count", history.operations.len());
     findings.metric("acknowledged-count", acknowledged);
@@ -56,6 +58,6 @@ fn check(history: &Run<'_>, _: &Settings) -> Result<Findings, UnsupportedInput> 
     findings.metric("acknowledged", acknowledged);
     findings.metric("duplicates", duplicates);
     findings.coverage.push(("ids compared", acknowledged, acknowledged + missing_id));
-    findings.valid_summary = format!("{}, each once.", text::count(acknowledged, "id"));
+    findings.valid_summary = format!("{}, all unique.", text::count(acknowledged, "ID"));
     Ok(findings)
 }

@@ -127,7 +127,7 @@ fn read() {
     for _ in 0..3 {
         let start = Instant::now();
         let Ok((Some(plain), _)) = fast_path::read(&text[..], &Default::default(), false) else {
-            return println!("{READ}: it is not plain");
+            return println!("{READ}: the fast path rejected the input");
         };
         let middle = Instant::now();
         let NumericOperations::Transactions(numbers) = &plain.history else { return };
@@ -158,7 +158,7 @@ fn main() {
     let names = CASES.iter().map(|case| case.name).chain([READ]);
     for name in names.filter(|name| requested.is_empty() || requested.iter().any(|part| name.contains(part))) {
         if Command::new(&exe).args(["only", name]).status().is_err() {
-            println!("{name}: it can't be run");
+            println!("{name}: cannot run the benchmark");
         }
     }
 }

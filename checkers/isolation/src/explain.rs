@@ -99,15 +99,15 @@ impl<'a, 'h> AnomalyExplainer<'a, 'h> {
         let AnomalyEvidence::Cycle(links) = &anomaly.evidence else { return None };
         let names = (1..=links.len()).map(|number| format!("T{number}")).collect();
         let description = |link: &CycleEdge| match link.because {
-            EdgeEvidence::Read { version } => format!("was seen: {}", self.value_of_key(version)),
-            EdgeEvidence::Missed { missed, .. } => format!("missed {}", self.value_of_key(missed)),
+            EdgeEvidence::Read { version } => format!("wr: read {}", self.value_of_key(version)),
+            EdgeEvidence::Missed { missed, .. } => format!("rw: missed {}", self.value_of_key(missed)),
             EdgeEvidence::Overwrote { later, .. } => {
-                format!("came before {} of {}", self.value(later), self.key_of(later))
+                format!("ww: precedes {} of {}", self.value(later), self.key_of(later))
             }
-            EdgeEvidence::Session => "same session".to_string(),
-            EdgeEvidence::RealTime => "was over before".to_string(),
+            EdgeEvidence::Session => "session order".to_string(),
+            EdgeEvidence::RealTime => "real-time order".to_string(),
             EdgeEvidence::Forced { version, .. } => {
-                format!("must come before {} of {}", self.value(version), self.key_of(version))
+                format!("must precede {} of {}", self.value(version), self.key_of(version))
             }
         };
         let edge = |(at, link): (usize, &CycleEdge)| (at, (at + 1) % links.len(), description(link));
@@ -134,7 +134,7 @@ impl<'a, 'h> AnomalyExplainer<'a, 'h> {
         }
         let name = |transaction: u32| {
             let location = numbers.get(&transaction);
-            location.map_or_else(|| "nobody".to_string(), |location| format!("T{}", location + 1))
+            location.map_or_else(|| "no transaction".to_string(), |location| format!("T{}", location + 1))
         };
         let mut lines: Vec<String> = Vec::new();
         // Limit the number of transactions described for long cycles.
@@ -150,7 +150,7 @@ impl<'a, 'h> AnomalyExplainer<'a, 'h> {
             AnomalyEvidence::Cycle(links) => {
                 lines.extend(links.iter().take(MAX_LISTED * 2).map(|link| format!("- {}", self.link(link, &name))));
                 if links.len() > MAX_LISTED * 2 {
-                    lines.push(format!("- … and {} steps more, back to T1", links.len() - MAX_LISTED * 2));
+                    lines.push(format!("- … and {} more steps, back to T1", links.len() - MAX_LISTED * 2));
                 }
             }
             AnomalyEvidence::Read { reader, version } => {
@@ -175,11 +175,11 @@ impl<'a, 'h> AnomalyExplainer<'a, 'h> {
             EdgeEvidence::Read { version } => format!("{to} observed {from}'s {}", self.write(version)),
             EdgeEvidence::Missed { seen, missed } => {
                 let found = match (seen, self.read.history.kind) {
-                    _ if self.read.sets => "it was not there".to_string(),
-                    (NONE, TransactionKind::ListAppend) => "it was empty".to_string(),
-                    (NONE, TransactionKind::Register) => "it was unset".to_string(),
-                    (seen, TransactionKind::ListAppend) => format!("it ended with {}", self.value(seen)),
-                    (seen, TransactionKind::Register) => format!("it was {}", self.value(seen)),
+                    _ if self.read.sets => "the element was absent".to_string(),
+                    (NONE, TransactionKind::ListAppend) => "the list was empty".to_string(),
+                    (NONE, TransactionKind::Register) => "the key was unset".to_string(),
+                    (seen, TransactionKind::ListAppend) => format!("the list ended with {}", self.value(seen)),
+                    (seen, TransactionKind::Register) => format!("it read {}", self.value(seen)),
                 };
                 format!("{from} did not see {to}'s {} ({found})", self.write(missed))
             }
@@ -187,15 +187,15 @@ impl<'a, 'h> AnomalyExplainer<'a, 'h> {
                 let (write, earlier) = (self.write(later), self.value(earlier));
                 let shown = match seen_by {
                     NONE if self.read.history.key_order != KeyOrder::Unknown => "the assumed key order requires".into(),
-                    NONE => "their commit timestamps say".to_string(),
+                    NONE => "their commit timestamps show".to_string(),
                     reader => format!("{} shows", name(reader)),
                 };
                 format!("{to}'s {write} came after {from}'s {earlier}, as {shown}")
             }
             EdgeEvidence::Session => format!("{from} came before {to} in their session"),
-            EdgeEvidence::RealTime => format!("{from} was over before {to} began"),
+            EdgeEvidence::RealTime => format!("{from} completed before {to} began"),
             EdgeEvidence::Forced { by, version } => format!(
-                "{from} must have come before {to}, for {by} saw {from}, which wrote {}, and yet read {to}'s {} there",
+                "{from} must precede {to}: {by} observed {from}, which wrote {}, but read {to}'s value {}",
                 self.key_of(version),
                 self.value(version),
                 by = name(by),
@@ -207,10 +207,12 @@ impl<'a, 'h> AnomalyExplainer<'a, 'h> {
         let (reader, value, key) = (name(reader), self.value(version), self.key_of(version));
         let writer = name(self.read.history.writer[version as usize]);
         match anomaly.phenomenon {
-            Phenomenon::G1a => format!("{reader} read {value} of {key}, but {writer}, which wrote it, was aborted"),
-            Phenomenon::G1b => format!("{reader} read {value} of {key}, which {writer} went on to write over"),
+            Phenomenon::G1a => format!("{reader} read {value} of {key}, but its writer {writer} aborted"),
+            Phenomenon::G1b => {
+                format!("{reader} read {value} of {key}, an intermediate value that {writer} later overwrote")
+            }
             Phenomenon::DuplicateElements => format!("{reader} found {value} in {key} more than once"),
-            _ => format!("{reader} read {value} of {key}, which nobody wrote"),
+            _ => format!("{reader} read {value} of {key}, which was never written"),
         }
     }
 
@@ -221,17 +223,15 @@ impl<'a, 'h> AnomalyExplainer<'a, 'h> {
                 format!("{second} read the initial state of {key} after {first} had read or written a later version")
             }
             Phenomenon::IncompatibleOrder => {
-                format!(
-                    "what {first} read of {key} is neither the beginning nor the end of what {second} read or appended"
-                )
+                format!("{first}'s read of {key} contradicts the order that {second} read or appended")
             }
             Phenomenon::DirtyUpdate => {
-                format!("{second} wrote {key} on top of what {first} wrote, which was aborted")
+                format!("{second} wrote {key} on top of a write by {first}, which aborted")
             }
             Phenomenon::LostUpdate => {
                 format!("{second} read {key}, missed {first}'s write of it, and then wrote {key} itself")
             }
-            Phenomenon::Internal => format!("{first} read {key} and did not find what it had written itself"),
+            Phenomenon::Internal => format!("{first} read {key} and missed its own write"),
             _ => format!("{first} read {key} twice and found different versions"),
         }
     }

@@ -118,14 +118,14 @@ pub struct Generated {
 pub fn generate(seed: Seed, options: &Options) -> Result<Generated, String> {
     if !LEVELS.contains(&options.level) {
         let names: Vec<&str> = LEVELS.iter().map(|level| level.name()).collect();
-        return Err(format!("databases can be simulated that keep {}", names.join(", ")));
+        return Err(format!("the generator supports these isolation levels: {}", names.join(", ")));
     }
     let planted = match &options.anomaly {
         None => None,
         Some(name) => Some(find(name, options.kind)?),
     };
     if u64::from(options.transactions) * u64::from(options.steps) > u64::from(u32::MAX / 4) {
-        return Err("that is more than a thousand million micro-operations".into());
+        return Err("cannot generate more than one billion micro-operations".into());
     }
     let slots = options.keys.max(1);
     let mut sum = 0.0;

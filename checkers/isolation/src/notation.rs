@@ -50,20 +50,20 @@ pub fn parse(text: &str) -> Result<Vec<ParsedTransaction>, String> {
 }
 
 fn transaction(line: &str) -> Result<ParsedTransaction, String> {
-    let (head, steps) = line.split_once(':').ok_or("there is no colon")?;
-    let (session, times) = head.trim().split_once(' ').ok_or("there are no times")?;
-    let (begin, end) = times.trim().split_once('-').ok_or("times are begin-end")?;
+    let (head, steps) = line.split_once(':').ok_or("expected a colon")?;
+    let (session, times) = head.trim().split_once(' ').ok_or("the times are missing")?;
+    let (begin, end) = times.trim().split_once('-').ok_or("expected times as begin-end")?;
     let (end, outcome) = match end.chars().last() {
         Some('!') => (&end[..end.len() - 1], TransactionOutcome::Aborted),
         Some('?') => (&end[..end.len() - 1], TransactionOutcome::Unknown),
         _ => (end, TransactionOutcome::Committed),
     };
-    let number = |text: &str| text.trim().parse::<u32>().map_err(|_| format!("{text} is no time"));
-    let value = |text: &str| text.trim().parse::<i64>().map_err(|_| format!("{text} is no value"));
+    let number = |text: &str| text.trim().parse::<u32>().map_err(|_| format!("{text} is not a time"));
+    let value = |text: &str| text.trim().parse::<i64>().map_err(|_| format!("{text} is not a value"));
     let mut parsed = Vec::new();
     let mut rest = steps.trim();
     while !rest.is_empty() {
-        let operator = rest.find(['+', '=']).ok_or("a step is x+1 or x=[1 2]")?;
+        let operator = rest.find(['+', '=']).ok_or("expected a step such as x+1 or x=[1 2]")?;
         let key = rest[..operator].trim().to_string();
         let after = &rest[operator + 1..];
         if rest[operator..].starts_with('+') {
@@ -71,8 +71,8 @@ fn transaction(line: &str) -> Result<ParsedTransaction, String> {
             parsed.push(ParsedStep::Write(key, value(&after[..length])?));
             rest = after[length..].trim_start();
         } else {
-            let inside = after.strip_prefix('[').ok_or("a read is x=[1 2]")?;
-            let length = inside.find(']').ok_or("a read has no end")?;
+            let inside = after.strip_prefix('[').ok_or("expected a read such as x=[1 2]")?;
+            let length = inside.find(']').ok_or("unterminated read")?;
             let values: Result<Vec<i64>, String> = inside[..length].split_whitespace().map(value).collect();
             parsed.push(ParsedStep::Read(key, values?));
             rest = inside[length + 1..].trim_start();

@@ -19,7 +19,7 @@ pub struct Planted {
 pub const PLANTED: &[Planted] = &[
     Planted {
         name: "garbage-read",
-        about: "a value is read that nobody wrote",
+        about: "a read returns a value that was never written",
         violates: (Level::ReadUncommitted, Some(Level::ReadUncommitted)),
         transactions: "a 0-1: x+1
                        b 2-3: x=[9]",
@@ -34,14 +34,14 @@ pub const PLANTED: &[Planted] = &[
     },
     Planted {
         name: "aborted-read",
-        about: "what was aborted is read (G1a)",
+        about: "an aborted write is read (G1a)",
         violates: (Level::ReadCommitted, Some(Level::ReadCommitted)),
         transactions: "a 0-2!: x+1
                        b 1-3: x=[1]",
     },
     Planted {
         name: "intermediate-read",
-        about: "a write is read that its transaction goes on to write over (G1b)",
+        about: "an intermediate write is read (G1b)",
         violates: (Level::ReadCommitted, Some(Level::ReadCommitted)),
         transactions: "a 0-2: x+1 x+2
                        b 1-3: x=[1]",
@@ -63,7 +63,7 @@ pub const PLANTED: &[Planted] = &[
     },
     Planted {
         name: "non-monotonic-view",
-        about: "a transaction sees another, and then what was there before it",
+        about: "a transaction reads a write, then a state from before that write",
         violates: (Level::MonotonicAtomicView, Some(Level::MonotonicAtomicView)),
         transactions: "a 0-2: x+1 y+1
                        b 1-3: x=[1] y=[]",
@@ -77,21 +77,21 @@ pub const PLANTED: &[Planted] = &[
     },
     Planted {
         name: "fractured-read",
-        about: "a transaction sees half of another",
+        about: "a transaction sees only some of another's writes",
         violates: (Level::ReadAtomic, Some(Level::ReadAtomic)),
         transactions: "a 0-2: x+1 y+1
                        b 1-3: x=[] y=[1]",
     },
     Planted {
         name: "missed-own-write",
-        about: "a session does not see what it wrote before",
+        about: "a session misses its own earlier write",
         violates: (Level::SessionReadAtomic, Some(Level::SessionReadAtomic)),
         transactions: "a 0-1: x+1
                        a 2-3: x=[]",
     },
     Planted {
         name: "causality-violation",
-        about: "an answer is seen, and not what it answers",
+        about: "a write is visible without its causal dependency",
         violates: (Level::Causal, Some(Level::Causal)),
         transactions: "a 0-3: x+1
                        b 1-4: x=[1] y+1
@@ -99,7 +99,7 @@ pub const PLANTED: &[Planted] = &[
     },
     Planted {
         name: "read-skew",
-        about: "a transaction misses one that another, which it sees, was written after (G-single)",
+        about: "a transaction misses a write that it transitively depends on (G-single)",
         violates: (Level::ConsistentView, None),
         transactions: "a 0-3: x+1 z+1
                        b 1-4: z+2 y+1
@@ -117,14 +117,14 @@ pub const PLANTED: &[Planted] = &[
     },
     Planted {
         name: "stale-snapshot",
-        about: "a transaction does not see one that was over before it began",
+        about: "a transaction misses a write that completed before it began",
         violates: (Level::StrongSnapshotIsolation, Some(Level::StrongSnapshotIsolation)),
         transactions: "a 0-1: x+1
                        b 2-3: x=[]",
     },
     Planted {
         name: "write-skew",
-        about: "two transactions read what the other one writes (G2-item)",
+        about: "two transactions each miss the other's write (G2-item)",
         violates: (Level::Serializable, Some(Level::Serializable)),
         transactions: "a 0-2: x=[] y+1
                        b 1-3: y=[] x+1",

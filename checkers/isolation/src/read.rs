@@ -259,7 +259,9 @@ impl<'h> TransactionEncoder<'h, '_> {
     fn list(&mut self, key: u32, list: &'h Value) -> Result<(), String> {
         let items = match list {
             Value::Nil => &[],
-            list => list.as_sequence().ok_or_else(|| format!("it read {}, which is no list", short(list)))?,
+            list => {
+                list.as_sequence().ok_or_else(|| format!("the read returned {}, which is not a list", short(list)))?
+            }
         };
         let (from, length) = self.longest[key as usize];
         let same = |values: &[&Value], elements: &[u32]| {
@@ -273,7 +275,7 @@ impl<'h> TransactionEncoder<'h, '_> {
         }
         let offset = self.builder.elements().len();
         if offset + items.len() >= NONE as usize {
-            return Err("more than four thousand million elements were read".into());
+            return Err("reads returned more than four billion elements".into());
         }
         // Extend the longest list in place if it ends the buffer.
         let start = match shared == length as usize && (from + length) as usize == offset {
@@ -299,13 +301,13 @@ impl<'h> TransactionEncoder<'h, '_> {
         let steps = match (operation.outcome, &operation.result) {
             // Without a result, the invocation fully describes a transaction that has no reads.
             (Outcome::Ok, Some(result)) if *result != Value::Nil => {
-                let steps = result.as_sequence().ok_or("its result is no list of micro-operations")?;
+                let steps = result.as_sequence().ok_or("the result is not a list of micro-operations")?;
                 if requested.is_some_and(|requested| !requested.is_empty() && requested.len() != steps.len()) {
-                    return Err("its result has another number of micro-operations than it was asked for".into());
+                    return Err("the invocation and the result have different numbers of micro-operations".into());
                 }
                 steps
             }
-            _ => requested.ok_or("its value is no list of micro-operations")?,
+            _ => requested.ok_or("the value is not a list of micro-operations")?,
         };
         let committed = operation.outcome == Outcome::Ok;
         let lacks_result = committed && operation.result.as_ref().is_none_or(Value::is_nil);
@@ -320,7 +322,7 @@ impl<'h> TransactionEncoder<'h, '_> {
                     self.builder.step(key, StepOp::Write(version));
                 }
                 Micro::Read(_, Value::Nil) if lacks_result => {
-                    return Err("it was committed, but not said what it read".into());
+                    return Err("the transaction committed, but its reads have no results".into());
                 }
                 Micro::Read(key, value) => {
                     let key = self.key(operation.op.key.as_ref(), key);
@@ -351,12 +353,12 @@ pub fn read<'h>(
 ) -> Result<Read<'h>, InvalidTransaction> {
     let (read, reused) = number(operations, kind, timed, &|_, _| None)?;
     if let Some(version) = read.repeats.as_ref().and_then(|restoring| restoring.first()) {
-        let reason = "it writes nil, which is what a register holds before the first write".into();
+        let reason = "the transaction writes nil, which is reserved for the initial state".into();
         return Err(InvalidTransaction { operation: read.history.writer[*version as usize] as usize, why: reason });
     }
     let Some(Reused { version, first, again }) = reused else { return Ok(read) };
     let (value, line) = (short(&read.value(version)), operations[first as usize].invoked.line);
-    let reason = format!("it writes {value} to a key that the transaction of line {line} already wrote it to");
+    let reason = format!("the transaction at line {line} already wrote {value} to the same key");
     Err(InvalidTransaction { operation: again as usize, why: reason })
 }
 
@@ -403,7 +405,7 @@ fn number<'h>(
         let next = sessions.len() as u32;
         let session = *sessions.entry(operation.process.0).or_insert(next);
         let moment = |index: u64| u32::try_from(index).ok().filter(|index| *index != NONE);
-        let too_long = || invalid("the history has more than four thousand million entries".into());
+        let too_long = || invalid("the history has more than four billion entries".into());
         let invoked = moment(operation.invoked.index).ok_or_else(too_long)?;
         let (end, completed) = match (operation.outcome, operation.completed) {
             _ if is_skipped => (TransactionOutcome::Aborted, NONE),

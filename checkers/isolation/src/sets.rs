@@ -37,13 +37,13 @@ fn steps(operation: &Operation) -> Result<Vec<SetStep<'_>>, String> {
     }
     let completion = operation.result.as_ref().filter(|result| operation.outcome == Outcome::Ok && !result.is_nil());
     let steps =
-        completion.unwrap_or(&operation.op.value).as_sequence().ok_or("its value is no list of micro-operations")?;
+        completion.unwrap_or(&operation.op.value).as_sequence().ok_or("the value is not a list of micro-operations")?;
     let steps: Vec<SetStep<'_>> = steps.iter().map(micro).collect::<Result<_, _>>()?;
     if operation.outcome == Outcome::Ok
         && completion.is_none()
         && steps.iter().any(|step| matches!(step, SetStep::Read(..)))
     {
-        return Err("it was committed, but not said what it read".into());
+        return Err("the transaction committed, but its reads have no results".into());
     }
     Ok(steps)
 }
@@ -100,7 +100,7 @@ pub fn sets(operations: &[Operation]) -> Result<Vec<Operation>, InvalidTransacti
         }
         made += seen.len();
         if made > MAX_STEPS {
-            return Err(invalid(at, "reads of sets with so many elements are more than can be judged".into()));
+            return Err(invalid(at, "the set reads have too many elements to check".into()));
         }
         let mut operation = operation.clone();
         operation.op.value = Value::Vector(requested);

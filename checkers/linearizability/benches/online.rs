@@ -48,7 +48,7 @@ fn feed(history: &History) -> (Duration, [usize; 2]) {
         if event % 2 == 0 {
             online.invoke(n.into(), operation.key, op);
         } else {
-            assert_eq!(online.ok(n.into(), seen), None, "it is valid");
+            assert_eq!(online.ok(n.into(), seen), None, "the history is valid");
         }
         if at % 1000 == 0 {
             peak[usize::from(at > events.len() / 10)] = peak[usize::from(at > events.len() / 10)].max(online.bytes());

@@ -1,5 +1,5 @@
-# Puts the faults of a list into a copy of the sources, each behind its number. Several may be in one place:
-# each wraps what was there.
+# Applies the listed mutations to a copy of the sources, each guarded by its number.
+# Mutations of the same expression are nested.
 #
 #   perl plant.pl LIST SOURCES
 use strict; use warnings;

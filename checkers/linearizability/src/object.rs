@@ -80,7 +80,7 @@ pub(crate) trait Object: Send + Sync {
 
     /// The operations that lead from the default state to `state`. Fails if `state` is invalid for this object.
     fn setup_ops(&self, state: &Value, _values: &mut ValueInterner) -> Result<Vec<Op<Self>>, String> {
-        Err(format!("it can't begin with {state}"))
+        Err(format!("{state} is not a valid initial state"))
     }
 
     /// Like [`Object::setup_ops`], for objects whose initial state depends on the calls made.

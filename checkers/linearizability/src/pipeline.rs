@@ -95,7 +95,7 @@ impl PartitionVerdict {
     ) -> PartitionVerdict {
         match outcome {
             Outcome::Linearizable { order } => match certify.then(|| flaw(&order)).flatten() {
-                Some(flaw) => PartitionVerdict::Conflict(format!("the order that was found is not valid: {flaw}")),
+                Some(flaw) => PartitionVerdict::Conflict(format!("the verifier rejected the linearization: {flaw}")),
                 None => PartitionVerdict::Valid,
             },
             Outcome::NotLinearizable { stuck } => PartitionVerdict::Invalid { core: None, stuck: Some(stuck) },
@@ -171,8 +171,9 @@ impl PartitionTotals {
             return report;
         }
         if self.completed == 0 {
-            let reason = registers.map_or("No operation tells anything", |_| "No operation on a register succeeded");
-            return Report::unknown(checker, Class::Inconclusive, format!("{reason}: nothing to judge."));
+            let reason =
+                registers.map_or("no operation has a usable result", |_| "no operation on a register succeeded");
+            return Report::unknown(checker, Class::Inconclusive, format!("Nothing to check: {reason}."));
         }
         if !self.observed {
             return Report::no_observations(checker);
@@ -236,8 +237,8 @@ pub(crate) fn check(
     } else if let Some(partition) = unfounded {
         let suffix = if sizes.len() > 1 { format!(" of {}", history.name(partition)) } else { String::new() };
         let summary = format!(
-            "The operations{suffix} have no order if it begins as usual, and {checker} can't tell whether they have one if \
-             it doesn't: say how it began (--initial)."
+            "The operations{suffix} are not linearizable from the default initial state, and {checker} cannot try \
+             other initial states; set --initial."
         );
         Report::unknown(checker, Class::Inconclusive, summary)
     } else {
@@ -299,7 +300,7 @@ fn violation(
     let found: Vec<RenderedViolation> =
         explained.par_iter().map(|partition| history.explain(*partition, &answers[*partition], limits)).collect();
     if found.iter().any(|one| one.has_order == Some(true)) {
-        return contradiction(checker, "the operations of its counterexample have an order");
+        return contradiction(checker, "the counterexample is linearizable");
     }
     let (count, noun) = match wording {
         Wording::Parts { already_valid } => (history.count() + already_valid, "part"),
@@ -321,7 +322,7 @@ fn violation(
     }
     if !named.is_empty() {
         let names: Vec<String> = named.iter().map(|partition| history.name(*partition)).collect();
-        report.explanation.push(format!("Not linearizable either: {}.", text::list(&names, MAX_NAMED)));
+        report.explanation.push(format!("Also not linearizable: {}.", text::list(&names, MAX_NAMED)));
     }
     if limits.certify {
         note_certified(&mut report, confirmed);
@@ -339,6 +340,6 @@ fn note_certified(report: &mut Report, confirmed: bool) {
 fn contradiction(checker: &str, reason: &str) -> Report {
     let mut report =
         Report::unknown(checker, Class::Infrastructure, format!("The checker contradicts itself: {reason}."));
-    report.explanation.push("This is a bug in the checker; it says nothing about the history.".into());
+    report.explanation.push("This is a bug in Duress; the history may be valid or invalid.".into());
     report
 }

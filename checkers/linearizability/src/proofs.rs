@@ -116,7 +116,7 @@ pub(crate) fn register(entries: &Entries<Register<u32>>) -> Option<ViolationProo
         let set = match source {
             Some(source) => end(source),
             None if *value == NIL => 0,
-            None => return Some(ViolationProof::new([*at], "a value was found that nobody had written")),
+            None => return Some(ViolationProof::new([*at], "an operation observed a value that was never written")),
         };
         let completed = changes.partition_point(|(ended, ..)| *ended < entries[*at].invoked);
         let last = latest.get(completed.checked_sub(1)?)?;
@@ -125,7 +125,7 @@ pub(crate) fn register(entries: &Entries<Register<u32>>) -> Option<ViolationProo
         after.then(|| {
             ViolationProof::new(
                 source.into_iter().chain([*change, *at]),
-                "a value was found that had been replaced before",
+                "an operation observed a value that had already been overwritten",
             )
         })
     };
@@ -138,9 +138,12 @@ pub(crate) fn register(entries: &Entries<Register<u32>>) -> Option<ViolationProo
         taken.truncate(occurrences + 1);
         let calls = taken.iter().chain(setters).copied();
         let reason = if occurrences == 1 {
-            "a value that was there once was replaced by two cas".to_string()
+            "two cas operations replaced a value that the register held only once".to_string()
         } else {
-            format!("a value that was there {occurrences} times was replaced by {} cas", occurrences + 1)
+            format!(
+                "{} cas operations replaced a value that the register held only {occurrences} times",
+                occurrences + 1
+            )
         };
         let proof = ViolationProof::new(calls, reason);
         (taken.len() > occurrences && proof.calls.len() <= MAX_PROOF_CALLS)
@@ -227,9 +230,9 @@ pub(crate) fn lock(entries: &Entries<Lock>) -> Option<ViolationProof> {
         n => format!("{verb} at most {}", times(n)),
     };
     let reason = if taken {
-        format!("the lock was acquired {} and {} meanwhile", times(acquires), describe("released", releases))
+        format!("the lock was acquired {} but {} in between", times(acquires), describe("released", releases))
     } else {
-        format!("the lock was released {} and {} meanwhile", times(releases), describe("acquired", acquires))
+        format!("the lock was released {} but {} in between", times(releases), describe("acquired", acquires))
     };
     Some(ViolationProof::new(calls, reason))
 }
@@ -275,7 +278,7 @@ pub(crate) fn counter(entries: &Entries<Counter>) -> Option<ViolationProof> {
         }
         let range = if low == high { low.to_string() } else { format!("{low} to {high}") };
         let since = first.map_or(String::new(), |(.., count)| format!(" after {count} had been read"));
-        let reason = format!("{} was read{since} where {range} was possible", last.2);
+        let reason = format!("a read returned {}{since}, but only {range} was possible", last.2);
         Some(ViolationProof::new(first.map(|(_, at, _)| *at).into_iter().chain(adds).chain([last.1]), reason))
     };
     let last = first_miscount(entries).and_then(|wrong| reads.iter().position(|read| read.1 == wrong));

@@ -86,7 +86,7 @@ fn ended(child: &mut Child) -> bool {
 fn measure(row: &str, checker: &str) {
     setrlimit(Resource::RLIMIT_AS, ADDRESS_SPACE, ADDRESS_SPACE).expect("a limit may be lowered");
     let rows = rows::all();
-    let (_, options) = rows.iter().find(|(name, _)| *name == row).expect("the parent names rows that there are");
+    let (_, options) = rows.iter().find(|(name, _)| *name == row).expect("the parent passes an existing row");
     let history = registers(Seed(1), options).history;
     let (time, valid) = match checker {
         "duress" => best(|| history.clone(), |history| is_linearizable(&history)),

@@ -86,7 +86,9 @@ pub enum GenerateError {
 impl std::fmt::Display for GenerateError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            GenerateError::Model(known) => write!(f, "histories can be generated of {}", known.join(", ")),
+            GenerateError::Model(known) => {
+                write!(f, "histories can be generated for these models: {}", known.join(", "))
+            }
             GenerateError::Anomaly(known) => write!(f, "the model's anomalies are {}", known.join(", ")),
             GenerateError::Other(reason) => f.write_str(reason),
         }

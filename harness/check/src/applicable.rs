@@ -40,7 +40,7 @@ pub(crate) fn require_obeyed(checkers: &[&dyn Checker], settings: &Settings) -> 
 pub(crate) fn refusal(flag: &str, obeyed_by: &str, checkers: &[&dyn Checker]) -> Error {
     let names: Vec<&str> = checkers.iter().map(|checker| checker.name()).collect();
     Error::Usage(format!(
-        "{flag} applies to {obeyed_by}, but this input is checked by {}; leave {flag} out or choose a --model",
+        "{flag} applies to {obeyed_by}, but this input is checked by {}; remove {flag} or choose a --model",
         names.join(", ")
     ))
 }

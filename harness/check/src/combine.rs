@@ -10,16 +10,13 @@ use crate::ModelCheck;
 pub(crate) fn combine(guess: &ModelInference, mut reports: Vec<(Report, ModelCheck)>) -> (Report, ModelCheck) {
     let inconclusive = |reason: &str| {
         let model_check = ModelCheck { model: "none".into(), guess: Some(reason.into()), elapsed: Default::default() };
-        (
-            Report::unknown("history", Class::Inconclusive, format!("{}: nothing to judge.", capitalize(reason))),
-            model_check,
-        )
+        (Report::unknown("history", Class::Inconclusive, format!("Nothing to check: {reason}.")), model_check)
     };
     if reports.is_empty() {
         return inconclusive(if guess.write_only {
-            "nothing was read or taken out"
+            "the history has no successful read or removal"
         } else {
-            "there is no operation of a client"
+            "the history has no client operations"
         });
     }
     if reports.iter().any(|(report, _)| !report.is_unsupported()) {
@@ -36,15 +33,18 @@ pub(crate) fn combine(guess: &ModelInference, mut reports: Vec<(Report, ModelChe
         let at = verdicts().position(|verdict| verdict != Verdict::Unknown).unwrap_or(0);
         return reports.swap_remove(at);
     }
-    let descriptions = reports.iter().map(|(report, _)| format!("{} says {}", report.checker, report.verdict));
+    let descriptions = reports.iter().map(|(report, _)| format!("{} reports {}", report.checker, report.verdict));
     let descriptions: Vec<String> = descriptions.collect();
     let choices: Vec<String> = reports.iter().map(|(report, _)| format!("--model {}", report.checker)).collect();
-    let summary =
-        format!("It depends on what this is: {}. Choose by {}.", descriptions.join(", "), choices.join(" or "));
+    let summary = format!(
+        "The verdict depends on the model: {}. Choose one with {}.",
+        descriptions.join(", "),
+        choices.join(" or ")
+    );
     let mut report = Report::unknown("history", Class::Inconclusive, summary);
     for (one, _) in &reports {
         let description = models::named(&one.checker).map_or("", |model| model.about());
-        report.explanation.push(format!("{} ({description}) says {}: {}", one.checker, one.verdict, one.summary));
+        report.explanation.push(format!("{} ({description}) reports {}: {}", one.checker, one.verdict, one.summary));
     }
     let model_check = ModelCheck {
         model: reports.iter().map(|(report, _)| report.checker.as_str()).collect::<Vec<_>>().join(" or "),
@@ -52,9 +52,4 @@ pub(crate) fn combine(guess: &ModelInference, mut reports: Vec<(Report, ModelChe
         elapsed: reports.iter().map(|(_, model_check)| model_check.elapsed).sum(),
     };
     (report, model_check)
-}
-
-fn capitalize(text: &str) -> String {
-    let mut chars = text.chars();
-    chars.next().map_or(String::new(), |first| first.to_uppercase().chain(chars).collect())
 }

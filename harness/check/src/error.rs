@@ -7,6 +7,6 @@ pub enum Error {
     #[error("{0}")]
     Usage(String),
     /// The operating system refused to start a worker thread.
-    #[error("can't start a thread: {0}")]
+    #[error("cannot start a thread: {0}")]
     Thread(std::io::Error),
 }

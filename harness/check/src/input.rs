@@ -162,7 +162,7 @@ fn read_text(
     reading: &ReadOptions,
 ) -> Result<ReadHistory<Arc<CompactHistory>>, Error> {
     let start = Instant::now();
-    let from = open().map_err(|error| Error::Usage(format!("can't read {error}")))?;
+    let from = open().map_err(|error| Error::Usage(format!("cannot read {error}")))?;
     let history = compact::read(from, length.and(Some(open)), reading).map_err(|error| unreadable(name, &error))?;
     applicable::require_obeyed_by_reader(reading, name, history.sample().format)?;
     let bytes = length.filter(|length| *length > 0);
@@ -172,7 +172,7 @@ fn read_text(
 /// Reads several histories and merges them in the order of their times.
 fn read_merged(inputs: &[Input], reading: &ReadOptions) -> Result<ReadHistory<Arc<CompactHistory>>, Error> {
     if reading.order == Order::Text {
-        let message = "several histories can only be put in order by their times: leave --order text out";
+        let message = "multiple histories are merged by timestamp; remove --order text";
         return Err(Error::Usage(message.to_string()));
     }
     let start = Instant::now();

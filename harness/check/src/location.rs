@@ -35,7 +35,7 @@ const STORED: [&str; 5] = ["history.edn", "history.json", "history.txt", "jepsen
 /// # Errors
 /// If the path cannot be read, or is a directory without a history.
 pub fn locate(path: &Path) -> Result<Location, Error> {
-    let kind = std::fs::metadata(path).map_err(|e| Error::Usage(format!("can't read {}: {e}", path.display())))?;
+    let kind = std::fs::metadata(path).map_err(|e| Error::Usage(format!("cannot read {}: {e}", path.display())))?;
     if !kind.is_dir() {
         return Ok(Location::File(path.to_path_buf()));
     }

@@ -40,7 +40,7 @@ impl Model {
         let plugin = || registry.iter().copied().find(|checker| checker.name() == name).map(Model::from);
         duress_catalog::named(name).map(Model::built_in).or_else(plugin).ok_or_else(|| {
             let names: Vec<&str> = registry.iter().map(|checker| checker.name()).collect();
-            Error::Usage(format!("there is no model {name:?}; there are {}", names.join(", ")))
+            Error::Usage(format!("unknown model {name:?}; expected one of {}", names.join(", ")))
         })
     }
 

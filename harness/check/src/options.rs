@@ -67,8 +67,8 @@ impl Options {
         ];
         if let Some((flag, _)) = contradicting.iter().find(|(_, contradicts)| *contradicts) {
             return Err(Error::Usage(format!(
-                "{flag} does not apply to a run directory, which is read as it was recorded; \
-                 leave {flag} out, or check the file {name}"
+                "{flag} does not apply to a run directory, which is read as it was recorded; remove {flag}, or check \
+                 the file {name}"
             )));
         }
         if history.metadata().is_ok_and(|file| file.len() > *max_bytes) {

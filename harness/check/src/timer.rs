@@ -1,4 +1,4 @@
-//! Enforces `--budget-time` on work that cannot check a deadline, such as a blocked read or a sort.
+//! Enforces `--time-limit` on work that cannot check a deadline, such as a blocked read or a sort.
 
 use std::panic::resume_unwind;
 use std::sync::mpsc::{self, RecvTimeoutError};

@@ -35,7 +35,7 @@ pub(crate) fn read_in_blocks<'r>(
     if let Some(PackedParts { sample, counts, form }) = parsed {
         return Ok(CompactHistory::packed(sample, counts, form));
     }
-    let unreadable = |error| ReadError { line: 0, column: 0, message: format!("can't read the history: {error}") };
+    let unreadable = |error| ReadError { line: 0, column: 0, message: format!("cannot read the history: {error}") };
     let history = match reopen.filter(|_| is_spent) {
         Some(reopen) => {
             drop(text);

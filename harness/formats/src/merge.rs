@@ -15,7 +15,7 @@ use crate::{json_keys, pairing};
 pub fn merge(histories: Vec<(String, Imported)>) -> Result<Imported, String> {
     let mut histories = histories.into_iter();
     let Some((first, mut merged)) = histories.next() else {
-        return Err("there is no history to be put together".into());
+        return Err("no histories to merge".into());
     };
     clear_final_marker(&mut merged);
     // Track the processes of each file, to attribute errors to it.
@@ -24,7 +24,9 @@ pub fn merge(histories: Vec<(String, Imported)>) -> Result<Imported, String> {
     let mut files = vec![(first.clone(), taken.clone())];
     for (file, mut history) in histories {
         if !history.events.is_empty() || !merged.events.is_empty() {
-            return Err(format!("{file}: a run of ours has all its clients in one history; it can't be put together"));
+            return Err(format!(
+                "{file}: cannot merge the history of a Duress run, which already contains all its clients"
+            ));
         }
         // One client's log may have only reads, and so look like a history of registers.
         if history.format == merged.format && history.conventions.nil_read != merged.conventions.nil_read {
@@ -33,15 +35,11 @@ pub fn merge(histories: Vec<(String, Imported)>) -> Result<Imported, String> {
         merged.truncated |= history.truncated;
         if history.conventions != merged.conventions {
             return Err(format!(
-                "{first} and {file} mean different things by a read of nil or by a failure; say which is right by \
-                 --nil-read and --failed"
+                "{first} and {file} use different conventions for nil reads or failures; set --nil-read and --failed"
             ));
         }
         if history.independent != merged.independent && !history.operations.is_empty() {
-            return Err(format!(
-                "the values of one of {first} and {file} are [key value] tuples, those of the other are not; say \
-                 which is right by --keys"
-            ));
+            return Err(format!("only one of {first} and {file} uses [key value] tuples; set --keys"));
         }
         clear_final_marker(&mut history);
         let finest = TimeResolution(merged.account.thousandths.max(history.account.thousandths));
@@ -97,10 +95,7 @@ pub fn merge(histories: Vec<(String, Imported)>) -> Result<Imported, String> {
     });
     if let Some((process, moment)) = times.into_iter().find(|(_, moment)| moment.time_ns.is_none()) {
         let file = files.iter().find(|(_, processes)| processes.contains(&process)).map_or(&first, |(file, _)| file);
-        return Err(format!(
-            "{file}:{}: it has no time, by which alone several histories can be put in order",
-            moment.line
-        ));
+        return Err(format!("{file}:{}: the operation has no timestamp, which merging requires", moment.line));
     }
     pairing::order_by_time(&mut merged).map_err(|error| format!("line {}: {}", error.line, error.message))?;
     Ok(merged)
@@ -109,7 +104,7 @@ pub fn merge(histories: Vec<(String, Imported)>) -> Result<Imported, String> {
 /// Drops the marker of final operations, with a note: it may not hold across files.
 fn clear_final_marker(history: &mut Imported) {
     if let Some(first) = history.operations.iter().find(|operation| history.is_final(operation.invoked)) {
-        history.account.remark("files whose marks of final operations (:final?) are left out", first.invoked.line);
+        history.account.remark("files whose :final? markers were dropped", first.invoked.line);
     }
     history.account.final_from = None;
 }

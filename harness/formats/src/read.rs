@@ -40,7 +40,7 @@ fn read_text(text: Box<dyn Read + '_>, options: &Options) -> Result<Imported, Re
     };
     if matches!(format, Format::Plume | Format::Sessions | Format::DbCop) {
         if options.order == Order::Time {
-            return Err(source.end().error("these transactions have no times"));
+            return Err(source.end().error("this transaction format has no timestamps"));
         }
         let mut history = sessions::read(&mut source, format)?;
         history.account.excerpt = options.excerpt;

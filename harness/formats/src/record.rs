@@ -136,7 +136,7 @@ impl Columns {
                 || column.parse().is_ok_and(|index| (1..=cells.len()).contains(&index))
         };
         let (_, missing) = self.0.iter().find(|(_, column)| !exists(column))?;
-        Some(format!("there is no column {missing:?}, which --map names; there are {}", cells.join(", ")))
+        Some(format!("--map names the unknown column {missing:?}; the columns are {}", cells.join(", ")))
     }
 
     /// The meaning of a field, given its name or zero-based column index.
@@ -196,7 +196,7 @@ impl Record {
                 let (name, field) = (quote(name), field.name());
                 let message = format!(
                     "the column {name} may hold the operation's {field}: pass --map {field}={name} if it does, or \
-                     --map {field}= to leave it out"
+                     --map {field}= to skip it"
                 );
                 return Err(SyntaxError::new(*offset, message));
             }
@@ -214,7 +214,7 @@ impl Record {
             if let Some((_, previous, _)) = other.filter(|_| !matches!(field, Field::Error | Field::Time)) {
                 let name = field.name();
                 let message =
-                    format!("two fields say the {name}: {previous} and {value}; --map {name}=… names the right one");
+                    format!("two fields specify the {name}: {previous} and {value}; choose one with --map {name}=…");
                 return Err(SyntaxError::new(*offset, message));
             }
         }
@@ -224,27 +224,31 @@ impl Record {
         let missing = |description: &str| {
             SyntaxError::new(
                 at,
-                format!("this record doesn't say {description}; --map says which field does, as in --map f=2,call=5"),
+                format!("this record has no {description}; name the field with --map, as in --map f=2,call=5"),
             )
         };
         let function = match given(Field::Function) {
             Some(Value::Text(name) | Value::Keyword(name) | Value::Symbol(name)) => Function::named(&name),
             Some(other) => Function::named(&other.to_string()),
-            None => return Err(missing("what was done (f)")),
+            None => return Err(missing("function (f)")),
         };
         let time = |field: Field| match take(field) {
             Some((Value::Nil, _)) | None => Ok(None),
             Some((value, offset)) => match ParsedTimestamp::from_value(value) {
                 Some(time) => Ok(Some(time)),
-                None => {
-                    Err(SyntaxError::new(offset, format!("{value} is no time: a number or an ISO 8601 time is needed")))
-                }
+                None => Err(SyntaxError::new(
+                    offset,
+                    format!("{value} is not a timestamp; expected a number or an ISO 8601 time"),
+                )),
             },
         };
-        let call = time(Field::Call)?.ok_or_else(|| missing("when it was called (call)"))?;
+        let call = time(Field::Call)?.ok_or_else(|| missing("invocation time (call)"))?;
         let returned = time(Field::Return)?;
         if let Some(returned) = returned.filter(|returned| returned.is_before(call)) {
-            return Err(SyntaxError::new(at, format!("it returned at {returned}, before it was called at {call}")));
+            return Err(SyntaxError::new(
+                at,
+                format!("the operation returned at {returned}, before it was called at {call}"),
+            ));
         }
         let outcome = match take(Field::Type) {
             // An error without an outcome is indeterminate.
@@ -262,7 +266,10 @@ impl Record {
                 "fail" | "failed" | "false" => Outcome::Fail,
                 "info" | "unknown" | "timeout" | "indeterminate" => Outcome::Info,
                 other => {
-                    return Err(SyntaxError::new(offset, format!("{other} is no outcome: ok, fail and info are")));
+                    return Err(SyntaxError::new(
+                        offset,
+                        format!("unknown outcome {other}; expected ok, fail or info"),
+                    ));
                 }
             },
         };

@@ -213,7 +213,7 @@ mod tests {
         let mut leases = acquired(7, 50 * MS);
         assert_eq!(leases.begin(&access(7), 149 * MS), ClientAction::Work(60 * MS));
         assert_eq!(leases.begin(&access(7), 150 * MS), ClientAction::Refuse("lease-expired"));
-        assert_eq!(leases.begin(&access(8), 60 * MS), ClientAction::Refuse("lease-expired"), "another's token");
+        assert_eq!(leases.begin(&access(8), 60 * MS), ClientAction::Refuse("lease-expired"), "another client's token");
         assert_eq!(leases.begin(&elements(), 60 * MS), ClientAction::Ask);
         assert_eq!(leases.worked(&access(7)), Some(ResourceWrite { lock: lock(), token: 7 }));
         assert_eq!(leases.worked(&elements()), None);

@@ -42,6 +42,13 @@ pub trait Generator: Send {
     /// The next action of `slot`. `now` is the time since the start of the main phase.
     fn next(&mut self, slot: Slot, now: Duration) -> Next;
 
+    /// The indices of the client host and the node for the operation that `slot` has just received, if the generator
+    /// chooses them. Only the outermost generator of a run is consulted.
+    #[doc(hidden)]
+    fn route(&self, _slot: Slot) -> Option<(usize, usize)> {
+        None
+    }
+
     /// Records a completion. `slot` has the process that invoked the operation.
     fn completed(&mut self, slot: Slot, completion: &Completion, now: Duration);
 
@@ -60,6 +67,10 @@ pub trait Generator: Send {
 impl<G: Generator + ?Sized> Generator for Box<G> {
     fn next(&mut self, slot: Slot, now: Duration) -> Next {
         (**self).next(slot, now)
+    }
+
+    fn route(&self, slot: Slot) -> Option<(usize, usize)> {
+        (**self).route(slot)
     }
 
     fn completed(&mut self, slot: Slot, completion: &Completion, now: Duration) {

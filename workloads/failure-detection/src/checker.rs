@@ -46,7 +46,7 @@ impl Checker for Detection {
     }
 
     fn about(&self) -> &'static str {
-        "whoever is dead is soon suspected, and nobody else is: suspects -> [names]"
+        "failed nodes are suspected in time, and live nodes are not: suspects -> [names]"
     }
 
     fn judge(&self, run: &Run<'_>, _settings: &Settings) -> Report {
@@ -62,7 +62,7 @@ impl Checker for Detection {
         let (mut answers, mut mistakes, mut misses) = (0, Vec::new(), Vec::new());
         for operation in run.operations.iter().filter(|operation| !operation.op.is_probe()) {
             if operation.op.name() != SUSPECTS {
-                let summary = format!("{} has no meaning for {}.", operation.op, self.name());
+                let summary = format!("{} is not supported by {}.", operation.op, self.name());
                 return Report::unknown(self.name(), Class::Inconclusive, summary);
             }
             let (Outcome::Ok, Some(by), Some(completed)) = (operation.outcome, &operation.node, operation.completed)
@@ -82,10 +82,8 @@ impl Checker for Detection {
                 if suspected && !hits(node, before, completed_at) {
                     // Replies can be reordered, so count a new mistake only after an intervening correct reply.
                     if opinion.wrong.is_none() || opinion.right.is_some_and(|right| right < invoked_at) {
-                        mistakes.push(format!(
-                            "{by} suspected {node} at {:.3} s, which was there.",
-                            completed_at.seconds()
-                        ));
+                        mistakes
+                            .push(format!("{by} suspected the live node {node} at {:.3} s.", completed_at.seconds()));
                     }
                     (opinion.wrong, opinion.right) = (opinion.wrong.max(Some(completed_at)), None);
                     continue;
@@ -99,17 +97,17 @@ impl Checker for Detection {
                     noticed.entry((fault, by)).or_insert(Duration::from_nanos(completed_at.0 - start.0));
                 } else if start <= before {
                     let late = (invoked_at.0 - start.0) as f64 / 1e9;
-                    misses.push(format!("{by} did not suspect {node}, which had been dead for {late:.3} s."));
+                    misses.push(format!("{by} did not suspect {node}, which had been down for {late:.3} s."));
                 }
             }
         }
         let average = noticed.values().sum::<Duration>().as_secs_f64() * 1e3 / noticed.len().max(1) as f64;
-        let counts = format!("{} noticed, on average after {average:.0} ms", deaths_noticed(noticed.len()));
+        let counts = format!("{} detected, after {average:.0} ms on average", deaths_noticed(noticed.len()));
         let mut report = match (mistakes.first().or(misses.first()), answers) {
-            (_, 0) => Report::unknown(self.name(), Class::Inconclusive, "Nobody said whom it suspects."),
-            (None, _) => Report::valid(self.name(), format!("Nobody was suspected who was there; {counts}.")),
+            (_, 0) => Report::unknown(self.name(), Class::Inconclusive, "No node reported its suspects."),
+            (None, _) => Report::valid(self.name(), format!("No live node was suspected; {counts}.")),
             (Some(first), _) => {
-                let all = format!("{} of those who were there, {counts}. {first}", suspicions(mistakes.len()));
+                let all = format!("{} of live nodes; {counts}. {first}", suspicions(mistakes.len()));
                 Report::invalid(self.name(), all)
             }
         };
@@ -124,7 +122,7 @@ impl Checker for Detection {
 }
 
 fn deaths_noticed(count: usize) -> String {
-    if count == 1 { "1 death was".into() } else { format!("{count} deaths were") }
+    if count == 1 { "1 failure was".into() } else { format!("{count} failures were") }
 }
 
 fn suspicions(count: usize) -> String {

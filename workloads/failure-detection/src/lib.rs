@@ -23,7 +23,7 @@ static OPTIONS: &[Opt] = &[
     Opt::concurrency(),
     Opt::rate(),
     Opt::ops(),
-    Opt::millis("within", 1..=60_000, 1_000, "How soon everybody has to know who is dead, and who is back."),
+    Opt::millis("within", 1..=60_000, 1_000, "Time within which every node must detect a failure or a recovery."),
 ];
 
 struct Suspicions;
@@ -34,7 +34,7 @@ impl duress_core::plugin::Workload for Suspicions {
     }
 
     fn about(&self) -> &'static str {
-        "nodes are asked whom they take for dead; it must be those who are"
+        "polls each node's failure detector; exactly the failed nodes must be suspected"
     }
 
     fn options(&self) -> &'static [Opt] {

@@ -14,9 +14,9 @@ static OPTIONS: &[Opt] = &[
     Opt::concurrency(),
     Opt::rate(),
     Opt::ops(),
-    Opt::integer("keys", 1..=10_000, 5, "Logs in use at a time.").shrunk(Shrink::Few),
+    Opt::integer("keys", 1..=10_000, 5, "Number of logs in use at a time.").shrunk(Shrink::Few),
     Opt::integer("ops_per_key", 1..=1_000, 100, "Operations on a log before it is replaced by a fresh one."),
-    Opt::weights(MIX, &["append", "read"], 1_000, &[70, 30], "How often each kind of operation is chosen."),
+    Opt::weights(MIX, &["append", "read"], 1_000, &[70, 30], "Relative weight of each operation."),
 ];
 
 /// The workload.
@@ -28,7 +28,7 @@ impl duress_core::plugin::Workload for AppendLogWorkload {
     }
 
     fn about(&self) -> &'static str {
-        "appends to and reads of many logs; nothing is lost, doubled or moved"
+        "appends to and reads many logs; no element may be lost, duplicated or reordered"
     }
 
     fn options(&self) -> &'static [Opt] {

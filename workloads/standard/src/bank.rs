@@ -18,9 +18,9 @@ static OPTIONS: &[Opt] = &[
     Opt::concurrency(),
     Opt::rate(),
     Opt::ops(),
-    Opt::integer("accounts", 2..=100, 5, "How many accounts there are."),
-    Opt::integer("most", 1..=1_000_000, 5, "A transfer is of an amount from 1 to this."),
-    Opt::weights(MIX, &["transfer", "read"], 1_000, &[50, 50], "How often each kind of operation is chosen."),
+    Opt::integer("accounts", 2..=100, 5, "Number of accounts."),
+    Opt::integer("most", 1..=1_000_000, 5, "Maximum amount of a transfer."),
+    Opt::weights(MIX, &["transfer", "read"], 1_000, &[50, 50], "Relative weight of each operation."),
 ];
 
 /// The workload.
@@ -32,7 +32,7 @@ impl duress_core::plugin::Workload for BankWorkload {
     }
 
     fn about(&self) -> &'static str {
-        "transfers between accounts; money is neither made nor lost, and every transfer counts once"
+        "transfers between accounts; the total must stay constant, and each transfer must apply once"
     }
 
     fn options(&self) -> &'static [Opt] {

@@ -22,7 +22,7 @@ impl duress_core::plugin::Workload for BroadcastWorkload {
     }
 
     fn about(&self) -> &'static str {
-        "adds of unique elements and reads of the whole set; measures how long elements take to reach every node"
+        "adds unique elements and reads the whole set; measures how long elements take to reach every node"
     }
 
     fn options(&self) -> &'static [Opt] {

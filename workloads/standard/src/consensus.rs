@@ -14,9 +14,9 @@ static OPTIONS: &[Opt] = &[
     Opt::concurrency(),
     Opt::rate(),
     Opt::ops(),
-    Opt::integer("keys", 1..=10_000, 3, "Things that are decided about at a time.").shrunk(Shrink::Few),
-    Opt::integer("ops_per_key", 1..=1_000, 6, "Proposals for a thing before the next one comes up."),
-    Opt::integer("values", 2..=1_000_000, 2, "How many different values are proposed, from 0 on."),
+    Opt::integer("keys", 1..=10_000, 3, "Number of concurrent consensus instances.").shrunk(Shrink::Few),
+    Opt::integer("ops_per_key", 1..=1_000, 6, "Proposals for an instance before it is replaced by a fresh one."),
+    Opt::integer("values", 2..=1_000_000, 2, "Number of distinct values to propose, starting at 0."),
 ];
 
 /// The workload.
@@ -28,7 +28,7 @@ impl duress_core::plugin::Workload for ConsensusWorkload {
     }
 
     fn about(&self) -> &'static str {
-        "values are proposed for one thing after the other; everybody is told the same"
+        "proposes values for a series of consensus instances; all clients must learn the same decision"
     }
 
     fn options(&self) -> &'static [Opt] {

@@ -14,10 +14,10 @@ static OPTIONS: &[Opt] = &[
     Opt::concurrency(),
     Opt::rate(),
     Opt::ops(),
-    Opt::integer("keys", 1..=10_000, 5, "Counters in use at a time.").shrunk(Shrink::Few),
+    Opt::integer("keys", 1..=10_000, 5, "Number of counters in use at a time.").shrunk(Shrink::Few),
     Opt::integer("ops_per_key", 1..=1_000, 60, "Operations on a counter before it is replaced by a fresh one."),
-    Opt::integer("most", 1..=1_000_000, 5, "An increment is by a number from 1 to this."),
-    Opt::weights(MIX, &["increment", "read"], 1_000, &[50, 50], "How often each kind of operation is chosen."),
+    Opt::integer("most", 1..=1_000_000, 5, "Maximum amount of an increment."),
+    Opt::weights(MIX, &["increment", "read"], 1_000, &[50, 50], "Relative weight of each operation."),
 ];
 
 /// The workload.
@@ -29,7 +29,7 @@ impl duress_core::plugin::Workload for CounterWorkload {
     }
 
     fn about(&self) -> &'static str {
-        "increments and reads of many counters; each increment must count once"
+        "increments and reads many counters; each increment must apply once"
     }
 
     fn options(&self) -> &'static [Opt] {

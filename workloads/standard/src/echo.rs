@@ -22,7 +22,7 @@ impl duress_core::plugin::Workload for EchoWorkload {
     }
 
     fn about(&self) -> &'static str {
-        "messages that must come back as they were sent"
+        "sends messages; each reply must equal its request"
     }
 
     fn options(&self) -> &'static [Opt] {

@@ -19,7 +19,7 @@ impl duress_core::plugin::Workload for IdleWorkload {
     }
 
     fn about(&self) -> &'static str {
-        "no operations: only watches the messages and processes of Maelstrom nodes"
+        "no operations; only monitors the messages and processes of Maelstrom nodes"
     }
 
     fn options(&self) -> &'static [Opt] {
@@ -31,7 +31,7 @@ impl duress_core::plugin::Workload for IdleWorkload {
         match target {
             "maelstrom" => Ok(()),
             _ => {
-                Err(OptionError::new(&["kind"], format!("the idle workload would check nothing of a {target} target")))
+                Err(OptionError::new(&["kind"], format!("the idle workload has nothing to check on a {target} target")))
             }
         }
     }

@@ -20,7 +20,7 @@ static OPTIONS: &[Opt] = &[
     Opt::concurrency(),
     Opt::rate(),
     Opt::ops(),
-    Opt::integer("keys", 1..=1_000, 4, "How many logs are in use at a time.").shrunk(Shrink::Few),
+    Opt::integer("keys", 1..=1_000, 4, "Number of logs in use at a time.").shrunk(Shrink::Few),
     Opt::integer(
         "writes_per_key",
         1..=1_000_000,
@@ -28,7 +28,7 @@ static OPTIONS: &[Opt] = &[
         "Sends to a log before a fresh one replaces it; no limit if empty.",
     )
     .unset(),
-    Opt::percent("reassign", 0.0, "The share of operations, in percent, that fetch the committed offsets again."),
+    Opt::percent("reassign", 0.0, "Percentage of operations that fetch the committed offsets again."),
     Opt::flag("retain", true, "Whether the final polls must also return messages that were polled before."),
 ];
 
@@ -48,7 +48,7 @@ impl duress_core::plugin::Workload for KafkaWorkload {
     }
 
     fn about(&self) -> &'static str {
-        "messages sent to logs and polled by their offsets; none is lost, doubled or out of order"
+        "sends messages to logs and polls them by offset; none may be lost, duplicated or reordered"
     }
 
     fn options(&self) -> &'static [Opt] {

@@ -184,12 +184,12 @@ pub(crate) fn check_mix(options: &Opts) -> Result<(), OptionError> {
     if options.weights(MIX).iter().any(|weight| *weight > 0) {
         return Ok(());
     }
-    let problem = OptionError::new(&[MIX], "workload.mix has no weight above zero, so nothing would be done");
+    let problem = OptionError::new(&[MIX], "all weights in workload.mix are zero");
     let option = options.iter().find(|(option, _)| option.name == MIX);
     let Some(OptionKind::Weights { names: [first @ .., last], .. }) = option.map(|(option, _)| option.kind) else {
         return Err(problem);
     };
-    Err(problem.suggest(format!("give one of {} and {last} a weight", first.join(", "))))
+    Err(problem.suggest(format!("give one of {} and {last} a positive weight", first.join(", "))))
 }
 
 #[cfg(test)]

@@ -38,20 +38,15 @@ pub struct LockOptions {
 static OPTIONS: &[Opt] = &[
     Opt::concurrency(),
     Opt::ops(),
-    Opt::integer("locks", 1..=1_000, 1, "How many locks there are.").shrunk(Shrink::Few),
-    Opt::millis("lease", 50..=60_000, 1_000, "How long a grant is good for."),
-    Opt::millis("renewal", 50..=60_000, 1_000, "How long a renewal is good for.")
-        .or("as long as the lease", |draft| lease(draft).into()),
-    Opt::millis("hold", 1..=60_000, 2_000, "How long a client keeps a lock, renewals included.")
+    Opt::integer("locks", 1..=1_000, 1, "Number of locks.").shrunk(Shrink::Few),
+    Opt::millis("lease", 50..=60_000, 1_000, "Lease duration of a grant."),
+    Opt::millis("renewal", 50..=60_000, 1_000, "Lease duration of a renewal.")
+        .or("the same as the lease", |draft| lease(draft).into()),
+    Opt::millis("hold", 1..=60_000, 2_000, "Time that a client holds a lock, including renewals.")
         .or("twice the lease", |draft| lease(draft).saturating_mul(2).min(MINUTE).into()),
-    Opt::millis(
-        "work",
-        1..=60_000,
-        50,
-        "How long a client works between its check of the lease and its write to the resource.",
-    )
-    .or("a twentieth of the lease", |draft| (lease(draft) / 20).max(Duration::from_millis(1)).into()),
-    Opt::flag("fencing", true, "Whether the resource refuses tokens older than the newest it has seen."),
+    Opt::millis("work", 1..=60_000, 50, "Delay between a client's lease check and its write to the resource.")
+        .or("a twentieth of the lease", |draft| (lease(draft) / 20).max(Duration::from_millis(1)).into()),
+    Opt::flag("fencing", true, "Whether the resource rejects stale fencing tokens."),
 ];
 
 const MINUTE: Duration = Duration::from_secs(60);
@@ -60,7 +55,7 @@ fn lease(draft: &duress_core::plugin::Draft<'_>) -> Duration {
     draft.duration("lease").unwrap_or_default()
 }
 
-const PACE: &str = "its pace is set by workload.work, workload.hold and workload.concurrency";
+const PACE: &str = "the rate follows from workload.work, workload.hold and workload.concurrency";
 
 impl LockOptions {
     fn from_opts(options: &Opts) -> LockOptions {
@@ -83,7 +78,7 @@ impl duress_core::plugin::Workload for LockWorkload {
     }
 
     fn about(&self) -> &'static str {
-        "locks with leases around a resource; nobody else may use it, tokens must increase"
+        "guards a resource with leased locks; access must be exclusive, and fencing tokens must increase"
     }
 
     fn options(&self) -> &'static [Opt] {
@@ -97,7 +92,7 @@ impl duress_core::plugin::Workload for LockWorkload {
                 "workload.work ({work:?}) must be less than half of workload.lease ({lease:?}), or accesses overrun leases without any fault"
             );
             return Err(
-                OptionError::new(&["work", "lease"], message).suggest("make the work shorter or the lease longer")
+                OptionError::new(&["work", "lease"], message).suggest("lower workload.work or raise workload.lease")
             );
         }
         Ok(())
@@ -144,8 +139,8 @@ impl Workload for LockWorkload {
                 };
                 op.on(model_check::KEY)
             },
-            promise: "each grant's token is greater than those before it",
-            broken: "The tokens don't grow",
+            promise: "fencing tokens strictly increase",
+            broken: "Fencing tokens do not increase",
             judge: &MutualExclusion { fencing: false, regrants: false },
         })
     }

@@ -16,11 +16,11 @@ static OPTIONS: &[Opt] = &[
     Opt::concurrency(),
     Opt::rate(),
     Opt::ops(),
-    Opt::integer("keys", 1..=10_000, 5, "Groups of registers in use at a time.").shrunk(Shrink::Few),
-    Opt::integer("registers", 1..=16, 3, "Registers of a group."),
+    Opt::integer("keys", 1..=10_000, 5, "Number of register groups in use at a time.").shrunk(Shrink::Few),
+    Opt::integer("registers", 1..=16, 3, "Registers per group."),
     Opt::integer("ops_per_key", 1..=1_000, 60, "Transactions on a group before it is replaced by a fresh one."),
-    Opt::integer("steps", 1..=16, 3, "A transaction has from 1 to so many steps."),
-    Opt::weights(MIX, &["read", "write"], 1_000, &[50, 50], "How often each kind of step is chosen."),
+    Opt::integer("steps", 1..=16, 3, "Maximum number of micro-operations in a transaction."),
+    Opt::weights(MIX, &["read", "write"], 1_000, &[50, 50], "Relative weight of each micro-operation."),
 ];
 
 /// The workload.
@@ -32,7 +32,7 @@ impl duress_core::plugin::Workload for MultiRegisterWorkload {
     }
 
     fn about(&self) -> &'static str {
-        "transactions that read and write several registers at one moment; must be linearizable"
+        "reads and writes several registers atomically; must be linearizable"
     }
 
     fn options(&self) -> &'static [Opt] {

@@ -14,8 +14,8 @@ static OPTIONS: &[Opt] = &[
     Opt::concurrency(),
     Opt::rate(),
     Opt::ops(),
-    Opt::integer("most", 1..=1_000_000, 5, "What is added at a time is at most this."),
-    Opt::flag("negative", true, "Whether negative numbers are added, too."),
+    Opt::integer("most", 1..=1_000_000, 5, "Maximum amount of an add."),
+    Opt::flag("negative", true, "Whether amounts may be negative."),
 ];
 
 /// The workload.
@@ -27,7 +27,7 @@ impl duress_core::plugin::Workload for PnCounterWorkload {
     }
 
     fn about(&self) -> &'static str {
-        "adds to one counter; in the end every node must have their sum"
+        "adds to one counter; every node must converge on the sum"
     }
 
     fn options(&self) -> &'static [Opt] {
@@ -36,8 +36,9 @@ impl duress_core::plugin::Workload for PnCounterWorkload {
 
     fn check(&self, _options: &Opts, target: &str, facts: &TargetFacts) -> Result<(), OptionError> {
         if facts.serves("contains") && !facts.open {
-            let message = format!("the pn-counter workload adds to a sum, and a {target} target adds to a set");
-            return Err(OptionError::new(&["kind"], message).suggest("try the workload set, or counter"));
+            let message =
+                format!("the pn-counter workload needs a counter, but a {target} target implements `add` for a set");
+            return Err(OptionError::new(&["kind"], message).suggest("use the `set` or `counter` workload"));
         }
         Ok(())
     }

@@ -17,10 +17,10 @@ static OPTIONS: &[Opt] = &[
     Opt::concurrency(),
     Opt::rate(),
     Opt::ops(),
-    Opt::integer("keys", 1..=10_000, 3, "Queues in use at a time.").shrunk(Shrink::Few),
+    Opt::integer("keys", 1..=10_000, 3, "Number of queues in use at a time.").shrunk(Shrink::Few),
     Opt::integer("ops_per_key", 1..=1_000, 200, "Operations on a queue before it is replaced by a fresh one."),
-    Opt::integer("depth", 1..=1_000, 10, "A queue that may be as long as this is only taken from."),
-    Opt::weights(MIX, &["enqueue", "dequeue"], 1_000, &[50, 50], "How often each kind of operation is chosen."),
+    Opt::integer("depth", 1..=1_000, 10, "Maximum queue length; a queue that may have reached it gets only dequeues."),
+    Opt::weights(MIX, &["enqueue", "dequeue"], 1_000, &[50, 50], "Relative weight of each operation."),
 ];
 
 /// The workload.
@@ -32,7 +32,7 @@ impl duress_core::plugin::Workload for QueueWorkload {
     }
 
     fn about(&self) -> &'static str {
-        "enqueues and dequeues; every element comes out once, first in, first out"
+        "enqueues and dequeues; every element must be dequeued once, in FIFO order"
     }
 
     fn options(&self) -> &'static [Opt] {

@@ -40,14 +40,14 @@ static OPTIONS: &[Opt] = &[
     Opt::concurrency(),
     Opt::rate(),
     Opt::ops(),
-    Opt::integer("keys", 1..=10_000, 5, "Keys in use at a time.").shrunk(Shrink::Few),
+    Opt::integer("keys", 1..=10_000, 5, "Number of keys in use at a time.").shrunk(Shrink::Few),
     Opt::integer("ops_per_key", 1..=1_000, 150, "Operations on a key before it is replaced by a fresh one."),
     Opt::text(
         "prefix",
         "1 to 16 letters, digits, `-` and `_`",
         is_prefix,
         "r",
-        "What keys are called: this and a number.",
+        "Prefix of key names, which end in a number.",
     )
     .reserving(&[PROBE_KEY_PREFIX]),
     Opt::weights(
@@ -55,9 +55,9 @@ static OPTIONS: &[Opt] = &[
         &["read", "write", "cas"],
         1_000,
         &[50, 30, 20],
-        "How often each kind of operation is chosen; of those that aren't named, none.",
+        "Relative weight of each operation; omitted operations get 0.",
     )
-    .or("read 50, write 30, cas 20 if the target has one", |draft| {
+    .or("read 50, write 30, cas 20 if supported", |draft| {
         Setting::Weights(vec![50, 30, if draft.serves("cas") { 20 } else { 0 }])
     }),
 ];
@@ -106,7 +106,7 @@ impl duress_core::plugin::Workload for RegisterWorkload {
         let cas = RegisterWorkloadOptions::from_opts(options).mix.cas;
         if cas > 0 && !facts.serves("cas") {
             let message = format!("workload.mix.cas is {cas}, but a {target} target has no compare-and-set");
-            return Err(OptionError::new(&["mix.cas"], message).suggest("set it to 0, or leave it out"));
+            return Err(OptionError::new(&["mix.cas"], message).suggest("set it to 0 or remove it"));
         }
         check_mix(options)
     }
@@ -143,8 +143,8 @@ impl Workload for RegisterWorkload {
                 };
                 op.on(model_check::KEY)
             },
-            promise: "what clients are told is linearizable",
-            broken: "No order of the operations explains what clients saw",
+            promise: "the history is linearizable",
+            broken: "The history is not linearizable",
             judge: &Linearizable { model: register::Register(Value::Nil) },
         })
     }

@@ -19,7 +19,7 @@ impl duress_core::plugin::Workload for SetWorkload {
     }
 
     fn about(&self) -> &'static str {
-        "adds of unique elements; none that was acknowledged may be missing at the end"
+        "adds unique elements; final reads must contain every acknowledged element"
     }
 
     fn options(&self) -> &'static [Opt] {

@@ -16,10 +16,10 @@ static OPTIONS: &[Opt] = &[
     Opt::concurrency(),
     Opt::rate(),
     Opt::ops(),
-    Opt::integer("keys", 1..=10_000, 2, "Sets in use at a time.").shrunk(Shrink::Few),
-    Opt::integer("elements", 1..=100, 5, "How many elements a set can have.").shrunk(Shrink::Few),
+    Opt::integer("keys", 1..=10_000, 2, "Number of sets in use at a time.").shrunk(Shrink::Few),
+    Opt::integer("elements", 1..=100, 5, "Maximum number of elements in a set.").shrunk(Shrink::Few),
     Opt::integer("ops_per_key", 1..=10_000, 500, "Operations on a set before it is replaced by a fresh one."),
-    Opt::weights(MIX, FUNCTIONS, 1_000, &[30, 30, 40], "How often each kind of operation is chosen."),
+    Opt::weights(MIX, FUNCTIONS, 1_000, &[30, 30, 40], "Relative weight of each operation."),
 ];
 
 /// The workload.
@@ -31,7 +31,7 @@ impl duress_core::plugin::Workload for SetRemovesWorkload {
     }
 
     fn about(&self) -> &'static str {
-        "elements are added, removed and asked for; must be linearizable"
+        "adds, removes and looks up set elements; must be linearizable"
     }
 
     fn options(&self) -> &'static [Opt] {

@@ -17,7 +17,7 @@ use crate::keyed::{FIRST_KEY, Keyed, MIX, ObjectKind, check_mix};
 use crate::multi_register::{Groups, step};
 
 /// The level to check, which defaults to the target's guarantee.
-const LEVEL: Opt = ISOLATION.or("what the target promises; strict-serializable if it doesn't say", |draft| {
+const LEVEL: Opt = ISOLATION.or("the target's guarantee, or else strict-serializable", |draft| {
     Chosen::Name(draft.isolation().unwrap_or("strict-serializable"))
 });
 
@@ -27,28 +27,28 @@ static MIXED: &[Opt] = &[
     Opt::concurrency(),
     Opt::rate(),
     Opt::ops(),
-    Opt::integer("keys", 1..=10_000, 3, "Groups in use at a time.").shrunk(Shrink::Few),
-    Opt::integer("registers", 1..=64, 8, "Lists or registers of a group."),
+    Opt::integer("keys", 1..=10_000, 3, "Number of key groups in use at a time.").shrunk(Shrink::Few),
+    Opt::integer("registers", 1..=64, 8, "Lists or registers per group."),
     Opt::integer("ops_per_key", 1..=100_000, 400, "Transactions on a group before it is replaced by a fresh one."),
     Opt::integer(
         "writes_per_key",
         1..=1_000_000,
         16,
-        "Writes to a list or register, after which it is only read; no limit if empty.",
+        "Maximum number of writes to a list or register; unlimited if empty.",
     )
     .unset(),
-    Opt::integer("steps", 1..=16, 4, "A transaction has from 1 to so many steps."),
-    Opt::weights(MIX, &["read", "write"], 1_000, &[50, 50], "How often each kind of step is chosen."),
+    Opt::integer("steps", 1..=16, 4, "Maximum number of micro-operations in a transaction."),
+    Opt::weights(MIX, &["read", "write"], 1_000, &[50, 50], "Relative weight of each micro-operation."),
     LEVEL,
-    Opt::words(ALSO_CHECK, "Further isolation levels that transactions must keep."),
+    Opt::words(ALSO_CHECK, "Additional isolation levels that transactions must satisfy."),
 ];
 
 static SKEWED: &[Opt] = &[
     Opt::concurrency(),
     Opt::rate(),
     Opt::ops(),
-    Opt::integer("keys", 1..=10_000, 3, "Groups in use at a time.").shrunk(Shrink::Few),
-    Opt::integer("registers", 2..=16, 2, "Registers of a group: each transaction reads all and writes one."),
+    Opt::integer("keys", 1..=10_000, 3, "Number of key groups in use at a time.").shrunk(Shrink::Few),
+    Opt::integer("registers", 2..=16, 2, "Registers per group; each transaction reads all of them and writes one."),
     Opt::integer("ops_per_key", 1..=100_000, 100, "Transactions on a group before it is replaced by a fresh one."),
     LEVEL,
 ];
@@ -75,13 +75,13 @@ impl duress_core::plugin::Workload for TransactionWorkload {
     fn about(&self) -> &'static str {
         match self {
             TransactionWorkload::Lists => {
-                "transactions that append to lists and read them; must keep the isolation level that is promised"
+                "transactions that append to and read lists; must satisfy the guaranteed isolation level"
             }
             TransactionWorkload::Registers => {
-                "transactions that write and read registers; must keep the isolation level that is promised"
+                "transactions that write and read registers; must satisfy the guaranteed isolation level"
             }
             TransactionWorkload::Skewed => {
-                "transactions that read a group of registers and write one of it; no write skew may show"
+                "transactions that read a group of registers and write one; detects write skew"
             }
         }
     }
@@ -140,7 +140,7 @@ impl Workload for TransactionWorkload {
 /// The levels of the option `also_check`.
 fn further_levels(options: &Opts) -> Result<Vec<Level>, OptionError> {
     let names = if options.has(ALSO_CHECK) { options.words(ALSO_CHECK) } else { &[] };
-    let unknown = |name| OptionError::new(&[ALSO_CHECK], format!("there is no isolation level named {name:?}"));
+    let unknown = |name| OptionError::new(&[ALSO_CHECK], format!("unknown isolation level {name:?}"));
     names.iter().map(|name| Level::named(name).ok_or_else(|| unknown(name))).collect()
 }
 

@@ -21,7 +21,7 @@ impl duress_core::plugin::Workload for UniqueIdsWorkload {
     }
 
     fn about(&self) -> &'static str {
-        "ids are asked for; none is given out twice"
+        "generates IDs; all must be unique"
     }
 
     fn options(&self) -> &'static [Opt] {

@@ -25,4 +25,4 @@ const LEVELS: [(&str, &str); Level::ALL.len() + 1] = {
 };
 
 /// The scenario option for the guaranteed level. Defaults to the strongest.
-pub const ISOLATION: Opt = Opt::choice("isolation", &LEVELS, "The isolation level that transactions must keep.");
+pub const ISOLATION: Opt = Opt::choice("isolation", &LEVELS, "The isolation level that transactions must satisfy.");

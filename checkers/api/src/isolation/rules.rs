@@ -78,7 +78,9 @@ impl FromStr for AnomalyName {
                 None => {
                     // `join` on this array gets unrolled, and LLVM then spends minutes on its length checks.
                     let names = ALL.iter().fold("G1, G2".to_owned(), |names, next| names + ", " + next.name());
-                    return Err(format!("the anomalies are {names}; a cycle may end in -process or -realtime"));
+                    return Err(format!(
+                        "expected one of {names}; the name of a cycle may end in -process or -realtime"
+                    ));
                 }
             },
         };

@@ -44,7 +44,7 @@ fn live(operations: &[(Op, Value)]) -> Vec<Event> {
 }
 
 fn check(check: &dyn Checker, events: &[Event]) -> Report {
-    check.judge(&Run::new(events, false).expect("it is well-formed"), &Settings::default())
+    check.judge(&Run::new(events, false).expect("the history is well-formed"), &Settings::default())
 }
 
 #[test]
@@ -53,7 +53,7 @@ fn unknown_operations_are_reported() {
     for one in all().filter(|check| !ANY.contains(&check.name())) {
         let report = check(one, &events);
         assert_eq!(report.verdict, Verdict::Unknown, "{}: {}", one.name(), report.summary);
-        let text = report.summary.contains("no meaning");
+        let text = report.summary.contains("not supported");
         assert!(text, "{}: {}", one.name(), report.summary);
     }
 }
@@ -89,14 +89,14 @@ fn a_run_and_its_file_get_the_same_verdict() {
             let request = HistoryRequest { operations: 30, clients: 3, anomaly, ..HistoryRequest::default() };
             let Ok(generated) = duress_synth::imported(model, Seed(seed as u64), &request) else { continue };
             let events = generated.history.events().events;
-            let run = Run::new(&events, false).expect("it is well-formed");
+            let run = Run::new(&events, false).expect("the history is well-formed");
             let again = |format| {
                 let mut text = Vec::new();
-                write(&generated.history, format, &mut text).expect("memory can be written to");
+                write(&generated.history, format, &mut text).expect("writing to memory cannot fail");
                 let conventions = duress_core::history::Conventions::NATIVE;
                 let (nil_read, failed) = (Some(conventions.nil_read), Some(conventions.failed));
                 let options = Options { format: Some(format), nil_read, failed, ..Options::default() };
-                read(&text, &options).expect("what was written can be read")
+                read(&text, &options).expect("the history round-trips")
             };
             let files: Vec<Imported> = [Format::Edn, Format::Json].into_iter().map(again).collect();
             for one in models::all() {

@@ -100,7 +100,7 @@ fn decimal_balances_are_summed_exactly() {
         assert_eq!(off.verdict, Invalid, "{model}");
     }
     let overdrawn = check("bank", "read -> {0 -0.05M, 1 10M}");
-    assert!(overdrawn.verdict == Invalid && overdrawn.summary.contains("has -0.05 "), "{}", overdrawn.summary);
+    assert!(overdrawn.verdict == Invalid && overdrawn.summary.contains("balance of -0.05 "), "{}", overdrawn.summary);
     assert!(check("bank", "read -> {0 1e400, 1 0}").is_unsupported());
 }
 

@@ -45,7 +45,7 @@ fn a_panic_is_the_harness_s_fault() {
     let found = results(vec![Box::new(Panics), Box::new(Fixed(Report::valid("fixed", "fine")))]);
     assert_eq!((found.verdict, found.class), (Verdict::Unknown, Some(Class::Infrastructure)));
     assert_eq!(found.reports.len(), 2);
-    assert_eq!(found.reports[0].explanation[0], "It panicked: operation 1 is odd");
+    assert_eq!(found.reports[0].explanation[0], "Panic message: operation 1 is odd");
 }
 
 #[test]
@@ -100,8 +100,12 @@ fn a_run_whose_target_did_not_come_back_is_never_valid() {
     };
     let unavailable = (Verdict::Unknown, Some(Class::Unavailable));
     let main = "phase main : 0\n1 c1/n1 read x : 1 2 ok 1\nphase recovery : 10\n";
-    assert_eq!(found(main), unavailable, "not every node answered again");
-    assert_eq!(found(&format!("{main}phase final : 20")), (Verdict::Valid, None), "there was nothing to ask");
+    assert_eq!(found(main), unavailable, "some nodes did not recover");
+    assert_eq!(
+        found(&format!("{main}phase final : 20")),
+        (Verdict::Valid, None),
+        "the workload has no final operations"
+    );
     let last = "phase final : 20\n2 c1/n1 read x : 21 22 info timeout\n3 c1/n2 read x : 21 25";
     assert_eq!(found(&format!("{main}{last} info timeout")), unavailable, "no final read succeeded");
     assert_eq!(found(&format!("{main}{last} ok 1")), (Verdict::Valid, None));

@@ -27,19 +27,20 @@ use crate::operations::{by_key, read_result};
 
 pub(crate) const BANK: InvariantChecker = InvariantChecker {
     name: "bank",
-    description: "accounts of a constant total, none below zero: transfer {:from a :to b :amount n}, read -> {account balance}",
+    description: "the total is constant and no balance is negative: transfer {:from a :to b :amount n}, read -> \
+         {account balance}",
     check: |history, settings| check(history, settings, false),
 };
 
 pub(crate) const BANK_OVERDRAFT: InvariantChecker = InvariantChecker {
     name: "bank-overdraft",
-    description: "the same, where balances may be negative",
+    description: "like bank, but balances may be negative",
     check: |history, settings| check(history, settings, true),
 };
 
 pub(crate) const BANK_BOUNDS: InvariantChecker = InvariantChecker {
     name: "bank-bounds",
-    description: "balances within what surely and possibly was transferred: no transfer is lost or counts twice",
+    description: "balances match the transfers: none is lost or applied twice",
     check: bounds,
 };
 
@@ -73,7 +74,7 @@ fn bounds(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupporte
                 (Function::Transfer, ..) => {
                     let field = |name| operation.op.value.get(name);
                     let (Some(from), Some(to), Some(amount)) = (field("from"), field("to"), field("amount")) else {
-                        return Err(UnsupportedInput::new(operation, "it is a transfer without from, to and amount"));
+                        return Err(UnsupportedInput::new(operation, "a transfer needs from, to and amount"));
                     };
                     let amount = unit.count(amount).map_err(|reason| UnsupportedInput::new(operation, reason))?;
                     transfers += 1;
@@ -92,14 +93,14 @@ fn bounds(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupporte
                     }
                 }
                 (Function::Read, Outcome::Ok, _) if read_result(history, operation).is_some() => {
-                    return Err(UnsupportedInput::new(operation, "it is a read that gave no map"));
+                    return Err(UnsupportedInput::new(operation, "the read did not return a map"));
                 }
                 (Function::Read, ..) => {}
                 _ => return Err(UnsupportedInput::function(operation, "transfer and read")),
             }
         }
         if settings.initial.value_for(key).is_some_and(|given| !matches!(given, Value::Map(_))) {
-            findings.remarks.push("--initial names no account, so only the model bank can use it.".into());
+            findings.remarks.push("--initial has no per-account balances, so only the bank model can use it.".into());
         }
         let held = |account: &Value| match settings.initial.value_for(key) {
             Some(Value::Map(held)) => unit.count(&held.iter().find(|(name, _)| is_same(name, account))?.1).ok(),
@@ -116,8 +117,11 @@ fn bounds(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupporte
     findings.metric("reads", reads);
     findings.metric("transfers", transfers);
     findings.violations.sort_by_key(|wrong| wrong.core.iter().max().copied());
-    findings.valid_summary =
-        format!("{} show what {} made.", text::count(reads, "read"), text::count(transfers, "transfer"));
+    findings.valid_summary = format!(
+        "Balances in {} are consistent with {}.",
+        text::count(reads, "read"),
+        text::count(transfers, "transfer")
+    );
     Ok(findings)
 }
 
@@ -144,10 +148,9 @@ fn check_account(
                 continue;
             }
         };
-        let baseline = other
-            .map_or("it had at first".into(), |other| format!("has in {}", describe_op(&history.operations[other])));
+        let baseline = other.map_or("the initial state".into(), |other| describe_op(&history.operations[other]));
         let message = format!(
-            "No transfers explain what account {account} {baseline} and then in {}.",
+            "No combination of transfers explains the balance of account {account} between {baseline} and {}.",
             describe_op(&history.operations[*at])
         );
         findings.add_violation(message, other.into_iter().chain([*at]).collect());
@@ -189,7 +192,7 @@ fn check(history: &Run<'_>, settings: &Settings, overdraft: bool) -> Result<Find
                     let read = balances(read, unit).map_err(|reason| UnsupportedInput::new(operation, reason))?;
                     reads.push((
                         at,
-                        read.ok_or_else(|| UnsupportedInput::new(operation, "it is a read that gave no balances"))?,
+                        read.ok_or_else(|| UnsupportedInput::new(operation, "the read returned no balances"))?,
                     ));
                 }
                 (Function::Read, ..) => {}
@@ -199,7 +202,7 @@ fn check(history: &Run<'_>, settings: &Settings, overdraft: bool) -> Result<Find
         count += reads.len();
         // Reads without any account would agree with each other.
         if !reads.is_empty() && reads.iter().all(|(_, balances)| balances.is_empty()) {
-            findings.unknown_reasons.push(format!("No read{} shows an account.", of_key(key)));
+            findings.unknown_reasons.push(format!("No read{} returned an account.", of_key(key)));
         }
         let given =
             settings.initial.value_for(key).filter(|value| !value.is_nil()).map(|value| match unit.count(value) {
@@ -219,7 +222,7 @@ fn check(history: &Run<'_>, settings: &Settings, overdraft: bool) -> Result<Find
     }
     findings.metric("reads", count);
     findings.violations.sort_by_key(|wrong| wrong.core.iter().max().copied());
-    findings.valid_summary = format!("{} show the same total.", text::count(count, "read"));
+    findings.valid_summary = format!("The total is constant across {}.", text::count(count, "read"));
     Ok(findings)
 }
 
@@ -257,16 +260,16 @@ fn check_key(
             let than = if accounts[known] == right_accounts {
                 describe_majority(history, reads, known)
             } else {
-                "there were at first".into()
+                "the initial state".into()
             };
             findings.add_violation(
-                format!("A read{key_suffix} shows other accounts than {than}: {description}."),
+                format!("A read{key_suffix} returned different accounts than {than}: {description}."),
                 vec![*at, reads[known].0],
             );
         } else if totals[number] != right && given.is_some() {
             findings.add_violation(
                 format!(
-                    "The total{key_suffix} is {} in {description}, and was {} at first.",
+                    "The total{key_suffix} is {} in {description}, but was initially {}.",
                     unit.show(totals[number]),
                     unit.show(right)
                 ),
@@ -275,13 +278,16 @@ fn check_key(
         } else if totals[number] != right {
             let (sum, right, majority) =
                 (unit.show(totals[number]), unit.show(right), describe_majority(history, reads, expected));
-            let message = format!("The total{key_suffix} is {sum} in {description}, and {right} in {majority}.");
+            let message = format!("The total{key_suffix} is {sum} in {description}, but {right} in {majority}.");
             findings.add_violation(message, vec![*at, reads[expected].0]);
         }
         let negative = balances.iter().find(|(_, balance)| **balance < 0);
         if let (false, Some((account, balance))) = (overdraft, negative) {
             findings.add_violation(
-                format!("Account {account}{key_suffix} has {} in {description}.", unit.show(*balance)),
+                format!(
+                    "Account {account}{key_suffix} has a negative balance of {} in {description}.",
+                    unit.show(*balance)
+                ),
                 vec![*at],
             );
         }
@@ -298,5 +304,5 @@ fn most_common<T: Ord>(all: &[T]) -> Option<usize> {
 }
 
 fn describe_majority(history: &Run<'_>, reads: &[Read], first: usize) -> String {
-    format!("most others, first in {}", describe_op(&history.operations[reads[first].0]))
+    format!("most other reads, such as {}", describe_op(&history.operations[reads[first].0]))
 }

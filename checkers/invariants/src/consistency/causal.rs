@@ -22,13 +22,13 @@ use crate::invariant::{InvariantChecker, UnsupportedInput};
 
 pub(crate) const CAUSAL: InvariantChecker = InvariantChecker {
     name: "causal",
-    description: "registers together are causally consistent (CC): read, write v, cas [from to], each value written once",
+    description: "causal consistency (CC) across registers: read, write v, cas [from to], with unique values",
     check: |history, settings| check(history, settings, false),
 };
 
 pub(crate) const CAUSAL_PER_KEY: InvariantChecker = InvariantChecker {
     name: "causal-per-key",
-    description: "the same, each register by itself",
+    description: "causal consistency of each register separately",
     check: |history, settings| check(history, settings, true),
 };
 
@@ -58,7 +58,7 @@ fn check_versions(versions: &RegisterHistory<'_>, settings: &Settings, deadline:
     }
     let mut order = Order::new(versions, deadline);
     if let Err(cycle) = order.compute_clocks() {
-        let message = "Effects come before their causes: the causal order is a circle.";
+        let message = "The causal order has a cycle.";
         let (lines, core) = order.explain(cycle, true);
         findings.add_explained_violation(message, lines, core);
         return;
@@ -92,7 +92,7 @@ fn check_versions(versions: &RegisterHistory<'_>, settings: &Settings, deadline:
         }
     }
     if found > MAX_EXPLAINED {
-        findings.remarks.push(format!("{} reads are stale causally.", found));
+        findings.remarks.push(format!("{} reads are causally stale.", found));
     }
 }
 
@@ -114,8 +114,8 @@ fn report_stale_read(order: &Order<'_, '_>, read: usize, between: usize, finding
     follow(between, read);
     let (key, description) = (of_key(versions.keys[access.key]), versions.describe(read));
     let message = match access.source {
-        Some(_) => format!("A read{key} shows a value that was causally overwritten before it: {description}."),
-        None => format!("A read{key} shows nothing, though a write is causally before it: {description}."),
+        Some(_) => format!("A read{key} returned a value that was overwritten in its causal past: {description}."),
+        None => format!("A read{key} returned the initial state despite a write in its causal past: {description}."),
     };
     findings.add_explained_violation(message, lines, core);
 }

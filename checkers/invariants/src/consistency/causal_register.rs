@@ -15,7 +15,7 @@ use crate::operations::{by_key, end};
 
 pub(crate) const CAUSAL_REGISTER: InvariantChecker = InvariantChecker {
     name: "causal-register",
-    description: "Jepsen's causal register, 0 at first: read-init, then write 1, read, write 2, read, each after the last",
+    description: "Jepsen's causal register, initially 0: read-init, write 1, read, write 2, read, in that order",
     check,
 };
 
@@ -27,7 +27,7 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
         let initial = settings.initial.value_for(key).map_or(Some(0), Value::as_int);
         let initial = initial.ok_or_else(|| UnsupportedInput {
             location: "the initial state".into(),
-            reason: "it is no whole number".into(),
+            reason: "the value is not an integer".into(),
         })?;
         let (mut current, mut last) = (initial, None);
         for at in operations {
@@ -48,14 +48,14 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
                 }
                 (true, _) if value.is_nil() => {
                     let message =
-                        format!("A read{} gave nil where {current} was held: {}.", of_key(key), describe_op(operation));
+                        format!("A read{} returned nil instead of {current}: {}.", of_key(key), describe_op(operation));
                     findings.add_violation(message, core());
                 }
                 (true, Some(read)) => {
                     reads += 1;
                     if read != current {
                         let message = format!(
-                            "A read{} gave {read} where {current} was held: {}.",
+                            "A read{} returned {read} instead of {current}: {}.",
                             of_key(key),
                             describe_op(operation)
                         );
@@ -67,24 +67,22 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
                 }
                 (false, Some(written)) => {
                     let message = format!(
-                        "{written} was written{} where {} was due: {}.",
+                        "{written} was written{}, but the next value should be {}: {}.",
                         of_key(key),
                         i128::from(current) + 1,
                         describe_op(operation)
                     );
                     findings.add_violation(message, core());
                 }
-                (_, None) => return Err(UnsupportedInput::new(operation, format!("{value} is no whole number"))),
+                (_, None) => return Err(UnsupportedInput::new(operation, format!("{value} is not an integer"))),
             }
         }
     }
     if reads == 0 {
-        findings.unknown_reasons.push("Nothing was read.".into());
+        findings.unknown_reasons.push("No read succeeded.".into());
     }
     findings.metric("reads", reads);
-    findings.valid_summary = format!(
-        "{} what was written before.",
-        if reads == 1 { "1 read saw".into() } else { format!("{reads} reads saw") }
-    );
+    findings.valid_summary =
+        format!("{} the latest write.", if reads == 1 { "1 read saw".into() } else { format!("{reads} reads saw") });
     Ok(findings)
 }

@@ -207,7 +207,7 @@ impl<'v, 'h> Order<'v, 'h> {
                 if self.deadline.passed() && lines.len() > MAX_LINES {
                     // The operations found so far may not show the violation by themselves.
                     lines.truncate(MAX_LINES);
-                    lines.push("and more such steps, which there was no time to list".into());
+                    lines.push("further steps omitted at the time limit".into());
                     return (lines, Vec::new());
                 }
                 if !explained.insert((from, to)) {
@@ -217,26 +217,26 @@ impl<'v, 'h> Order<'v, 'h> {
                 let (before, after) = (&self.versions.accesses[from], &self.versions.accesses[to]);
                 let added = self.added[from].iter().find(|added| added.to == to);
                 let line = match added {
-                    _ if after.source == Some(from) => format!("{first} wrote what {second} read"),
+                    _ if after.source == Some(from) => format!("{first} was read by {second}"),
                     _ if before.session == after.session && before.position < after.position => {
-                        format!("{first} was followed by {second} in its session")
+                        format!("{first} precedes {second} in the same session")
                     }
                     Some(InferredEdge { reason: EdgeReason::SeenBy(read), round, .. }) => {
                         open.extend(self.path_in(from, *read, *round).map(|path| (path, false)));
                         core.insert(*read);
                         let read = self.versions.describe(*read);
-                        format!("{first} must have been overwritten by {second}, as {read} came after both")
+                        format!("{first} must have been overwritten by {second}, because {read} follows both")
                     }
                     Some(InferredEdge { reason: EdgeReason::Overwritten(source), round, .. }) => {
                         open.extend(self.path_in(*source, to, *round).map(|path| (path, false)));
                         core.insert(*source);
                         let source = self.versions.describe(*source);
-                        format!("{first} came before {second}, as it read what {source} wrote before that")
+                        format!("{first} precedes {second}, because it read the older value from {source}")
                     }
                     Some(InferredEdge { reason: EdgeReason::Unset, .. }) => {
-                        format!("{first} came before {second}, as it read what was there at first")
+                        format!("{first} precedes {second}, because it read the initial value")
                     }
-                    None => format!("{first} came before {second}"),
+                    None => format!("{first} precedes {second}"),
                 };
                 lines.push(line);
             }
@@ -244,7 +244,7 @@ impl<'v, 'h> Order<'v, 'h> {
         if lines.len() > MAX_LINES {
             let more = lines.len() - MAX_LINES;
             lines.truncate(MAX_LINES);
-            lines.push(format!("and {more} more such steps"));
+            lines.push(format!("and {more} more steps"));
         }
         (lines, core.into_iter().map(|at| self.versions.operation(at)).collect())
     }

@@ -21,13 +21,13 @@ use crate::invariant::{InvariantChecker, UnsupportedInput};
 
 pub(crate) const SEQUENTIAL: InvariantChecker = InvariantChecker {
     name: "sequential",
-    description: "registers together are sequentially consistent: read, write v, cas [from to], each value written once",
+    description: "sequential consistency across registers: read, write v, cas [from to], with unique values",
     check: |history, settings| check(history, settings, false),
 };
 
 pub(crate) const SEQUENTIAL_PER_KEY: InvariantChecker = InvariantChecker {
     name: "sequential-per-key",
-    description: "the same, each register by itself (coherence)",
+    description: "sequential consistency of each register separately (coherence)",
     check: |history, settings| check(history, settings, true),
 };
 
@@ -64,7 +64,9 @@ fn check_versions(
     let mut order = Order::new(versions, deadline);
     match saturate(&mut order, deadline) {
         Saturated::Cycle(cycle) => {
-            let message = format!("No order of the operations{key_suffix} agrees with each process and each read.");
+            let message = format!(
+                "No order of the operations{key_suffix} is consistent with both process order and the values read."
+            );
             let (lines, core) = order.explain(cycle, true);
             findings.add_explained_violation(message, lines, core);
         }
@@ -72,8 +74,10 @@ fn check_versions(
         Saturated::Done => match search::order(&order, deadline, memory) {
             OrderSearchResult::Order(_) => {}
             OrderSearchResult::None => {
-                let message = format!("No order of the operations{key_suffix} agrees with each process and each read.");
-                let lines = vec!["Every order was tried; no small part of them shows it.".into()];
+                let message = format!(
+                    "No order of the operations{key_suffix} is consistent with both process order and the values read."
+                );
+                let lines = vec!["The search was exhaustive, but found no small counterexample.".into()];
                 findings.add_explained_violation(message, lines, Vec::new());
             }
             OrderSearchResult::Limit { limit, placed } => {

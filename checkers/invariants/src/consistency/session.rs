@@ -35,31 +35,31 @@ enum SessionGuarantee {
 
 pub(crate) const READ_YOUR_WRITES: InvariantChecker = InvariantChecker {
     name: "read-your-writes",
-    description: "who wrote reads that or later versions: read, write v, cas [from to], each value written once",
+    description: "a session reads its own write or a later one: read, write v, cas [from to], with unique values",
     check: |history, settings| check(history, settings, &[ReadYourWrites], &[MonotonicWrites]),
 };
 
 pub(crate) const MONOTONIC_READS: InvariantChecker = InvariantChecker {
     name: "monotonic-reads",
-    description: "who read a version never reads an older one; operations as above",
+    description: "a session never reads an older version of a register than it has already read",
     check: |history, settings| check(history, settings, &[MonotonicReads], &[MonotonicWrites]),
 };
 
 pub(crate) const MONOTONIC_WRITES: InvariantChecker = InvariantChecker {
     name: "monotonic-writes",
-    description: "a session's writes are seen in its order; operations as above",
+    description: "a session's writes to a register take effect in order",
     check: |history, settings| check(history, settings, &[MonotonicWrites], &[MonotonicReads]),
 };
 
 pub(crate) const WRITES_FOLLOW_READS: InvariantChecker = InvariantChecker {
     name: "writes-follow-reads",
-    description: "a write is seen after what its session had read; operations as above",
+    description: "a write to a register is ordered after the versions that its session has read",
     check: |history, settings| check(history, settings, &[WritesFollowReads], &[MonotonicReads]),
 };
 
 pub(crate) const SESSION: InvariantChecker = InvariantChecker {
     name: "session",
-    description: "all four session guarantees at once; operations as above",
+    description: "read-your-writes, monotonic-reads, monotonic-writes and writes-follow-reads together",
     check: |history, settings| {
         check(history, settings, &[ReadYourWrites, MonotonicReads, MonotonicWrites, WritesFollowReads], &[])
     },
@@ -95,14 +95,14 @@ fn check(
     }
     for (register, steps, kind) in cycles {
         let name = match kind {
-            ReadYourWrites => "did not read what it had written",
-            MonotonicReads => "read an older version than before",
-            MonotonicWrites => "had its writes seen in another order",
-            WritesFollowReads => "had its write seen before what it had read",
+            ReadYourWrites => "did not read its own write",
+            MonotonicReads => "read a newer version and then an older version",
+            MonotonicWrites => "had a write ordered before its earlier write",
+            WritesFollowReads => "had a write ordered before its earlier read",
         };
-        let mut lines = vec!["No order of the versions agrees with".to_string()];
+        let mut lines = vec!["No version order satisfies all of these:".to_string()];
         lines.extend(
-            steps.iter().map(|[a, b]| format!("  {} and then {}", register.describe(*a), register.describe(*b))),
+            steps.iter().map(|[a, b]| format!("  {} precedes {}", register.describe(*a), register.describe(*b))),
         );
         let process = history.operations[register.operation(steps[0][1])].process.0;
         let core = steps.iter().flatten().map(|at| register.operation(*at));
@@ -110,7 +110,7 @@ fn check(
         let core = core.chain(sources).collect();
         findings.add_explained_violation(format!("Process {process} {name}{}.", of_key(register.keys[0])), lines, core);
     }
-    Ok(versions.finish(findings, "keep the guarantees"))
+    Ok(versions.finish(findings, "consistent with the session guarantees"))
 }
 
 /// The version-order edges that the guarantees imply for one register.

@@ -27,7 +27,7 @@ use crate::prefix_sums::FenwickTree;
 
 pub(crate) const STALENESS: InvariantChecker = InvariantChecker {
     name: "staleness",
-    description: "how old stale reads were, in time and versions, and k-atomicity: read, write v, cas [from to], each value written once",
+    description: "measures stale reads and k-atomicity: read, write v, cas [from to], with unique values",
     check,
 };
 
@@ -66,7 +66,7 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
         let by = describe_at(stale.by);
         let versions = text::count(stale.versions, "version");
         findings.remarks.push(format!(
-            "{} was stale by {versions}: overwritten{age} before it began, by {by}.",
+            "{} was stale by {versions}: {by} overwrote the value{age} before the read began.",
             describe_at(stale.read)
         ));
     }
@@ -97,7 +97,7 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
         Some(max_k) => format!("k between {at_least} and {max_k}"),
         None => format!("k at least {at_least}"),
     };
-    Ok(versions.finish(findings, &format!("measured, {} surely stale; {k}", stale.len())))
+    Ok(versions.finish(findings, &format!("measured, {} definitely stale; {k}", stale.len())))
 }
 
 /// Reports reads that completed before their source write was invoked.
@@ -110,7 +110,7 @@ fn report_future_reads(versions: &RegisterHistory<'_>, findings: &mut Findings) 
                 (of_key(versions.keys[access.key]), versions.describe(at), versions.describe(source));
             let core = vec![access.operation, versions.operation(source)];
             findings.add_violation(
-                format!("A read{key} was over before its value was written: {description}, and {wrote}."),
+                format!("A read{key} completed before the write of its value began: {description}, and {wrote}."),
                 core,
             );
         }

@@ -92,7 +92,7 @@ impl<'h> RegisterHistory<'h> {
             if let Some(earlier) = writers.insert((draft.key, value), at) {
                 let position = history.operations[drafts[earlier].operation].invoked.location();
                 let reason = format!(
-                    "it writes a value that {position} wrote{} before; each may be written once",
+                    "it writes a value that {position} already wrote{}; values must be unique",
                     of_key(keys[draft.key])
                 );
                 return Err(UnsupportedInput::new(&history.operations[draft.operation], reason));
@@ -179,8 +179,8 @@ impl<'h> RegisterHistory<'h> {
             let key = of_key(operation.op.key.as_ref());
             let description = describe_op(operation);
             let message = match failed.contains(&(operation.op.key.as_ref(), observed_value(operation))) {
-                true => format!("The write of what was read{key} had failed: {description}."),
-                false => format!("A read returned a value that was never written{key}: {description}."),
+                true => format!("A read{key} returned the value of a failed write: {description}."),
+                false => format!("A read{key} returned a value that was never written: {description}."),
             };
             findings.add_violation(message, vec![*at]);
         }
@@ -193,7 +193,7 @@ impl<'h> RegisterHistory<'h> {
         findings.metric("writes", self.accesses.iter().filter(|access| access.write.is_some()).count());
         findings.metric("sessions", self.sessions.len());
         if reads + self.thin_air.len() == 0 {
-            findings.unknown_reasons.push("Nothing was read.".into());
+            findings.unknown_reasons.push("No read succeeded.".into());
         }
         findings.valid_summary = format!("{} {summary}.", text::count(reads, "read"));
         findings

@@ -15,7 +15,7 @@ use crate::operations::{by_key, end, read_result};
 
 pub(crate) const COUNTER_BOUNDS: InvariantChecker = InvariantChecker {
     name: "counter-bounds",
-    description: "Jepsen's counter: reads within what surely and possibly was added: add n, increment, decrement, read",
+    description: "Jepsen's counter: reads lie within the possible sums: add n, increment, decrement, read",
     check,
 };
 
@@ -78,14 +78,14 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
     let mut findings = Findings::default();
     let (mut reads, mut adds) = (0, 0);
     if settings.initial == Initial::Any {
-        let reason = "a counter that may have begun anywhere has no bounds".to_string();
+        let reason = "the bounds of a counter require a known initial value".to_string();
         return Err(UnsupportedInput { location: "the initial state".into(), reason });
     }
     for (key, operations) in by_key(history) {
         let initial = settings.initial.value_for(key).map_or(Some(0), Value::as_int).map(i128::from);
         let initial = initial.ok_or_else(|| UnsupportedInput {
             location: "the initial state".into(),
-            reason: "it is no whole number".into(),
+            reason: "the value is not an integer".into(),
         })?;
         let mut additions = Additions::default();
         let mut read = Vec::new();
@@ -94,7 +94,7 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
             let amount = |sign: i128| match &operation.op.value {
                 Value::Nil if operation.op.f != Function::Add => Ok(sign),
                 Value::Int(n) => Ok(i128::from(*n) * sign),
-                other => Err(UnsupportedInput::new(operation, format!("{other} is no whole number"))),
+                other => Err(UnsupportedInput::new(operation, format!("{other} is not an integer"))),
             };
             let amount = match &operation.op.f {
                 Function::Read | Function::Get => {
@@ -103,7 +103,10 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
                         read.push((
                             at,
                             count.ok_or_else(|| {
-                                UnsupportedInput::new(operation, format!("it read {result}, no whole number"))
+                                UnsupportedInput::new(
+                                    operation,
+                                    format!("the read returned {result}, which is not an integer"),
+                                )
                             })?,
                         ));
                     }
@@ -131,10 +134,7 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
                 let which = if i128::from(count) < low { "too low" } else { "too high" };
                 let description = describe_op(operation);
                 findings.add_violation(
-                    format!(
-                        "A read{} is {which}: {description}, which must lie between {low} and {high}.",
-                        of_key(key)
-                    ),
+                    format!("A read{} is {which}: {description}; expected {low} to {high}.", of_key(key)),
                     vec![at],
                 );
             }

@@ -18,7 +18,7 @@ use crate::operations::{by_key, end, read_result};
 
 pub(crate) const PN_COUNTER: InvariantChecker = InvariantChecker {
     name: "pn-counter",
-    description: "Maelstrom's g-counter and pn-counter: final reads give the sum of all adds: add n, read -> count",
+    description: "Maelstrom's g-counter and pn-counter: final reads return the sum of all adds: add n, read -> count",
     check,
 };
 
@@ -63,7 +63,7 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
         let first = settings.initial.value_for(key).map_or(Some(0), Value::as_int);
         let first = first.ok_or_else(|| UnsupportedInput {
             location: "the initial state".into(),
-            reason: "it is no whole number".into(),
+            reason: "the value is not an integer".into(),
         })?;
         let (mut sum, mut indeterminate, mut last_add) = (i128::from(first), Vec::new(), None);
         let mut reads: Vec<(usize, i64)> = Vec::new();
@@ -77,7 +77,10 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
                     if let Some(result) = read_result(history, operation) {
                         let count = if result.is_nil() { Some(0) } else { result.as_int() };
                         let count = count.ok_or_else(|| {
-                            UnsupportedInput::new(operation, format!("it read {result}, no whole number"))
+                            UnsupportedInput::new(
+                                operation,
+                                format!("the read returned {result}, which is not an integer"),
+                            )
                         })?;
                         reads.push((at, count));
                     }
@@ -88,7 +91,7 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
             let amount = match &operation.op.value {
                 Value::Nil if operation.op.f != Function::Add => sign,
                 Value::Int(amount) => i128::from(*amount) * sign,
-                other => return Err(UnsupportedInput::new(operation, format!("{other} is no whole number"))),
+                other => return Err(UnsupportedInput::new(operation, format!("{other} is not an integer"))),
             };
             if operation.outcome == Outcome::Ok {
                 validate_add_result(operation).map_err(|reason| UnsupportedInput::new(operation, reason))?;
@@ -135,7 +138,7 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
             {
                 let description = describe_op(&history.operations[at]);
                 let message = format!(
-                    "A final read{} is wrong: {description}, and all adds make {}.",
+                    "A final read{} is wrong: {description}; the adds sum to {}.",
                     of_key(key),
                     possible.describe()
                 );
@@ -152,7 +155,7 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
     findings.metric("final_reads", finals);
     findings.valid_summary = format!(
         "{} the sum of all adds.",
-        if finals == 1 { "1 final read gives".into() } else { format!("{finals} final reads give") }
+        if finals == 1 { "1 final read returned".into() } else { format!("{finals} final reads returned") }
     );
     Ok(findings)
 }

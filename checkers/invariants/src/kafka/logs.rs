@@ -166,7 +166,10 @@ impl<'h> Logs<'h> {
                 {
                     anomalies.invalid("lost-write", &[sender, poller], || {
                         let (send, poll) = (self.describe(sender), self.describe(poller));
-                        format!("{value} was sent to {key} and polled by nobody, though offset {highest} was: {send}; {poll}.")
+                        format!(
+                            "Message {value} in {key} was lost: no poll returned it, although polls reached \
+                             offset {highest}: {send}; {poll}."
+                        )
                     });
                 } else if let Some(sender) = self.acknowledged_by(record) {
                     self.unseen(key, value, sender, empty_polls, anomalies);
@@ -183,7 +186,7 @@ impl<'h> Logs<'h> {
         let never = || format!("{value} was sent to {key} and never polled: {}", self.describe(sender));
         match polls.last(key).filter(after_send).filter(|_| self.history.foreign) {
             Some(poll) => anomalies.invalid("unseen", &[sender, poll], || {
-                format!("{}; {} found nothing there.", never(), self.describe(poll))
+                format!("{}; {} returned no messages.", never(), self.describe(poll))
             }),
             None => anomalies.add(Severity::Unknown, "unseen", &[sender], || format!("{}.", never())),
         }

@@ -25,7 +25,8 @@ pub use self::read_back::KafkaReadBack;
 
 pub(crate) const KAFKA: InvariantChecker = InvariantChecker {
     name: "kafka",
-    description: "Jepsen's and Maelstrom's kafka: nothing lost, doubled or out of order: send, poll, txn, assign, subscribe",
+    description: "Jepsen's and Maelstrom's kafka: no message is lost, duplicated or reordered: send, poll, txn, \
+         assign, subscribe",
     check,
 };
 
@@ -76,9 +77,9 @@ fn check(history: &Run<'_>, _: &Settings) -> Result<Findings, UnsupportedInput> 
         *findings.metrics.entry(name).or_default() += count as f64;
         match severity {
             Severity::Invalid => {
-                findings.add_explained_violation(example, vec![format!("{name}: {count} in all")], core)
+                findings.add_explained_violation(example, vec![format!("{name}: {count} in total")], core)
             }
-            Severity::Unknown => findings.unknown_reasons.push(format!("{example} ({name}: {count} in all)")),
+            Severity::Unknown => findings.unknown_reasons.push(format!("{example} ({name}: {count} in total)")),
             Severity::Allowed => {
                 findings
                     .remarks
@@ -90,8 +91,8 @@ fn check(history: &Run<'_>, _: &Settings) -> Result<Findings, UnsupportedInput> 
     findings.metric("sent", acknowledged);
     findings.metric("polled", polled);
     if polled == 0 {
-        findings.unknown_reasons.insert(0, "Nothing was ever polled.".into());
+        findings.unknown_reasons.insert(0, "No message was polled.".into());
     }
-    findings.valid_summary = format!("{}, none lost, doubled or out of order.", text::count(polled, "message"));
+    findings.valid_summary = format!("{}, none lost, duplicated or reordered.", text::count(polled, "message"));
     Ok(findings)
 }

@@ -46,7 +46,7 @@ impl Jump<'_> {
         let Jump { key, from, to, skipped } = self;
         into.add(severity, name, &[from.operation, to.operation], || {
             let (first, second) = (&history.operations[from.operation], &history.operations[to.operation]);
-            let skipped = skipped.map_or(String::new(), |offset| format!(", and not {offset}"));
+            let skipped = skipped.map_or(String::new(), |offset| format!(", skipping {offset}"));
             let shown = if self.is_internal() {
                 describe_op(first)
             } else {

@@ -75,7 +75,7 @@ fn transaction(operation: &Operation) -> Result<KafkaOperation<'_>, UnsupportedI
                 step.sent.push(message(key, completion.and_then(|_| entry(value)).unwrap_or((None, value))));
             }
             Some(("poll", [] | [Value::Nil])) if is_ok => {
-                return Err(UnsupportedInput::new(operation, "it polled, and doesn't say what it got; {} is nothing"));
+                return Err(UnsupportedInput::new(operation, "the poll has no result: found {}"));
             }
             Some(("poll", [] | [Value::Nil])) => {}
             Some(("poll", [Value::Map(_)])) if !is_ok && (completion.is_none() || seeks) => {}

@@ -12,7 +12,7 @@ use crate::prefix_sums::FenwickTree;
 
 pub(crate) const MUTEX_FAIR: InvariantChecker = InvariantChecker {
     name: "mutex-fair",
-    description: "one holder at a time, first come first served, no starvation: acquire, release",
+    description: "a fair mutex: one holder at a time, FIFO grants, no starvation: acquire, release",
     check: mutex_fair,
 };
 
@@ -53,7 +53,7 @@ fn mutex_fair(history: &Run<'_>, _: &Settings) -> Result<Findings, UnsupportedIn
         }
         bypasses.sort_unstable_by_key(|(n, at, _)| (std::cmp::Reverse(*n), *at));
         for (n, at, by) in bypasses {
-            let lines = vec![format!("among others by {}", describe_op(op_at(by)))];
+            let lines = vec![format!("for example by {}", describe_op(op_at(by)))];
             let (times, description) = (text::count(n, "time"), describe_op(op_at(at)));
             findings.add_explained_violation(
                 format!("A request{} was bypassed {times}: {description}.", of_key(key)),
@@ -73,7 +73,7 @@ fn mutex_fair(history: &Run<'_>, _: &Settings) -> Result<Findings, UnsupportedIn
         if let Some(first) = starving.first() {
             let n = text::count(starving.len(), "request");
             findings.remarks.push(format!(
-                "{n}{} starved: never answered though later ones were granted, such as {}.",
+                "{n}{} starved while later requests were granted, for example {}.",
                 of_key(key),
                 describe_op(op_at(*first))
             ));
@@ -90,7 +90,7 @@ fn mutex_fair(history: &Run<'_>, _: &Settings) -> Result<Findings, UnsupportedIn
             let n = text::count(pending.len(), "request");
             findings
                 .unknown_reasons
-                .push(format!("Perhaps a deadlock: {n}{} never answered, though nobody else held it.", of_key(key)));
+                .push(format!("Possible deadlock: {n}{} never completed, although the lock was free.", of_key(key)));
         }
     }
     if granted == 0 {
@@ -105,7 +105,7 @@ fn mutex_fair(history: &Run<'_>, _: &Settings) -> Result<Findings, UnsupportedIn
     ] {
         findings.metric(name, value);
     }
-    findings.latencies("wait for the lock", ["wait_p50_ms", "wait_p99_ms", "wait_max_ms"], waits);
-    findings.valid_summary = format!("{}, first come first served.", text::count(granted, "grant"));
+    findings.latencies("lock wait time", ["wait_p50_ms", "wait_p99_ms", "wait_max_ms"], waits);
+    findings.valid_summary = format!("{}, in request order.", text::count(granted, "grant"));
     Ok(findings)
 }

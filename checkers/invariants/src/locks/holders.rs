@@ -157,7 +157,7 @@ pub(super) fn report_unmatched(history: &Run<'_>, key: Option<&Value>, unmatched
     for at in unmatched {
         let description = describe_op(&history.operations[*at]);
         findings.add_violation(
-            format!("A release{} succeeded by who held nothing: {description}.", of_key(key)),
+            format!("A release{} succeeded for a process that was not a holder: {description}.", of_key(key)),
             vec![*at],
         );
     }
@@ -231,7 +231,10 @@ pub(super) fn report_conflicts(
     for (a, b) in &found {
         let (lines, core) = holders(history, holdings, [*a, *b].into_iter());
         let (p, q) = (holdings[*a].process, holdings[*b].process);
-        let message = format!("Processes {p} and {q} held the lock{} at once, not both shared.", of_key(key));
+        let message = format!(
+            "Processes {p} and {q} held the lock{} at the same time, at least one of them exclusively.",
+            of_key(key)
+        );
         findings.add_explained_violation(message, lines, core);
     }
     found.len()

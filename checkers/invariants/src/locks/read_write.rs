@@ -9,7 +9,7 @@ use crate::operations::by_key;
 
 pub(crate) const RW_LOCK: InvariantChecker = InvariantChecker {
     name: "rw-lock",
-    description: "who holds exclusively holds alone: acquire :read or :write, release",
+    description: "read-write locks: a writer excludes all other holders: acquire :read or :write, release",
     check: rw_lock,
 };
 
@@ -28,7 +28,7 @@ fn rw_lock(history: &Run<'_>, _: &Settings) -> Result<Findings, UnsupportedInput
     }
     findings.metric("shared_grants", reads);
     findings.metric("exclusive_grants", writes);
-    let (shared, exclusive) = (text::count(reads, "shared grant"), text::count(writes, "exclusive one"));
-    findings.valid_summary = format!("{shared} and {exclusive}, never at odds.");
+    let (shared, exclusive) = (text::count(reads, "shared grant"), text::count(writes, "exclusive grant"));
+    findings.valid_summary = format!("{shared} and {exclusive}, with no conflict.");
     Ok(findings)
 }

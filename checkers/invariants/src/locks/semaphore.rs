@@ -18,11 +18,11 @@ pub(crate) const SEMAPHORE: Semaphore = Semaphore(None);
 
 const COUNTED: InvariantChecker = InvariantChecker {
     name: "semaphore",
-    description: "at most n permits are held at once (--permits n): acquire, release, each of one permit or of the value's",
+    description: "at most n permits are held at once (--permits n): acquire, release, with an optional permit count",
     check: semaphore,
 };
 
-const PERMITS: Opt = Opt::integer("permits", 1..=1_000_000, 1, "How many permits there are.").unset();
+const PERMITS: Opt = Opt::integer("permits", 1..=1_000_000, 1, "Number of permits.").unset();
 
 impl Checker for Semaphore {
     fn name(&self) -> &'static str {
@@ -69,7 +69,7 @@ fn semaphore(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsuppo
                 worst = sum;
                 let shown = holding.iter().copied().take_while(|_| findings.shows_more());
                 let (lines, core) = holders(history, &holdings, shown);
-                let message = format!("{sum} permits{} were held at once, of {limit}.", of_key(key));
+                let message = format!("{sum} permits{} were held at once, but the limit is {limit}.", of_key(key));
                 findings.add_explained_violation(message, lines, core);
             }
             peak = peak.max(sum);
@@ -80,14 +80,14 @@ fn semaphore(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsuppo
     }
     if settings.permits.is_none() {
         let permits = text::count(usize::try_from(peak).unwrap_or(usize::MAX), "permit");
-        findings.unknown_reasons.push(format!(
-            "How many permits there are is not known (--permits); up to {permits} were surely held at once."
-        ));
+        findings
+            .unknown_reasons
+            .push(format!("The number of permits is unknown; set --permits. Peak usage was at least {permits}."));
     }
     findings.metrics.insert("most_held", peak as f64);
     findings.metric("grants", granted);
     let (permits, were) = if peak == 1 { ("permit", "was") } else { ("permits", "were") };
     findings.valid_summary =
-        format!("Never more than {peak} {permits} {were} held at once, in {}.", text::count(granted, "grant"));
+        format!("At most {peak} {permits} {were} held at once, in {}.", text::count(granted, "grant"));
     Ok(findings)
 }

@@ -33,13 +33,13 @@ pub use self::packed::check_packed;
 
 pub(crate) const TOTAL_QUEUE: InvariantChecker = InvariantChecker {
     name: "total-queue",
-    description: "Jepsen's total-queue: nothing lost, nothing from nowhere: enqueue v, dequeue -> v, drain -> all",
+    description: "Jepsen's total-queue: no lost or unexpected elements: enqueue v, dequeue -> v, drain -> all",
     check: |history, settings| check(history, settings, false),
 };
 
 pub(crate) const EXACTLY_ONCE_QUEUE: InvariantChecker = InvariantChecker {
     name: "exactly-once-queue",
-    description: "the same, and nothing comes out twice",
+    description: "like total-queue, and no element is dequeued twice",
     check: |history, settings| check(history, settings, true),
 };
 
@@ -94,14 +94,14 @@ fn check(history: &Run<'_>, settings: &Settings, once: bool) -> Result<Findings,
     names.into_iter().zip(jepsen_counts).for_each(|(name, count)| findings.metric(name, count));
     let [enqueued, dequeued, _, duplicated, .., overtaken] = totals;
     if enqueued + dequeued == 0 {
-        findings.unknown_reasons.push("Nothing surely went in or came out.".into());
+        findings.unknown_reasons.push("No element was successfully enqueued or dequeued.".into());
     }
-    findings.valid_summary = format!("None of {} lost, {dequeued} came out.", text::count(enqueued, "element"));
+    findings.valid_summary = format!("None of {} lost, {dequeued} dequeued.", text::count(enqueued, "element"));
     if duplicated > 0 && !once {
-        findings.remarks.push(format!("{} came out more often than they went in.", text::count(duplicated, "element")));
+        findings.remarks.push(format!("{} dequeued more often than enqueued.", text::count(duplicated, "element")));
     }
     if overtaken > 0 {
-        findings.remarks.push(format!("{} overtaken by one that went in later.", text::count(overtaken, "element")));
+        findings.remarks.push(format!("{} dequeued out of order.", text::count(overtaken, "element")));
     }
     Ok(findings)
 }
@@ -143,7 +143,7 @@ fn check_key<'h>(
             (Function::Drain, Outcome::Ok) => {
                 let taken = operation.result.as_ref().and_then(Value::as_elements);
                 for value in
-                    taken.ok_or_else(|| UnsupportedInput::new(operation, "it is a drain that gave no collection"))?
+                    taken.ok_or_else(|| UnsupportedInput::new(operation, "the drain did not return a collection"))?
                 {
                     elements.entry(value).or_default().removals.push(*number);
                     dequeued += 1;
@@ -190,33 +190,34 @@ fn check_key<'h>(
     if let Some((out, _)) = unexpected.first() {
         let n = text::count(unexpected.len(), "element");
         let lines =
-            vec![format!("unexpected: {}", values(&unexpected)), format!("such as by {}", describe_op(at(*out)))];
+            vec![format!("unexpected: {}", values(&unexpected)), format!("for example by {}", describe_op(at(*out)))];
         let tried = unexpected.iter().filter(|(_, value)| elements[*value].failed > 0).count();
         let reason = match tried {
-            0 => "that nobody put in",
-            tried if tried == unexpected.len() => "whose enqueue had failed",
-            _ => "that nobody put in, or whose enqueue had failed",
+            0 => "but never enqueued",
+            tried if tried == unexpected.len() => "although the enqueue failed",
+            _ => "without a successful enqueue",
         };
-        findings.add_explained_violation(format!("{n}{key_suffix} came out {reason}."), lines, vec![*out]);
+        findings.add_explained_violation(format!("{n}{key_suffix} dequeued {reason}."), lines, vec![*out]);
     }
     if let (true, Some((out, value))) = (once, duplicated.first()) {
         let n = text::count(duplicated.len(), "element");
-        let lines =
-            vec![format!("duplicated: {}", values(&duplicated)), format!("{value} again by {}", describe_op(at(*out)))];
+        let lines = vec![
+            format!("duplicated: {}", values(&duplicated)),
+            format!("{value} was dequeued again by {}", describe_op(at(*out))),
+        ];
         let core = elements[*value].removals.iter().chain(&elements[*value].attempted).copied().collect();
-        findings.add_explained_violation(format!("{n}{key_suffix} came out more often than put in."), lines, core);
+        findings.add_explained_violation(format!("{n}{key_suffix} dequeued more often than enqueued."), lines, core);
     }
     if let (Some((add, value)), Some(empty)) = (lost.first(), found_empty) {
-        let put_in = if *add == INITIAL { "what is said of the beginning".into() } else { describe_op(at(*add)) };
+        let put_in = if *add == INITIAL { "the initial state".into() } else { describe_op(at(*add)) };
         let n = text::count(lost.len(), "acknowledged element");
-        let by = format!("{} found nothing more", describe_op(at(empty)));
+        let by = format!("{} found no more elements", describe_op(at(empty)));
         if lost.len() > indeterminate && !indeterminate_drain {
-            let lines = vec![format!("lost: {}", values(&lost)), format!("{value} by {put_in}; {by}")];
+            let lines = vec![format!("lost: {}", values(&lost)), format!("{value} came from {put_in}; {by}")];
             let core = [*add, empty].into_iter().filter(|at| *at != INITIAL).collect();
             findings.add_explained_violation(format!("{n}{key_suffix} lost."), lines, core);
         } else {
-            let doubt =
-                format!("{n}{key_suffix} never came out, but removals of unknown outcome may have taken them; {by}.");
+            let doubt = format!("{n}{key_suffix} missing, possibly removed by indeterminate dequeues; {by}.");
             findings.unknown_reasons.push(doubt);
         }
     }
@@ -224,7 +225,7 @@ fn check_key<'h>(
         let n = text::count(left, "acknowledged element");
         findings
             .unknown_reasons
-            .push(format!("{n}{key_suffix} never came out, and nobody emptied the queue after them."));
+            .push(format!("{n}{key_suffix} never dequeued, and the queue was not drained afterwards."));
     }
     for element in elements.values() {
         // Jepsen counts failed enqueues as attempts that may have taken effect.

@@ -90,14 +90,14 @@ fn add_delivered(report: &mut Report, skipped: usize, overtaken: usize) -> Optio
     }
     if report.verdict == Verdict::Valid {
         let [enqueued, dequeued] = ["enqueued", "dequeued"].map(|name| report.figures[name] as usize);
-        report.summary = format!("None of {} lost, {dequeued} came out.", text::count(enqueued, "element"));
+        report.summary = format!("None of {} lost, {dequeued} dequeued.", text::count(enqueued, "element"));
     }
     // The remark on overtaken elements is the last line.
     if report.figures.insert("overtaken".into(), overtaken as f64)? > 0.0 {
         report.explanation.pop();
     }
     if overtaken > 0 {
-        report.explanation.push(format!("{} overtaken by one that went in later.", text::count(overtaken, "element")));
+        report.explanation.push(format!("{} dequeued out of order.", text::count(overtaken, "element")));
     }
     Some(())
 }

@@ -58,7 +58,7 @@ impl Checker for Set {
     }
 
     fn about(&self) -> &'static str {
-        "a set of unique elements, read at the end from every node of a run: none acknowledged is missing: add x, read -> all"
+        "final reads from every node of a run contain all acknowledged elements: add x, read -> all"
     }
 
     fn options(&self) -> &'static [Opt] {
@@ -125,11 +125,11 @@ impl Checker for Set {
         } else if finals.is_empty() {
             let class = if refused > 0 { Class::Unavailable } else { Class::Inconclusive };
             let reason = if refused > 0 { "every final read failed" } else { "there were no final reads" };
-            Report::unknown(self.name(), class, format!("It can't be told whether anything was lost: {reason}."))
+            Report::unknown(self.name(), class, format!("Cannot check for lost elements: {reason}."))
         } else if self.require_convergence && !unread.is_empty() {
             let class = if refused > 0 { Class::Unavailable } else { Class::Inconclusive };
             let names: Vec<&str> = unread.iter().map(|node| node.as_str()).collect();
-            Report::unknown(self.name(), class, format!("There is no final read from {}.", text::list(&names, 9)))
+            Report::unknown(self.name(), class, format!("No final read succeeded on {}.", text::list(&names, 9)))
         } else {
             Report::valid(self.name(), format!("None of {elements} is missing from the final reads of {reads}."))
         };
@@ -140,7 +140,7 @@ impl Checker for Set {
         report.cover("replicas read", replicas.len() - unread.len(), replicas.len());
         if !unread.is_empty() && !self.require_convergence && !finals.is_empty() {
             let names: Vec<&str> = unread.iter().map(|node| node.as_str()).collect();
-            report.explanation.push(format!("No final read came from {}.", text::list(&names, 9)));
+            report.explanation.push(format!("No final read succeeded on {}.", text::list(&names, 9)));
         }
         for (name, value) in [
             ("attempted", added.len()),
@@ -187,7 +187,7 @@ impl ReplicaFindings<'_, '_> {
             parts.push(format!("{} of {elements} lost", self.lost.len()));
         }
         if !self.unexpected.is_empty() {
-            parts.push(format!("{} read that nobody added", text::count(self.unexpected.len(), "element")));
+            parts.push(format!("{} read but never added", text::count(self.unexpected.len(), "element")));
         }
         if self.stale_count > 0 {
             parts.push(format!("{} missing on some nodes", text::count(self.stale_count, "acknowledged element")));
@@ -203,7 +203,7 @@ impl ReplicaFindings<'_, '_> {
             let nodes: Vec<&str> = self.finals.keys().map(|node| node.as_str()).collect();
             let at = operation.completed_at().unwrap_or_default();
             report.explanation.push(format!(
-                "lost: {element}, added by {}, acknowledged{node} at {at}, is in no final read ({}).",
+                "lost: {element}, added by {}, acknowledged{node} at {at}, is missing from all final reads ({}).",
                 text::invoker(operation),
                 text::list(&nodes, 9)
             ));
@@ -213,8 +213,11 @@ impl ReplicaFindings<'_, '_> {
         }
         for (element, read) in self.unexpected.iter().take(MAX_LISTED) {
             let operation = &self.run.operations[*read];
-            let reason =
-                if self.added.contains_key(element) { "no add of it can have succeeded" } else { "nobody added it" };
+            let reason = if self.added.contains_key(element) {
+                "no add of that element can have succeeded"
+            } else {
+                "it was never added"
+            };
             let at = operation.completed_at().unwrap_or_default();
             report
                 .explanation
@@ -224,7 +227,7 @@ impl ReplicaFindings<'_, '_> {
             let at = self.run.operations[self.finals[node].operation].completed_at().unwrap_or_default();
             let names: Vec<String> = elements.iter().map(ToString::to_string).collect();
             report.explanation.push(format!(
-                "stale: {node} still lacks {} at {at} that other nodes have: {}.",
+                "stale: {node} is missing {} at {at} that other nodes have: {}.",
                 text::count(elements.len(), "acknowledged element"),
                 text::list(&names, MAX_LISTED)
             ));

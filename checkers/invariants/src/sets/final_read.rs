@@ -22,7 +22,7 @@ use crate::operations::{by_key, elements, end, initial_elements, may_be_initial}
 
 pub(crate) const SET_FINAL: InvariantChecker = InvariantChecker {
     name: "set-final",
-    description: "Jepsen's set: what the last read shows against what was added: add x, read -> all elements",
+    description: "Jepsen's set: compares the last read with the adds: add x, read -> all elements",
     check,
 };
 
@@ -49,7 +49,7 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
         };
         let read = &history.operations[last];
         let elements = elements(history, read)?;
-        let elements = elements.ok_or_else(|| UnsupportedInput::new(read, "it is a read that gave no collection"))?;
+        let elements = elements.ok_or_else(|| UnsupportedInput::new(read, "the read did not return a collection"))?;
         let present: BTreeSet<&Value> = elements.iter().collect();
         let has_outcome = |at: &&usize, outcome| history.operations[**at].outcome == outcome;
         let precedes_read =
@@ -98,7 +98,7 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
         if !gone.is_empty() {
             let n = text::count(gone.len(), "element");
             let message =
-                format!("{n}{} there at first, and missing from the last read, {}.", of_key(key), describe_op(read));
+                format!("{n}{} present initially but missing from the last read, {}.", of_key(key), describe_op(read));
             findings.add_explained_violation(message, vec![format!("lost: {}", list_values(&gone))], vec![last]);
         }
         lost_in_all += lost.len() + gone.len();
@@ -108,7 +108,7 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
             let n = text::count(lost.len(), "acknowledged element");
             let lines = vec![
                 format!("lost: {}", list_values(&values)),
-                format!("such as {}", describe_op(&history.operations[*first])),
+                format!("for example {}", describe_op(&history.operations[*first])),
             ];
             let core = lost.iter().map(|(at, _)| *at).take(1).chain([last]).collect();
             findings.add_explained_violation(
@@ -121,7 +121,7 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
             let n = text::count(unexpected.len(), "element");
             let tried = unexpected.iter().filter(|element| adds.contains_key(*element)).count();
             let reason = unexpected_reason(unexpected.len(), tried);
-            let message = format!("The last read{}, {}, shows {n} {reason}.", of_key(key), describe_op(read));
+            let message = format!("The last read{}, {}, returned {n} {reason}.", of_key(key), describe_op(read));
             findings.add_explained_violation(
                 message,
                 vec![format!("unexpected: {}", list_values(&unexpected))],
@@ -141,7 +141,7 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
     findings.metric("unexpected", unexpected_in_all);
     findings.valid_summary = match confirmed {
         1 => "The one acknowledged element is in the last read.".into(),
-        n => format!("All of {n} acknowledged elements are in the last read."),
+        n => format!("All {n} acknowledged elements are in the last read."),
     };
     Ok(findings)
 }

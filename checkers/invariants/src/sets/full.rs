@@ -26,7 +26,7 @@ use crate::operations::{self, by_key, initial_elements, may_be_initial, nanos};
 
 pub(crate) const SET_FULL: InvariantChecker = InvariantChecker {
     name: "set-full",
-    description: "Jepsen's set-full: each element stable, lost or never read, and how late: add x, read -> all elements",
+    description: "Jepsen's set-full: each element is stable, lost or never read: add x, read -> all elements",
     check,
 };
 
@@ -62,7 +62,7 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
         check_key(history, key, &operations, &settings.initial, &mut totals, &mut findings)?;
     }
     if totals.stable == 0 {
-        findings.unknown_reasons.push("No element was ever stably there: nothing to judge.".into());
+        findings.unknown_reasons.push("Nothing to check: no element became stable.".into());
     }
     let Totals { attempted, stable, lost, never_read, stale, unexpected, duplicated, stable_after, lost_after } =
         totals;
@@ -88,8 +88,8 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
     }
     findings.coverage.push(("elements read back", stable + lost, stable + lost + never_read));
     let latencies = stable_latencies(&stable_after, &mut findings).filter(|_| !history.foreign).unwrap_or_default();
-    findings.latencies("until stably there", ["stable_p50_ms", "stable_p99_ms", "stable_max_ms"], stable_after);
-    findings.latencies("until lost", ["lost_p50_ms", "lost_p99_ms", "lost_max_ms"], lost_after);
+    findings.latencies("time until stable", ["stable_p50_ms", "stable_p99_ms", "stable_max_ms"], stable_after);
+    findings.latencies("time until lost", ["lost_p50_ms", "lost_p99_ms", "lost_max_ms"], lost_after);
     findings.valid_summary =
         format!("{} stable, none lost, {never_read} never read.{latencies}", text::count(stable, "element"));
     if stale > 0 {
@@ -181,7 +181,7 @@ fn check_key<'h>(
         let n = text::count(twice.len(), "time");
         let read = describe_op(&history.operations[*at]);
         findings.add_violation(
-            format!("One read shows an element{} twice, {n}: {element} in {read}.", of_key(key)),
+            format!("A read returned a duplicate element{} ({n}): {element} in {read}.", of_key(key)),
             vec![*at],
         );
     }
@@ -215,11 +215,11 @@ fn check_key<'h>(
     if let Some((by, absent, value)) = lost.first() {
         let all: Vec<&Value> = lost.iter().map(|(.., value)| *value).collect();
         let read = describe_op(&history.operations[*absent]);
-        let known = by.map_or("what is said of the beginning".into(), |by| describe_op(&history.operations[by]));
+        let known = by.map_or("the initial state".into(), |by| describe_op(&history.operations[by]));
         let lines = vec![
             format!("lost: {}", list_values(&all)),
-            format!("{value} was there by {known};"),
-            format!("{read} doesn't show it, and no read that began later does."),
+            format!("{value} was present according to {known}."),
+            format!("It is missing from {read} and from all later reads."),
         ];
         let (n, key_suffix) = (text::count(lost.len(), "element"), of_key(key));
         let core = elements[*value].added.into_iter().chain(*by).chain([*absent]).collect();

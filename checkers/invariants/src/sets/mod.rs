@@ -14,7 +14,8 @@ pub use self::convergence::Set;
 fn adds(operation: &Operation) -> Result<bool, UnsupportedInput> {
     let adds = operation.op.f == Function::Add || operation.op.f.name() == "broadcast";
     if adds && operation.result == Some(Value::Bool(false)) && operation.op.value != Value::Bool(false) {
-        let reason = "it answered false: the element was there before, or it was not added; set takes it for the first";
+        let reason = "the result false is ambiguous: the element was already present, or the add failed; --model set \
+             assumes it was present";
         return Err(UnsupportedInput::new(operation, reason));
     }
     Ok(adds)
@@ -23,8 +24,8 @@ fn adds(operation: &Operation) -> Result<bool, UnsupportedInput> {
 /// Explains `all` unexpected elements, of which `tried` had a failed add.
 fn unexpected_reason(all: usize, tried: usize) -> &'static str {
     match tried {
-        0 => "that nobody added",
-        tried if tried == all => "whose add had failed",
-        _ => "that nobody added, or whose add had failed",
+        0 => "with no matching add",
+        tried if tried == all => "whose add failed",
+        _ => "with no successful add",
     }
 }

@@ -29,9 +29,9 @@ pub(super) fn diverged(shard: &Shard<'_>, findings: &mut SplitBrainFindings) {
     reported.sort_unstable();
     let (first, second) = (reported[0], reported[1]);
     let summary = if first.1 == second.1 {
-        format!("{} changed what it had committed up to index {index}.", first.1)
+        format!("{} changed its committed log at or before index {index}.", first.1)
     } else {
-        format!("{} and {} committed different things up to index {index}.", first.1, second.1)
+        format!("The committed logs of {} and {} diverge at or before index {index}.", first.1, second.1)
     };
     let mut lines: Vec<String> = reported
         .iter()
@@ -40,7 +40,7 @@ pub(super) fn diverged(shard: &Shard<'_>, findings: &mut SplitBrainFindings) {
         .collect();
     if diverged.len() > 1 {
         let last = diverged.last().map_or(*index, |(index, _)| index);
-        lines.push(format!("The same at {} more indices, up to {last}.", diverged.len() - 1));
+        lines.push(format!("Further indices with different digests: {}, up to index {last}.", diverged.len() - 1));
     }
     findings.violation(summary, lines);
 }

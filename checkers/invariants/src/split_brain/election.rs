@@ -75,7 +75,7 @@ impl Elections {
             return None;
         }
         let took = text::span(text::between(healed, run.end));
-        Some(format!("Remark: nobody says that it leads at the end, {took} after everything was healed."))
+        Some(format!("Note: no node was leader at the end of the run, {took} after all faults were healed."))
     }
 
     /// Metrics by name.

@@ -58,7 +58,7 @@ pub(super) fn check_same_term(shard: &Shard<'_>, findings: &mut SplitBrainFindin
     };
     for (at, report) in shard.reports() {
         if let (true, Some(term)) = (report.leads, report.term) {
-            note(term, &report.node, at, "said that it led");
+            note(term, &report.node, at, "reported itself leader");
         }
     }
     for ack in acks(shard) {
@@ -79,7 +79,7 @@ pub(super) fn check_same_term(shard: &Shard<'_>, findings: &mut SplitBrainFindin
         lines.push(format!("{} more.", text::count(shared.len() - MAX_LISTED, "term")));
     }
     let names = text::list(&names, 9);
-    findings.violation(format!("Two leaders in one term: {names} both led in term {term}."), lines);
+    findings.violation(format!("Two leaders in one term: {names} were both leader in term {term}."), lines);
 }
 
 /// A node's replies in one term after another node took over.
@@ -103,8 +103,8 @@ pub(super) fn check_deposed_writes(shard: &Shard<'_>, findings: &mut SplitBrainF
         report_deposed(run, &acks, late, findings);
     }
     if stale_leaders.len() > MAX_LISTED {
-        let more = text::count(stale_leaders.len() - MAX_LISTED, "deposed leader");
-        findings.violation(format!("{more} more went on acknowledging writes."), Vec::new());
+        let more = text::count(stale_leaders.len() - MAX_LISTED, "other deposed leader");
+        findings.violation(format!("Writes were also acknowledged by {more}."), Vec::new());
     }
 }
 
@@ -127,7 +127,7 @@ pub(super) fn check_deposed_reads(shard: &Shard<'_>, findings: &mut SplitBrainFi
     for DeposedLeader { acks, takeover } in stale_leaders.iter().take(MAX_LISTED) {
         let (Some(first), Some(last)) = (acks.first(), acks.iter().max_by_key(|ack| ack.completed)) else { continue };
         let summary = format!(
-            "Two leaders: {} (term {}) answered {} between {:.1} and {:.1}, though {} (term {}) had acknowledged writes by then.",
+            "Two leaders: {} (term {}) served {} between {:.1} and {:.1}, after {} (term {}) had acknowledged writes.",
             first.node,
             first.term,
             text::count(acks.len(), "read"),
@@ -138,12 +138,12 @@ pub(super) fn check_deposed_reads(shard: &Shard<'_>, findings: &mut SplitBrainFi
         );
         let describe = |ack: &TermAck<'_>| {
             let operation = &run.operations[ack.operation];
-            format!("{} of {} by {} in term {}", operation.op, text::invoker(operation), ack.node, ack.term)
+            format!("{} by {}, served by {} in term {}", operation.op, text::invoker(operation), ack.node, ack.term)
         };
         let mut lines = vec![
-            format!("taken over by {}: {}.", takeover.at, describe(takeover)),
+            format!("new leader at {}: {}.", takeover.at, describe(takeover)),
             format!(
-                "and yet, at {}: {} (asked at {}).",
+                "old leader at {}: {} (invoked at {}).",
                 first.at,
                 describe(first),
                 run.operations[first.operation].invoked_at()
@@ -153,8 +153,8 @@ pub(super) fn check_deposed_reads(shard: &Shard<'_>, findings: &mut SplitBrainFi
         findings.violation(summary, lines);
     }
     if stale_leaders.len() > MAX_LISTED {
-        let more = text::count(stale_leaders.len() - MAX_LISTED, "deposed leader");
-        findings.violation(format!("{more} more went on answering reads."), Vec::new());
+        let more = text::count(stale_leaders.len() - MAX_LISTED, "other deposed leader");
+        findings.violation(format!("Reads were also served by {more}."), Vec::new());
     }
 }
 
@@ -210,7 +210,8 @@ fn report_deposed(run: &Run<'_>, acks: &[TermAck<'_>], late: &DeposedLeader<'_>,
     };
     let (old, old_term) = (first.node, first.term);
     let summary = format!(
-        "Two leaders: {old} (term {old_term}) and {by} (term {}) both acknowledged writes between {:.1} and {:.1}: {old} {}{}, {by} {}{}.",
+        "Two leaders: {old} (term {old_term}) and {by} (term {}) both acknowledged writes between {:.1} and {:.1}: \
+         {old} acknowledged {}{}, and {by} acknowledged {}{}.",
         takeover.term,
         takeover.at,
         last.at,
@@ -222,7 +223,7 @@ fn report_deposed(run: &Run<'_>, acks: &[TermAck<'_>], late: &DeposedLeader<'_>,
     let ack = |ack: &TermAck<'_>| {
         let operation = &run.operations[ack.operation];
         format!(
-            "{} of {} by {} in term {} (asked at {})",
+            "{} by {}, acknowledged by {} in term {} (invoked at {})",
             operation.op,
             text::invoker(operation),
             ack.node,
@@ -231,11 +232,11 @@ fn report_deposed(run: &Run<'_>, acks: &[TermAck<'_>], late: &DeposedLeader<'_>,
         )
     };
     let mut lines = vec![format!(
-        "{old} went on acknowledging for {} after {by} had taken over.",
+        "{old} continued to acknowledge writes for {} after {by} took over.",
         text::span(text::between(takeover.at, last.at))
     )];
-    lines.push(format!("taken over at {}: {}.", takeover.at, ack(&takeover)));
-    lines.push(format!("and yet, at {}: {}.", first.at, ack(first)));
+    lines.push(format!("new leader at {}: {}.", takeover.at, ack(&takeover)));
+    lines.push(format!("old leader at {}: {}.", first.at, ack(first)));
     lines.extend(text::faults(run, takeover.at, last.at));
     findings.violation_with_core(vec![takeover.operation, first.operation], summary, lines);
 }

@@ -59,7 +59,7 @@ pub(super) fn check(run: &Run<'_>, findings: &mut SplitBrainFindings) -> usize {
     let are = if lost.len() == 1 { "is" } else { "are" };
     findings.violation_with_core(
         lost.iter().take(MAX_LISTED).flat_map(|lost| [lost.write, lost.read]).collect(),
-        format!("{writes} of {all} {are} missing after the heal; acknowledged between {from:.1} and {to:.1}."),
+        format!("{writes} of {all} {are} missing from the final reads (acknowledged between {from:.1} and {to:.1})."),
         lines,
     );
     compared
@@ -70,11 +70,11 @@ fn describe_loss(run: &Run<'_>, lost: &LostWrite) -> String {
     let by = write.node.as_ref().map_or(String::new(), |node| format!(" by {node}"));
     let at = write.completed_at().unwrap_or_default();
     let instead = match &read.result {
-        Some(value) if write.op.f != Function::Add => format!("is {value} at the end, which is older"),
-        _ => "is in no final read".into(),
+        Some(value) if write.op.f != Function::Add => format!("ended with the older value {value}"),
+        _ => "is missing from all final reads".into(),
     };
-    let subject = write.key().map_or("it".into(), ToString::to_string);
-    format!("lost: {} of {}, acknowledged{by} at {at}; {subject} {instead}.", write.op, text::invoker(write))
+    let subject = write.key().map_or("the element".into(), ToString::to_string);
+    format!("lost: {} by {}, acknowledged{by} at {at}; {subject} {instead}.", write.op, text::invoker(write))
 }
 
 fn is_final(run: &Run<'_>, at: usize) -> bool {

@@ -64,7 +64,7 @@ impl Checker for SplitBrain {
             (None, Some((summary, _))) => Report::unknown(self.name(), Class::Inconclusive, summary.clone()),
             (None, None) => {
                 let leaders = match (leaderless, findings.attributed) {
-                    (true, _) => "No node was observed to lead.",
+                    (true, _) => "No leader was observed.",
                     (false, 0) if writes > 0 => "No write could be attributed to a node whose role was known.",
                     (false, _) => "No two nodes acted as leader at once.",
                 };

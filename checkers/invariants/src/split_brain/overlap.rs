@@ -78,6 +78,6 @@ impl Overlap {
         let Period { leaders: [a, b], from, .. } = self.periods.iter().min_by_key(|period| period.from)?;
         let outcome = if violated { "" } else { " No conflicting writes were found." };
         let total = text::span(self.total());
-        Some(format!("Remark: leadership overlapped for {total} in all, first between {a} and {b} at {from}.{outcome}"))
+        Some(format!("Note: leadership overlapped for {total} in total, first between {a} and {b} at {from}.{outcome}"))
     }
 }

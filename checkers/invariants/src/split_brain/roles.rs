@@ -94,8 +94,8 @@ pub(super) fn check(shard: &Shard<'_>, findings: &mut SplitBrainFindings) {
     });
     if followers_acknowledge && !names_the_node {
         lines.push(
-            "Followers acknowledged writes too, so a reply may have come from another node than the one that was \
-             asked. Let the client name the node that answered."
+            "Followers also acknowledged writes, so requests may have been redirected. Make the client report which \
+             node responded."
                 .into(),
         );
         findings.suspected.push((format!("Possibly two leaders: {summary}"), lines));
@@ -137,7 +137,7 @@ fn describe(run: &Run<'_>, tenures: &[Tenure<'_>], writes: [Write; 3]) -> (Strin
     let (a, b) = (&tenures[writes[0].tenure], &tenures[writes[1].tenure]);
     let (from, until) = (a.from.max(b.from), a.until.min(b.until));
     let summary = format!(
-        "{} ({}) and {} ({}) both acknowledged writes while both led, between {from:.1} and {until:.1}.",
+        "{} ({}) and {} ({}) both acknowledged writes as leader between {from:.1} and {until:.1}.",
         a.node,
         a.role.escape_debug(),
         b.node,
@@ -146,7 +146,7 @@ fn describe(run: &Run<'_>, tenures: &[Tenure<'_>], writes: [Write; 3]) -> (Strin
     let line = |write: Write| {
         let operation = &run.operations[write.operation];
         let (node, at) = (tenures[write.tenure].node, operation.completed_at().unwrap_or_default());
-        format!("{node} acknowledged {} of {} at {at}.", operation.op, text::invoker(operation))
+        format!("{node} acknowledged {} by {} at {at}.", operation.op, text::invoker(operation))
     };
     (summary, writes.map(line).into_iter().chain(text::faults(run, from, until)).collect())
 }

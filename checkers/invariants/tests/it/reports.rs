@@ -52,7 +52,7 @@ fn reports_anomalies_with_line_numbers() {
         &["1 element lost", "process 0's add 1 (lines 1 to 2)", "(lines 7 to 8)"],
     );
     invalid("set-final", &sequentially("0 add 1\n0 add 2\n1 read [2 9]"), &[0, 2], &["lost: 1", "unexpected: 9"]);
-    invalid("counter-bounds", &sequentially("0 add 5\n1 read 4"), &[1], &["too low", "between 5 and 5"]);
+    invalid("counter-bounds", &sequentially("0 add 5\n1 read 4"), &[1], &["too low", "expected 5 to 5"]);
     invalid("total-queue", &sequentially("0 enqueue 1\n0 enqueue 2\n1 drain [2]"), &[0, 2], &["lost: 1"]);
     invalid(
         "exactly-once-queue",
@@ -60,28 +60,33 @@ fn reports_anomalies_with_line_numbers() {
         &[0, 1, 2],
         &["duplicated: 1"],
     );
-    invalid("unique-ids", &sequentially("0 generate 7\n1 generate 8\n2 generate 7"), &[0, 2], &["Id 7"]);
+    invalid("unique-ids", &sequentially("0 generate 7\n1 generate 8\n2 generate 7"), &[0, 2], &["ID 7"]);
     invalid(
         "bank",
         &sequentially("0 read {0 5, 1 5}\n0 read {0 5, 1 5}\n1 read {0 4, 1 5}"),
         &[0, 2],
-        &["The total is 9", "and 10"],
+        &["The total is 9", "but 10"],
     );
     invalid(
         "bank-bounds",
         &sequentially("0 read {0 5, 1 5}\n0 transfer {:from 0, :to 1, :amount 2}\n1 read {0 5, 1 5}"),
         &[0, 2],
-        &["No transfers explain what account 0 has"],
+        &["No combination of transfers explains the balance of account 0"],
     );
     invalid(
         "long-fork",
         &(sequentially("0 write [[:w 1 1]]\n1 write [[:w 2 1]]")
             + "2 invoke read [[:r 1 nil] [:r 2 nil]]\n2 ok read [[:r 1 1] [:r 2 nil]]\n3 invoke read [[:r 1 nil] [:r 2 nil]]\n3 ok read [[:r 1 nil] [:r 2 1]]"),
         &[0, 1, 2, 3],
-        &["saw 1 and not 2", "saw 2 and not 1"],
+        &["saw 1 but not 2", "saw 2 but not 1"],
     );
-    invalid("comments", &sequentially("0 write 1\n0 write 2\n1 read [2]"), &[0, 1, 2], &["shows 2 and not 1"]);
-    invalid("semaphore", &sequentially("0 acquire\n1 acquire"), &[0, 1], &["2 permits were held at once, of 1"]);
+    invalid("comments", &sequentially("0 write 1\n0 write 2\n1 read [2]"), &[0, 1, 2], &["returned 2 but not 1"]);
+    invalid(
+        "semaphore",
+        &sequentially("0 acquire\n1 acquire"),
+        &[0, 1],
+        &["2 permits were held at once, but the limit is 1"],
+    );
     invalid("rw-lock", &sequentially("0 acquire :read\n1 acquire :write"), &[0, 1], &["Processes 0 and 1"]);
     invalid(
         "mutex-fair",
@@ -94,7 +99,7 @@ fn reports_anomalies_with_line_numbers() {
 #[test]
 fn reports_broken_guarantees_with_line_numbers() {
     let stale = sequentially("0 write 1\n0 write 2\n0 read 1");
-    invalid("read-your-writes", &stale, &[0, 1, 2], &["Process 0 did not read what it had written", "lines 5 to 6"]);
+    invalid("read-your-writes", &stale, &[0, 1, 2], &["Process 0 did not read its own write", "lines 5 to 6"]);
     let back = sequentially("0 write 1\n0 write 2\n1 read 2\n1 read 1");
     for model in ["monotonic-reads", "monotonic-writes", "session", "sequential", "causal"] {
         invalid(model, &back, &[0, 1, 2, 3], &["(lines 7 to 8)"]);
@@ -105,7 +110,7 @@ fn reports_broken_guarantees_with_line_numbers() {
         "writes-follow-reads",
         &before,
         &[0, 1, 2, 3, 4],
-        &["Process 1 had its write seen before what it had read"],
+        &["Process 1 had a write ordered before its earlier read"],
     );
     // Each process misses the other's write: causal but not sequential.
     let apart = sequentially("0 write [x 1]\n0 read [y nil]\n1 write [y 1]\n1 read [x nil]")
@@ -125,7 +130,7 @@ fn unsupported_operation_is_unknown_with_line_number() {
     ] {
         let report = check(model, lines);
         assert_eq!(report.verdict, Verdict::Unknown);
-        assert!(report.summary.starts_with("Line 3 has no meaning"), "{}", report.summary);
+        assert!(report.summary.starts_with("Line 3 is not supported"), "{}", report.summary);
     }
 }
 

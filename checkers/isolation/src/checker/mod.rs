@@ -65,7 +65,7 @@ impl Checker for SetTransactionChecker {
     }
 
     fn about(&self) -> &'static str {
-        "transactions on sets keep an isolation level (--level): txn [[:add k v] [:r k #{v ...}] ...], each element added once"
+        "isolation (--level) of set transactions: txn [[:add k v] [:r k #{v ...}] ...], with unique elements"
     }
 
     fn options(&self) -> &'static [Opt] {
@@ -129,11 +129,9 @@ impl Checker for TransactionChecker {
     fn about(&self) -> &'static str {
         match self.kind {
             TransactionKind::ListAppend => {
-                "transactions on lists keep an isolation level (--level): txn [[:append k v] [:r k [v ...]] ...]"
+                "isolation (--level) of list transactions: txn [[:append k v] [:r k [v ...]] ...]"
             }
-            TransactionKind::Register => {
-                "transactions on registers keep an isolation level (--level): txn [[:w k v] [:r k v] ...]"
-            }
+            TransactionKind::Register => "isolation (--level) of register transactions: txn [[:w k v] [:r k v] ...]",
         }
     }
 

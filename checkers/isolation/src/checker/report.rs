@@ -39,7 +39,11 @@ pub(super) fn check(
             Ok(true) => {}
             Ok(false) => report = unconfirmed(report, deadline),
             Err(refuted) => {
-                let mut report = Report::unknown(name, Class::Infrastructure, "The verifier refutes what was found.");
+                let mut report = Report::unknown(
+                    name,
+                    Class::Infrastructure,
+                    "The verifier rejected the checker's result. This is a bug in Duress.",
+                );
                 report.explanation.push(refuted);
                 return report;
             }
@@ -50,7 +54,7 @@ pub(super) fn check(
     if !found.violated.is_empty() {
         let held = if found.holds.is_empty() { "none".to_string() } else { names(found.holds.strongest()) };
         let violated = names(found.violated.weakest());
-        report.explanation.push(format!("Strongest that holds: {held}. Weakest that is violated: {violated}."));
+        report.explanation.push(format!("Strongest level satisfied: {held}. Weakest level violated: {violated}."));
     }
     report.tables.push(table(found));
     explain(operation, &read, &decision, &mut report);
@@ -84,17 +88,17 @@ fn summarize(name: &str, decision: &Decision) -> Report {
     };
     let cause = match reason {
         Undecided::Time if decision.ambiguous => {
-            "values repeat, and the search for each read's writer reached the time budget (--budget-time)".into()
+            "values repeat, and the search for each read's writer reached the time budget (--time-limit)".into()
         }
-        Undecided::Time => "the check reached the time budget (--budget-time)".into(),
-        Undecided::Memory => "the search for an order of the writes reached the memory budget (--budget-memory)".into(),
+        Undecided::Time => "the check reached the time budget (--time-limit)".into(),
+        Undecided::Memory => "the search for an order of the writes reached the memory budget (--memory-limit)".into(),
         Undecided::NoTimes => "the history has no real-time order".into(),
         Undecided::StrongerViolated(level) => {
-            format!("that is only decided through {level}, which is stronger and is violated")
+            format!("this level is checked only through the stronger level {level}, which is violated")
         }
-        _ => "an anomaly that is not prohibited may hide one that is".to_string(),
+        _ => "an allowed anomaly may hide a prohibited one".to_string(),
     };
-    let summary = format!("It is not known whether {committed} {are} {subjects}: {cause}.");
+    let summary = format!("Cannot decide whether {committed} {are} {subjects}: {cause}.");
     let mut report = Report::unknown(name, Class::Inconclusive, summary);
     match reason {
         Undecided::Time => report.give_up(Limit::Time),
@@ -106,11 +110,8 @@ fn summarize(name: &str, decision: &Decision) -> Report {
 
 /// Replaces a verdict that the verifier could neither confirm nor refute.
 fn unconfirmed(report: Report, deadline: Deadline) -> Report {
-    let limit = if deadline.passed() {
-        "it reached the time budget (--budget-time)"
-    } else {
-        "the counterexample is too large"
-    };
+    let limit =
+        if deadline.passed() { "it reached the time budget (--time-limit)" } else { "the counterexample is too large" };
     let summary = format!("The verifier could not confirm the result: {limit}.");
     let mut unknown = Report::unknown(&report.checker, Class::Inconclusive, summary);
     unknown.explanation.push(format!("Without --certify: {}", report.summary));
@@ -192,7 +193,7 @@ fn table(found: &crate::IsolationReport) -> Table {
     };
     Table {
         title: "Isolation levels".into(),
-        columns: ["level", "", "what it promises"].map(String::from).to_vec(),
+        columns: ["level", "status", "guarantee"].map(String::from).to_vec(),
         rows: Level::ALL.into_iter().map(row).collect(),
     }
 }

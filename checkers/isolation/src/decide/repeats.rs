@@ -120,7 +120,8 @@ pub(crate) fn search(read: &mut Read<'_>, restoring: &[u32], request: Levels, ef
     decision.subjects =
         if violated.is_empty() { certain.subjects } else { request.strongest().into_iter().map(Level::name).collect() };
     decision.notes.push(format!(
-        "Values repeat, so reads have several possible writers ({open} in all). Every choice of writers gives a violation; the likeliest is shown."
+        "Values repeat, so reads have several possible writers ({open} in total). Every choice of writers gives a \
+         violation; the likeliest is shown."
     ));
     decision
 }

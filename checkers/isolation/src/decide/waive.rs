@@ -59,7 +59,7 @@ pub(super) fn blank_reads(history: &mut TransactionHistory, allowed: Anomalies) 
     }
     let note = |(phenomenon, count): (Phenomenon, usize)| {
         let reads = if count == 1 { "1 read was".to_string() } else { format!("{count} reads were") };
-        format!("Allowed: {}. {reads} left out of the check.", phenomenon.name())
+        format!("Allowed: {}. {reads} excluded from the check.", phenomenon.name())
     };
     counts.into_iter().map(note).collect()
 }

@@ -51,13 +51,13 @@ fn rejects_missing_results_and_duplicate_writes() {
     let parse_ops =
         |transactions: &str| operations(&history(TransactionKind::ListAppend, &parse(transactions).unwrap()).unwrap());
     let refused = |operations: &[duress_core::history::Operation]| {
-        let error = read(operations, TransactionKind::ListAppend, true).expect_err("it is refused");
+        let error = read(operations, TransactionKind::ListAppend, true).expect_err("the history is rejected");
         (error.operation, error.why)
     };
     let mut silent = parse_ops("a 0-1: x+1\nb 2-3: x=[]");
     silent[1].result = None;
     let (at, reason) = refused(&silent);
-    assert!(at == 1 && reason.contains("not said what it read"), "{at}: {reason}");
+    assert!(at == 1 && reason.contains("its reads have no results"), "{at}: {reason}");
     let mut twice = parse_ops("a 0-1: x+1\nb 2-3: y+1");
     (twice[1].op, twice[1].result) = (twice[0].op.clone(), twice[0].result.clone());
     let (at, reason) = refused(&twice);

@@ -139,7 +139,7 @@ fn generated_histories_keep_their_level_and_the_order_of_levels() {
         for kind in [TransactionKind::ListAppend, TransactionKind::Register] {
             let options = Options { kind, level, transactions: 150, aborted: 0.05, ..Options::default() };
             let options = Options { indeterminate: 0.05, skew: f64::from(seed % 3) * 0.6, ..options };
-            let generated = generate(Seed(u64::from(seed)), &options).expect("such a history can be made");
+            let generated = generate(Seed(u64::from(seed)), &options).expect("the options are valid");
             let report = check(&generated.history, Limits::default(), false);
             assert!(report.holds.contains(level), "{level} of {kind:?}, seed {seed}: {:?}", report.anomalies);
             for level in Level::ALL {
@@ -163,7 +163,7 @@ fn registers_with_commit_timestamps_match_lists() {
         let level = [Level::SnapshotIsolation, Level::ReadCommitted][seed as usize % 2];
         let checked = |kind, commits| {
             let options = Options { kind, level, commits, transactions: 60, keys: 4, clients: 5, ..Options::default() };
-            let history = generate(Seed(seed), &options).expect("such a history can be made").history;
+            let history = generate(Seed(seed), &options).expect("the options are valid").history;
             let report = check(&history, Limits::default(), false);
             for anomaly in &report.anomalies {
                 assert_eq!(verify(&history, anomaly), Ok(()), "seed {seed}, {kind:?}: {anomaly:?}");

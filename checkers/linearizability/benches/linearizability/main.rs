@@ -26,7 +26,7 @@ struct CountingAllocator;
 static ALLOCATED: AtomicUsize = AtomicUsize::new(0);
 static PEAK: AtomicUsize = AtomicUsize::new(0);
 
-#[expect(unsafe_code, reason = "an allocator that counts is an unsafe trait")]
+#[expect(unsafe_code, reason = "GlobalAlloc is an unsafe trait")]
 // SAFETY: every call is passed on to the system's allocator unchanged.
 unsafe impl GlobalAlloc for CountingAllocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
@@ -92,7 +92,7 @@ fn parse(history: &History) -> Option<Duration> {
     }
     let mut text = Vec::new();
     for event in events(history) {
-        jsonl::write(&event, &mut text).expect("memory can be written to");
+        jsonl::write(&event, &mut text).expect("writing to memory cannot fail");
     }
     let start = Instant::now();
     let stored = jsonl::read(text.as_slice()).expect("the history round-trips");

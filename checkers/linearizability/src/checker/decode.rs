@@ -106,12 +106,14 @@ impl<'h> ObjectNames<'h> {
     fn validate(&self) -> Result<(), (String, String)> {
         let Some(named) = self.named else { return Ok(()) };
         if let Some(nameless) = self.nameless {
-            return Err((nameless.invoked.location(), "it doesn't say which object it is on, as others do".into()));
+            return Err((nameless.invoked.location(), "the operation names no object, but other operations do".into()));
         }
         let first = self.users.values().next();
         if !self.several && self.users.values().any(|name| Some(name) != first) {
-            let reason =
-                format!("{} names the object or who holds it: each process uses one name only", named.op.value);
+            let reason = format!(
+                "{} may name either the object or its holder, because each process uses only one name",
+                named.op.value
+            );
             return Err((named.invoked.location(), reason));
         }
         Ok(())

@@ -31,7 +31,7 @@ pub(super) fn render(
                 (Some(_), Some(end)) => format!("{end}"),
                 _ => op.completed.unwrap_or(op.invoked).location(),
             };
-            format!("No order of {n}{on} explains {}, which returned at {at}.", describe_operation(op))
+            format!("No order of {n}{on} explains {} at {at}.", describe_operation(op))
         }
         (None, None) => format!("No order of {n}{on} explains every result."),
     };
@@ -41,21 +41,21 @@ pub(super) fn render(
     let skipped = if counted { core_operations.len() } else { core_operations.len().saturating_sub(MAX_LISTED) };
     let note = match core.minimal {
         true => String::new(),
-        false if deadline.passed() => " (there was no time to look for fewer)".into(),
+        false if deadline.passed() => " (minimizing stopped at the time limit)".into(),
         false => format!(" (minimizing stopped at its limit of {} s)", SHRINK_TIMEOUT.as_secs()),
     };
     lines.push(match core_operations.len() {
-        1 => format!("No order explains this operation{on}{note}:"),
-        _ if counted => format!("It takes {n}{on} to see that{note}, too many to list."),
-        _ => format!("These {n}{on} can't be put in any order{note}:"),
+        1 => format!("This operation{on} cannot be linearized{note}:"),
+        _ if counted => format!("The counterexample has {n}{on}{note}, too many to list."),
+        _ => format!("These {n}{on} cannot be linearized{note}:"),
     });
     if skipped > 0 && !counted {
-        lines.push(format!("  ({skipped} before these)"));
+        lines.push(format!("  ({skipped} earlier operations omitted)"));
     }
     for at in &core_operations[skipped..] {
         lines.push(format!("  {}", line(&history.operations[*at])));
     }
-    lines.extend(failed_writers.iter().map(|at| format!("  but: {}", line(&history.operations[*at]))));
+    lines.extend(failed_writers.iter().map(|at| format!("  failed write: {}", line(&history.operations[*at]))));
     if let (Some(_), [_, .., last]) = (&core.rule, &core_operations[..]) {
         let first = &history.operations[core_operations[0]];
         let last = &history.operations[*last];
@@ -102,9 +102,9 @@ fn failed_writers(history: &Run<'_>, key: &Option<Value>, core_operations: &[usi
 /// Rewords a "never written" rule for a value whose write failed.
 fn failed(rule: &str) -> String {
     let replacements = [
-        ("that nobody added", "whose add had failed"),
-        ("that nobody had put in", "whose insertion had failed"),
-        ("that nobody had written", "whose write had failed"),
+        ("that was never added", "whose add failed"),
+        ("that was never inserted", "whose insertion failed"),
+        ("that was never written", "whose write failed"),
     ];
     replacements.iter().fold(rule.to_string(), |rule, (original, failed)| rule.replace(original, failed))
 }
@@ -124,15 +124,15 @@ fn abbreviate(value: &Value) -> String {
     format!("{start} ... {end}")
 }
 
-/// "the dequeue of process 3 that gave 7".
+/// "the dequeue by process 3 that returned 7".
 pub(super) fn describe_operation(operation: &Operation) -> String {
     let argument =
         if operation.op.value == Value::Nil { String::new() } else { format!(" {}", abbreviate(&operation.op.value)) };
     let returned = match &operation.result {
-        Some(result) if *result != operation.op.value => format!(" that gave {}", abbreviate(result)),
+        Some(result) if *result != operation.op.value => format!(" that returned {}", abbreviate(result)),
         _ => String::new(),
     };
-    format!("the {}{argument} of process {}{returned}", operation.op.f, operation.process.0)
+    format!("the {}{argument} by process {}{returned}", operation.op.f, operation.process.0)
 }
 
 /// Formats "lines 3-7: process 2: enqueue 5 -> ok". Duress runs show hosts and times instead of lines.
@@ -146,7 +146,7 @@ fn line(operation: &Operation) -> String {
         (Some(result), Ended::Ok) => abbreviate(result),
         (None, Ended::Ok) => "ok".into(),
         (_, Ended::Fail) => "failed".into(),
-        (_, Ended::Info) => "unknown".into(),
+        (_, Ended::Info) => "indeterminate".into(),
     };
     format!("{lines}: process {}: {}{key}{argument} -> {ended}", operation.process.0, operation.op.f)
 }

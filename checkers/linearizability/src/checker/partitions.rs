@@ -95,8 +95,8 @@ impl<O: Object> Linearizable<O> {
         if report.verdict == Verdict::Invalid {
             match &settings.initial {
                 Initial::Usual => {}
-                Initial::Any => report.explanation.push("That holds whatever was there at first.".into()),
-                Initial::Given(value) => report.explanation.push(format!("At first there was {value}.")),
+                Initial::Any => report.explanation.push("The violation holds for every initial state.".into()),
+                Initial::Given(value) => report.explanation.push(format!("The initial value was {value}.")),
             }
             let unknown = settings.initial == Initial::Any;
             // Operations outside an excerpt can't explain an operation that contradicts itself.
@@ -178,7 +178,7 @@ impl<O: Object> Linearizable<O> {
             certify::flaw(self.0.initial(), entries, order)
         }) {
             PartitionVerdict::Invalid { .. } if monitored => {
-                PartitionVerdict::Conflict("the monitor finds an order and the search does not".into())
+                PartitionVerdict::Conflict("the monitor found a linearization, but the search did not".into())
             }
             PartitionVerdict::Unknown { .. } if monitored => PartitionVerdict::Uncertified,
             answer => answer,
@@ -272,8 +272,7 @@ impl<O: Object> Linearizable<O> {
 fn describe_alternatives(operation: &Operation, mut values: Vec<&Value>) -> Option<String> {
     values.sort_unstable();
     let values: Vec<String> = values.into_iter().map(Value::to_string).collect();
-    let (description, were) =
-        (explain::describe_operation(operation), text::pluralize(values.len(), "was only", "were"));
-    (!values.is_empty())
-        .then(|| format!("Instead of {description}, possible {were} {}.", text::list(&values, MAX_ALTERNATIVES)))
+    let (description, legal) =
+        (explain::describe_operation(operation), text::pluralize(values.len(), "Legal result", "Legal results"));
+    (!values.is_empty()).then(|| format!("{legal} for {description}: {}.", text::list(&values, MAX_ALTERNATIVES)))
 }

@@ -113,6 +113,6 @@ mod tests {
             assert!(matches!(whole(&prefix).outcome, Outcome::NotLinearizable { .. }), "seed {seed}");
             cut[1] += usize::from(cuts(&history, 1).len() > 2);
         }
-        assert!(cut.iter().all(|count| *count > 1_000), "too few valid and invalid ones were cut: {cut:?}");
+        assert!(cut.iter().all(|count| *count > 1_000), "too few valid and invalid histories were segmented: {cut:?}");
     }
 }

@@ -25,7 +25,7 @@ pub(super) fn nonempty(items: &[ElementSpan], empties: &[(usize, u64, u64)]) -> 
         if before.checked_sub(1).is_some_and(|at| spans[at].1 > *to) {
             let covering = chain(items, *from, *to);
             let calls = covering.iter().flat_map(ElementSpan::calls).chain([*call]).collect();
-            return Some((calls, "a call found nothing although something was inside all the time"));
+            return Some((calls, "a non-empty container was reported as empty"));
         }
     }
     None

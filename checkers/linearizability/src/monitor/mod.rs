@@ -103,7 +103,7 @@ pub(crate) fn check_calls(
             Discipline::Priority => priority::contradiction(items),
             // Elements are complemented, so the min-priority monitor applies.
             Discipline::Greatest => priority::contradiction(items)
-                .map(|(calls, _)| (calls, "an element was taken while a greater one was inside all the time")),
+                .map(|(calls, _)| (calls, "an element was removed while a larger one was present")),
             // Only the rules common to all containers apply.
             Discipline::Bag | Discipline::Deque => None,
         };
@@ -122,7 +122,7 @@ pub(crate) fn check_calls(
                 (None, _) => {}
                 (Some((calls, rule)), Discipline::Queue | Discipline::Bag) => {
                     calls.extend(assigned);
-                    *rule = "more elements are gone than calls of unknown outcome can have taken by then";
+                    *rule = "more elements are missing than indeterminate removals can explain";
                 }
                 _ => return None,
             }
@@ -172,15 +172,15 @@ fn read(
             (ContainerOp::Remove, Some((end, ContainerRet::Taken(Some(value))))) => {
                 let slot = *index.slot(*value);
                 let Some(item) = items.get_mut(slot as usize) else {
-                    return contradiction(vec![at], "an element was taken that nobody had put in");
+                    return contradiction(vec![at], "a removal returned an element that was never inserted");
                 };
                 if item.remove != NONE {
                     let calls = item.calls().chain([at]).collect();
-                    return contradiction(calls, "an element was taken twice that had been put in once");
+                    return contradiction(calls, "an element was inserted once but removed twice");
                 }
                 (item.remove, item.remove_from, item.remove_to) = (at as u32, entry.invoked, *end);
                 if item.remove_to < item.insert_from {
-                    return contradiction(item.calls().collect(), "an element was taken before it was put in");
+                    return contradiction(item.calls().collect(), "an element was removed before it was inserted");
                 }
             }
             (ContainerOp::Remove, Some((end, _))) => history.empties.push((at, entry.invoked, *end)),

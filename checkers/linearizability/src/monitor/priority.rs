@@ -28,7 +28,7 @@ pub(super) fn contradiction(items: &[ElementSpan]) -> Option<(Vec<usize>, &'stat
                 let smaller: Vec<ElementSpan> = ascending[..rank].iter().map(|item| **item).collect();
                 let blocking = cover::chain(&smaller, earliest, item.remove_to);
                 let calls = blocking.iter().flat_map(ElementSpan::calls).chain(item.calls()).collect();
-                return Some((calls, "an element was taken while a smaller one was inside all the time"));
+                return Some((calls, "an element was removed while a smaller one was present"));
             }
         }
         if item.is_definitely_present() {

@@ -22,10 +22,7 @@ pub(super) fn contradiction(items: &[ElementSpan]) -> Option<(Vec<usize>, &'stat
             latest = latest.filter(|latest| latest.remove_from >= other.remove_from).or(Some(other));
         }
         if let Some(first) = latest.filter(|first| first.remove_from > item.remove_to) {
-            return Some((
-                first.calls().chain(item.calls()).collect(),
-                "an element was taken before one that had been put in earlier",
-            ));
+            return Some((first.calls().chain(item.calls()).collect(), "elements were dequeued out of FIFO order"));
         }
     }
     None

@@ -61,7 +61,7 @@ pub(super) fn contradiction(items: &[ElementSpan]) -> Option<(Vec<usize>, &'stat
             let inside = spans.iter().zip(&present).filter(|((start, _), _)| (from..to).contains(start));
             let still = inside.filter(|((start, _), _)| late_pushes.has(*start) || early_pops.has(*start));
             let calls = still.flat_map(|(_, item)| item.calls()).collect();
-            return Some((calls, "elements were taken in an order in which no stack gives them"));
+            return Some((calls, "elements were popped out of LIFO order"));
         }
         work.push((from, to));
     }

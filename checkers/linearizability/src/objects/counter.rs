@@ -81,7 +81,7 @@ impl Object for Counters {
     }
 
     fn description(&self) -> &'static str {
-        "linearizable counters, zero at first: add n, increment, decrement, read -> count"
+        "linearizable counters, initially 0: add n, increment, decrement, read -> count"
     }
 
     fn initial(&self) -> Counter {
@@ -89,7 +89,7 @@ impl Object for Counters {
     }
 
     fn setup_ops(&self, state: &Value, _: &mut ValueInterner) -> Result<Vec<CounterOp>, String> {
-        let count = state.as_int().ok_or_else(|| format!("{state} is no whole number"))?;
+        let count = state.as_int().ok_or_else(|| format!("{state} is not an integer"))?;
         Ok(vec![CounterOp::Add(count)])
     }
 
@@ -136,19 +136,19 @@ impl Object for Counters {
     ) -> Result<(), String> {
         let amount = |sign: i64| match &operation.op.value {
             Value::Nil => Ok(sign),
-            Value::Int(n) => n.checked_mul(sign).ok_or_else(|| format!("{n} is too large an amount")),
-            other => Err(format!("{other} is no whole number")),
+            Value::Int(n) => n.checked_mul(sign).ok_or_else(|| format!("the amount {n} is too large")),
+            other => Err(format!("{other} is not an integer")),
         };
         let amount = match (&operation.op.f, known) {
             (Function::Read | Function::Get, KnownEffect::Happened(count)) => {
                 // A counter that was never updated may not exist.
                 let count = if count.is_nil() { Some(0) } else { count.as_int() }
-                    .ok_or_else(|| format!("a counter can't read {count}"))?;
+                    .ok_or_else(|| format!("{count} is not a valid count"))?;
                 calls.push(DecodedCall::read_only(CounterOp::Read, CounterRet::Count(count.into())));
                 return Ok(());
             }
             (Function::Read | Function::Get, _) => return Ok(()),
-            (Function::Add, _) if operation.op.value == Value::Nil => return Err("an add without an amount".into()),
+            (Function::Add, _) if operation.op.value == Value::Nil => return Err("the add has no amount".into()),
             (Function::Add, _) => amount(1)?,
             (Function::Other(name), _) if matches!(name.as_str(), "increment" | "inc") => amount(1)?,
             (Function::Other(name), _) if matches!(name.as_str(), "decrement" | "dec") => amount(-1)?,

@@ -27,7 +27,7 @@ impl Object for KeyValue {
     }
 
     fn description(&self) -> &'static str {
-        "key-value stores of texts: get k -> text, put k text, append k text, delete k; a missing key reads \"\""
+        "string key-value stores: get k -> s, put k s, append k s, delete k; a missing key reads \"\""
     }
 
     fn initial(&self) -> Text {
@@ -37,7 +37,7 @@ impl Object for KeyValue {
     fn setup_ops(&self, state: &Value, _: &mut ValueInterner) -> Result<Vec<KvOp>, String> {
         // `--initial 0` means the text "0".
         let text = state.as_text().cloned().or_else(|| state.as_int().map(|number| number.to_string().into()));
-        Ok(vec![KvOp::Put(text.ok_or_else(|| format!("{state} is no text"))?)])
+        Ok(vec![KvOp::Put(text.ok_or_else(|| format!("{state} is not a string"))?)])
     }
 
     fn calls(
@@ -50,7 +50,7 @@ impl Object for KeyValue {
         let text = |value: &Value| match value {
             Value::Text(text) => Ok(text.clone()),
             Value::Nil => Ok(SmolStr::default()),
-            other => Err(format!("{other} is no text")),
+            other => Err(format!("{other} is not a string")),
         };
         let done = matches!(cache, KnownEffect::Happened(_)).then_some(KvRet::Done);
         calls.push(match (&operation.op.f, cache) {

@@ -33,11 +33,11 @@ impl Object for Locks {
 
     fn description(&self) -> &'static str {
         match self.0 {
-            Discipline::Anyone => "mutexes: acquire, release; held by one at a time, released by anyone",
-            Discipline::Holder => "mutexes: acquire, release; held by one at a time, released by its holder only",
-            Discipline::Reentrant => "mutexes that their holder may acquire again and must release as often",
+            Discipline::Anyone => "mutexes that any process may release: acquire, release",
+            Discipline::Holder => "mutexes that only the holder may release: acquire, release",
+            Discipline::Reentrant => "reentrant mutexes, with one release for each acquire: acquire, release",
             Discipline::Fenced => {
-                "locks with fencing tokens: acquire -> token, higher than all before; release by the holder only"
+                "locks with increasing fencing tokens: acquire -> token, release (by the holder only)"
             }
         }
     }
@@ -63,7 +63,7 @@ impl Object for Locks {
             Value::Bool(true) if self.0 == Discipline::Anyone => Ok(vec![LockOp::Acquire(u64::MAX)]),
             holder => match holder.as_u64() {
                 Some(holder) => Ok(vec![LockOp::Acquire(holder)]),
-                None => Err(format!("{holder} is no process that holds it")),
+                None => Err(format!("the holder {holder} is not a process")),
             },
         }
     }
@@ -108,7 +108,7 @@ impl Object for Locks {
         let (op, ret) = match (acquires, known) {
             (true, KnownEffect::Happened(result)) if grants_token => {
                 let Some(token) = token(result).filter(|token| *token > i64::MIN) else {
-                    return Err(format!("an acquire gave {result}, which is no token"));
+                    return Err(format!("the acquire returned {result}, which is not a token"));
                 };
                 (LockOp::Acquire(process), Some(LockRet::Token(token)))
             }

@@ -25,7 +25,7 @@ impl Object for Logs {
     }
 
     fn description(&self) -> &'static str {
-        "linearizable logs: append v -> nothing or [offset v], read -> [v ...], get offset -> v or nil (not there yet)"
+        "linearizable logs: append v -> nothing or [offset v], read -> [v ...], get offset -> v or nil (past the end)"
     }
 
     fn initial(&self) -> Log {
@@ -33,7 +33,7 @@ impl Object for Logs {
     }
 
     fn setup_ops(&self, state: &Value, values: &mut ValueInterner) -> Result<Vec<LogOp>, String> {
-        let elements = state.as_sequence().ok_or_else(|| format!("{state} is no list"))?;
+        let elements = state.as_sequence().ok_or_else(|| format!("{state} is not a list"))?;
         Ok(elements.iter().map(|element| LogOp::Append(values.intern(element))).collect())
     }
 
@@ -45,7 +45,7 @@ impl Object for Logs {
         calls: &mut Vec<DecodedCall<Log>>,
     ) -> Result<(), String> {
         let offset = |value: &Value| {
-            value.as_int().and_then(|n| u64::try_from(n).ok()).ok_or_else(|| format!("{value} is no offset"))
+            value.as_int().and_then(|n| u64::try_from(n).ok()).ok_or_else(|| format!("{value} is not an offset"))
         };
         calls.push(match (&operation.op.f, known) {
             (Function::Append, known) => {
@@ -69,7 +69,7 @@ impl Object for Logs {
                     let elements = elements.iter().map(|element| values.intern(element)).collect();
                     DecodedCall::read_only(LogOp::Read, LogRet::Elements(elements))
                 }
-                None => return Err(format!("a read gave {read}, which is no list")),
+                None => return Err(format!("the read returned {read}, which is not a list")),
             },
             (Function::Get, KnownEffect::Happened(element)) => {
                 let at = offset(&operation.op.value)?;
@@ -113,7 +113,10 @@ impl OffsetClaims {
         let mut longest: Option<(usize, &Vec<u32>)> = None;
         let conflict = |mut calls: Vec<usize>| {
             calls.sort_unstable();
-            Err(MonitorVerdict::Contradiction { calls, rule: "two calls saw different elements at one offset" })
+            Err(MonitorVerdict::Contradiction {
+                calls,
+                rule: "two operations observed different elements at the same offset",
+            })
         };
         let mut reads: Vec<(usize, &Vec<u32>)> = Vec::new();
         for (at, entry) in entries.iter().enumerate() {

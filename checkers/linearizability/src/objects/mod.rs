@@ -15,7 +15,7 @@ use duress_core::history::{Operation, Value};
 
 /// The error for an operation that a model does not support.
 fn unsupported<T>(operation: &Operation, supported: &str) -> Result<T, String> {
-    Err(format!("it is a {}, and only {supported} are known", operation.op.f))
+    Err(format!("unknown operation {}; supported operations are {supported}", operation.op.f))
 }
 
 /// The two values of a cas.

@@ -26,8 +26,8 @@ impl Object for MultiRegisters {
     }
 
     fn description(&self) -> &'static str {
-        "registers, nil at first, of which several are read or written at once: txn [[:r k v] [:w k v] ...], \
-         or read and write of maps {k v}"
+        "atomic access to several registers, initially nil: txn [[:r k v] [:w k v] ...], or read and write of maps {k \
+         v}"
     }
 
     fn initial(&self) -> MultiRegister {
@@ -37,7 +37,7 @@ impl Object for MultiRegisters {
     /// The state maps registers to values.
     fn setup_ops(&self, state: &Value, values: &mut ValueInterner) -> Result<Vec<Vec<Step>>, String> {
         let Value::Map(contents) = state else {
-            return Err(format!("{state} is no map of registers and their values"));
+            return Err(format!("{state} is not a map from registers to values"));
         };
         // Write each register separately, so that independent registers stay in separate partitions.
         let mut writes = Vec::new();
@@ -117,7 +117,7 @@ impl Object for MultiRegisters {
             }
             (Function::Write, _) => {
                 let Value::Map(written) = &operation.op.value else {
-                    return Err(format!("a write of {}, which is no map", operation.op.value));
+                    return Err(format!("the written value {} is not a map", operation.op.value));
                 };
                 for (register, value) in written {
                     steps.push(Step::Write(values.intern(register), values.intern(value)));
@@ -125,7 +125,7 @@ impl Object for MultiRegisters {
             }
             (Function::Read, _) if reported.is_none() => return Ok(()),
             (Function::Txn | Function::Read, other) => {
-                return Err(format!("{other} is no result of a {}", operation.op.f));
+                return Err(format!("{other} is not a valid result of a {}", operation.op.f));
             }
             _ => return unsupported(operation, "txn, read and write"),
         }

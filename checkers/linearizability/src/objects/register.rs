@@ -33,9 +33,9 @@ impl Object for Registers {
 
     fn description(&self) -> &'static str {
         if self.cas {
-            "registers, one per key, nil at first: read, write v, cas [from to], which fails unless it finds from"
+            "linearizable registers with compare-and-set, initially nil: read, write v, cas [from to]"
         } else {
-            "registers, one per key, nil at first: read, write v"
+            "linearizable registers, initially nil: read, write v"
         }
     }
 
@@ -88,7 +88,7 @@ impl Object for Registers {
             && !operation.op.value.is_nil()
             && Some(&operation.op.value) != operation.result.as_ref()
         {
-            return Err(format!("a {} takes no value, and this one has {}", operation.op.f, operation.op.value));
+            return Err(format!("a {} has no argument, but found {}", operation.op.f, operation.op.value));
         }
         let done = matches!(known, KnownEffect::Happened(_)).then_some(RegisterRet::Done);
         calls.push(match (&operation.op.f, known) {

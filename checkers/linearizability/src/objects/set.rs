@@ -34,7 +34,7 @@ impl Object for Sets {
     }
 
     fn description(&self) -> &'static str {
-        "linearizable sets, empty at first: add x, remove x, contains x -> true or false, read -> all elements"
+        "linearizable sets, initially empty: add x, remove x, contains x -> true or false, read -> all elements"
     }
 
     fn initial(&self) -> Set {
@@ -42,7 +42,7 @@ impl Object for Sets {
     }
 
     fn setup_ops(&self, state: &Value, values: &mut ValueInterner) -> Result<Vec<SetOp>, String> {
-        let elements = state.as_elements().ok_or_else(|| format!("{state} is no collection"))?;
+        let elements = state.as_elements().ok_or_else(|| format!("{state} is not a collection"))?;
         Ok(elements.iter().map(|element| SetOp::Add(values.intern(element))).collect())
     }
 
@@ -83,7 +83,9 @@ impl Object for Sets {
                 KnownEffect::Happened(Value::Bool(holds)) => {
                     DecodedCall::read_only(SetOp::Contains(element), SetRet::Holds(*holds))
                 }
-                KnownEffect::Happened(other) => return Err(format!("a contains gave {other}, neither true nor false")),
+                KnownEffect::Happened(other) => {
+                    return Err(format!("contains returned {other}, which is not a boolean"));
+                }
                 _ => return Ok(()),
             },
             (Function::Read, KnownEffect::Happened(read)) => {
@@ -92,7 +94,7 @@ impl Object for Sets {
                         let elements = elements.iter().map(|element| values.intern(element)).collect();
                         DecodedCall::read_only(SetOp::Read, SetRet::Elements(Arc::new(elements)))
                     }
-                    None => return Err(format!("a read gave {read}, which is no set")),
+                    None => return Err(format!("the read returned {read}, which is not a set")),
                 }
             }
             (Function::Read, _) => return Ok(()),
@@ -135,7 +137,7 @@ impl Object for Sets {
             seen.into_iter().map(view).collect()
         });
         found.map(|proof| ViolationProof {
-            reason: "what was seen of one element doesn't fit what was done to it".into(),
+            reason: "the reads of an element contradict its adds and removes".into(),
             ..proof
         })
     }
@@ -197,7 +199,7 @@ impl Object for Sets {
             for element in elements.difference(&seen) {
                 match added.get(element) {
                     Some(add) => layer.push(*add),
-                    None => return conflict(vec![reads[from].0], "a read saw an element that nobody added"),
+                    None => return conflict(vec![reads[from].0], "a read returned an element that was never added"),
                 }
             }
             let mut to = from;
@@ -215,10 +217,7 @@ impl Object for Sets {
             }
             for at in &layer {
                 if let Some(calls) = layer_conflict(entries, latest, *at, &reads, last) {
-                    return conflict(
-                        calls,
-                        "the order in which reads saw elements is not that in which calls followed each other",
-                    );
+                    return conflict(calls, "reads observed elements in an order that contradicts real time");
                 }
             }
             // Adds come before the reads of their layer, in an order that must be found among them.
@@ -227,7 +226,7 @@ impl Object for Sets {
             let last_add = adds_here.iter().copied().max_by_key(|at| entries[*at].invoked);
             for at in &reads_here {
                 if let Some(calls) = layer_conflict(entries, last_add, *at, &reads, last) {
-                    return conflict(calls, "a read saw an element that was added only after it");
+                    return conflict(calls, "a read returned an element before it was added");
                 }
             }
             latest = layer.into_iter().chain(latest).max_by_key(|at| entries[*at].invoked);
@@ -240,7 +239,7 @@ impl Object for Sets {
                 && !seen.contains(element)
                 && let Some(calls) = layer_conflict(entries, latest, *at, &reads, last)
             {
-                return conflict(calls, "a read did not see an element that had been added before it");
+                return conflict(calls, "a read missed an element that had already been added");
             }
         }
         Some(MonitorVerdict::Linearizable)

@@ -20,7 +20,7 @@ fn split_version(value: &Value) -> Result<(Option<i64>, &Value), String> {
     match value.as_sequence() {
         Some([Value::Nil, value]) => Ok((None, value)),
         Some([Value::Int(version), value]) => Ok((Some(*version), value)),
-        _ => Err(format!("{value} is no [version value]")),
+        _ => Err(format!("{value} is not [version value]")),
     }
 }
 
@@ -32,8 +32,8 @@ impl Object for VersionedRegisters {
     }
 
     fn description(&self) -> &'static str {
-        "registers that count their changes, nil at version 0 at first: read -> [version v], write [nil v] -> \
-         [version v], cas [nil [from to]]"
+        "versioned registers, initially [0 nil]: read -> [version v], write [nil v] -> [version v], cas [nil [from \
+         to]]"
     }
 
     fn initial(&self) -> Versioned {
@@ -70,7 +70,7 @@ impl Object for VersionedRegisters {
             }
             (Function::Cas, _) => match split_version(&operation.op.value)?.1.as_sequence() {
                 Some([from, to]) => VersionedOp::Cas(values.intern(from), values.intern(to)),
-                _ => return Err(format!("{} is no [version [from to]]", operation.op.value)),
+                _ => return Err(format!("{} is not [version [from to]]", operation.op.value)),
             },
             _ => return unsupported(operation, "read, write and cas"),
         };

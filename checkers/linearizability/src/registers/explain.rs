@@ -26,14 +26,14 @@ pub(super) fn render(run: &Run<'_>, history: &KeyHistory<'_>, window: &Window) -
     let hidden = window.members.len().saturating_sub(MAX_ROWS);
     let rows: Vec<Row> = window.members[hidden..].iter().map(|member| explainer.row(member)).collect();
     if hidden > 0 {
-        lines.push(format!("  ({} before these)", text::count(hidden, "operation")));
+        lines.push(format!("  ({} omitted)", text::count(hidden, "earlier operation")));
     }
-    lines.extend(timeline::draw(&["process", "on", "node", "operation", "result"], &rows));
+    lines.extend(timeline::draw(&["process", "host", "node", "operation", "result"], &rows));
     if !window.minimal {
-        lines.push("  (there was no time to look for fewer operations)".into());
+        lines.push("  (minimizing stopped at the time limit)".into());
     }
     if window.members.iter().any(|member| member.blind) {
-        lines.push("  * only that it set its new value matters here".into());
+        lines.push("  * treated as a plain write; the comparison does not affect the violation".into());
     }
     let from = rows.iter().map(|row| row.invoked.1).min().unwrap_or_default();
     let to = explainer.operation(window.stuck).completed_at().unwrap_or(run.end);
@@ -110,7 +110,7 @@ impl WindowExplainer<'_> {
             _ => operation.op.to_string(),
         };
         let by = operation.node.as_ref().map_or(String::new(), |node| format!(" by {node}"));
-        format!("the {update} from {} had been acknowledged{by}", text::invoker(operation))
+        format!("the {update} from {} was acknowledged{by}", text::invoker(operation))
     }
 
     /// The time from the end of one operation to the beginning of a later one.
@@ -137,11 +137,11 @@ impl WindowExplainer<'_> {
         }
         let observed = self.observed(observer, seen);
         Some(if setters.iter().any(|o| o.invoked_at() <= before) {
-            format!("{observed}, but the operation that was to set it had definitely failed.")
+            format!("{observed}, but the write of that value had failed.")
         } else if setters.is_empty() {
-            format!("{observed}, which nobody ever wrote.")
+            format!("{observed}, but that value was never written.")
         } else {
-            format!("{observed}, before anybody asked for it to be written.")
+            format!("{observed}, before the write of that value was invoked.")
         })
     }
 
@@ -173,7 +173,7 @@ impl WindowExplainer<'_> {
         let (first, second) = (&self.operation(other).op, &self.operation(observer).op);
         let value = self.value(seen);
         Some(format!(
-            "{first} (from {}) and {second} (from {}) both succeeded, though the register was {value} only once.",
+            "{first} (from {}) and {second} (from {}) both succeeded, but the register held {value} only once.",
             text::invoker(self.operation(other)),
             text::invoker(self.operation(observer)),
         ))
@@ -193,26 +193,22 @@ impl WindowExplainer<'_> {
         let observed = self.observed(observer, seen);
         let gap = self.gap(earlier, observer);
         Some(format!(
-            "{observed}, {gap} after {}, and nothing set it back.",
+            "{observed}, {gap} after {}, and no write restored the old value.",
             self.observed(earlier, other).replacen(" read ", " had already read ", 1)
         ))
     }
 
     fn generic_summary(&self) -> String {
         let (n, key) = (text::count(self.window.members.len(), "operation"), self.history.key);
-        format!("{n} on {key} contradict each other, whatever their order.")
+        format!("no order of {n} on {key} explains their results.")
     }
 
     fn heading(&self) -> String {
-        let (shown, all) = (self.window.members.len(), self.history.all.len());
+        let (shown, all) = (self.window.members.len(), text::count(self.history.all.len(), "operation"));
         let initial = self.value(self.history.initial);
         let key = self.history.key;
-        if shown == 1 {
-            return format!("{key} held {initial} at first; no order explains this one of its {all} operations:");
-        }
-        format!(
-            "{key} held {initial} at first; no order of these {shown} of its {all} operations explains every result:"
-        )
+
+        format!("Counterexample: {shown} of {all} on {key} (initially {initial})")
     }
 
     fn row(&self, member: &Member) -> Row {
@@ -227,8 +223,8 @@ impl WindowExplainer<'_> {
         }
         let indeterminate = operation.outcome == Outcome::Info;
         let result = match &operation.error {
-            Some(_) if indeterminate => format!("unknown: {}", operation.error_name().unwrap_or("unnamed")),
-            _ if indeterminate => "unknown".into(),
+            Some(_) if indeterminate => format!("info: {}", operation.error_name().unwrap_or("unnamed")),
+            _ if indeterminate => "info".into(),
             _ => match (&operation.result, RegisterOp::from_op(&operation.op)) {
                 (Some(value), Some(RegisterOp::Read)) => value.to_string(),
                 _ => "ok".into(),

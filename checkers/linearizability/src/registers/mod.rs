@@ -42,7 +42,7 @@ impl Checker for Linearizable {
     }
 
     fn about(&self) -> &'static str {
-        "registers, one per key, nil at first: read, write v, cas [from to]; told with clients, nodes and faults"
+        "linearizable registers, reported with clients, nodes and faults: read, write v, cas [from to]"
     }
 
     fn heeds(&self, _: &Initial) -> bool {
@@ -73,8 +73,7 @@ impl Checker for Linearizable {
             pipeline::check(self.name(), &partitions, Wording::Registers, run.observes_state(), deadline, settings);
         if report.verdict != Verdict::Invalid && report.class != Some(Class::Infrastructure) && !report.gave_up() {
             if mistyped > 0 {
-                let summary =
-                    format!("{} came back with results of the wrong type.", text::count(mistyped, "operation"));
+                let summary = format!("{} returned a result of the wrong type.", text::count(mistyped, "operation"));
                 report = Report::unknown(self.name(), Class::Inconclusive, summary);
             } else if let (n, Some(first)) = unsupported {
                 let summary = text::unsupported("registers", n, &run.operations[first]);

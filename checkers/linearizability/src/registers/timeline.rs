@@ -12,53 +12,75 @@ pub(super) struct Row {
     pub(super) completed: Option<(u64, Time)>,
 }
 
-/// Draws rows under headings. Chart columns are the events in order, so overlaps are accurate but widths are not to
-/// scale. Times are relative to the earliest invocation.
-pub(super) fn draw(headings: &[&str], rows: &[Row]) -> Vec<String> {
-    let origin = rows.iter().map(|row| row.invoked.1).min().unwrap_or_default();
-    let mut moments: Vec<u64> =
-        rows.iter().flat_map(|row| [Some(row.invoked.0), row.completed.map(|c| c.0)]).flatten().collect();
-    moments.sort_unstable();
-    moments.dedup();
-    // Wide enough to see, narrow enough for a terminal.
-    let step = (48 / moments.len().max(1)).clamp(1, 4);
-    let column = |moment: u64| moments.partition_point(|m| *m < moment) * step;
-    let width = moments.len().saturating_sub(1) * step + 1;
+/// The width of a timeline. Terminal reports indent it by two more columns.
+const MAX_WIDTH: usize = 78;
 
-    let relative = |time: Time| {
-        let millis = time.duration().saturating_sub(origin.duration()).as_secs_f64() * 1e3;
-        format!("{millis:+.1}")
-    };
-    let mut table: Vec<Vec<String>> = Vec::new();
-    let mut heading: Vec<String> = headings.iter().map(ToString::to_string).collect();
-    heading.extend(["from ms".into(), "to ms".into()]);
-    table.push(heading);
-    for row in rows {
-        let mut cells = row.cells.clone();
-        cells.push(relative(row.invoked.1));
-        cells.push(row.completed.map_or("?".into(), |(_, time)| relative(time)));
-        table.push(cells);
+/// The indent, and the space between columns.
+const GAP: &str = "  ";
+
+/// The maximum number of columns between consecutive events.
+const MAX_STEP: usize = 4;
+
+/// Draws rows under headings, within [`MAX_WIDTH`]. Chart columns are the events in order, so overlaps are accurate but
+/// widths are not to scale. Times are relative to the earliest invocation. The chart is omitted if it does not fit, and
+/// cells that are still too wide continue on the next line.
+pub(super) fn draw(headings: &[&str], rows: &[Row]) -> Vec<String> {
+    let table = cells(headings, rows);
+    let mut widths: Vec<usize> =
+        (0..table[0].len()).map(|c| table.iter().map(|row| row[c].len()).max().unwrap_or(0).min(MAX_WIDTH)).collect();
+    let total = |widths: &[usize]| widths.iter().map(|width| GAP.len() + width).sum::<usize>();
+    for _ in MAX_WIDTH..total(&widths) {
+        if let Some(widest) = widths.iter_mut().max() {
+            *widest -= 1;
+        }
     }
-    let columns = table[0].len();
-    let widths: Vec<usize> = (0..columns)
-        .map(|c| table.iter().filter_map(|r| r.get(c)).map(|cell| cell.chars().count()).max().unwrap_or(0))
-        .collect();
+    let bars = chart(rows, MAX_WIDTH.saturating_sub(total(&widths) + GAP.len()));
     let mut lines = Vec::new();
-    for (at, cells) in table.iter().enumerate() {
-        let mut line = String::from("  ");
-        for (cell, width) in cells.iter().zip(&widths) {
-            line.push_str(cell);
-            line.extend(std::iter::repeat_n(' ', width + 2 - cell.chars().count()));
+    for (at, row) in table.iter().enumerate() {
+        let height = row.iter().zip(&widths).map(|(cell, width)| cell.len().div_ceil(*width)).max().unwrap_or(0);
+        for part in 0..height {
+            let mut line = String::from(GAP);
+            for (cell, width) in row.iter().zip(&widths) {
+                line.extend(cell.iter().skip(part * width).chain(std::iter::repeat(&' ')).take(*width));
+                line.push_str(GAP);
+            }
+            line.extend(at.checked_sub(1).and_then(|at| bars.get(at)).map(String::as_str));
+            lines.push(line.trim_end().to_string());
         }
-        if let Some(row) = at.checked_sub(1).and_then(|at| rows.get(at)) {
-            line.push_str(&bar(column(row.invoked.0), row.completed.map(|c| column(c.0)), width));
-        }
-        lines.push(line.trim_end().to_string());
     }
     lines
 }
 
-/// `|-----|`, or `|----…` for an interval without a known end.
+/// The characters of each cell, including the headings and the time column.
+fn cells(headings: &[&str], rows: &[Row]) -> Vec<Vec<Vec<char>>> {
+    let origin = rows.iter().map(|row| row.invoked.1).min().unwrap_or_default();
+    let millis = |time: Time| format!("{:.1}", time.duration().saturating_sub(origin.duration()).as_secs_f64() * 1e3);
+    let mut table = vec![headings.iter().chain(&["time (ms)"]).map(|heading| heading.chars().collect()).collect()];
+    for row in rows {
+        let end = row.completed.map_or("?".into(), |(_, time)| millis(time));
+        let interval = format!("{}-{end}", millis(row.invoked.1));
+        table.push(row.cells.iter().chain([&interval]).map(|cell| cell.chars().collect()).collect());
+    }
+    table
+}
+
+/// One bar per row, or none if the events do not fit into `room` columns.
+fn chart(rows: &[Row], room: usize) -> Vec<String> {
+    let mut moments: Vec<u64> =
+        rows.iter().flat_map(|row| [Some(row.invoked.0), row.completed.map(|c| c.0)]).flatten().collect();
+    moments.sort_unstable();
+    moments.dedup();
+    let gaps = moments.len().saturating_sub(1);
+    // The last event and the `?` of an open interval take one column each.
+    let step = (room.saturating_sub(2) / gaps.max(1)).min(MAX_STEP);
+    if step == 0 {
+        return Vec::new();
+    }
+    let column = |moment: u64| moments.partition_point(|m| *m < moment) * step;
+    rows.iter().map(|row| bar(column(row.invoked.0), row.completed.map(|c| column(c.0)), gaps * step + 1)).collect()
+}
+
+/// `|-----|`, or `|----?` for an interval without a known end.
 fn bar(from: usize, to: Option<usize>, width: usize) -> String {
     let mut bar = " ".repeat(from);
     bar.push('|');
@@ -73,4 +95,24 @@ fn bar(from: usize, to: Option<usize>, width: usize) -> String {
         }
     }
     bar
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn fits_the_terminal_without_losing_text() {
+        for (count, length) in (1..=40).flat_map(|count| [1, 20, 45, 50, 200].map(|length| (count, length))) {
+            let row = |at: u64| Row {
+                cells: vec![at.to_string(), "é".repeat(length)],
+                invoked: (2 * at, Time(at * 1_000_000)),
+                completed: (at != 1).then_some((2 * at + 1, Time(at * 2_000_000))),
+            };
+            let text = draw(&["process", "operation"], &(0..count).map(row).collect::<Vec<_>>()).join("\n");
+            assert!(text.lines().all(|line| line.chars().count() <= 78), "{text}");
+            assert_eq!(text.matches('é').count(), count as usize * length, "{text}");
+            assert!(count > 8 || length > 20 || text.contains("|-"), "{text}");
+        }
+    }
 }

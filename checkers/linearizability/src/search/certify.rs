@@ -15,14 +15,16 @@ pub(crate) fn flaw<S: SequentialSpec>(
     let mut placed = vec![false; entries.len()];
     let mut latest_call = 0;
     for at in order {
-        let Some(entry) = entries.get(*at).filter(|_| !placed[*at]) else { return Some("an operation comes twice") };
+        let Some(entry) = entries.get(*at).filter(|_| !placed[*at]) else { return Some("an operation appears twice") };
         placed[*at] = true;
         latest_call = latest_call.max(entry.invoked);
         if entry.returned.as_ref().is_some_and(|(end, _)| *end < latest_call) {
-            return Some("an operation comes after one that began when it was over");
+            return Some("the order contradicts real time");
         }
         match &entry.returned {
-            Some((_, ret)) if !state.is_valid_step(&entry.op, ret) => return Some("an operation gives another result"),
+            Some((_, ret)) if !state.is_valid_step(&entry.op, ret) => {
+                return Some("an operation returns a different result");
+            }
             Some(_) => {}
             None => drop(state.invoke(&entry.op)),
         }

@@ -99,7 +99,7 @@ fn finds_and_shrinks_one_corrupt_read() {
     assert_eq!(check(&clean).verdict, Verdict::Valid);
     let report = check(&events);
     assert_eq!(report.verdict, Verdict::Invalid, "{report:?}");
-    assert!(report.summary.contains("= -1, which nobody ever wrote."), "{}", report.summary);
+    assert!(report.summary.contains("= -1, but that value was never written."), "{}", report.summary);
     // The frame, headings, and the one operation that matters.
     assert_eq!(report.explanation.len(), 3, "{:#?}", report.explanation);
 }
@@ -109,7 +109,7 @@ fn report_is_independent_of_thread_count() {
     let read = (3_000..).find(|n| Seed(3).decide(&[*n, 6]).below(10) < 5 && !Seed(3).decide(&[*n, 2]).chance(0.01));
     let events = history(Seed(3), 10_000, 50, 10, read);
     let with = |threads| {
-        let pool = rayon::ThreadPoolBuilder::new().num_threads(threads).build().expect("threads can be made");
+        let pool = rayon::ThreadPoolBuilder::new().num_threads(threads).build().expect("the thread pool starts");
         pool.install(|| check(&events))
     };
     let one = with(1);

@@ -12,7 +12,7 @@ fn values_stay_distinct_after_id_reuse() {
         online.invoke(1, 0, RegisterOp::Write(value));
         assert_eq!(online.ok(1, None), None, "{value}");
         online.invoke(2, 0, RegisterOp::Read);
-        assert_eq!(online.ok(2, Some(value)), None, "{value} is what was written last");
+        assert_eq!(online.ok(2, Some(value)), None, "{value} is the latest write");
     }
     online.invoke(2, 0, RegisterOp::Read);
     assert_eq!(online.ok(2, Some(1_000_000)), None, "the write in progress may take effect");

@@ -113,9 +113,9 @@ fn stateright(history: &[TinyOp]) -> bool {
     events.sort_by_key(|(at, tiny, returns)| (*at, *returns, tiny.process));
     for (_, tiny, returns) in events {
         if !returns {
-            tester.on_invoke(tiny.process, tiny.entry.op.clone()).expect("one at a time");
+            tester.on_invoke(tiny.process, tiny.entry.op.clone()).expect("each process has one pending operation");
         } else if let Some((_, ret)) = &tiny.entry.returned {
-            tester.on_return(tiny.process, ret.clone()).expect("it was invoked");
+            tester.on_return(tiny.process, ret.clone()).expect("the operation was invoked");
         }
     }
     tester.is_consistent()
@@ -215,7 +215,7 @@ fn the_search_agrees_with_two_naive_ones() {
 /// Asserts that the prefix is linearizable just before the return of `stuck` but not at it, with in-flight operations
 /// optional.
 fn assert_stuck(entries: &[RegisterEntry], stuck: usize) {
-    let (end, _) = entries[stuck].returned.clone().expect("it returned");
+    let (end, _) = entries[stuck].returned.clone().expect("the operation completed");
     let cut = |last: u64| -> Vec<RegisterEntry> {
         entries
             .iter()

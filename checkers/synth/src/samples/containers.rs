@@ -26,11 +26,11 @@ impl ModelSampler for Containers {
 
     fn anomalies(&self) -> &'static [AnomalyInfo] {
         &[
-            ("reordered", "an element is taken though another was to come first"),
-            ("duplicate", "an element is taken and stays inside"),
-            ("lost-element", "an element that was confirmed to be put in is not inside"),
-            ("false-empty", "nothing is taken though something is inside"),
-            ("phantom", "an element is taken that nobody put in"),
+            ("reordered", "an element is removed out of order"),
+            ("duplicate", "an element is returned but not removed"),
+            ("lost-element", "an acknowledged element is lost"),
+            ("false-empty", "a non-empty container appears empty"),
+            ("phantom", "a removal returns an element that was never inserted"),
         ]
     }
 

@@ -18,7 +18,7 @@ impl ModelSampler for Counters {
     }
 
     fn anomalies(&self) -> &'static [AnomalyInfo] {
-        &[("lost-update", "a confirmed add has no effect"), STALE, ("phantom", "a count that nobody added up to")]
+        &[("lost-update", "an acknowledged add is lost"), STALE, ("phantom", "a read returns an impossible count")]
     }
 
     fn initial(&self) -> Counter {

@@ -18,9 +18,9 @@ impl ModelSampler for KeyValue {
 
     fn anomalies(&self) -> &'static [AnomalyInfo] {
         &[
-            ("stale-get", "a get returns what had been replaced before"),
-            ("lost-append", "a confirmed append has no effect"),
-            ("phantom", "a get returns a text that nobody wrote"),
+            ("stale-get", "a get returns an overwritten value"),
+            ("lost-append", "an acknowledged append is lost"),
+            ("phantom", "a get returns a string that was never written"),
         ]
     }
 

@@ -9,8 +9,8 @@ use crate::proof::{self, KeyOperations};
 
 pub(super) struct Locks(pub(super) locks::Discipline);
 
-const DOUBLE_GRANT: AnomalyInfo = ("double-grant", "a lock is granted to one while another holds it");
-const FOREIGN_RELEASE: AnomalyInfo = ("foreign-release", "a lock is released by one who does not hold it");
+const DOUBLE_GRANT: AnomalyInfo = ("double-grant", "a lock is granted while another process holds it");
+const FOREIGN_RELEASE: AnomalyInfo = ("foreign-release", "a process releases a lock that it does not hold");
 
 impl ModelSampler for Locks {
     type Spec = Lock;
@@ -31,7 +31,7 @@ impl ModelSampler for Locks {
             locks::Discipline::Fenced => &[
                 DOUBLE_GRANT,
                 FOREIGN_RELEASE,
-                ("token-regression", "a grant's token is below that of an earlier one"),
+                ("token-regression", "a grant has a lower token than an earlier grant"),
                 ("duplicate-token", "two grants have the same token"),
             ],
         }

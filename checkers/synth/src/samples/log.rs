@@ -20,10 +20,10 @@ impl ModelSampler for Logs {
 
     fn anomalies(&self) -> &'static [AnomalyInfo] {
         &[
-            ("lost-append", "a confirmed append has no effect"),
+            ("lost-append", "an acknowledged append is lost"),
             STALE,
-            ("reordered", "a read sees the last two elements the other way round"),
-            ("duplicate-offset", "an append gets the offset of the one before"),
+            ("reordered", "a read returns the last two elements in reverse order"),
+            ("duplicate-offset", "two appends get the same offset"),
             PHANTOM,
         ]
     }

@@ -51,6 +51,6 @@ fn value(number: u32) -> Value {
 /// [`PHANTOM_VALUE`](crate::client::PHANTOM_VALUE) as a number of the size that most objects hold.
 const PHANTOM_NUMBER: u32 = u32::MAX - 1;
 
-const STALE: AnomalyInfo = ("stale-read", "a read returns what had been overwritten before");
-const LOST_WRITE: AnomalyInfo = ("lost-write", "a confirmed write has no effect");
-const PHANTOM: AnomalyInfo = ("phantom", "a value is returned that nobody wrote");
+const STALE: AnomalyInfo = ("stale-read", "a read returns an overwritten value");
+const LOST_WRITE: AnomalyInfo = ("lost-write", "an acknowledged write is lost");
+const PHANTOM: AnomalyInfo = ("phantom", "a read returns a value that was never written");

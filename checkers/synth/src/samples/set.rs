@@ -24,7 +24,11 @@ impl ModelSampler for Sets {
     }
 
     fn anomalies(&self) -> &'static [AnomalyInfo] {
-        &[("lost-add", "a confirmed add has no effect"), STALE, ("phantom", "an element is seen that nobody added")]
+        &[
+            ("lost-add", "an acknowledged add is lost"),
+            STALE,
+            ("phantom", "a read returns an element that was never added"),
+        ]
     }
 
     fn initial(&self) -> Set {

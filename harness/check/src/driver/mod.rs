@@ -67,7 +67,7 @@ fn untimed(report: Report) -> (Report, ModelCheck) {
 }
 
 fn out_of_time(checker: &str, during: &str) -> Report {
-    let summary = format!("The check ran out of time {during}; raise --budget-time.");
+    let summary = format!("The check ran out of time {during}; raise --time-limit.");
     let mut report = Report::unknown(checker, Class::Inconclusive, summary);
     report.give_up(Limit::Time);
     report
@@ -80,7 +80,7 @@ pub(crate) fn unfinished(history: &Imported) -> Option<Report> {
         _ if history.account.excerpt => None,
         Format::JsonLines => duress_checker_api::unfinished(&Run::imported(history)),
         _ => history.truncated.then(|| {
-            Report::unknown("complete", Class::Inconclusive, "The history was converted from a run that was cut short.")
+            Report::unknown("complete", Class::Inconclusive, "The history was converted from an interrupted run.")
         }),
     }
 }
@@ -114,15 +114,11 @@ fn check_inferred(
         let (other, _) = check(&Arc::new(other))?;
         report = match other.gave_up() {
             true => other,
-            false => ambiguity::unknown_if_ambiguous(
-                report,
-                "an element was not added where an add answered false",
-                other.verdict,
-            ),
+            false => ambiguity::unknown_if_ambiguous(report, "an add that returned false had no effect", other.verdict),
         };
     }
     if report.checker == "queue" && drains_out_of_order {
-        let assumption = "a drain lists elements in the order in which they came out";
+        let assumption = "a drain lists elements in dequeue order";
         report = ambiguity::unknown_if_ambiguous(report, assumption, Verdict::Invalid);
     }
     Ok((report, model_check))
@@ -139,7 +135,7 @@ fn check_models(
     if let Some(model) = models.iter().find(|model| !model.checker().heeds(&settings.initial))
         && matches!(settings.initial, Initial::Given(_))
     {
-        return Err(Error::Usage(format!("{} always begins as it does; it takes no --initial", model.name())));
+        return Err(Error::Usage(format!("{} has a fixed initial state and does not accept --initial", model.name())));
     }
     let check = |model: &Model| {
         let (start, owned, history, settings) = (Instant::now(), model.clone(), history.clone(), settings.clone());
@@ -188,7 +184,10 @@ fn check_expanded(model: &dyn Checker, history: &CompactHistory, settings: &Sett
     if settings.initial != Initial::Any || model.heeds(&Initial::Any) || report.verdict != Verdict::Invalid {
         return report;
     }
-    let summary =
-        format!("It may be due to what was before, which {} can't do without: {}", model.name(), report.summary);
+    let summary = format!(
+        "{} needs a known initial state (--initial) to confirm this violation: {}",
+        model.name(),
+        report.summary
+    );
     Report { explanation: report.explanation, ..Report::unknown(model.name(), Class::Inconclusive, summary) }
 }

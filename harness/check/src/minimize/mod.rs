@@ -85,7 +85,7 @@ fn choose_model(history: &Imported, options: &MinimizeOptions) -> Result<(Model,
         }
         first.get_or_insert((model, verdict));
     }
-    first.ok_or_else(|| Error::Usage("there is nothing to judge; --model says how".into()))
+    first.ok_or_else(|| Error::Usage("cannot infer a model for this history; choose one with --model".into()))
 }
 
 #[cfg(test)]

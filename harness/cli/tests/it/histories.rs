@@ -7,7 +7,7 @@ use crate::support::binary;
 /// Runs one line of the index: exit code, arguments and expected text.
 fn is_as_expected(line: &str) -> Result<(), String> {
     let [code, arguments, tokens] = line.splitn(3, '|').map(str::trim).collect::<Vec<_>>()[..] else {
-        return Err(format!("{line}: this is no line of the index"));
+        return Err(format!("{line}: malformed index line"));
     };
     // A space within an argument is written as `_`.
     let arguments = arguments.split(' ').map(|argument| match argument.starts_with(['{', '[', '#']) {
@@ -16,7 +16,7 @@ fn is_as_expected(line: &str) -> Result<(), String> {
     });
     let output = binary()
         .current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/histories"))
-        .arg("check")
+        .args(["check", "--verbose"])
         .args(arguments)
         .output()
         .map_err(|error| error.to_string())?;
@@ -24,7 +24,7 @@ fn is_as_expected(line: &str) -> Result<(), String> {
     let missing: Vec<&str> = tokens.split(';').map(str::trim).filter(|word| !actual.contains(word)).collect();
     match output.status.code().map(|code| code.to_string()) {
         Some(exit) if exit == code && missing.is_empty() => Ok(()),
-        exit => Err(format!("{line}\n  ended with {exit:?} and didn't say {missing:?}:\n{actual}")),
+        exit => Err(format!("{line}\n  exited with {exit:?}; missing output {missing:?}:\n{actual}")),
     }
 }
 

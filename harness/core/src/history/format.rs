@@ -83,18 +83,18 @@ impl Format {
     /// A one-line description.
     pub fn description(self) -> &'static str {
         match self {
-            Format::JsonLines => "Duress's own events, one JSON object per line (a run's history.jsonl)",
-            Format::Json => "operation maps in JSON, one after the other or in an array, as elle-cli reads them",
-            Format::Edn => "operation maps in EDN, as Jepsen, Maelstrom, Knossos and elle-cli write them",
-            Format::JepsenLog => "Jepsen's log (jepsen.log), other lines passed over",
+            Format::JsonLines => "Duress events, one JSON object per line (a run's history.jsonl)",
+            Format::Json => "operation maps in JSON, as a stream or an array (elle-cli)",
+            Format::Edn => "operation maps in EDN (Jepsen, Maelstrom, Knossos, elle-cli)",
+            Format::JepsenLog => "Jepsen's log (jepsen.log); lines without an operation are skipped",
             Format::HistoryText => "Jepsen's and Maelstrom's history.txt: process, type, f, value, error",
             Format::Porcupine => "Porcupine's key-value text: EDN maps with :key, and get, put, append",
-            Format::Records => "JSON with one record per operation, with its call and return time (read only)",
-            Format::Csv => "comma-separated values, one line per operation, likewise (read only)",
-            Format::Calls => "calls and returns of methods, as Violat and LiMo write them (read only)",
-            Format::Intervals => "operation, value, start and end, as PolyLin writes them (read only)",
-            Format::Plume => "w(key,value,session,transaction), a line each, as Plume and PolySI have transactions",
-            Format::Sessions => "w key value, with lines of - and = between, as AWDIT's tests have transactions",
+            Format::Records => "JSON, one record per operation with call and return times (read only)",
+            Format::Csv => "CSV, one row per operation with call and return times (read only)",
+            Format::Calls => "method calls and returns (Violat, LiMo; read only)",
+            Format::Intervals => "operation, value, start and end (PolyLin; read only)",
+            Format::Plume => "transactions as w(key,value,session,transaction) lines (Plume, PolySI)",
+            Format::Sessions => "transactions as `w key value` lines, separated by - and = (AWDIT's tests)",
             Format::DbCop => "DBCop's history.bincode",
         }
     }

@@ -16,7 +16,7 @@ pub const MAX_LINE: usize = 16 << 20;
 #[derive(Debug, Error)]
 pub enum ReadError {
     /// The file can't be read.
-    #[error("can't read the history: {0}")]
+    #[error("cannot read the history: {0}")]
     Io(#[from] io::Error),
     /// A line is not an event.
     #[error("line {line}, column {column}: {reason}")]
@@ -29,7 +29,10 @@ pub enum ReadError {
         reason: String,
     },
     /// The history has a newer format version.
-    #[error("the history has format version {found}; this program reads up to {}", Header::VERSION)]
+    #[error(
+        "the history has format version {found}, but the newest supported version is {}; upgrade Duress",
+        Header::VERSION
+    )]
     Version {
         /// The version in the header.
         found: u32,

@@ -10,7 +10,8 @@ use crate::history::{Event, EventKind, Moment, Operation, Outcome, Process, Time
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum Malformed {
     /// A process invoked an operation while its previous one was pending.
-    #[error("event {at}: process {process} invokes an operation while its last one (event {earlier}) is still in progress", process = process.0)]
+    #[error("event {at}: process {process} invokes an operation while its previous one (event {earlier}) is still in \
+         progress", process = process.0)]
     Overlapping {
         /// Position of the second invocation.
         at: usize,
@@ -28,7 +29,7 @@ pub enum Malformed {
         process: Process,
     },
     /// A completion that does not match its invocation.
-    #[error("event {at}: process {process} completes another operation than it invoked at event {earlier}", process = process.0)]
+    #[error("event {at}: the completion by process {process} does not match its invocation at event {earlier}", process = process.0)]
     Different {
         /// Position of the completion.
         at: usize,
@@ -38,7 +39,7 @@ pub enum Malformed {
         process: Process,
     },
     /// Time ran backwards.
-    #[error("event {at}: its time is before that of the event ahead of it")]
+    #[error("event {at}: the timestamp is earlier than the previous event's")]
     Backwards {
         /// Position of the event.
         at: usize,

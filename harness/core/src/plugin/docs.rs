@@ -21,13 +21,12 @@ pub fn reference(plugins: &PluginCatalog<'_>) -> String {
 pub fn target(target: &dyn Target) -> String {
     let mut text = format!("### {}\n\n{}.\n\n{}", target.name(), capitalize(target.about()), table(target.options()));
     if let Ok(facts) = target.facts(&Opts::defaults(target.options())) {
-        text += &format!("\nServes {}.", names(&facts.functions));
-        for (label, words) in [("Promises", facts.promises), ("Assumes", facts.assumes)] {
+        text += &format!("\n- Operations: {}\n", names(&facts.functions));
+        for (label, words) in [("Guarantees", facts.promises), ("Assumptions", facts.assumes)] {
             if !words.is_empty() {
-                text += &format!(" {label}, with these defaults: {words}.");
+                text += &format!("- {label} (with the default options): {words}\n");
             }
         }
-        text += "\n";
     }
     text
 }
@@ -36,7 +35,7 @@ pub fn target(target: &dyn Target) -> String {
 pub fn workload(workload: &dyn Workload) -> String {
     let options = Opts::defaults(workload.options());
     format!(
-        "### {}\n\n{}.\n\n{}\nAsks for {}.\n",
+        "### {}\n\n{}.\n\n{}\nRequired operations: {}.\n",
         workload.name(),
         capitalize(workload.about()),
         table(workload.options()),
@@ -46,7 +45,7 @@ pub fn workload(workload: &dyn Workload) -> String {
 
 /// A table of options.
 pub fn table(options: &[Opt]) -> String {
-    let mut text = String::from("| option | is | default | |\n|---|---|---|---|\n");
+    let mut text = String::from("| option | values | default | description |\n|---|---|---|---|\n");
     for (path, option) in all(options) {
         let empty = if option.optional { ", or empty" } else { "" };
         // Writing to a `String` cannot fail.
@@ -64,16 +63,27 @@ pub fn table(options: &[Opt]) -> String {
 /// Flattens nested options, pairing each with its dotted path. `NAME` stands for a user-defined name and `N` for a list
 /// index.
 pub fn all(options: &[Opt]) -> Vec<(String, &Opt)> {
+    flatten(options, super::spelling::standard_name)
+}
+
+/// Like [`all`], with the declared names that JSON output and stored files use instead of the standard spellings.
+pub fn all_released(options: &[Opt]) -> Vec<(String, &Opt)> {
+    flatten(options, |option, _| option.name)
+}
+
+fn flatten(options: &[Opt], name_of: fn(&Opt, &[Opt]) -> &'static str) -> Vec<(String, &Opt)> {
     let mut found = Vec::new();
     for option in options {
-        found.push((option.name.to_owned(), option));
+        let name = name_of(option, options);
+        found.push((name.to_owned(), option));
         let (inner, between) = match option.kind {
             OptionKind::Group(inner) => (inner, "."),
             OptionKind::Groups(inner) => (inner, ".NAME."),
             OptionKind::List(inner) => (inner, ".N."),
             _ => continue,
         };
-        found.extend(all(inner).into_iter().map(|(path, nested)| (format!("{}{between}{path}", option.name), nested)));
+        let inner = flatten(inner, name_of).into_iter();
+        found.extend(inner.map(|(path, nested)| (format!("{name}{between}{path}"), nested)));
     }
     found
 }
@@ -94,13 +104,13 @@ pub fn describe_kind(kind: &OptionKind) -> String {
         }
         OptionKind::Text { wanted, .. } => (*wanted).into(),
         OptionKind::Weights { names, most: max } => format!("weights from 0 to {max} for {}", self::names(names)),
-        OptionKind::Bug => "a bug of this target (`duress list bugs`), or `none`".into(),
-        OptionKind::Words => "a list of texts".into(),
-        OptionKind::Pairs => "names with a text each".into(),
+        OptionKind::Bug => "a planted bug (`duress list bugs`), or `none`".into(),
+        OptionKind::Words => "a list of strings".into(),
+        OptionKind::Pairs => "a map of strings".into(),
         OptionKind::Folder => "a directory".into(),
         OptionKind::File => "a file".into(),
         OptionKind::Group(_) => "a map".into(),
-        OptionKind::Groups(_) => "names with a map each".into(),
+        OptionKind::Groups(_) => "a map of maps".into(),
         OptionKind::List(_) => "a list of maps".into(),
     }
 }
@@ -146,7 +156,7 @@ fn meaning(option: &Opt) -> String {
     }
     if let Some((from, to)) = option.hunted {
         let unit = if matches!(option.kind, OptionKind::Duration { .. }) { "ms" } else { "" };
-        text += &format!(" Hunts draw it from {from}{unit} to {to}{unit} where it is the default.");
+        text += &format!(" Unless it is set, hunts vary it from {from}{unit} to {to}{unit}.");
     }
     text.replace('|', "\\|")
 }

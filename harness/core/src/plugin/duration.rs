@@ -55,7 +55,7 @@ fn part(number: &str, unit: &str) -> Option<u64> {
 pub fn read(text: &str) -> Result<Duration, String> {
     parse(text.trim()).ok_or_else(|| {
         let shown: String = text.chars().filter(|c| !c.is_control()).take(40).collect();
-        format!("`{shown}` is no duration; write it like 30s, 500ms or 2m")
+        format!("`{shown}` is not a duration; expected a value such as 30s, 500ms or 2m")
     })
 }
 
@@ -131,7 +131,7 @@ mod tests {
         ] {
             assert_eq!(parse(text), wanted, "{text}");
         }
-        assert!(read("30").unwrap_err().contains("write it like 30s"));
+        assert!(read("30").unwrap_err().contains("such as 30s"));
     }
 
     #[test]

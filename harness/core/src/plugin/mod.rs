@@ -44,6 +44,7 @@ mod facts;
 mod options;
 mod problem;
 mod registry;
+pub mod spelling;
 mod traits;
 
 pub use facts::{Bug, Group, NO_BUG, Rule, TargetFacts};

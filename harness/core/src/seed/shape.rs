@@ -78,7 +78,7 @@ mod tests {
             let min_delay = shape.min_delay(1000, 200);
             let drawn: Vec<u64> = (0..5000).map(|n| shape.draw(1000, 200, Seed(1).decide(&[n]))).collect();
             assert!(drawn.iter().all(|delay| (min_delay..=max_delay).contains(delay)), "{shape:?}");
-            assert_eq!(shape.draw(1000, 0, Seed(1).decide(&[7])), 1000, "nothing varies");
+            assert_eq!(shape.draw(1000, 0, Seed(1).decide(&[7])), 1000, "the samples have no variance");
         }
     }
 

@@ -177,7 +177,7 @@ fn numbers<'h>(history: &'h Imported) -> Vec<Operation> {
     let value = |value: &Value| match value {
         Value::Nil => 0,
         Value::Int(number) => u32::try_from(*number).unwrap() + 1,
-        other => panic!("{other} is not plain"),
+        other => panic!("the fast path does not support {other}"),
     };
     let mut keys: Vec<Option<&Value>> = Vec::new();
     let operation = |operation: &'h duress_core::history::Operation| {
@@ -192,9 +192,9 @@ fn numbers<'h>(history: &'h Imported) -> Vec<Operation> {
             (Function::Write, _) => Action::Write(value(&operation.op.value)),
             (Function::Cas, _) => match operation.op.value.as_sequence() {
                 Some([from, to]) => Action::Cas { from: value(from), to: value(to) },
-                _ => panic!("{} is no cas", operation.op),
+                _ => panic!("{} is not a cas", operation.op),
             },
-            _ => panic!("{} is not plain", operation.op),
+            _ => panic!("the fast path does not support {}", operation.op),
         };
         let returned = match (known, operation.completed) {
             (KnownEffect::Happened(_) | KnownEffect::NotHeld(_), Some(end)) => end.index as u32,

@@ -28,9 +28,9 @@ enum Compression {
 /// An error message for a recognized but unsupported file type.
 fn unsupported_file_type(magic: &[u8]) -> Option<&'static str> {
     Some(match magic {
-        [b'P', b'K', 3, 4] => "this is a zip archive: unpack it (unzip FILE) and give the history that is in it",
-        [b'B', b'Z', b'h', _] => "this is compressed by bzip2: bzip2 -dc FILE | duress check - reads it",
-        [0x7f, b'E', b'L', b'F'] => "this is a program",
+        [b'P', b'K', 3, 4] => "zip archives are not supported; extract the history first: unzip FILE",
+        [b'B', b'Z', b'h', _] => "bzip2 is not supported; decompress the file first: bzip2 -dc FILE | duress check -",
+        [0x7f, b'E', b'L', b'F'] => "the file is an executable, not a history",
         _ => return None,
     })
 }
@@ -132,8 +132,7 @@ impl Read for RatioLimiter<'_> {
         self.length += read as u64;
         if self.length > RATIO_EXEMPT_BYTES.max(self.compressed.get().saturating_mul(MAX_RATIO)) {
             return Err(io::Error::other(format!(
-                "the text is more than {MAX_RATIO} times as long as its compressed form; decompress it first if \
-                 that is right"
+                "the compression ratio exceeds the limit of {MAX_RATIO}; decompress the file first"
             )));
         }
         Ok(read)
@@ -170,7 +169,7 @@ impl<R: BufRead> ZstdFrames<R> {
 }
 
 fn corrupt(error: FrameDecoderError) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, format!("this is no zstd: {error}"))
+    io::Error::new(io::ErrorKind::InvalidData, format!("invalid zstd data: {error}"))
 }
 
 impl<R: BufRead> Read for ZstdFrames<R> {
@@ -193,7 +192,7 @@ impl<R: BufRead> Read for ZstdFrames<R> {
             self.in_frame = false;
             let (stored, found) = (self.decoder.get_checksum_from_data(), self.decoder.get_calculated_checksum());
             if stored.is_some() && stored != found {
-                return Err(io::Error::new(io::ErrorKind::InvalidData, "this zstd's checksum is wrong"));
+                return Err(io::Error::new(io::ErrorKind::InvalidData, "zstd checksum mismatch"));
             }
         }
         Ok(0)

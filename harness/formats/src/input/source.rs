@@ -86,7 +86,7 @@ impl<R: Read> Source<R> {
         self.window.drain(..self.consumed);
         (self.consumed, self.marked) = (0, 0);
         if self.window.len() > MAX_ENTRY {
-            return Err(self.position.error(format!("what begins here is longer than {} MiB", MAX_ENTRY >> 20)));
+            return Err(self.position.error(format!("this entry is longer than {} MiB", MAX_ENTRY >> 20)));
         }
         // Grow geometrically to limit the rescanning of long entries.
         let wanted = CHUNK.max(self.window.len());
@@ -98,7 +98,7 @@ impl<R: Read> Source<R> {
         self.append(chunk, read.is_ok())?;
         match read {
             Ok(read) => self.ended = read < wanted,
-            Err(error) => return Err(self.end().error(format!("can't read on: {error}"))),
+            Err(error) => return Err(self.end().error(format!("read failed: {error}"))),
         }
         if self.ended && !self.partial_char.is_empty() {
             return Err(self.end().error(format!("byte 0x{:02x} is not UTF-8", self.partial_char[0])));

@@ -149,8 +149,8 @@ pub(super) fn reconcile(operation: &mut Operation, returned: Value) -> Result<Re
             let (f, argument, returned) =
                 (operation.op.f.name(), quote(&argument.to_string()), quote(&returned.to_string()));
             return Err(format!(
-                "this {f} completes with {returned}, but was invoked with {argument} (line {}); it must repeat that, or give \
-                 nil, true or false",
+                "this {f} completes with {returned}, but was invoked with {argument} (line {}); expected the same \
+                 value, nil, true or false",
                 operation.invoked.line
             ));
         }

@@ -22,16 +22,16 @@ impl Pairing {
             if self.operations.iter().any(|operation| operation.op.f == function) {
                 return Err(self.not_invoked(process, at));
             }
-            self.account.remark("infos of processes that had nothing in progress, left out", at.line);
+            self.account.remark("info entries without a pending operation, skipped", at.line);
         }
         self.columns.extend(self.uninvoked.iter().map(|_| (1, 1)));
         self.operations.append(&mut self.uninvoked);
         let is_records = !self.records.is_empty();
         self.flush_records();
         self.prepend_pre_excerpt();
-        self.number_anonymous().ok_or_else(|| end.error("there are no process numbers left"))?;
+        self.number_anonymous().ok_or_else(|| end.error("too many processes"))?;
         let names = self.named_processes.number(&mut self.operations);
-        self.account.names = names.ok_or_else(|| end.error("there are no process numbers left"))?;
+        self.account.names = names.ok_or_else(|| end.error("too many processes"))?;
         let independent = keys::split(&mut self.operations, &self.columns, keys)?;
         for (index, returned) in std::mem::take(&mut self.unreconciled) {
             let operation = &mut self.operations[index as usize];
@@ -46,7 +46,7 @@ impl Pairing {
             match completion::reconcile(operation, returned).map_err(|message| position.error(message))? {
                 Reconciliation::OutcomeUnchanged => {}
                 Reconciliation::Refused => {
-                    self.account.remark("answers of false, taken as operations that did not happen", position.line);
+                    self.account.remark("results of false, treated as failed operations", position.line);
                 }
             }
         }
@@ -141,8 +141,8 @@ pub(crate) fn order_by_time(history: &mut Imported) -> Result<(), ReadError> {
     let unclear = order::by_time(&mut history.operations, &mut history.nemesis)
         .map_err(|(line, message)| TextPosition { line, column: 1 }.error(message))?;
     for line in unclear {
-        let note = "moments at which several processes end one operation and begin the next: the times are too coarse \
-                    to tell their order, which is taken as if all had ended first";
+        let note = "timestamps at which several processes complete one operation and invoke the next; the clock is \
+             too coarse to order them, so completions are placed first";
         history.account.remark(note, line);
     }
     let found = last.and_then(|last| history.operations.iter().find(|operation| identity(operation) == last));
@@ -154,14 +154,13 @@ pub(crate) fn order_by_time(history: &mut Imported) -> Result<(), ReadError> {
 fn validate_time_order(history: &mut Imported) -> Result<(), ReadError> {
     match order::disorder(&history.operations) {
         Some(found) if found.is_fatal => Err(TextPosition { line: found.lines.1, column: 1 }.error(format!(
-            "its time is {} before that of line {}: the times contradict the order of the text, as in logs of several \
-             clients one after the other. Say which is right: --order time, or --order text",
+            "the timestamp is {} earlier than that of line {}, which contradicts the order of the lines; use --order \
+             time (for concatenated client logs) or --order text",
             found.by, found.lines.0
         ))),
         Some(found) => {
             let note = format!(
-                "times before those of earlier lines, by up to {}; taken in the order of the text (--order time \
-                 decides otherwise)",
+                "timestamps out of order by up to {}; line order was used (--order time sorts by timestamp)",
                 found.by
             );
             history.account.remark(&note, found.lines.1);

@@ -7,7 +7,7 @@ use crate::Keys;
 use crate::error::{ReadError, TextPosition};
 
 /// The remedy for wrongly detected tuples.
-const HINT: &str = "if values are no [key value] tuples, say so with --keys single";
+const HINT: &str = "use --keys single if values are not [key value] tuples";
 
 /// Moves keys out of tuples, and returns whether the values were tuples. `columns` has the start columns of each
 /// operation's invocation and completion.
@@ -88,7 +88,7 @@ fn extract_key(operation: &mut Operation, columns: (u32, u32)) -> Result<(), Rea
     let invoked = position(operation.invoked, columns.0);
     let completed = position(operation.completed.unwrap_or(operation.invoked), columns.1);
     let no_tuple = |at: TextPosition, value: Value| {
-        at.error(format!("{} is no [key value] tuple; {HINT}", quote(&value.to_string())))
+        at.error(format!("{} is not a [key value] tuple; {HINT}", quote(&value.to_string())))
     };
     let (key, argument) =
         into_tuple(std::mem::take(&mut operation.op.value)).map_err(|value| no_tuple(invoked, value))?;
@@ -98,7 +98,7 @@ fn extract_key(operation: &mut Operation, columns: (u32, u32)) -> Result<(), Rea
         Some(result) => {
             let (other, result) = into_tuple(result).map_err(|value| no_tuple(completed, value))?;
             if other != key {
-                let message = format!("the operation completes with another key than it was invoked with; {HINT}");
+                let message = format!("the invocation and the completion have different keys; {HINT}");
                 return Err(completed.error(message));
             }
             operation.result = Some(result);

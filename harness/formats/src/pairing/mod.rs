@@ -29,7 +29,7 @@ use crate::timestamp::{ParsedTimestamp, TimeResolution};
 /// The maximum number of pending operations without a process.
 const MAX_ANONYMOUS_PENDING: usize = 4096;
 
-const ANONYMOUS_NOT_INVOKED: &str = "this completes an operation without :process that was not invoked";
+const ANONYMOUS_NOT_INVOKED: &str = "this completion has no :process and no matching invocation";
 
 #[derive(Default)]
 pub(crate) struct Pairing {
@@ -138,7 +138,7 @@ impl Pairing {
     /// Notes that the last line was cut off, as by a crash of its writer. False if no entry came before it: then
     /// the line is an error.
     pub(crate) fn cut_line(&mut self, at: TextPosition) -> bool {
-        self.account.remark("incomplete last line, left out", at.line);
+        self.account.remark("incomplete last line, skipped", at.line);
         self.entries > self.nemesis.len() as u64 || !self.records.is_empty()
     }
 
@@ -177,7 +177,8 @@ impl Pairing {
             rescale_times(operations, &mut self.nemesis, needed.factor(known)).ok_or_else(|| too_far(time, at))?;
         }
         if needed.rounds(time) {
-            self.account.remark("times with more decimal places than fit, rounded; equal times overlap", at.line);
+            self.account
+                .remark("timestamps with too many decimal places, rounded; equal times count as concurrent", at.line);
         }
         needed.count(time).ok_or_else(|| too_far(time, at))
     }
@@ -196,8 +197,8 @@ impl Pairing {
         if let Some(index) = entry.index.filter(|i| *i >= 0 && !self.by_time) {
             if let Some(last) = self.last_index.filter(|last| *last >= index) {
                 return Err(at.error(format!(
-                    "index {index} comes after index {last}: the history is out of order. If these are logs of several \
-                     clients one after the other, --order time puts them in order"
+                    "index {index} comes after index {last}: the history is out of order; use --order time for \
+                     concatenated client logs"
                 )));
             }
             self.last_index = Some(index);
@@ -243,8 +244,8 @@ impl Pairing {
         party.is_client = true;
         match party.first_info_line {
             Some(line) => Err(at.error(format!(
-                "process {name} is a client, as it does more than info; but on line {line} it completes an operation \
-                 that it did not invoke"
+                "process {name} is a client, because it has entries other than info, but on line {line} it completes \
+                 an operation that it did not invoke"
             ))),
             None => Ok(Some(number)),
         }
@@ -320,7 +321,7 @@ impl Pairing {
     fn not_invoked(&self, process: u64, at: TextPosition) -> ReadError {
         // A process without earlier operations suggests an excerpt.
         let known = self.operations.iter().any(|operation| operation.process.0 == process);
-        let hint = if known { "" } else { "; if this is a part of a longer history, read it with --excerpt" };
+        let hint = if known { "" } else { "; use --excerpt if this is part of a longer history" };
         let process = self.named_processes.display_name(process);
         at.error(format!(
             "process {process} completes an operation that it did not invoke or has already completed{hint}"
@@ -364,7 +365,7 @@ impl Pairing {
             ([only], _) => *only,
             (_, [only]) => *only,
             ([], _) => return Err(ANONYMOUS_NOT_INVOKED.to_string()),
-            _ => return Err("without :process it can't be told which operation this completes".to_string()),
+            _ => return Err("this completion has no :process and matches no single pending operation".to_string()),
         };
         self.anonymous_pending.retain(|at| *at != found);
         Ok(found)
@@ -375,7 +376,7 @@ impl Pairing {
         if let Some(earlier) = self.open.insert(process, self.operations.len()) {
             let (process, line) = (self.named_processes.display_name(process), self.operations[earlier].invoked.line);
             return Err(at.error(format!(
-                "process {process} invokes an operation while its last one, of line {line}, is in progress"
+                "process {process} invokes an operation while its previous one (line {line}) is in progress"
             )));
         }
         self.begin(process, entry, moment, at);
@@ -422,7 +423,9 @@ impl Pairing {
         }
         if entry.key.is_some() && entry.key != operation.op.key {
             let process = process();
-            return Err(at.error(format!("process {process} completes the operation of line {line} for another key")));
+            return Err(
+                at.error(format!("process {process} completes the operation of line {line} with a different key"))
+            );
         }
         if entry
             .argument
@@ -430,7 +433,9 @@ impl Pairing {
             .is_some_and(|argument| *argument != operation.op.value || entry.key != operation.op.key)
         {
             let process = process();
-            return Err(at.error(format!("process {process} completes another operation than that of line {line}")));
+            return Err(
+                at.error(format!("the completion by process {process} does not match its invocation on line {line}"))
+            );
         }
         operation.completed = Some(moment);
         operation.outcome = outcome;
@@ -442,7 +447,8 @@ impl Pairing {
         if crashed {
             let reason = || Value::Keyword(entry.function.name().into());
             operation.error.get_or_insert_with(reason);
-            self.account.remark("operations ended by an info of another function, taken as indeterminate", at.line);
+            self.account
+                .remark("operations ended by an info entry of another function, treated as indeterminate", at.line);
             return Ok(());
         }
         if outcome == Outcome::Ok
@@ -451,8 +457,8 @@ impl Pairing {
         {
             let (returned, argument) = (quote(&entry.value.to_string()), quote(&operation.op.value.to_string()));
             return Err(at.error(format!(
-                "this transaction completes with {returned}, but was invoked with {argument} (line {line}): the steps must be \
-                 the same, with what was read filled in"
+                "this transaction completes with {returned}, but was invoked with {argument} (line {line}): only the \
+                 results of reads may differ"
             )));
         }
         // Native completions record the argument and the result separately.

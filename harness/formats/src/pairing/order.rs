@@ -101,13 +101,13 @@ pub(crate) fn by_time(
     for (moment, end) in ends {
         let time = moment.time_ns.ok_or((
             moment.line,
-            "it has no time to order it by; --map time=FIELD says which field has it".to_string(),
+            "the operation has no timestamp to sort by; name the field with --map time=FIELD".to_string(),
         ))?;
         let process = operations[end.operation as usize].process;
         if let Some((earlier, line)) = last.insert(process, (time, moment.line)).filter(|(earlier, _)| *earlier > time)
         {
             let message = format!(
-                "its time, {time}, is before that of line {line}, {earlier}, which the same process wrote earlier"
+                "the timestamp {time} is earlier than {earlier}, which the same process recorded on line {line}"
             );
             return Err((moment.line, message));
         }

@@ -70,8 +70,7 @@ impl Pairing {
             if !named || !free {
                 self.anonymous.push(at);
                 if named {
-                    let note = "operations begun while another of the same process was in progress, taken as a new \
-                                process's";
+                    let note = "operations that overlap another of the same process, assigned to a new process";
                     self.account.remark(note, operation.invoked.line);
                 }
             } else {

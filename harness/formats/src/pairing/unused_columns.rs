@@ -31,13 +31,13 @@ impl UnusedColumns {
             self.0.push(Column { name: name.clone(), only_on_nil_reads: true, samples: Vec::new() });
         }
         let Some(column) = self.0.iter_mut().find(|column| column.name == *name) else {
-            return "values of further unused columns, left out".into();
+            return "values of further unused columns, skipped".into();
         };
         column.only_on_nil_reads &= on_nil_read;
         if on_nil_read && column.samples.len() < MAX_SAMPLES {
             column.samples.extend(value);
         }
-        format!("values of the unused column \"{}\", left out", quote(name))
+        format!("values of the unused column \"{}\", skipped", quote(name))
     }
 
     /// The error for a history whose writes have no values.
@@ -52,7 +52,7 @@ impl UnusedColumns {
         };
         let names: Vec<String> = self.0.iter().map(|column| quote(&column.name)).collect();
         let unused = if names.is_empty() { String::new() } else { format!(" (unused: {})", names.join(", ")) };
-        let remedy = if is_records { "name their column with --map value=COLUMN" } else { "call their field value" };
+        let remedy = if is_records { "name the column with --map value=COLUMN" } else { "rename the field to value" };
         Some(format!("no {subject} has a value{unused}; {remedy}"))
     }
 

@@ -52,7 +52,7 @@ pub(crate) fn read<R: Read>(source: &mut Source<R>, pairing: &mut Pairing) -> Re
                 "another call or return follows; each needs a line of its own",
             )),
             Some((name, rest, at)) => entry(name, rest, start + indent + at, &object, &mut open),
-            None => Err(SyntaxError::new(start, "a line must be [1] call method(value) or [1] return value")),
+            None => Err(SyntaxError::new(start, "expected [1] call method(value) or [1] return value")),
         };
         match entry {
             Ok(entry) => {
@@ -108,7 +108,7 @@ fn entry(
         let (method, arguments) = match call.split_once('(') {
             Some((method, arguments)) => match arguments.strip_suffix(')') {
                 Some(arguments) => (method, arguments),
-                None => return Err(SyntaxError::new(at, "the parenthesis is never closed")),
+                None => return Err(SyntaxError::new(at, "unclosed parenthesis")),
             },
             None => call.split_once(' ').unwrap_or((call, "")),
         };
@@ -119,7 +119,7 @@ fn entry(
         if !is_nullary && is_empty(&value) {
             return Err(SyntaxError::new(
                 at,
-                "an element named empty can't be told from the result of an empty container",
+                "an element named empty is indistinguishable from the result for an empty container",
             ));
         }
         let early_result = if is_empty(&early_result) { Value::Nil } else { early_result };
@@ -127,7 +127,7 @@ fn entry(
         return Ok(make_entry(EntryType::Invoke, function, value));
     }
     let Some(returned) = rest.strip_prefix("return") else {
-        return Err(SyntaxError::new(at, "call or return was expected"));
+        return Err(SyntaxError::new(at, "expected call or return"));
     };
     let Some((function, early_result)) = open.remove(name) else {
         return Err(SyntaxError::new(at, format!("[{name}] returns from a call that it did not make")));

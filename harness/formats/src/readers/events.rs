@@ -30,7 +30,7 @@ pub(crate) fn read<R: Read>(source: &mut Source<R>, pairing: &mut Pairing) -> Re
         match parsed {
             Ok(event) => {
                 if event.time < last {
-                    return Err(place.error("its time is before that of the event ahead of it"));
+                    return Err(place.error("the timestamp is earlier than the previous event's"));
                 }
                 last = event.time;
                 if let Some(entry) = entry(&event).map_err(|message| place.error(message))? {

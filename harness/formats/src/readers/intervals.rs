@@ -40,7 +40,7 @@ pub(crate) fn read<R: Read>(source: &mut Source<R>, pairing: &mut Pairing) -> Re
                 let fields = [Field::Function, Field::Value, Field::Call, Field::Return].into_iter();
                 Record::kind(fields.zip([name, value, call, returned]).map(|(f, v)| (f, v, start)).collect(), start)
             }
-            Err(_) => Err(SyntaxError::new(start, "a line must be: operation value start end")),
+            Err(_) => Err(SyntaxError::new(start, "expected: operation value start end")),
         };
         let record = record.map_err(|fault| source.locate(fault))?;
         pairing.record(record, source.position(start))?;

@@ -40,7 +40,7 @@ pub(crate) fn read<R: Read>(
         let Some(from) = found else {
             if columns == LineLayout::Marked && resembles_operation(line) {
                 let at = source.position(start).line;
-                pairing.remark("other lines that look like operations, left out", at);
+                pairing.remark("other lines that look like operations, skipped", at);
             }
             continue;
         };
@@ -48,7 +48,7 @@ pub(crate) fn read<R: Read>(
         let text = &source.window()[..end];
         let entry = match text[at..].starts_with(['{', '#']) {
             true => op_map::line(&mut Parser::new(text, at), Syntax::Edn)
-                .ok_or_else(|| SyntaxError::new(at, "this is no operation map, and nothing else either")),
+                .ok_or_else(|| SyntaxError::new(at, "malformed operation map")),
             false => operation(text, at),
         };
         match entry {
@@ -160,7 +160,7 @@ pub(crate) fn operation(text: &str, at: usize) -> Result<Entry, SyntaxError> {
     let mut parser = Parser::new(text, at);
     let process = ProcessLabel::from_value(required(&mut parser, "a process")?.0);
     if matches!(process, ProcessLabel::Anonymous) {
-        return Err(SyntaxError::new(at, "nil is no process"));
+        return Err(SyntaxError::new(at, "the process cannot be nil"));
     }
     let (kind, offset) = required(&mut parser, "a type")?;
     let kind = match &kind {
@@ -170,7 +170,10 @@ pub(crate) fn operation(text: &str, at: usize) -> Result<Entry, SyntaxError> {
     let kind = kind.ok_or_else(|| SyntaxError::new(offset, "the type must be :invoke, :ok, :fail or :info"))?;
     let (function, offset) = required(&mut parser, "a function")?;
     let Value::Keyword(function) = function else {
-        return Err(SyntaxError::new(offset, format!("{} is no keyword such as :read", quote(&function.to_string()))));
+        return Err(SyntaxError::new(
+            offset,
+            format!("expected a keyword such as :read, found {}", quote(&function.to_string())),
+        ));
     };
     let function = Function::named(&function);
     let (value, offset) = required(&mut parser, "a value")?;
@@ -202,7 +205,7 @@ pub(crate) fn operation(text: &str, at: usize) -> Result<Entry, SyntaxError> {
         _ => {
             let error = parser.value()?;
             if client && parser.peek()?.is_some() {
-                return Err(SyntaxError::new(parser.at(), "there is something after the operation's value and error"));
+                return Err(SyntaxError::new(parser.at(), "trailing characters after the operation's value and error"));
             }
             Some(error)
         }

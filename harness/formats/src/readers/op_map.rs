@@ -114,7 +114,7 @@ fn step(
     let at = parser.at();
     let Some(next) = next else { return Ok((ParsedItem::End, at)) };
     let step = match next {
-        _ if brackets.closed => return Err(SyntaxError::new(at, "there is something after the end of the history")),
+        _ if brackets.closed => return Err(SyntaxError::new(at, "trailing characters after the end of the history")),
         b'{' if syntax == Syntax::Records => ParsedItem::Record(record(parser, columns)?),
         b'{' => operation(parser, syntax, columns)?,
         b'[' if syntax != Syntax::Records && (brackets.begun || is_vector(parser.rest())) => {
@@ -142,7 +142,7 @@ fn step(
                 Syntax::Records => "{\"process\": 0, \"call\": 1, \"return\": 2, …}",
             };
             let found = quote(parser.rest().lines().next().unwrap_or_default());
-            return Err(SyntaxError::new(at, format!("an operation map such as {expected} was expected, not {found}")));
+            return Err(SyntaxError::new(at, format!("expected an operation map such as {expected}, found {found}")));
         }
     };
     Ok((step, at))
@@ -211,8 +211,11 @@ fn operation(parser: &mut Parser<'_>, syntax: Syntax, columns: &Columns) -> Resu
         && fields.function.as_ref().is_some_and(Function::is_read)
         && fields.value.as_ref().is_none_or(|value| value.is_nil() && *is_number)
     {
-        let advice = "rename it to \"value\" if it is what was read, or else remove it";
-        return Err(SyntaxError::new(*at, format!("this read has no value, but a field {}: {advice}", quote(name))));
+        let advice = "rename it to \"value\" if it holds the result, or remove it";
+        return Err(SyntaxError::new(
+            *at,
+            format!("this read has no value, but has a field {}; {advice}", quote(name)),
+        ));
     }
     let value = fields.value.unwrap_or_default();
     // elle's own histories often leave the function of transactions out.
@@ -478,7 +481,7 @@ fn optional_integer(value: Value, name: &str, value_offset: usize) -> Result<Opt
         Value::Int(number) => Ok(Some(number)),
         other => Err(SyntaxError::new(
             value_offset,
-            format!(":{name} must be a whole number, not {}", quote(&other.to_string())),
+            format!(":{name} must be an integer, not {}", quote(&other.to_string())),
         )),
     }
 }

@@ -41,12 +41,8 @@ pub(super) fn flatten(fields: &mut Fields, unused: &mut Vec<Unused>) -> Result<(
             _ => unused.push((name.into(), inner, spot)),
         }
     }
-    let unnamed = || {
-        SyntaxError::new(
-            spot,
-            format!("the input's operation is {operation}; write its name, such as \"get\" or \"put\""),
-        )
-    };
+    let unnamed =
+        || SyntaxError::new(spot, format!("unknown operation code {operation}; use a name such as \"get\" or \"put\""));
     let is_cas_register = second.is_some();
     let function = function(&operation, key.is_some(), is_cas_register).ok_or_else(unnamed)?;
     let gives = takes_no_argument(&function);
@@ -72,7 +68,8 @@ pub(super) fn flatten(fields: &mut Fields, unused: &mut Vec<Unused>) -> Result<(
             // Go writes `"Ok": false` for every operation that does not set it.
             (Some(Field::Type), _) if inner == Value::Bool(false) && function == Function::Cas => result = inner,
             (Some(Field::Type), _) if inner == Value::Bool(false) && !is_cas_register => {
-                let message = format!("{name} is false, which may mean failed, unknown or not set; write a Status");
+                let message =
+                    format!("{name} is false, which may mean failed, indeterminate or unset; add a Status field");
                 return Err(SyntaxError::new(output_spot, message));
             }
             (Some(Field::Type), _) if matches!(inner, Value::Bool(_)) => {}

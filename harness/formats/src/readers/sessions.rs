@@ -18,7 +18,7 @@ use crate::error::ReadError;
 use crate::input::source::Source;
 
 /// The remark on reads of the initial state.
-pub(crate) const INITIAL_READS: &str = "reads of 0, which nobody wrote, taken as what was there before the first write";
+pub(crate) const INITIAL_READS: &str = "reads of 0 with no matching write, treated as reads of the initial state";
 
 /// One micro-operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -117,7 +117,7 @@ pub(crate) fn read<R: Read>(source: &mut Source<R>, format: Format) -> Result<Im
                 Format::Sessions => "r KEY VALUE, w KEY VALUE, or a line of - or =",
                 _ => "r(KEY,VALUE,SESSION,TRANSACTION) or w(KEY,VALUE,SESSION,TRANSACTION)",
             };
-            return Err(source.locate(SyntaxError::new(start, format!("a line must be {wanted}, with whole numbers"))));
+            return Err(source.locate(SyntaxError::new(start, format!("expected {wanted}, with integer fields"))));
         };
         if at == transactions.len() {
             let line = source.position(start).line;

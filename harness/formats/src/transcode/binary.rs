@@ -40,10 +40,10 @@ pub(crate) fn text(from: impl Read, binary: Binary, limit: u64) -> io::Result<Ve
     }
     let mut reader = Bytes { all: &bytes, at: 0 };
     let (text, name) = match binary {
-        Binary::DbCop => (reader.dbcop(), "DBCop's history"),
-        Binary::Cobra { session } => (reader.cobra(session), "a log of Cobra's"),
+        Binary::DbCop => (reader.dbcop(), "a DBCop history"),
+        Binary::Cobra { session } => (reader.cobra(session), "a Cobra log"),
     };
-    let broken = |reason: String| format!("byte {}: this begins like {name}, but {reason}", reader.at);
+    let broken = |reason: String| format!("byte {}: the file looks like {name}, but {reason}", reader.at);
     text.map(String::into_bytes).map_err(|reason| io::Error::new(io::ErrorKind::InvalidData, broken(reason)))
 }
 
@@ -54,7 +54,7 @@ struct Bytes<'b> {
 
 impl Bytes<'_> {
     fn take<const N: usize>(&mut self) -> Result<[u8; N], String> {
-        let found = self.all[self.at..].first_chunk::<N>().ok_or("it ends early")?;
+        let found = self.all[self.at..].first_chunk::<N>().ok_or("it is truncated")?;
         self.at += N;
         Ok(*found)
     }
@@ -83,7 +83,7 @@ impl Bytes<'_> {
         // Skip the description and the start and end times.
         for _ in 0..3 {
             let length = usize::try_from(self.u64_le()?).unwrap_or(usize::MAX);
-            self.at = self.at.checked_add(length).filter(|at| *at <= self.all.len()).ok_or("it ends early")?;
+            self.at = self.at.checked_add(length).filter(|at| *at <= self.all.len()).ok_or("it is truncated")?;
         }
         let mut text = String::new();
         let mut number = 0u64;
@@ -109,7 +109,7 @@ impl Bytes<'_> {
             }
         }
         if self.at < self.all.len() {
-            return Err("there is something behind its end".into());
+            return Err("it has trailing data".into());
         }
         Ok(text)
     }
@@ -132,7 +132,7 @@ impl Bytes<'_> {
                 (b'S', None) => open = Some(self.i64_be()?),
                 (end @ (b'C' | b'A'), Some(begun)) => {
                     if self.i64_be()? != begun {
-                        return Err("a transaction ends that didn't begin".into());
+                        return Err("a transaction ends without having begun".into());
                     }
                     let name = if end == b'C' { number.to_string() } else { "-1".into() };
                     put(&mut steps, &name);
@@ -147,7 +147,7 @@ impl Bytes<'_> {
                     let (_, write, key, _) = (self.i64_be()?, self.i64_be()?, self.i64_be()?, self.i64_be()?);
                     steps.push(('r', key, if INITIAL.contains(&write) { 0 } else { write }));
                 }
-                (other, _) => return Err(format!("{:?} can't stand here", char::from(other))),
+                (other, _) => return Err(format!("{:?} is unexpected here", char::from(other))),
             }
         }
         // An unfinished last transaction is indeterminate.

@@ -32,7 +32,7 @@ impl<'b> Fressian<'b> {
     }
 
     fn take(&mut self, length: usize) -> Result<&'b [u8], String> {
-        let (first, rest) = self.bytes.split_at_checked(length).ok_or("a value ends early")?;
+        let (first, rest) = self.bytes.split_at_checked(length).ok_or("a value is truncated")?;
         self.bytes = rest;
         Ok(first)
     }
@@ -48,7 +48,7 @@ impl<'b> Fressian<'b> {
 
     fn length(&mut self) -> Result<usize, String> {
         let length = self.value()?.as_u64().and_then(|length| usize::try_from(length).ok());
-        length.ok_or_else(|| "a length is no number".to_string())
+        length.ok_or_else(|| "a length is not a number".to_string())
     }
 
     /// The next value.
@@ -141,14 +141,14 @@ impl<'b> Fressian<'b> {
                 self.structs.clear();
                 self.value()?
             }
-            code => return Err(format!("code 0x{code:02x} is not known")),
+            code => return Err(format!("code 0x{code:02x} is unknown")),
         })
     }
 
     fn cached_value(&mut self, at: usize) -> Result<Value, String> {
-        let (value, length) = self.values.get(at).ok_or("a value that was not there comes again")?;
+        let (value, length) = self.values.get(at).ok_or("a cache reference is out of range")?;
         self.expansion_budget =
-            self.expansion_budget.checked_sub(*length).ok_or("values are repeated out of all proportion")?;
+            self.expansion_budget.checked_sub(*length).ok_or("cached values exceed the expansion limit")?;
         Ok(value.clone())
     }
 
@@ -167,7 +167,7 @@ impl<'b> Fressian<'b> {
 
     /// Decodes a struct as Clojure's and Jepsen's handlers do.
     fn parts(&mut self, at: usize) -> Result<Value, String> {
-        let (tag, length) = self.structs.get(at).cloned().ok_or("a struct of a kind that was not there")?;
+        let (tag, length) = self.structs.get(at).cloned().ok_or("a struct type is undefined")?;
         let Value::Vector(mut parts) = self.items(Some(length))? else { return Ok(Value::Nil) };
         let last = parts.pop().unwrap_or_default();
         Ok(match (tag.as_str(), last) {
@@ -193,7 +193,7 @@ impl<'b> Fressian<'b> {
             let length = if code < 0xe2 { usize::from(code - 0xda) } else { self.length()? };
             let mut bytes = self.take(length)?.iter().map(|byte| u16::from(*byte));
             while let Some(first) = bytes.next() {
-                let mut next = || bytes.next().map(|byte| byte & 0x3f).ok_or("a character is cut off");
+                let mut next = || bytes.next().map(|byte| byte & 0x3f).ok_or("a character is truncated");
                 units.push(match first {
                     0..0x80 => first,
                     0x80..0xe0 => (first & 0x1f) << 6 | next()?,
@@ -202,11 +202,11 @@ impl<'b> Fressian<'b> {
             }
             // Only the chunk code has a continuation.
             if code != 0xe2 {
-                return String::from_utf16(&units).map(SmolStr::from).map_err(|_| "a text is none".to_string());
+                return String::from_utf16(&units).map(SmolStr::from).map_err(|_| "a string is invalid".to_string());
             }
             code = self.byte()?;
             if !(0xda..=0xe3).contains(&code) {
-                return Err("a text has no end".into());
+                return Err("a string is unterminated".into());
             }
         }
     }
@@ -222,7 +222,7 @@ impl<'b> Fressian<'b> {
             }
             code = self.byte()?;
             if !(0xd0..=0xd9).contains(&code) {
-                return Err("bytes have no end".into());
+                return Err("a byte array is unterminated".into());
             }
         }
     }
@@ -250,7 +250,7 @@ fn map(value: Value) -> Result<Value, String> {
     while let Some(key) = items.next() {
         entries.push((key, items.next().ok_or("a key has no value")?));
     }
-    Value::map(entries).map_err(|twice| format!("a map has the key {twice} twice"))
+    Value::map(entries).map_err(|twice| format!("a map has the duplicate key {twice}"))
 }
 
 fn set(value: Value) -> Result<Value, String> {

@@ -27,7 +27,7 @@ pub(crate) fn text(from: impl Read, limit: u64) -> io::Result<Vec<u8>> {
     if bytes.len() as u64 > limit {
         return Err(io::Error::other(format!("the store is longer than {limit} bytes")));
     }
-    let broken = |reason: String| io::Error::new(io::ErrorKind::InvalidData, format!("in this store, {reason}"));
+    let broken = |reason: String| io::Error::new(io::ErrorKind::InvalidData, format!("invalid Jepsen store: {reason}"));
     let store = Store::open(&bytes).map_err(broken)?;
     store.history().map(String::into_bytes).map_err(broken)
 }
@@ -41,26 +41,27 @@ struct Store<'b> {
 
 /// Takes `N` bytes from the beginning.
 fn take<const N: usize>(bytes: &mut &[u8]) -> Result<[u8; N], String> {
-    let (first, rest) = bytes.split_first_chunk::<N>().ok_or("a block ends early")?;
+    let (first, rest) = bytes.split_first_chunk::<N>().ok_or("a block is truncated")?;
     *bytes = rest;
     Ok(*first)
 }
 
 fn read_offset(bytes: &mut &[u8]) -> Result<usize, String> {
-    usize::try_from(u64::from_be_bytes(take(bytes)?)).map_err(|_| "a block is beyond the end".to_string())
+    usize::try_from(u64::from_be_bytes(take(bytes)?))
+        .map_err(|_| "a block offset is past the end of the file".to_string())
 }
 
 impl<'b> Store<'b> {
     fn open(bytes: &'b [u8]) -> Result<Store<'b>, String> {
-        let mut header = bytes.get(MAGIC.len()..HEADER).ok_or("there is no header")?;
+        let mut header = bytes.get(MAGIC.len()..HEADER).ok_or("the header is missing")?;
         let version = u32::from_be_bytes(take(&mut header)?);
         if version > 1 {
-            return Err(format!("the version is {version}, and only those up to 1 are known"));
+            return Err(format!("version {version} is not supported (the newest supported version is 1)"));
         }
         let mut store = Store { bytes, root: 0, blocks: Vec::new() };
         let (kind, mut index) = store.block_at(read_offset(&mut header)?)?;
         if kind != 1 {
-            return Err("there is no index".into());
+            return Err("the index is missing".into());
         }
         store.root = u32::from_be_bytes(take(&mut index)?);
         while !index.is_empty() {
@@ -72,12 +73,12 @@ impl<'b> Store<'b> {
 
     /// The type and the data of a block.
     fn block_at(&self, at: usize) -> Result<(u16, &'b [u8]), String> {
-        let mut header = self.bytes.get(at..).ok_or("a block is beyond the end")?;
+        let mut header = self.bytes.get(at..).ok_or("a block offset is past the end of the file")?;
         let length = read_offset(&mut header)?;
         let sum = u32::from_be_bytes(take(&mut header)?);
         let kind = u16::from_be_bytes(take(&mut header)?);
         let whole = at.checked_add(length).and_then(|end| self.bytes.get(at..end));
-        let whole = whole.filter(|whole| whole.len() >= BLOCK_HEADER).ok_or("a block is cut off")?;
+        let whole = whole.filter(|whole| whole.len() >= BLOCK_HEADER).ok_or("a block is truncated")?;
         // The sum is over the data, and then the header without the sum.
         let mut crc = flate2::Crc::new();
         crc.update(&whole[BLOCK_HEADER..]);
@@ -92,7 +93,7 @@ impl<'b> Store<'b> {
 
     fn block(&self, id: u32) -> Result<(u16, &'b [u8]), String> {
         let found = self.blocks.iter().find(|(known, _)| *known == id);
-        self.block_at(found.ok_or_else(|| format!("there is no block {id}"))?.1)
+        self.block_at(found.ok_or_else(|| format!("block {id} is missing"))?.1)
     }
 
     fn history(&self) -> Result<String, String> {
@@ -110,7 +111,7 @@ impl<'b> Store<'b> {
     /// Appends the operations of a block to `text`.
     fn operations(&self, id: u32, depth: usize, text: &mut String) -> Result<(), String> {
         if depth > MAX_BLOCK_DEPTH {
-            return Err("lists of blocks refer to each other".into());
+            return Err("block references form a cycle".into());
         }
         let (kind, mut data) = self.block(id)?;
         // Writing to a string can't fail.
@@ -121,7 +122,7 @@ impl<'b> Store<'b> {
             2 => match Fressian::new(data).value()? {
                 Value::Nil => {}
                 Value::Vector(operations) => operations.iter().for_each(put),
-                _ => return Err("the history is no list".into()),
+                _ => return Err("the history is not a list".into()),
             },
             4 => {
                 let mut stream = Fressian::new(data);

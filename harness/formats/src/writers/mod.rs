@@ -79,7 +79,7 @@ fn write_counting(history: &Imported, format: Format, to: &mut dyn Write, losses
     let ended = match format {
         Format::Plume | Format::Sessions | Format::DbCop => Cow::Borrowed(history),
         _ => history.with_completions(&mut |line| {
-            losses.add("operations that nothing orders but sessions, written one after the other", line, true);
+            losses.add("the concurrency of operations that have only session order (written sequentially)", line, true);
         }),
     };
     let history = &*ended;
@@ -90,20 +90,20 @@ fn write_counting(history: &Imported, format: Format, to: &mut dyn Write, losses
         conventions(history, implied, stated.conventions(implied) != history.conventions, losses);
     }
     if history.is_cut_short() && !matches!(format, Format::Edn | Format::Json | Format::JsonLines) {
-        losses.add("that the run was cut short", 0, true);
+        losses.add("the marker of an interrupted run", 0, true);
     }
     if format == Format::Edn {
         to.write_all(stated.edn_comments().as_bytes())?;
     }
     if format == Format::Json {
         let both = json_keys::ambiguous_keys(&history.operations).len();
-        losses.add_many("keywords in maps, of which there is also a text", both, 0, true);
+        losses.add_many("keyword map keys that collide with strings", both, 0, true);
     }
     if !matches!(format, Format::Edn | Format::Json) {
         let is_final = |operation: &&Operation| history.is_final(operation.invoked);
         let mut last = history.operations.iter().filter(is_final).peekable();
         if let Some(first) = last.peek().map(|operation| operation.invoked.line) {
-            losses.add_many("marks of final operations (:final?)", last.count(), first, true);
+            losses.add_many("markers of final operations (:final?)", last.count(), first, true);
         }
     }
     match format {
@@ -114,7 +114,7 @@ fn write_counting(history: &Imported, format: Format, to: &mut dyn Write, losses
         Format::JepsenLog | Format::HistoryText => columns(history, format, to, losses),
         Format::Records | Format::Csv | Format::Calls | Format::Intervals => {
             let first = history.operations.first().map_or(0, |operation| operation.invoked.line);
-            losses.add_many("operations, as it is only read", history.operations.len(), first, true);
+            losses.add_many("operations (the format is read-only)", history.operations.len(), first, true);
             Ok(())
         }
     }
@@ -130,25 +130,25 @@ fn conventions(history: &Imported, written: Conventions, matters: bool, losses: 
         match (before, after) {
             (KnownEffect::Happened(Value::Nil), KnownEffect::Nothing) => {
                 losses.add(
-                    "reads of nil that say \"unset\" (read them with --nil-read unset)",
+                    "nil reads that mean \"unset\" (read them with --nil-read unset)",
                     operation.invoked.line,
                     matters,
                 );
             }
             (KnownEffect::Nothing, KnownEffect::Happened(Value::Nil)) => {
                 losses.add(
-                    "reads of nil that say nothing (read them with --nil-read unknown)",
+                    "nil reads that carry no information (read them with --nil-read unknown)",
                     operation.invoked.line,
                     matters,
                 );
             }
             (KnownEffect::NotHeld(_), KnownEffect::Nothing) => losses.add(
-                "failed operations that say what the register did not hold (read them with --failed assert)",
+                "failed operations that assert a mismatch (read them with --failed assert)",
                 operation.invoked.line,
                 matters,
             ),
             (KnownEffect::Nothing, KnownEffect::NotHeld(_)) => losses.add(
-                "failed operations that say nothing (read them with --failed drop)",
+                "failed operations that carry no information (read them with --failed drop)",
                 operation.invoked.line,
                 matters,
             ),
@@ -159,12 +159,12 @@ fn conventions(history: &Imported, written: Conventions, matters: bool, losses: 
 
 fn events(history: &Imported, to: &mut dyn Write, losses: &mut Losses) -> io::Result<()> {
     let converted = history.events();
-    losses.add_many("failed operations that say what the register did not hold", converted.weakened, 0, true);
-    losses.add_many("reads whose result says nothing", converted.unconstrained, 0, false);
+    losses.add_many("failed operations that assert a mismatch", converted.weakened, 0, true);
+    losses.add_many("reads with an unknown result", converted.unconstrained, 0, false);
     if history.format != Format::JsonLines {
         let nemesis = history.nemesis.first().map_or(0, |entry| entry.at.line);
-        losses.add_many("entries of the nemesis", history.nemesis.len(), nemesis, false);
-        losses.add_many("names of processes, which get numbers", history.account.names.len(), 0, false);
+        losses.add_many("nemesis entries", history.nemesis.len(), nemesis, false);
+        losses.add_many("process names (replaced by numbers)", history.account.names.len(), 0, false);
     }
     let mut line = Vec::new();
     converted.events.iter().try_for_each(|event| {
@@ -326,7 +326,11 @@ fn columns(history: &Imported, format: Format, to: &mut dyn Write, losses: &mut 
         !is_token(operation.op.f.name()) || (operation.op.f == Function::Cas && !pair)
     };
     for operation in history.operations.iter().filter(|operation| is_unrepresentable(operation)) {
-        losses.add("operations whose function is no keyword, or a cas without [from to]", operation.invoked.line, true);
+        losses.add(
+            "operations whose function is not a keyword, or a cas without [from to]",
+            operation.invoked.line,
+            true,
+        );
     }
     for entry in &entries(history) {
         if matches!(entry, Entry::Invoke(operation) | Entry::Complete(operation) if is_unrepresentable(operation)) {
@@ -334,13 +338,13 @@ fn columns(history: &Imported, format: Format, to: &mut dyn Write, losses: &mut 
         }
         let row = row(history, entry, all_keyed);
         if row.key.is_some() {
-            losses.add("keys, as not all operations have one", row.line, true);
+            losses.add("keys (some operations have none)", row.line, true);
         }
         if row.time_ns.is_some() {
             losses.add("times", row.line, false);
         }
         if matches!(entry, Entry::Nemesis(_)) && !is_token(row.function) {
-            losses.add("entries of the nemesis whose functions are no keywords", row.line, false);
+            losses.add("nemesis entries whose function is not a keyword", row.line, false);
             continue;
         }
         write!(to, "{prefix}{}\t:{}\t:{}\t{}", row.process, row.kind, row.function, row.value)?;

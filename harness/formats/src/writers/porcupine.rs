@@ -33,7 +33,7 @@ pub(super) fn write(history: &Imported, to: &mut dyn Write, losses: &mut Losses)
                 continue;
             }
             KnownEffect::Nothing | KnownEffect::NotHeld(_) => {
-                losses.add("operations that say nothing: failed ones, and reads without a result", line, false);
+                losses.add("failed operations and reads without a result", line, false);
                 continue;
             }
             KnownEffect::Maybe => {
@@ -44,7 +44,7 @@ pub(super) fn write(history: &Imported, to: &mut dyn Write, losses: &mut Losses)
             KnownEffect::Happened(_) => {}
         }
         if operation.op.f == Function::Append && !matches!(operation.op.value, Value::Text(_)) {
-            losses.add("appends of something that is no text", line, true);
+            losses.add("appends of non-string values", line, true);
             continue;
         }
         if operation.error.is_some() {
@@ -56,7 +56,7 @@ pub(super) fn write(history: &Imported, to: &mut dyn Write, losses: &mut Losses)
         fit.insert(operation.invoked.index);
     }
     if let Some(first) = history.nemesis.first() {
-        losses.add_many("entries of the nemesis", history.nemesis.len(), first.at.line, false);
+        losses.add_many("nemesis entries", history.nemesis.len(), first.at.line, false);
     }
     for entry in entries(history) {
         let (operation, kind, value) = match entry {

@@ -70,16 +70,14 @@ fn sessions(history: &Imported, losses: &mut Losses, format: Format) -> Vec<Vec<
     for operation in &history.operations {
         match micros(operation) {
             Some(steps) => transactions.push((operation, steps)),
-            None => losses.add("operations that are no transactions on registers", operation.invoked.line, true),
+            None => losses.add("operations other than register transactions", operation.invoked.line, true),
         }
     }
     let all_steps = || transactions.iter().flat_map(|(_, steps)| steps);
     let keys = IntegerMapping::new(all_steps().map(|(_, key, _)| *key), 0);
     let values = IntegerMapping::new(all_steps().map(|(_, _, value)| *value).filter(|value| **value != Value::Nil), 1);
     let first = history.operations.first().map_or(0, |operation| operation.invoked.line);
-    for (numbers, label) in
-        [(&keys, "names of keys, which are numbers now"), (&values, "values, which have other numbers now")]
-    {
+    for (numbers, label) in [(&keys, "key names (replaced by numbers)"), (&values, "original values (renumbered)")] {
         losses.add_many(label, if numbers.renamed { numbers.known.len() } else { 0 }, first, false);
     }
     let seen: HashSet<(&Value, &Value)> = transactions
@@ -91,14 +89,14 @@ fn sessions(history: &Imported, losses: &mut Losses, format: Format) -> Vec<Vec<
     for (operation, steps) in &transactions {
         let line = operation.invoked.line;
         if operation.completed.is_some() {
-            losses.add("times: what was over before what", line, true);
+            losses.add("real-time order", line, true);
         }
         let numbered = steps.iter().map(|(writes, key, value)| (*writes, keys.get(key), values.get(value)));
         let only_writes = |steps: Vec<Step>| steps.into_iter().filter(|(writes, ..)| *writes).collect();
         let steps: Vec<Step> = match operation.outcome {
             Outcome::Ok => numbered.collect(),
             Outcome::Info if !steps.iter().any(|(writes, key, value)| *writes && seen.contains(&(*key, *value))) => {
-                losses.add("transactions of unknown end that nobody saw", line, false);
+                losses.add("indeterminate transactions that were never observed", line, false);
                 continue;
             }
             _ => only_writes(numbered.collect()),

@@ -29,9 +29,9 @@ fn edn_pair(f: &str, value: &str, result: &str) -> String {
 #[test]
 fn unused_columns_are_named_or_refused() {
     let history = parse("process,f,value,call,return,host\n0,write,1,1,2,n1\n1,read,1,3,4,n2\n");
-    assert_eq!(remarks(&history), "2 values of the unused column \"host\", left out\n");
+    assert_eq!(remarks(&history), "2 values of the unused column \"host\", skipped\n");
     let history = parse(r#"{"process":0,"type":"invoke","f":"write","value":1,"node":"n1"}"#);
-    assert_eq!(remarks(&history), "1 values of the unused column \"node\", left out\n");
+    assert_eq!(remarks(&history), "1 values of the unused column \"node\", skipped\n");
     assert!(refusal("process,f,blob,call,return\n0,write,1,1,2\n1,read,2,3,4\n").contains("(unused: blob)"));
     let failing = "process,f,value,call,return,rpc_error\n0,write,1,1,2,timeout\n";
     assert!(refusal(failing).contains("--map error=rpc_error"));
@@ -102,7 +102,7 @@ fn times_keep_every_digit() {
             assert_eq!(parse(&text).operations[0].invoked.time_ns, Some(nanos), "{text}");
         }
     }
-    assert!(refusal("f,value,call,return\nwrite,1,2023-02-29T00:00:00Z,\n").contains("is no time"));
+    assert!(refusal("f,value,call,return\nwrite,1,2023-02-29T00:00:00Z,\n").contains("is not a timestamp"));
     assert!(remarks(&parse("f,value,call,return\nwrite,1,0.30000000000000004,1\n")).contains("rounded"));
 }
 
@@ -130,7 +130,7 @@ fn a_cut_last_line_is_left_out() {
             let text = format!("{whole}{}", &last[..length]);
             let history = parse(&text);
             assert_eq!(history.operations.len(), 1, "{text}");
-            assert_eq!(remarks(&history), "1 incomplete last line, left out\n", "{text}");
+            assert_eq!(remarks(&history), "1 incomplete last line, skipped\n", "{text}");
             assert!(read(format!("{text}\n").as_bytes(), &Options::default()).is_err(), "{text}");
         }
     }
@@ -145,7 +145,7 @@ fn a_cut_time_or_call_is_left_out() {
         "[1] call push(1)\n[1] ret",
         "[1] call push(1)\n[2] call push(2",
     ] {
-        assert_eq!(remarks(&parse(text)), "1 incomplete last line, left out\n", "{text}");
+        assert_eq!(remarks(&parse(text)), "1 incomplete last line, skipped\n", "{text}");
         refusal(&format!("{text}\n"));
     }
     assert!(refusal("f,value,call,return\nwrite,1,1,2\nwrite,2,4,3").contains("before it was called"));
@@ -210,7 +210,7 @@ fn porcupine_operations_are_read() {
     let history = import("valid/porcupine.json");
     assert_eq!(summary(&history), [r#"put "a" -> "a""#, r#"get nil -> "a""#, r#"append "b" -> Info"#]);
     assert_eq!(history.operations[1].op.key, Some("x".into()));
-    assert!(refusal(r#"{"Input":{"Op":1,"Value":1},"Call":1,"Output":0,"Return":2}"#).contains("write its name"));
+    assert!(refusal(r#"{"Input":{"Op":1,"Value":1},"Call":1,"Output":0,"Return":2}"#).contains("use a name"));
     let record =
         |input: &str, output: &str| format!(r#"{{"Input":{{{input}}},"Call":1,"Output":{output},"Return":2}}"#);
     let found = r#"{"Ok":false,"Exists":true,"Value":3,"Unknown":false}"#;
@@ -224,7 +224,7 @@ fn porcupine_operations_are_read() {
     ] {
         assert_eq!(summary(&parse(record(input, output))), [expected]);
     }
-    assert!(refusal(&record(r#""Op":0,"Key":"x","Value":"a""#, "null")).contains("write its name"));
+    assert!(refusal(&record(r#""Op":0,"Key":"x","Value":"a""#, "null")).contains("use a name"));
 }
 
 #[test]

@@ -69,7 +69,7 @@ fn assert_no_panic(bytes: &[u8]) {
                     operations(&converted.events).expect("converted events are well-formed");
                     for format in Format::ALL {
                         let mut text = Vec::new();
-                        write(&imported, format, &mut text).expect("memory can be written to");
+                        write(&imported, format, &mut text).expect("writing to memory cannot fail");
                     }
                 }
                 Err(error) => {

@@ -87,17 +87,17 @@ impl Objects {
                 };
                 vec![function.clone(), Value::map(offsets.iter().map(polled).collect()).expect("each log once")]
             }
-            _ => panic!("{step} is no step"),
+            _ => panic!("{step} is not a step"),
         };
         Value::Vector(result)
     }
 
     fn step(&mut self, step: &Value) -> Value {
-        let Some([function, key, value]) = step.as_sequence() else { panic!("{step} is no step") };
+        let Some([function, key, value]) = step.as_sequence() else { panic!("{step} is not a step") };
         let value = match value {
             appended if *function == Value::keyword("append") => {
                 let list = self.registers.entry(key.clone()).or_insert_with(|| Value::Vector(Vec::new()));
-                let Value::Vector(list) = list else { panic!("{step}: {list} is no list") };
+                let Value::Vector(list) = list else { panic!("{step}: {list} is not a list") };
                 list.push(appended.clone());
                 appended.clone()
             }

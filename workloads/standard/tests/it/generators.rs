@@ -139,7 +139,7 @@ fn locks() -> impl FnMut(&Op, Duration) -> (Outcome, Value, Duration) {
                     held.get(lock).is_some_and(|(holder, expires)| holder == token && *expires > now + ms(*work_ms));
                 (if good { Outcome::Ok } else { Outcome::Fail }, Value::Nil, ms(*work_ms))
             }
-            _ => unreachable!("not an operation of locks"),
+            _ => unreachable!("not a lock operation"),
         }
     }
 }
@@ -170,7 +170,7 @@ fn registers_follow_their_mix_and_many_cas_succeed() {
     let cas: Vec<_> = seen.iter().filter(|s| s.op.name() == "cas").collect();
     let ok = cas.iter().filter(|s| s.outcome == Outcome::Ok).count();
     assert!(ok * 5 > cas.len(), "{ok} of {}", cas.len());
-    assert!(ok < cas.len(), "some must fail, too");
+    assert!(ok < cas.len(), "some operations must fail");
 }
 
 #[test]
@@ -194,7 +194,11 @@ fn keys_are_retired_after_their_operations() {
         *used.entry(one.op.key_text().unwrap().clone()).or_default() += 1;
     }
     assert!(used.values().all(|uses| *uses <= 40));
-    assert_eq!(used.values().filter(|uses| **uses < 40).count(), 3, "all but those still in use are used up");
+    assert_eq!(
+        used.values().filter(|uses| **uses < 40).count(),
+        3,
+        "retired keys must have reached their operation limit"
+    );
     assert!(used.len() > 100);
     let read: BTreeSet<_> = finale.iter().map(|f| f.op.key_text().unwrap().clone()).collect();
     assert!(read.iter().eq(used.keys()), "every key is read back");
@@ -303,7 +307,7 @@ fn a_lost_lock_is_not_used_again() {
             _ => (Outcome::Ok, Value::Nil, ms(1)),
         });
         assert!(accesses.values().all(|n| *n <= 3) && accesses.len() > 50);
-        assert!(seen.iter().all(|s| s.op.name() != "release"), "what is lost is not given back");
+        assert!(seen.iter().all(|s| s.op.name() != "release"), "a lost lock must not be released");
     }
 }
 

@@ -22,7 +22,7 @@ pub(crate) enum Request {
 pub(crate) fn decode(op: &Op) -> Request {
     let Some(key) = op.key_text().cloned() else {
         return match op.name() {
-            "add" => Request::Add { element: op.value.as_int().expect("a whole number") },
+            "add" => Request::Add { element: op.value.as_int().expect("an integer") },
             "read" => Request::Elements,
             other => panic!("unexpected {other} without a key"),
         };

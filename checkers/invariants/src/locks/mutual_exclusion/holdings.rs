@@ -49,19 +49,19 @@ impl LeaseHold {
         let operation = &run.operations[self.by];
         let node = operation.node.as_ref().map_or(String::new(), |node| format!(", granted by {node},"));
         let (client, token, ending) = (text::invoker(operation), self.token, self.describe_end());
-        format!("  {client} held it under token {token}{node} from {} to {}, {ending}.", self.from, self.to)
+        format!("  {client} held token {token}{node} from {} to {}, {ending}.", self.from, self.to)
     }
 
     /// Describes how the hold ended.
     fn describe_end(&self) -> String {
         match self.end {
-            HoldEnd::Released => "until it asked to release it".to_string(),
-            HoldEnd::GivenUp => "until it asked for it again".to_string(),
-            HoldEnd::Refused => "until a renewal was refused".to_string(),
-            HoldEnd::Lease => "until its lease ran out".to_string(),
+            HoldEnd::Released => "when it invoked release".to_string(),
+            HoldEnd::GivenUp => "when it invoked acquire again".to_string(),
+            HoldEnd::Refused => "when a renewal was refused".to_string(),
+            HoldEnd::Lease => "when its lease expired".to_string(),
             HoldEnd::Access => {
                 let past = text::span(text::between(self.lease_end, self.to));
-                format!("when an access was accepted, {past} after its lease had run out at {}", self.lease_end)
+                format!("when an access was accepted, {past} after its lease expired at {}", self.lease_end)
             }
         }
     }

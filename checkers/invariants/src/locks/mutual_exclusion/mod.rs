@@ -60,7 +60,8 @@ impl Checker for MutualExclusion {
     }
 
     fn about(&self) -> &'static str {
-        "locks with leases and fencing tokens, by time, of runs with clocks (the model lock has no leases): acquire {:lease-ms n} -> token, renew, release, access of what they protect"
+        "leased locks with fencing tokens, checked by timestamp: acquire {:lease-ms n} -> token, renew, release, \
+         access"
     }
 
     fn options(&self) -> &'static [Opt] {
@@ -86,8 +87,9 @@ impl Checker for MutualExclusion {
             longest_idle = longest_idle.max(idle.longest);
             if idle.ungranted > 0 {
                 let requests = text::count(idle.ungranted, "request");
-                ungranted
-                    .push(format!("Remark: {requests} for {lock} failed after the heal, although the lock was free."));
+                ungranted.push(format!(
+                    "Note: {requests} for {lock} failed after all faults were healed, although the lock was free."
+                ));
             }
             overlaps.extend(overlapping(holdings));
             tokens.extend(token_order(run, lock, operations));
@@ -120,13 +122,16 @@ impl Checker for MutualExclusion {
             )
         } else if grants == 0 {
             let class = if requested { Class::Unavailable } else { Class::Inconclusive };
-            Report::unknown(self.name(), class, "No lock was ever granted: nothing to judge.")
+            Report::unknown(self.name(), class, "Nothing to check: no lock was ever granted.")
         } else if overlaps.is_empty() {
             let (grants, locks) = (text::count(grants, "grant"), text::count(locks.len(), "lock"));
-            Report::valid(self.name(), format!("No two of {grants} of {locks} were held at once."))
+            Report::valid(self.name(), format!("Mutual exclusion held for {grants} of {locks}."))
         } else {
             let overlaps = text::count(overlaps.len(), "time");
-            Report::valid(self.name(), format!("Two held a lock at once {overlaps}, and fencing made it harmless."))
+            Report::valid(
+                self.name(),
+                format!("Lock holders overlapped {overlaps}, but fencing tokens protected the resource."),
+            )
         };
         // Show the first violating overlap, or else the first benign one.
         if let Some(overlap) = overlaps.iter().find(is_violation).or(overlaps.first()) {
@@ -208,7 +213,7 @@ impl HoldOverlap {
         let name =
             |holding: &LeaseHold| format!("{} (token {})", text::invoker(&run.operations[holding.by]), holding.token);
         format!(
-            "Two held {} at once: {} and {}, for {} from {}.",
+            "Two clients held {} at the same time: {} and {}, for {} starting at {}.",
             self.later.lock,
             name(&self.earlier),
             name(&self.later),
@@ -252,7 +257,7 @@ fn token_order(run: &Run<'_>, lock: &str, operations: &[usize]) -> Vec<String> {
         let operation = &run.operations[at];
         let completed = operation.completed_at().unwrap_or_default();
         format!(
-            "token {token} to {} (asked at {}, granted at {completed})",
+            "token {token} to {} (requested at {}, granted at {completed})",
             text::invoker(operation),
             operation.invoked_at()
         )
@@ -272,7 +277,7 @@ fn token_order(run: &Run<'_>, lock: &str, operations: &[usize]) -> Vec<String> {
         // Equal tokens were reported above.
         if earlier.1 > later.1 {
             violations.push(format!(
-                "Tokens of {lock} went backwards: {}, and after that {}.",
+                "Fencing tokens of {lock} decreased: {}, then {}.",
                 grant(earlier.1, earlier.0),
                 grant(later.1, later.0)
             ));
@@ -299,7 +304,7 @@ fn late_accesses(run: &Run<'_>, lock: &str, operations: &[usize]) -> Vec<String>
         .filter(|(earlier, later)| earlier.1 > later.1)
         .map(|(earlier, later)| {
             format!(
-                "The resource behind {lock} accepted an old token after a newer one: {}, and after that {}.",
+                "The resource guarded by {lock} accepted a stale token: first {}, then {}.",
                 access(earlier),
                 access(later)
             )

@@ -133,9 +133,9 @@ impl Revisions {
     pub(crate) fn contradiction(&self, entries: &[Entry<Arc<Request>, Arc<Response>>]) -> Option<MonitorVerdict> {
         let found = [
             (self.shared_revision(), "two writes got the same revision"),
-            (self.regression(entries), "the revision went back, or a write did not raise it"),
-            (self.stale_version(), "a version of a key was seen at a revision that had replaced it"),
-            (self.wrong_version(), "a version of a key was seen that its revision did not write"),
+            (self.regression(entries), "the revision decreased, or a write did not increase it"),
+            (self.stale_version(), "a read returned a version that was already overwritten at its revision"),
+            (self.wrong_version(), "a read returned a version that its revision did not write"),
         ];
         found.into_iter().find_map(|(pair, rule)| {
             let mut calls = pair?.to_vec();

@@ -51,9 +51,9 @@ impl Containers {
 
     fn item(&self, value: &Value, values: &mut ValueInterner) -> Result<i64, String> {
         match (self.0, value) {
-            (_, Value::Nil) => Err("nil is no element".into()),
+            (_, Value::Nil) => Err("nil is not a valid element".into()),
             (Discipline::Priority | Discipline::Greatest, value) => {
-                let priority = value.as_int().ok_or_else(|| format!("{value} is no whole number, so no priority"))?;
+                let priority = value.as_int().ok_or_else(|| format!("the priority {value} is not an integer"))?;
                 Ok(if self.0 == Discipline::Greatest { !priority } else { priority })
             }
             (_, value) => Ok(values.intern(value).into()),
@@ -84,11 +84,12 @@ impl Object for Containers {
             Discipline::Priority => {
                 "linearizable priority queues: insert n, extract-min -> the smallest n, or nil (empty), peek"
             }
-            Discipline::Greatest => "the same, where the greatest comes out first: insert n, extract-max -> n, peek",
+            Discipline::Greatest => "linearizable max-priority queues: insert n, extract-max -> the largest n, peek",
             Discipline::Deque => {
-                "linearizable queues with two ends: push-front v, push-back v, pop-front, pop-back, peek-front, peek-back"
+                "linearizable double-ended queues: push-front v, push-back v, pop-front, pop-back, peek-front, \
+                 peek-back"
             }
-            Discipline::Bag => "linearizable bags, of which any element may come out: add v, take -> v or nil (empty)",
+            Discipline::Bag => "linearizable unordered bags: add v, take -> v or nil (empty)",
         }
     }
 
@@ -98,7 +99,7 @@ impl Object for Containers {
 
     /// The state lists the elements in removal order, or bottom to top for a stack.
     fn setup_ops(&self, state: &Value, values: &mut ValueInterner) -> Result<Vec<ContainerOp>, String> {
-        let elements = state.as_elements().ok_or_else(|| format!("{state} is no collection"))?;
+        let elements = state.as_elements().ok_or_else(|| format!("{state} is not a collection"))?;
         elements.iter().map(|element| Ok(ContainerOp::Insert(self.item(element, values)?))).collect()
     }
 
@@ -186,7 +187,7 @@ impl Object for Containers {
             }
             (None, KnownEffect::Happened(drained)) if *function == Function::Drain && self.0 == Discipline::Queue => {
                 let Some(drained) = drained.as_elements() else {
-                    return Err(format!("a drain gave {drained}, which is no list"));
+                    return Err(format!("the drain returned {drained}, which is not a list"));
                 };
                 for value in drained {
                     let taken = ContainerRet::Taken(Some(self.item(value, values)?));
@@ -197,7 +198,7 @@ impl Object for Containers {
                 Ok(())
             }
             (None, _) if *function == Function::Drain && self.0 == Discipline::Queue => {
-                Err("a drain of which nobody knows what it took".into())
+                Err("the result of the drain is unknown".into())
             }
             (None, _) => unsupported(
                 operation,

@@ -58,8 +58,8 @@ impl Checker for Etcd {
 fn counterexample(operations: &[Operation], core: &[usize]) -> Vec<String> {
     let listed = &core[core.len().saturating_sub(MAX_LISTED)..];
     let heading = match listed.len() < core.len() {
-        true => format!("The last {} of {} operations that can't be put in any order:", listed.len(), core.len()),
-        false => "These operations can't be put in any order:".into(),
+        true => format!("The last {} of {} operations that cannot be linearized:", listed.len(), core.len()),
+        false => "These operations cannot be linearized:".into(),
     };
     let lines = listed.iter().filter_map(|at| describe::operation(operations.get(*at)?));
     std::iter::once(heading).chain(lines.map(|line| format!("  {line}"))).collect()

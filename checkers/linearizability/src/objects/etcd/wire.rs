@@ -6,7 +6,10 @@ use smol_str::SmolStr;
 use crate::models::etcd::messages::{Condition, Content, Pair, Range, Request, Response, Step, StepResult};
 
 fn required<'v>(object: &'v Value, name: &str) -> Result<&'v Value, String> {
-    object.get(name).filter(|value| !value.is_nil()).ok_or_else(|| format!("it has no {name}, as etcd's reports have"))
+    object
+        .get(name)
+        .filter(|value| !value.is_nil())
+        .ok_or_else(|| format!("the field {name} of etcd's report format is missing"))
 }
 
 /// A number; Go leaves out zeros.

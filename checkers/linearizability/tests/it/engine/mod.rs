@@ -388,7 +388,7 @@ fn heuristics_agree_with_forward_search() {
         depth_first += u64::from(quick.method == Method::Dive);
         invalid += u64::from(quick.method == Method::Window);
     }
-    assert!(depth_first.min(invalid) > histories() / 100, "{depth_first} dived, {invalid} invalid");
+    assert!(depth_first.min(invalid) > histories() / 100, "{depth_first} decided depth-first, {invalid} invalid");
 }
 
 /// With twenty clients, the forward search takes a hundred times as long.
@@ -415,7 +415,7 @@ fn result_is_independent_of_thread_count() {
     };
     let history = registers(Seed(1), &options).history;
     let with = |threads| {
-        let pool = rayon::ThreadPoolBuilder::new().num_threads(threads).build().expect("threads can be made");
+        let pool = rayon::ThreadPoolBuilder::new().num_threads(threads).build().expect("the thread pool starts");
         pool.install(|| engine::check(&history, &Budget::default(), true))
     };
     assert_eq!(with(1), with(4));

@@ -12,7 +12,7 @@ use super::tiny::{self, Draws};
 /// Parses the suffix that starts at `entry` as a standalone excerpt.
 fn excerpt_from(history: &Imported, entry: usize) -> Imported {
     let mut text = Vec::new();
-    write(history, Format::Edn, &mut text).expect("memory can be written to");
+    write(history, Format::Edn, &mut text).expect("writing to memory cannot fail");
     let text = String::from_utf8(text).expect("EDN is UTF-8");
     // The first line may say what its reads of nil mean.
     let (comments, entries): (Vec<&str>, Vec<&str>) = text.lines().partition(|line| line.starts_with(';'));
@@ -23,7 +23,7 @@ fn excerpt_from(history: &Imported, entry: usize) -> Imported {
 #[test]
 fn no_part_of_a_valid_history_is_invalid() {
     for model in models() {
-        let checker = super::named(model).expect("it is one of the models");
+        let checker = super::named(model).expect("the model exists");
         let mut valid = 0;
         let mut parts = 0;
         // Even seeds are uncorrupted. Corrupted histories may fail to parse.

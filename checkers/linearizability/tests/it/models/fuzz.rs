@@ -24,7 +24,7 @@ fn core(history: &Imported, report: &Report) -> Imported {
 }
 
 pub(crate) fn check_model(model: &str, history: &Imported, certify: bool) -> Report {
-    let model = super::named(model).expect("it is one of the models");
+    let model = super::named(model).expect("the model exists");
     model.judge(&Run::imported(history), &Settings { certify, ..Settings::default() })
 }
 
@@ -47,7 +47,7 @@ fn compare(model: &str, seeds: std::ops::Range<u64>) -> [u64; 4] {
             }
             Verdict::Unknown => {
                 assert_eq!(report.class, Some(Class::Inconclusive), "{model} seed {seed}: {report:#?} {history:#?}");
-                assert!(report.summary.contains("nothing to judge"), "{model} seed {seed}: {report:#?}");
+                assert!(report.summary.contains("Nothing to check"), "{model} seed {seed}: {report:#?}");
                 assert!(expected, "{model} seed {seed}: {history:#?}");
             }
         }
@@ -64,9 +64,12 @@ fn fuzz(model: &str, at_least_monitored: u64) {
         counts[0], counts[1], counts[2], counts[3]
     );
     let (valid, invalid) = (counts[0] + counts[2], counts[1] + counts[3]);
-    assert!(valid > share / 20 && invalid > share / 20, "{model}: too much of one kind: {counts:?}");
+    assert!(valid > share / 20 && invalid > share / 20, "{model}: the verdicts are unbalanced: {counts:?}");
     for kind in [2, 3] {
-        assert!(counts[kind] >= share * at_least_monitored / 100, "{model}: too little without a search: {counts:?}");
+        assert!(
+            counts[kind] >= share * at_least_monitored / 100,
+            "{model}: too few histories used a monitor: {counts:?}"
+        );
     }
 }
 

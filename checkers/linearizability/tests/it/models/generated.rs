@@ -51,7 +51,7 @@ fn labels_hold_for_every_model_and_anomaly() {
         }
         for (name, _) in names {
             let verified = labels.get(&(name, true)).copied().unwrap_or_default();
-            assert!(verified >= 4, "{model}: {name} was proven {verified} times of 24: {labels:?}");
+            assert!(verified >= 4, "{model}: {name} was verified {verified} times of 24: {labels:?}");
         }
     }
 }

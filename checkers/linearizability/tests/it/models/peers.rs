@@ -73,9 +73,11 @@ fn stateright(model: &'static str, history: &Imported) -> bool {
         let process = operation.process.0;
         if returns {
             let result = operation.result.clone().unwrap_or_default();
-            tester.on_return(process, result).expect("it was invoked");
+            tester.on_return(process, result).expect("the operation was invoked");
         } else {
-            tester.on_invoke(process, ModelOp(model, operation.clone())).expect("one at a time");
+            tester
+                .on_invoke(process, ModelOp(model, operation.clone()))
+                .expect("each process has one pending operation");
         }
     }
     tester.is_consistent()

@@ -13,9 +13,9 @@ fn check(model: &str, lines: &str) -> Report {
         format!("{{:process {process}, :type :{kind}, :f :{function}, :value {}}}\n", word())
     };
     let text: String = lines.trim().lines().map(entry).collect();
-    let history = read(text.as_bytes(), &Options::default()).expect("it is a history");
+    let history = read(text.as_bytes(), &Options::default()).expect("the history parses");
     named(model)
-        .expect("it is a model")
+        .expect("the model exists")
         .judge(&Run::imported(&history), &Settings { certify: true, ..Settings::default() })
 }
 
@@ -125,7 +125,8 @@ fn unsupported_operation_is_reported_with_its_line() {
     assert_eq!((report.verdict, report.class), (Verdict::Unknown, Some(Class::Inconclusive)));
     assert_eq!(
         report.summary,
-        "Line 3 has no meaning for queue: it is a frobnicate, and only enqueue, dequeue, peek and drain are known."
+        "Line 3 is not supported by queue: unknown operation frobnicate; supported operations are enqueue, dequeue, \
+         peek and drain."
     );
 }
 
@@ -145,13 +146,13 @@ fn a_budget_that_runs_out_is_unknown() {
             format!("{{:process {}, :type :{}, :f :{}, :value {}}}\n", tokens[0], tokens[1], tokens[2], tokens[3])
         })
         .collect();
-    let history = read(text.as_bytes(), &Options::default()).expect("it is a history");
+    let history = read(text.as_bytes(), &Options::default()).expect("the history parses");
     for budget in [
         Budget { time: std::time::Duration::ZERO, ..Budget::default() },
         Budget { memory_bytes: 100_000, ..Budget::default() },
     ] {
         let settings = Settings { budget, ..Settings::default() };
-        let report = named("counter").expect("it is a model").judge(&Run::imported(&history), &settings);
+        let report = named("counter").expect("the model exists").judge(&Run::imported(&history), &settings);
         assert_eq!((report.verdict, report.class), (Verdict::Unknown, Some(Class::Inconclusive)), "{report:?}");
         assert!(report.summary.contains("valid up to operation 0 of 21"), "{report:?}");
     }

@@ -8,7 +8,7 @@ use super::entries::Entries;
 use super::numeric::{HistorySubset, NumericHistory, NumericOperations};
 use super::table::Table;
 use crate::history::transactions::{self, OPEN};
-use crate::history::{Format, Imported, Moment, Operation, Outcome, Process};
+use crate::history::{Format, Function, Imported, Moment, Operation, Outcome, Process};
 
 /// An operation without its values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -134,6 +134,18 @@ impl CompactHistory {
         }
         let completed = (completed != OPEN).then(|| entries.moment(completed));
         OperationOutline { process: Process(process.into()), outcome, invoked, completed }
+    }
+
+    /// The function of an operation, without expanding the operation.
+    ///
+    /// # Panics
+    /// If there is no such operation.
+    pub fn function(&self, at: usize) -> Function {
+        match &self.form {
+            None => self.sample.operations[at].op.f.clone(),
+            Some(PackedForm::Table(table)) => table.rows()[at].verb.function(),
+            Some(PackedForm::Transactions(..)) => Function::Txn,
+        }
     }
 
     /// The operation with an index.

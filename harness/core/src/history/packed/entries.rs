@@ -176,7 +176,7 @@ impl Entries {
     /// The history as the general reader returns it, but with `examples` in place of its operations.
     pub fn header(&self, format: Format, examples: Vec<Operation>) -> Imported {
         let remark = |field: &UnusedField| ImportNote {
-            what: format!("values of the unused column \"{}\", left out", quote(&field.name)),
+            what: format!("values of the unused column \"{}\", skipped", quote(&field.name)),
             count: field.count,
             line: field.line as usize + 1,
         };

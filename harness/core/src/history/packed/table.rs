@@ -55,7 +55,7 @@ impl Verb {
         matches!(self, Verb::Read | Verb::Dequeue | Verb::Pop | Verb::ExtractMin)
     }
 
-    fn function(self) -> Function {
+    pub(super) fn function(self) -> Function {
         Function::named(std::str::from_utf8(Verb::NAMES[self as usize].0).unwrap_or_default())
     }
 }

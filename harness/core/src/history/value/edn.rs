@@ -145,7 +145,7 @@ impl<'a> Parser<'a> {
         self.at += 1;
         let name = self.token();
         if name.is_empty() {
-            return Err(SyntaxError::new(start, "a keyword without a name"));
+            return Err(SyntaxError::new(start, "empty keyword"));
         }
         Ok(Some(name))
     }
@@ -184,15 +184,20 @@ impl<'a> Parser<'a> {
         let token = self.token();
         let bytes = token.as_bytes();
         let digit = match bytes {
-            [] => return Err(SyntaxError::new(start, format!("byte 0x{:02x} can't begin a value", self.bytes[start]))),
+            [] => {
+                return Err(SyntaxError::new(
+                    start,
+                    format!("unexpected byte 0x{:02x} at the start of a value", self.bytes[start]),
+                ));
+            }
             [b'+' | b'-', second, ..] => second.is_ascii_digit(),
             [first, ..] => first.is_ascii_digit(),
         };
         if digit {
             if token.len() > MAX_DIGITS {
-                return Err(SyntaxError::new(start, format!("a number of more than {MAX_DIGITS} characters")));
+                return Err(SyntaxError::new(start, format!("the number is longer than {MAX_DIGITS} characters")));
             }
-            return number(token).ok_or_else(|| SyntaxError::new(start, format!("{} is no number", quote(token))));
+            return number(token).ok_or_else(|| SyntaxError::new(start, format!("{} is not a number", quote(token))));
         }
         match token {
             "nil" => Ok(Value::Nil),
@@ -247,7 +252,7 @@ impl<'a> Parser<'a> {
         self.at += 1;
         self.depth -= 1;
         Value::map(entries).map_err(|duplicate| {
-            SyntaxError::new(start, format!("the map has the key {} twice", quote(&duplicate.to_string())))
+            SyntaxError::new(start, format!("duplicate map key {}", quote(&duplicate.to_string())))
         })
     }
 
@@ -329,7 +334,7 @@ impl<'a> Parser<'a> {
                 let code = u32::from_str_radix(&self.text[start + 1..self.at], 8).unwrap_or(u32::MAX);
                 char::from_u32(code)
                     .filter(|c| *c as u32 <= 0o377)
-                    .ok_or_else(|| SyntaxError::new(start, "an octal escape goes to \\377"))?
+                    .ok_or_else(|| SyntaxError::new(start, "an octal escape cannot exceed \\377"))?
             }
             Some(b'u') => {
                 let unit = self.hex4(start)?;
@@ -343,12 +348,12 @@ impl<'a> Parser<'a> {
                             if (0xdc00..=0xdfff).contains(&low) {
                                 let code = 0x10000 + ((unit - 0xd800) << 10) + (low - 0xdc00);
                                 return char::from_u32(code)
-                                    .ok_or_else(|| SyntaxError::new(start, "no such character"));
+                                    .ok_or_else(|| SyntaxError::new(start, "invalid character code"));
                             }
                         }
-                        return Err(SyntaxError::new(start, "half of a surrogate pair"));
+                        return Err(SyntaxError::new(start, "unpaired surrogate"));
                     }
-                    _ => char::from_u32(unit).ok_or_else(|| SyntaxError::new(start, "half of a surrogate pair"))?,
+                    _ => char::from_u32(unit).ok_or_else(|| SyntaxError::new(start, "unpaired surrogate"))?,
                 }
             }
             Some(_) => return Err(SyntaxError::new(start, "unknown escape in a string")),
@@ -397,7 +402,9 @@ impl<'a> Parser<'a> {
                 _ => None,
             },
         };
-        named.map(Value::Char).ok_or_else(|| SyntaxError::new(start, format!("\\{} is no character", quote(name))))
+        named
+            .map(Value::Char)
+            .ok_or_else(|| SyntaxError::new(start, format!("\\{} is not a valid character", quote(name))))
     }
 }
 
@@ -409,7 +416,7 @@ impl std::str::FromStr for Value {
         let mut parser = Parser::new(text, 0);
         match parser.value() {
             Ok(value) if parser.peek().is_ok_and(|rest| rest.is_none()) => Ok(value),
-            Ok(_) => Err(format!("there is something after the value in {}", quote(text))),
+            Ok(_) => Err(format!("trailing characters after the value in {}", quote(text))),
             Err(error) => Err(error.message),
         }
     }

@@ -16,7 +16,7 @@ pub(super) fn edn(text: &str) -> Result<Value, String> {
     let mut parser = Parser::new(text, 0);
     match parser.value() {
         Ok(value) if parser.peek().is_ok_and(|rest| rest.is_none()) => Ok(value),
-        Ok(_) => Err("there is something after the value in \"#edn\"".into()),
+        Ok(_) => Err("trailing characters after the value in \"#edn\"".into()),
         Err(error) => Err(format!("in \"#edn\": {}", error.message)),
     }
 }
@@ -56,13 +56,13 @@ impl Parser<'_> {
             let at = match self.json_space() {
                 Some(b'"') => self.at(),
                 None => return Err(unclosed(start, b'{')),
-                Some(_) => return Err(SyntaxError::new(self.at(), "a name in quotes was expected")),
+                Some(_) => return Err(SyntaxError::new(self.at(), "expected a quoted key")),
             };
             let name = self.string()?;
             match self.json_space() {
                 Some(b':') => self.advance(),
                 None => return Err(unclosed(start, b'{')),
-                Some(_) => return Err(SyntaxError::new(self.at(), "a colon was expected")),
+                Some(_) => return Err(SyntaxError::new(self.at(), "expected a colon")),
             }
             self.json_space();
             field(self, &name, at)?;
@@ -73,7 +73,7 @@ impl Parser<'_> {
                     return Ok(());
                 }
                 None => return Err(unclosed(start, b'{')),
-                Some(_) => return Err(SyntaxError::new(self.at(), "a comma or } was expected")),
+                Some(_) => return Err(SyntaxError::new(self.at(), "expected a comma or }")),
             }
         }
     }
@@ -107,7 +107,7 @@ impl Parser<'_> {
                         break;
                     }
                     None => return Err(unclosed(start, b'[')),
-                    Some(_) => return Err(SyntaxError::new(self.at(), "a comma or ] was expected")),
+                    Some(_) => return Err(SyntaxError::new(self.at(), "expected a comma or ]")),
                 }
             }
         }
@@ -135,7 +135,7 @@ impl Parser<'_> {
             return edn(text).map_err(|message| SyntaxError::new(start, message));
         }
         Value::map(entries).map_err(|duplicate| {
-            SyntaxError::new(start, format!("the map has the key {} twice", quote(&duplicate.to_string())))
+            SyntaxError::new(start, format!("duplicate map key {}", quote(&duplicate.to_string())))
         })
     }
 
@@ -148,7 +148,7 @@ impl Parser<'_> {
             _ => {}
         }
         if token.len() > MAX_DIGITS {
-            return Err(SyntaxError::new(start, format!("a number of more than {MAX_DIGITS} characters")));
+            return Err(SyntaxError::new(start, format!("the number is longer than {MAX_DIGITS} characters")));
         }
         let is_numeric = token.bytes().all(|b| matches!(b, b'0'..=b'9' | b'-' | b'+' | b'.' | b'e' | b'E'));
         let value = if is_numeric && !token.starts_with('+') { number(token) } else { None };
@@ -157,10 +157,11 @@ impl Parser<'_> {
             (value, _) => value,
         };
         value.ok_or_else(|| match token {
-            "" => {
-                SyntaxError::new(start, format!("byte 0x{:02x} can't begin a value", self.byte().unwrap_or_default()))
-            }
-            _ => SyntaxError::new(start, format!("{} is no JSON value", quote(token))),
+            "" => SyntaxError::new(
+                start,
+                format!("unexpected byte 0x{:02x} at the start of a value", self.byte().unwrap_or_default()),
+            ),
+            _ => SyntaxError::new(start, format!("{} is not a JSON value", quote(token))),
         })
     }
 }

@@ -68,7 +68,7 @@ impl Value {
 
     /// A map from keywords, which must be given in ascending order, each once.
     pub fn record<const N: usize>(fields: [(&'static str, Value); N]) -> Value {
-        debug_assert!(fields.windows(2).all(|pair| pair[0].0 < pair[1].0), "keywords in order");
+        debug_assert!(fields.windows(2).all(|pair| pair[0].0 < pair[1].0), "keywords must be sorted");
         Value::Map(fields.into_iter().map(|(name, value)| (Value::keyword(name), value)).collect())
     }
 

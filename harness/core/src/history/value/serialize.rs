@@ -222,6 +222,6 @@ impl<'de> Visitor<'de> for Text {
         if escaped && let [(_, Value::Text(text))] = &entries[..] {
             return edn(text).map_err(A::Error::custom);
         }
-        Value::map(entries).map_err(|duplicate| A::Error::custom(format!("the map has the key {duplicate} twice")))
+        Value::map(entries).map_err(|duplicate| A::Error::custom(format!("duplicate map key {duplicate}")))
     }
 }

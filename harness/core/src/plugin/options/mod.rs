@@ -219,14 +219,19 @@ impl Opt {
 
     /// One of the target's planted bugs; none unless it is given.
     pub const fn bug() -> Opt {
-        Opt::new("bug", OptionKind::Bug, OptionDefault::Name(NO_BUG), "A planted bug, to test the tester with.")
+        Opt::new(
+            "bug",
+            OptionKind::Bug,
+            OptionDefault::Name(NO_BUG),
+            "A planted bug to enable, for testing that Duress detects it.",
+        )
     }
 
     /// An optional string.
     pub const fn phrase(name: &'static str, doc: &'static str) -> Opt {
         Opt::new(
             name,
-            OptionKind::Text { wanted: "a text", fits: |_| true, reserved: &[] },
+            OptionKind::Text { wanted: "a string", fits: |_| true, reserved: &[] },
             OptionDefault::Nothing,
             doc,
         )
@@ -270,29 +275,29 @@ impl Opt {
 
     /// The number of nodes in [`Group::servers`](crate::plugin::Group::servers).
     pub const fn nodes(bounds: RangeInclusive<u64>, default_value: u64) -> Opt {
-        Opt::integer("nodes", bounds, default_value, "How many nodes.")
+        Opt::integer("nodes", bounds, default_value, "Number of nodes.")
     }
 
     /// The timeout in milliseconds after which a client tries another node.
     pub const fn attempt_timeout(default_value: u64) -> Opt {
-        let doc = "How long its clients wait for a node's answer before they ask another.";
+        let doc = "Time that a client waits for a response before it tries another node.";
         Opt::millis("attempt_timeout", 1..=60_000, default_value, doc)
     }
 
     /// The number of concurrent clients. Every workload has this option.
     pub const fn concurrency() -> Opt {
-        Opt::integer(CONCURRENCY, 1..=1_000, 10, "How many clients work side by side.")
+        Opt::integer(CONCURRENCY, 1..=1_000, 10, "Number of concurrent clients.")
     }
 
     /// The total operations per second, unlimited by default. A workload without this option paces itself.
     pub const fn rate() -> Opt {
-        let doc = "Operations per second in all; as fast as possible if empty.";
+        let doc = "Total operations per second; unlimited if empty.";
         Opt::number(RATE, 0.01..=1_000_000.0, 1.0, doc).unset()
     }
 
     /// The total number of operations, by default limited only by time.
     pub const fn ops() -> Opt {
-        Opt::integer(OPS, 1..=50_000_000, 1, "Operations in all; as many as time allows if empty.").unset()
+        Opt::integer(OPS, 1..=50_000_000, 1, "Total number of operations; unlimited if empty.").unset()
     }
 
     /// Sets a computed default. `value` can read the target's facts, all explicit values and all options declared

@@ -152,7 +152,7 @@ pub struct Opts {
 
 fn index_of(options: &[Opt], name: &str) -> usize {
     let found = options.iter().position(|option| option.name == name);
-    found.unwrap_or_else(|| panic!("the option `{name}` is asked for and not declared"))
+    found.unwrap_or_else(|| panic!("the option `{name}` is used but not declared"))
 }
 
 impl Opts {
@@ -168,7 +168,7 @@ impl Opts {
                 }
                 value => value.clone(),
             };
-            assert!(option.accepts(&value), "{name} can't be {value:?}");
+            assert!(option.accepts(&value), "{name} cannot be {value:?}");
             draft.set(name, value);
         }
         draft.finish()
@@ -201,7 +201,7 @@ impl Opts {
     pub fn set(&mut self, name: &'static str, value: Value) -> Result<(), OptionError> {
         let at = index_of(self.options, name);
         if !self.options[at].accepts(&value) {
-            return Err(OptionError::new(&[name], format!("{name} can't be {value:?}")));
+            return Err(OptionError::new(&[name], format!("{name} cannot be {value:?}")));
         }
         self.values[at] = value;
         Ok(())
@@ -209,7 +209,7 @@ impl Opts {
 
     /// A whole number.
     pub fn integer(&self, name: &str) -> u64 {
-        self.maybe_integer(name).unwrap_or_else(|| self.type_mismatch(name, "a whole number"))
+        self.maybe_integer(name).unwrap_or_else(|| self.type_mismatch(name, "an integer"))
     }
 
     /// A whole number, unless it was left empty.
@@ -217,7 +217,7 @@ impl Opts {
         match self.get(name) {
             Value::Integer(number) => Some(*number),
             Value::Nothing => None,
-            _ => self.type_mismatch(name, "a whole number"),
+            _ => self.type_mismatch(name, "an integer"),
         }
     }
 
@@ -256,7 +256,7 @@ impl Opts {
     pub fn flag(&self, name: &str) -> bool {
         match self.get(name) {
             Value::Flag(flag) => *flag,
-            _ => self.type_mismatch(name, "a flag"),
+            _ => self.type_mismatch(name, "a boolean"),
         }
     }
 
@@ -272,7 +272,7 @@ impl Opts {
     pub fn text(&self, name: &str) -> &SmolStr {
         match self.get(name) {
             Value::Text(text) => text,
-            _ => self.type_mismatch(name, "a text"),
+            _ => self.type_mismatch(name, "a string"),
         }
     }
 
@@ -289,7 +289,7 @@ impl Opts {
         match self.get(name) {
             Value::Text(text) => Some(text),
             Value::Nothing => None,
-            _ => self.type_mismatch(name, "a text"),
+            _ => self.type_mismatch(name, "a string"),
         }
     }
 
@@ -307,7 +307,7 @@ impl Opts {
         match self.get(name) {
             Value::Pairs(pairs) => pairs,
             Value::Nothing => &[],
-            _ => self.type_mismatch(name, "texts by their names"),
+            _ => self.type_mismatch(name, "a map of strings"),
         }
     }
 
@@ -316,7 +316,7 @@ impl Opts {
         match self.get(name) {
             Value::Group(options) => Some(options),
             Value::Nothing => None,
-            _ => self.type_mismatch(name, "options of their own"),
+            _ => self.type_mismatch(name, "a map"),
         }
     }
 
@@ -325,7 +325,7 @@ impl Opts {
         match self.get(name) {
             Value::Groups(groups) => groups,
             Value::Nothing => &[],
-            _ => self.type_mismatch(name, "options by their names"),
+            _ => self.type_mismatch(name, "a map of maps"),
         }
     }
 
@@ -334,7 +334,7 @@ impl Opts {
         match self.get(name) {
             Value::List(list) => list,
             Value::Nothing => &[],
-            _ => self.type_mismatch(name, "a list of options"),
+            _ => self.type_mismatch(name, "a list of maps"),
         }
     }
 
@@ -351,7 +351,7 @@ impl Opts {
                 }
                 (OptionKind::File, Value::Text(text)) if !text.contains('\n') => {
                     let path = base.join(text.as_str());
-                    let failed = |e| OptionError::new(&[option.name], format!("can't read {}: {e}", path.display()));
+                    let failed = |e| OptionError::new(&[option.name], format!("cannot read {}: {e}", path.display()));
                     *text = read(&path).map_err(failed)?.into();
                 }
                 _ => {}
@@ -361,7 +361,7 @@ impl Opts {
     }
 
     fn type_mismatch(&self, name: &str, wanted: &str) -> ! {
-        panic!("the option `{name}` is asked for as {wanted}, and is {:?}", self.get(name))
+        panic!("the option `{name}` is read as {wanted}, but its value is {:?}", self.get(name))
     }
 
     /// The released name of [`Self::defaults`].
@@ -395,7 +395,7 @@ fn read(path: &Path) -> io::Result<String> {
     const MAX_BYTES: u64 = 1 << 20;
     // Reading a pipe or a terminal could block.
     if !path.metadata()?.is_file() {
-        return Err(io::Error::other("it is no file"));
+        return Err(io::Error::other("not a regular file"));
     }
     let mut bytes = Vec::new();
     File::open(path)?.take(MAX_BYTES + 1).read_to_end(&mut bytes)?;
@@ -472,7 +472,7 @@ mod tests {
     }
 
     #[test]
-    #[should_panic(expected = "`colour` is asked for and not declared")]
+    #[should_panic(expected = "`colour` is used but not declared")]
     fn undeclared_option_panics() {
         Opts::defaults(OPTIONS).flag("colour");
     }

@@ -31,7 +31,7 @@ impl Splitter {
         loop {
             let trimmed = rest.trim_start_matches(' ');
             let (text, after) = if trimmed.starts_with('"') {
-                self.unquote(trimmed).ok_or_else(|| SyntaxError::new(offset(rest), "this quote is never closed"))?
+                self.unquote(trimmed).ok_or_else(|| SyntaxError::new(offset(rest), "unclosed quote"))?
             } else {
                 rest.split_at(rest.find(self.separator).unwrap_or(rest.len()))
             };
@@ -40,7 +40,8 @@ impl Splitter {
                 return Ok(cells);
             }
             let next = after.strip_prefix(self.separator);
-            rest = next.ok_or_else(|| SyntaxError::new(offset(after), "there is something after the closing quote"))?;
+            rest =
+                next.ok_or_else(|| SyntaxError::new(offset(after), "trailing characters after the closing quote"))?;
         }
     }
 
@@ -71,8 +72,8 @@ mod tests {
             (',', r#"a, "b,""c" ,d"e"#, Ok(vec![("a", 10), ("b,\"c", 12), ("d\"e", 22)])),
             (';', "\"a\nb\";\"\";", Ok(vec![("a\nb", 10), ("", 16), ("", 19)])),
             ('§', "\"a§°\"§°", Ok(vec![("a§°", 10), ("°", 19)])),
-            (',', r#"a,"b"""#, Err((12, "this quote is never closed"))),
-            (',', r#""a" b,c"#, Err((14, "there is something after the closing quote"))),
+            (',', r#"a,"b"""#, Err((12, "unclosed quote"))),
+            (',', r#""a" b,c"#, Err((14, "trailing characters after the closing quote"))),
         ] {
             let expected =
                 expected.map(|cells| cells.into_iter().map(|(text, at)| (record::parse_untyped(text), at)).collect());

@@ -58,7 +58,7 @@ pub(crate) fn read<R: Read>(source: &mut Source<R>, columns: &Columns, pairing: 
         if titles > 0 {
             titles -= 1;
             if !is_empty_row(first) && !first.starts_with('#') {
-                pairing.remark("lines above the heading, left out", source.position(start).line);
+                pairing.remark("lines above the header, skipped", source.position(start).line);
             }
             continue;
         }
@@ -81,7 +81,7 @@ pub(crate) fn read<R: Read>(source: &mut Source<R>, columns: &Columns, pairing: 
                     && !comment.starts_with([' ', '#'])
             });
             if known {
-                let message = "this may be an operation or a comment: put the # in quotes, or a blank behind it";
+                let message = "this line may be an operation or a comment; quote the #, or add a space after it";
                 return Err(source.locate(SyntaxError::new(start, message)));
             }
             continue;
@@ -91,8 +91,7 @@ pub(crate) fn read<R: Read>(source: &mut Source<R>, columns: &Columns, pairing: 
         if is_first && layout.columns.iter().all(|(_, field)| field.is_none()) {
             return Err(source.locate(SyntaxError::new(
                 start,
-                "this names no column that is known; --map says which is which, as in --map \
-                 process=1,f=2,value=3,call=4,return=5",
+                "no column name was recognized; assign the columns, as in --map process=1,f=2,value=3,call=4,return=5",
             )));
         }
         if is_first && let Some(missing) = columns.missing(&cells_of(line, layout.separator)) {
@@ -186,12 +185,12 @@ fn row(line: &str, at: usize, layout: &mut Layout, columns: &Columns) -> Result<
         cells.pop();
     }
     if cells.len() > meanings.len() {
-        return Err(SyntaxError::new(cells[meanings.len()].1, "there are more columns than in the first line"));
+        return Err(SyntaxError::new(cells[meanings.len()].1, "this row has more columns than the first row"));
     }
     // Missing cells may be truncated, so they cannot be assumed empty.
     if cells.len() < meanings.len() {
         let (here, there) = (cells.len(), meanings.len());
-        return Err(SyntaxError::new(at, format!("there are {here} columns, and {there} in the first line")));
+        return Err(SyntaxError::new(at, format!("this row has {here} columns, but the first row has {there}")));
     }
     let (mut fields, mut unused) = (Vec::new(), Vec::new());
     for ((value, offset), (name, field)) in cells.into_iter().zip(meanings) {
