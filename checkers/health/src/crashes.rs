@@ -53,7 +53,7 @@ impl Checker for UnexpectedExits {
         let main = run.phase_start(Phase::Main);
         let during_start_up = |at: Time| !run.foreign && main.is_none_or(|main| at < main);
         let mut report = match exits.as_slice() {
-            [] => Report::valid(self.name(), "No node ended by itself."),
+            [] => Report::valid(self.name(), "No node exited unexpectedly."),
             // A program that does not start is a fault of the scenario or the machine.
             [(_, first), ..] if exits.iter().all(|(at, _)| during_start_up(*at)) => {
                 Report::unknown(self.name(), Class::Infrastructure, format!("Start-up failed: {first}."))

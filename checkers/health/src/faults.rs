@@ -22,7 +22,7 @@ impl Checker for FaultsVerified {
     }
 
     fn about(&self) -> &'static str {
-        "every fault was shown to have taken effect, and to have been healed: any operations"
+        "every fault was verified after injection and after healing: any operations"
     }
 
     fn judge(&self, run: &Run<'_>, _: &Settings) -> Report {
@@ -39,18 +39,18 @@ impl Checker for FaultsVerified {
             let n = problems.len();
             let summary = match run.faults.len() {
                 1 => first.clone(),
-                _ => format!("{n} of {faults} not proven: {first}"),
+                _ => format!("{n} of {faults} not verified: {first}"),
             };
             Report::unknown(self.name(), Class::Inconclusive, summary)
         } else if exercised == 0 {
             Report::unknown(
                 self.name(),
                 Class::Inconclusive,
-                "The workload was never exercised under a fault: no operation was under way while one was in force.",
+                "The workload was never exercised under a fault: no operation overlapped an active fault.",
             )
         } else {
             let ops = text::count(exercised, "operation");
-            Report::valid(self.name(), format!("{faults} proven and healed; {ops} ran while one was in force."))
+            Report::valid(self.name(), format!("{faults} verified and healed; {ops} overlapped a fault."))
         };
         // The summary already shows a single problem.
         report.explanation.extend(problems.iter().take(MAX_LISTED).filter(|_| problems.len() > 1).cloned());
@@ -95,7 +95,7 @@ fn explain_losses(run: &Run<'_>, report: &mut Report) {
 
 /// The reason why a fault is unverified, if it is.
 fn verification_problem(fault: &FaultSpan) -> Option<String> {
-    let name = if fault.what.is_empty() { "(never applied)" } else { &fault.what };
+    let name = if fault.what.is_empty() { "(never injected)" } else { &fault.what };
     // The number of an unscheduled fault means nothing to the user.
     let scheduled = is_scheduled(fault);
     let because = |reason: String| {
@@ -106,13 +106,13 @@ fn verification_problem(fault: &FaultSpan) -> Option<String> {
         })
     };
     if !scheduled && fault.kind == "exit" {
-        return Some(format!("{}, and no fault of the schedule had ended it.", name.trim_end_matches('.')));
+        return Some(format!("{}; no scheduled fault explains the exit.", name.trim_end_matches('.')));
     }
     if let Some((kind, reason)) = not_injected(fault) {
         return Some(format!("fault {} ({kind}) was not injected: {reason}.", fault.fault));
     }
     if fault.start.is_none() {
-        return because("was never applied.".into());
+        return because("was never injected.".into());
     }
     // Report contradicting evidence first, because it explains why other evidence is missing.
     for (stage, claim) in [(Stage::Start, "taken effect"), (Stage::End, "been healed")] {
@@ -121,9 +121,9 @@ fn verification_problem(fault: &FaultSpan) -> Option<String> {
                 return because(format!("tested nothing: {}.", against.what.trim_end_matches('.')));
             }
             if against.what == fault.what {
-                return because(format!("was not shown to have {claim}."));
+                return because(format!("was not verified to have {claim}."));
             }
-            return because(format!("was not shown to have {claim}: {}.", against.what.trim_end_matches('.')));
+            return because(format!("was not verified to have {claim}: {}.", against.what.trim_end_matches('.')));
         }
     }
     if fault.end.is_none() {

@@ -5,5 +5,6 @@ pub mod crashes;
 pub mod faults;
 pub mod log_patterns;
 pub mod maelstrom;
+mod outages;
 pub mod service_level;
 pub mod stats;

@@ -22,12 +22,11 @@ pub struct ServiceLevel {
 }
 
 const AVAILABLE: Opt =
-    Opt::percent("min_available", 99.0, "The least share of the time, in percent; 99 if nothing is asked for.").unset();
+    Opt::percent("min_available", 99.0, "Minimum availability, in percent; 99 if no limit is set.").unset();
 const LATENCY: Opt =
-    Opt::millis("max_latency", 1..=3_600_000, 1_000, "The longest that an operation may take that succeeds.").unset();
+    Opt::millis("max_latency", 1..=3_600_000, 1_000, "Maximum latency of a successful operation.").unset();
 const MESSAGES: Opt =
-    Opt::number("max_messages", 0.0..=1e9, 30.0, "How many messages nodes may send for each operation, on average.")
-        .unset();
+    Opt::number("max_messages", 0.0..=1e9, 30.0, "Maximum mean number of node messages per operation.").unset();
 
 impl Checker for ServiceLevel {
     fn name(&self) -> &'static str {
@@ -35,7 +34,7 @@ impl Checker for ServiceLevel {
     }
 
     fn about(&self) -> &'static str {
-        "the target was as available, as quick and as frugal as was asked for: any operations"
+        "availability, latency and message count are within the given limits: any operations"
     }
 
     fn options(&self) -> &'static [Opt] {
@@ -56,18 +55,17 @@ impl Checker for ServiceLevel {
         if let Some(limit) = self.min_available {
             let measured = service.availability.map(|share| share * 100.0);
             let measured = measured.map(|percent| (format!("Available {percent:.1} % of the time"), percent >= limit));
-            checks.push((measured, format!("{limit} % were asked for")));
+            checks.push((measured, format!("the minimum is {limit} %")));
         }
         if let Some(limit) = self.max_latency {
             let measured = service
                 .longest
                 .map(|longest| (format!("The slowest operation took {}", text::span(longest)), longest <= limit));
-            checks.push((measured, format!("{} were asked for", text::span(limit))));
+            checks.push((measured, format!("the limit is {}", text::span(limit))));
         }
         if let Some(limit) = self.max_messages {
-            let measured =
-                service.messages.map(|each| (format!("{each:.1} messages for each operation"), each <= limit));
-            checks.push((measured, format!("at most {limit} were asked for")));
+            let measured = service.messages.map(|each| (format!("{each:.1} messages per operation"), each <= limit));
+            checks.push((measured, format!("the limit is {limit}")));
         }
         let sentences =
             checks.iter().filter_map(|(measured, limit)| Some(format!("{}; {limit}.", measured.as_ref()?.0)));
@@ -78,10 +76,10 @@ impl Checker for ServiceLevel {
         } else if checks.iter().flat_map(|(measured, _)| measured).any(|(_, met)| !met) {
             Report { class: Some(Class::Unavailable), ..Report::invalid(self.name(), summary) }
         } else if checks.iter().any(|(measured, _)| measured.is_none()) {
-            let reason = "The main phase is too short, or nothing was counted in it, to tell what was asked for.";
+            let reason = "The limits cannot be checked: the main phase is too short or has no measurements.";
             Report::unknown(self.name(), Class::Inconclusive, reason)
         } else if checks.is_empty() {
-            Report::valid(self.name(), "Nothing was asked for.")
+            Report::valid(self.name(), "No limits are set.")
         } else {
             Report::valid(self.name(), summary)
         };

@@ -12,6 +12,8 @@ use duress_core::history::{EventKind, Host, Operation, Outcome, Phase, Time};
 use smol_str::{SmolStr, format_smolstr};
 
 use crate::maelstrom::{is_maelstrom, messages_per_operation};
+use crate::outages;
+pub use crate::outages::OUTAGES;
 
 /// Availability is counted in windows of this length.
 const WINDOW: Duration = Duration::from_millis(100);
@@ -32,7 +34,7 @@ impl Checker for Stats {
     }
 
     fn about(&self) -> &'static str {
-        "whether enough succeeded for a verdict to mean something; counts, latencies, availability: any operations"
+        "enough operations succeeded for a verdict; reports latency, availability and outages: any operations"
     }
 
     fn judge(&self, run: &Run<'_>, _: &Settings) -> Report {
@@ -57,9 +59,9 @@ impl Checker for Stats {
             let class = if served { Class::Inconclusive } else { Class::Unavailable };
             let needed = self.min_ok;
             let problem = if invoked == 0 {
-                "No operation was asked for".into()
+                "No operation was invoked".into()
             } else if succeeded == invoked {
-                format!("Only {} came about", text::count(invoked, "operation"))
+                format!("Only {} ran", text::count(invoked, "operation"))
             } else {
                 let cause = if served { String::new() } else { common_error(run) };
                 format!("Only {succeeded} of {} succeeded{cause}", text::count(invoked, "operation"))
@@ -113,9 +115,10 @@ impl Checker for Stats {
         alias_set_reads(run, &mut report.figures);
         report.tables.extend(errors_table(run));
         report.tables.extend(availability_table(run, &availability));
+        report.tables.extend(outages::table(run, main, &mut report.figures));
         report.tables.extend(recovery_table(&recoveries, &mut report.figures));
         for never in recoveries.iter().filter(|recovery| recovery.duration.is_none()) {
-            report.explanation.push(format!("Nothing succeeded after {} ({}).", never.after, never.at));
+            report.explanation.push(format!("No operation succeeded after {} ({}).", never.after, never.at));
         }
         report
     }
@@ -384,10 +387,10 @@ fn availability_table(run: &Run<'_>, availability: &Availability) -> Option<Tabl
     let idle = never_leading(run, answered.keys().copied());
     for (node, share) in &availability.by_node {
         let n = answered.get(node).copied().unwrap_or(0);
-        let share = if idle.contains(node) { "- (never led)".into() } else { percent(*share) };
+        let share = if idle.contains(node) { "- (never leader)".into() } else { percent(*share) };
         rows.push(vec![node.to_string(), n.to_string(), share]);
     }
-    let columns = ["answered by", "ok", "available"].map(Into::into).into();
+    let columns = ["served by", "ok", "available"].map(Into::into).into();
     Some(Table { title: "Availability".into(), columns, rows })
 }
 
@@ -439,7 +442,7 @@ fn recoveries(run: &Run<'_>) -> Vec<Recovery> {
         .filter_map(|fault| Some(recovery(format!("the end of {}", fault.what), fault.end?, false)))
         .collect();
     if let Some(at) = run.phase_start(Phase::Recovery) {
-        found.push(recovery("the heal of everything".into(), at, true));
+        found.push(recovery("healing all faults".into(), at, true));
     }
     found
 }

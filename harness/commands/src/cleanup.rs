@@ -11,15 +11,16 @@ use crate::json;
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
-  duress cleanup --dry-run    say what is left, and leave it
-  duress cleanup              undo it
+  # List leftovers without removing them
+  duress cleanup --dry-run
+  # Remove them
+  duress cleanup
 
-A run needs no cleaning up after: it ends with its sandbox, whatever kills it. What this undoes is
-what reaches beyond one: clocks of foreign processes that `duress clock --for` skewed before it was
-killed, and whatever else the undo journal holds; and processes and containers that carry the mark of a
-controller that is gone, should there ever be any.
+Runs normally need no cleanup, because the kernel removes their sandbox. This
+command undoes the changes in the undo journal, such as a skew left by a killed
+`duress clock --for`, and removes processes and containers of dead controllers.
 
-Exit codes: 0 nothing is left; 254 something could not be undone.";
+Exit codes: 0 clean; 254 a leftover could not be removed.";
 
 #[derive(Debug, Args)]
 pub(crate) struct CleanupArgs {
@@ -47,34 +48,33 @@ pub(crate) fn run(args: &CleanupArgs) -> Result<ExitCode, Failure> {
         console::json(None, &json::CleanupOutput { dry_run: args.dry_run, found });
     }
     if tally.failed > 0 {
-        return Err(Failure::Infrastructure(format!("{} could not be undone", tally.failed)));
+        return Err(Failure::Infrastructure(format!("cleanup failed for {} of the leftovers", tally.failed)));
     }
     if tally.undone + tally.already_clean == 0 && !args.json {
-        println!("nothing is left behind");
+        println!("nothing to clean up");
     }
     Ok(ExitCode::SUCCESS)
 }
 
 impl Tally {
     fn record(&mut self, description: &str, outcome: CleanupOutcome, dry_run: bool) {
-        let (status, reason) = match outcome {
+        let (label, status, reason) = match outcome {
             CleanupOutcome::Undone => {
                 self.undone += 1;
-                (if dry_run { "would undo" } else { "undone" }, None)
+                if dry_run { ("would undo", "would-undo", None) } else { ("undone", "undone", None) }
             }
             CleanupOutcome::AlreadyClean(reason) => {
                 self.already_clean += 1;
-                ("over already", Some(reason))
+                ("already clean", "over-already", Some(reason))
             }
-            CleanupOutcome::Skipped(reason) => ("left alone", Some(reason)),
+            CleanupOutcome::Skipped(reason) => ("skipped", "left-alone", Some(reason)),
             CleanupOutcome::Failed(reason) => {
                 self.failed += 1;
-                ("FAILED", Some(reason))
+                ("FAILED", "failed", Some(reason))
             }
         };
         match &mut self.found {
             Some(found) => {
-                let status = status.to_lowercase().replace(' ', "-");
                 found.push(json::LeftoverRow {
                     what: description.to_string(),
                     became: status.to_string(),
@@ -82,7 +82,7 @@ impl Tally {
                 });
             }
             None => {
-                println!("{status}: {description}{}", reason.map_or_else(String::new, |reason| format!(": {reason}")))
+                println!("{label}: {description}{}", reason.map_or_else(String::new, |reason| format!(": {reason}")))
             }
         }
     }

@@ -28,19 +28,19 @@ pub enum CleanupOutcome {
 /// outcome of each item. With `dry_run`, nothing is changed.
 pub fn clean_up(dry_run: bool, report: &mut dyn FnMut(&str, CleanupOutcome)) -> Result<(), Failure> {
     let journal = Journal::for_current_user();
-    processes(dry_run, report).map_err(|e| Failure::infrastructure("can't look for processes", e))?;
+    processes(dry_run, report).map_err(|e| Failure::infrastructure("cannot list processes", e))?;
     containers(dry_run, report);
     let unreadable =
-        |e| Failure::infrastructure(&format!("can't read the journal {}", journal.directory().display()), e);
+        |e| Failure::infrastructure(&format!("cannot read the journal {}", journal.directory().display()), e);
     for found in journal.entries().map_err(unreadable)? {
         let (description, outcome) = match &found.entry {
             Ok(entry) => (describe(&entry.undo), undo(entry, dry_run)),
-            Err(reason) => (format!("the entry {}", found.path.display()), CleanupOutcome::Skipped(reason.clone())),
+            Err(reason) => (format!("journal entry {}", found.path.display()), CleanupOutcome::Skipped(reason.clone())),
         };
         let is_clean = matches!(outcome, CleanupOutcome::Undone | CleanupOutcome::AlreadyClean(_));
         report(&description, outcome);
         if is_clean && !dry_run {
-            found.handle().remove().map_err(|e| Failure::infrastructure("can't strike out an entry", e))?;
+            found.handle().remove().map_err(|e| Failure::infrastructure("cannot remove a journal entry", e))?;
         }
     }
     Ok(())
@@ -50,7 +50,7 @@ pub fn clean_up(dry_run: bool, report: &mut dyn FnMut(&str, CleanupOutcome)) -> 
 fn processes(dry_run: bool, report: &mut dyn FnMut(&str, CleanupOutcome)) -> io::Result<()> {
     for leftover in orphaned_processes()? {
         let (pid, command, controller) = (leftover.pid, &leftover.command, leftover.controller.pid());
-        let description = format!("process {pid} ({command}), which controller {controller} started");
+        let description = format!("process {pid} ({command}), started by controller {controller}");
         let ended = if dry_run { Ok(()) } else { leftover.kill() };
         report(&description, ended.map_or_else(|e| CleanupOutcome::Failed(e.to_string()), |()| CleanupOutcome::Undone));
     }
@@ -61,7 +61,7 @@ fn processes(dry_run: bool, report: &mut dyn FnMut(&str, CleanupOutcome)) -> io:
 fn containers(dry_run: bool, report: &mut dyn FnMut(&str, CleanupOutcome)) {
     for leftover in duress_docker::orphaned_containers() {
         let description =
-            format!("container {}, which controller {} started", leftover.container, leftover.controller.pid());
+            format!("container {}, started by controller {}", leftover.container, leftover.controller.pid());
         let removed = if dry_run { Ok(()) } else { leftover.remove() };
         report(&description, removed.map_or_else(CleanupOutcome::Failed, |()| CleanupOutcome::Undone));
     }
@@ -88,10 +88,10 @@ fn undo(entry: &Entry, dry_run: bool) -> CleanupOutcome {
     match liveness(&entry.controller) {
         Err(outcome) => return outcome,
         Ok((controller, ProcessLiveness::Alive)) => {
-            return CleanupOutcome::Skipped(format!("its controller, process {}, is at work", controller.pid()));
+            return CleanupOutcome::Skipped(format!("its controller, process {}, is still running", controller.pid()));
         }
         Ok((_, ProcessLiveness::OtherNamespace)) => {
-            return CleanupOutcome::Skipped("its controller is in another PID namespace; run this there".into());
+            return CleanupOutcome::Skipped("its controller is in another PID namespace; run cleanup there".into());
         }
         Ok((_, ProcessLiveness::Exited)) => {}
     }
@@ -104,7 +104,7 @@ fn undo(entry: &Entry, dry_run: bool) -> CleanupOutcome {
 fn reset_clocks(process: &str, clocks: &[String], dry_run: bool) -> CleanupOutcome {
     let identity = match liveness(process) {
         Ok((identity, ProcessLiveness::Alive)) => identity,
-        Ok((_, ProcessLiveness::Exited)) => return CleanupOutcome::AlreadyClean("the process has ended".into()),
+        Ok((_, ProcessLiveness::Exited)) => return CleanupOutcome::AlreadyClean("the process has exited".into()),
         Ok((_, ProcessLiveness::OtherNamespace)) => {
             return CleanupOutcome::Skipped("the process is in another PID namespace".into());
         }
@@ -112,15 +112,15 @@ fn reset_clocks(process: &str, clocks: &[String], dry_run: bool) -> CleanupOutco
     };
     let known = |name: &String| Clock::ALL.into_iter().find(|clock| clock.to_string() == *name);
     let Some(clocks) = clocks.iter().map(known).collect::<Option<Vec<_>>>() else {
-        return CleanupOutcome::Skipped("it names a clock that is unknown here".into());
+        return CleanupOutcome::Skipped("the entry names an unknown clock".into());
     };
     let state = match read(identity.pid() as i32) {
         Ok(state) => state,
-        Err(ClockError::Gone(_)) => return CleanupOutcome::AlreadyClean("the process has ended".into()),
+        Err(ClockError::Gone(_)) => return CleanupOutcome::AlreadyClean("the process has exited".into()),
         Err(e) => return CleanupOutcome::Failed(e.to_string()),
     };
     if !clocks.iter().any(|clock| state.reading(*clock).skewed) {
-        return CleanupOutcome::AlreadyClean("they tell the true time".into());
+        return CleanupOutcome::AlreadyClean("the clocks are not skewed".into());
     }
     if dry_run {
         return CleanupOutcome::Undone;
@@ -128,7 +128,7 @@ fn reset_clocks(process: &str, clocks: &[String], dry_run: bool) -> CleanupOutco
     let changes: Vec<_> = clocks.into_iter().map(|clock| (clock, Change::Reset)).collect();
     match skew(identity.pid() as i32, &changes) {
         Ok(_) => CleanupOutcome::Undone,
-        Err(ClockError::Gone(_)) => CleanupOutcome::AlreadyClean("the process has ended".into()),
+        Err(ClockError::Gone(_)) => CleanupOutcome::AlreadyClean("the process has exited".into()),
         Err(e) => CleanupOutcome::Failed(e.to_string()),
     }
 }
@@ -136,13 +136,13 @@ fn reset_clocks(process: &str, clocks: &[String], dry_run: bool) -> CleanupOutco
 fn remove_cgroup(path: &Path, dry_run: bool) -> CleanupOutcome {
     let ours = path.file_name().and_then(|name| name.to_str()).is_some_and(|name| name.starts_with("duress-"));
     if !ours || path.components().any(|part| part.as_os_str() == "..") {
-        return CleanupOutcome::Skipped("it doesn't bear our name".into());
+        return CleanupOutcome::Skipped("the name does not have Duress's prefix".into());
     }
     match statfs(path) {
-        Err(nix::errno::Errno::ENOENT) => return CleanupOutcome::AlreadyClean("it is gone".into()),
+        Err(nix::errno::Errno::ENOENT) => return CleanupOutcome::AlreadyClean("already removed".into()),
         Err(e) => return CleanupOutcome::Failed(e.to_string()),
         Ok(found) if found.filesystem_type() != CGROUP2_SUPER_MAGIC => {
-            return CleanupOutcome::Skipped("it is no control group".into());
+            return CleanupOutcome::Skipped("not a control group".into());
         }
         Ok(_) if dry_run => return CleanupOutcome::Undone,
         Ok(_) => {}

@@ -57,13 +57,13 @@ pub fn supervise() -> Result<(), Failure> {
 fn failure(error: ClockError) -> Failure {
     match error {
         ClockError::Gone(_) | ClockError::Range(_) | ClockError::Backwards(..) => Failure::Usage(error.to_string()),
-        other => Failure::infrastructure("can't skew the clocks", other),
+        other => Failure::infrastructure("cannot skew the clocks", other),
     }
 }
 
 /// Starts this program with `arguments`, which must make it call [`hold`], and returns its exit code.
 pub fn hold_in_child(selection: &Selection<'_>, arguments: &[OsString]) -> Result<u8, Failure> {
-    let failed = |e| Failure::infrastructure("can't start the process that holds the clocks", e);
+    let failed = |e| Failure::infrastructure("cannot start the clock supervisor", e);
     // A separate process group shields the child from the terminal's Ctrl-C.
     let mut holder = Command::new("/proc/self/exe")
         .args(arguments)
@@ -81,8 +81,8 @@ pub fn hold_in_child(selection: &Selection<'_>, arguments: &[OsString]) -> Resul
     for pid in selection.processes() {
         reset(selection, pid)?;
     }
-    let killed = std::io::Error::other(format!("it ended early ({status}); the clocks are reset"));
-    Err(Failure::infrastructure("the process that held the clocks was killed", killed))
+    let killed = std::io::Error::other(format!("{status}; the clocks were reset"));
+    Err(Failure::infrastructure("the clock supervisor was killed", killed))
 }
 
 /// Applies the skew. With a duration, resets it after that time or when the parent exits.
@@ -142,7 +142,7 @@ pub fn hold(selection: &Selection<'_>, change: Change, duration: Option<Duration
     let resets = resets.into_iter().fold(Ok(()), Result::and);
     if resets.is_ok() {
         let remove_entry = |recorded: EntryHandle| {
-            recorded.remove().map_err(|e| Failure::infrastructure("can't strike out an entry", e))
+            recorded.remove().map_err(|e| Failure::infrastructure("cannot remove a journal entry", e))
         };
         recorded.into_iter().map(remove_entry).fold(Ok(()), Result::and)?;
     }
@@ -160,7 +160,8 @@ fn record_skew(selection: &Selection<'_>, pid: i32) -> Result<Option<EntryHandle
     let clocks = selection.clocks.iter().map(Clock::to_string).collect();
     let journal = Journal::for_current_user();
     let recorded = journal.record(Undo::Clocks { process: process.to_string(), clocks });
-    let refused = |e| Failure::infrastructure(&format!("can't note the skew in {}", journal.directory().display()), e);
+    let refused =
+        |e| Failure::infrastructure(&format!("cannot record the skew in {}", journal.directory().display()), e);
     recorded.map(Some).map_err(refused)
 }
 

@@ -25,9 +25,10 @@ const MAX_LIFETIME: Duration = Duration::from_secs(24 * 3600);
 /// The time that a cluster has to shut down, on top of what the limits of its scenario allow.
 const SHUTDOWN_MARGIN: Duration = Duration::from_secs(300);
 
-/// Adapts a scenario to manual operation: no scheduled faults, and the longest allowed duration.
+/// Adapts a scenario to manual operation: no scheduled faults or steps, and the longest allowed duration.
 pub fn make_interactive(scenario: &mut Scenario) {
     (scenario.faults, scenario.time, scenario.limits.min_ok) = (Faults::None, MAX_LIFETIME, 1);
+    scenario.steps.clear();
 }
 
 /// Creates a cluster's run directory under `out`, and stores the scenario in it.
@@ -37,7 +38,7 @@ pub fn create_run(engine: &Engine, scenario: &Scenario, out: &Path) -> Result<Ru
     // keep their data in this directory.
     if engine.target_of(scenario)?.programs().is_none() {
         std::fs::set_permissions(directory.path(), PermissionsExt::from_mode(0o700))
-            .map_err(|e| Failure::infrastructure("can't keep the run to ourselves", e))?;
+            .map_err(|e| Failure::infrastructure("cannot make the run directory private", e))?;
     }
     Ok(directory)
 }
@@ -45,7 +46,7 @@ pub fn create_run(engine: &Engine, scenario: &Scenario, out: &Path) -> Result<Ru
 /// Starts a cluster in a daemon process, and waits until it is ready.
 pub fn start(engine: &Engine, directory: &RunDir, name: &str, backend: &str) -> Result<RegisteredCluster, Failure> {
     let mut cluster = registry_entry(engine, directory, name, std::process::id())?;
-    let failed = |e| Failure::infrastructure("its keeper can't be started", e);
+    let failed = |e| Failure::infrastructure("cannot start the cluster daemon", e);
     // Keep the log open: the daemon may unregister, deleting the file, before its error is read here.
     let mut log =
         File::options().read(true).write(true).create(true).truncate(true).open(cluster.log()?).map_err(failed)?;
@@ -66,7 +67,7 @@ pub fn start(engine: &Engine, directory: &RunDir, name: &str, backend: &str) -> 
             log.rewind().and_then(|()| log.read_to_end(&mut output)).map_err(failed)?;
             cluster.unregister()?;
             let output = String::from_utf8_lossy(&output);
-            return Err(Failure::Infrastructure(format!("{name} did not come up ({status}):\n{}", output.trim_end())));
+            return Err(Failure::Infrastructure(format!("{name} failed to start ({status}):\n{}", output.trim_end())));
         }
         std::thread::sleep(Duration::from_millis(20));
     }
@@ -75,7 +76,7 @@ pub fn start(engine: &Engine, directory: &RunDir, name: &str, backend: &str) -> 
 fn registry_entry(engine: &Engine, directory: &RunDir, name: &str, daemon: u32) -> Result<RegisteredCluster, Failure> {
     let scenario = scenario::stored(engine, directory)?.name;
     let daemon =
-        ProcessIdentity::from_pid(daemon).map_err(|e| Failure::infrastructure("/proc can't be read", e))?.to_string();
+        ProcessIdentity::from_pid(daemon).map_err(|e| Failure::infrastructure("cannot read /proc", e))?.to_string();
     Ok(RegisteredCluster { name: name.into(), scenario, directory: directory.path().into(), keeper: daemon })
 }
 
@@ -103,7 +104,9 @@ pub fn run_cluster(
     let scenario = scenario::stored(engine, directory)?;
     let cluster = registry_entry(engine, directory, name, std::process::id())?;
     match std::fs::remove_file(cluster.socket()?) {
-        Err(e) if e.kind() != ErrorKind::NotFound => return Err(Failure::infrastructure("its socket is in use", e)),
+        Err(e) if e.kind() != ErrorKind::NotFound => {
+            return Err(Failure::infrastructure("cannot remove the old control socket", e));
+        }
         _ => cluster.register()?,
     }
     let socket = cluster.socket()?;
@@ -152,7 +155,7 @@ fn shutdown_timeout(engine: &Engine, cluster: &RegisteredCluster) -> Duration {
         .map(|scenario| scenario.limits)
         .unwrap_or_default();
     // The history and the logs have a checking budget each.
-    SHUTDOWN_MARGIN + (limits.recovery + limits.check_time) * 2
+    cluster.scaled(SHUTDOWN_MARGIN) + (limits.recovery + limits.check_time) * 2
 }
 
 /// Stops a cluster, waits for its daemon to exit, and returns its results if they are conclusive.
@@ -160,10 +163,10 @@ pub fn stop(engine: &Engine, cluster: &RegisteredCluster) -> Result<Option<Resul
     registry::clear_context(&cluster.name)?;
     let was_up = cluster.is_up();
     if was_up {
-        cluster.request::<()>(&ClusterRequest::End)?;
         let timeout = shutdown_timeout(engine, cluster);
+        cluster.request::<()>(&ClusterRequest::End)?;
         if !cluster.wait_for_exit(timeout) {
-            return Err(Failure::Infrastructure(format!("{} is still there after {timeout:?}", cluster.name)));
+            return Err(Failure::Infrastructure(format!("{} did not stop within {timeout:?}", cluster.name)));
         }
     }
     let results = if was_up && cluster.has_completed() {

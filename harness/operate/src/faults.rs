@@ -61,10 +61,12 @@ fn default_settings(kind: Kind) -> Map<String, Value> {
 /// Builds a fault in scenario syntax from its kind, selector and `KEY=VALUE` settings. For a link fault, a plain list
 /// of nodes selects the links between them and the rest of `nodes`.
 pub fn from_arguments(name: &str, selector: Option<&str>, set: &[String], nodes: &[Host]) -> Result<Value, Failure> {
-    let kind = Kind::named(name).ok_or_else(|| Failure::Usage(format!("there is no fault {name}")))?;
+    let kind = Kind::named(name).ok_or_else(|| Failure::Usage(format!("unknown fault kind {name}")))?;
     let (links, mut settings) = (kind.on() == On::Links, default_settings(kind));
     for one in set {
-        let (key, value) = one.split_once('=').ok_or_else(|| Failure::Usage(format!("--set {one}: say KEY=VALUE")))?;
+        let (key, value) =
+            one.split_once('=').ok_or_else(|| Failure::Usage(format!("--set {one}: expected KEY=VALUE")))?;
+        let key = if key == "hosts" { "who" } else { key };
         // As in a scenario: a number, true, or text.
         settings.insert(key.into(), serde_json::from_str(value).unwrap_or_else(|_| value.into()));
     }
@@ -113,6 +115,9 @@ pub fn from_arguments(name: &str, selector: Option<&str>, set: &[String], nodes:
     Ok(json!({ name: value }))
 }
 
+/// How long a cluster is probed after a heal.
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(10);
+
 /// The result of probing a cluster with writes after a heal.
 #[derive(Clone, Copy, Debug)]
 pub enum Recovery {
@@ -120,8 +125,8 @@ pub enum Recovery {
     NotProbed,
     /// The first write succeeded after this time.
     Recovered(Duration),
-    /// No write succeeded within 10 seconds.
-    TimedOut,
+    /// No write succeeded within this time.
+    TimedOut(Duration),
 }
 
 /// Measures the time until the target accepts a write again.
@@ -131,15 +136,16 @@ pub fn recovery(engine: &Engine, cluster: &RegisteredCluster) -> Result<Recovery
     if !scenario.target.facts().functions.contains(&"write") {
         return Ok(Recovery::NotProbed);
     }
+    let timeout = cluster.scaled(RECOVERY_TIMEOUT);
     loop {
         let op = duress_workload_api::probe("write", 1_000_000_000 + std::process::id() as u64);
-        let request = ClusterRequest::Invoke { op, who: "recovery".into(), node: None };
+        let request = ClusterRequest::Invoke { op, who: "recovery".into(), node: None, client_host: None };
         let completion: duress_core::history::Completion = cluster.request(&request)?;
         if completion.outcome == duress_core::history::Outcome::Ok {
             return Ok(Recovery::Recovered(began.elapsed()));
         }
-        if began.elapsed() > Duration::from_secs(10) {
-            return Ok(Recovery::TimedOut);
+        if began.elapsed() > timeout {
+            return Ok(Recovery::TimedOut(timeout));
         }
     }
 }

@@ -182,11 +182,11 @@ impl Journal {
     fn check_owner(&self) -> io::Result<()> {
         let metadata = fs::symlink_metadata(&self.directory)?;
         let problem = if !metadata.is_dir() {
-            "is no directory"
+            "is not a directory"
         } else if metadata.uid() != geteuid().as_raw() {
-            "belongs to somebody else"
+            "belongs to another user"
         } else if metadata.mode() & 0o077 != 0 {
-            "is open to others"
+            "is accessible to other users"
         } else {
             return Ok(());
         };
@@ -213,17 +213,17 @@ fn read(path: &Path) -> Result<Entry, String> {
     let file: File = OpenOptions::new().read(true).custom_flags(options.bits()).open(path).map_err(failed)?;
     let metadata = file.metadata().map_err(failed)?;
     if !metadata.is_file() || metadata.uid() != geteuid().as_raw() {
-        return Err("it is no file of this user".into());
+        return Err("not a regular file owned by this user".into());
     }
     let mut bytes = Vec::new();
     file.take(MAX_ENTRY_BYTES + 1).read_to_end(&mut bytes).map_err(failed)?;
     if bytes.len() as u64 > MAX_ENTRY_BYTES {
-        return Err(format!("it is longer than {MAX_ENTRY_BYTES} bytes"));
+        return Err(format!("larger than {MAX_ENTRY_BYTES} bytes"));
     }
-    let entry: Entry = serde_json::from_slice(&bytes).map_err(|e| format!("it can't be understood: {e}"))?;
+    let entry: Entry = serde_json::from_slice(&bytes).map_err(|e| format!("malformed: {e}"))?;
     match entry.version {
         VERSION => Ok(entry),
-        other => Err(format!("it was written by another version of this program ({other})")),
+        other => Err(format!("written by another version of Duress ({other})")),
     }
 }
 
@@ -274,7 +274,7 @@ mod tests {
         fs::create_dir(&journal.directory).unwrap();
         fs::set_permissions(&journal.directory, fs::Permissions::from_mode(0o777)).unwrap();
         let error = journal.record(cgroup("/x")).unwrap_err().to_string();
-        assert!(error.contains("open to others"), "{error}");
+        assert!(error.contains("accessible to other users"), "{error}");
         fs::remove_dir(&journal.directory).unwrap();
         fs::write(&journal.directory, "").unwrap();
         assert!(journal.entries().is_err(), "a file");

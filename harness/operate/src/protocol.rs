@@ -21,6 +21,8 @@ pub enum ClusterRequest {
         who: String,
         /// The node to contact first.
         node: Option<Host>,
+        /// The client host to send the request from.
+        client_host: Option<Host>,
     },
     /// Injects a fault. The reply is a [`FaultEvidence`](duress_run::FaultEvidence).
     #[serde(rename = "harm")]
@@ -37,7 +39,7 @@ pub enum ClusterRequest {
     },
     /// Starts or stops the workload.
     Load {
-        /// Operations per second. Zero is unlimited, and `None` stops the workload.
+        /// Operations per second. Zero is the scenario's rate, and `None` stops the workload.
         rate: Option<f64>,
     },
     /// Runs a program on a host. The reply is its wait status and the path of its output log.
@@ -47,6 +49,8 @@ pub enum ClusterRequest {
         /// The program and its arguments.
         command: Vec<String>,
     },
+    /// Queries the factor by which timeouts are extended on slow hosts. The reply is an integer.
+    TimeoutScale,
     /// Shuts the cluster down.
     End,
 }

@@ -1,4 +1,4 @@
-//! Turns the manual faults of a long-running cluster into a scenario.
+//! Turns the manual faults, operations and load changes of a long-running cluster into a scenario.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -6,41 +6,77 @@ use std::io::{BufRead, BufReader, Seek, SeekFrom};
 use std::path::Path;
 use std::time::Duration;
 
-use duress_core::history::{EventKind, Phase, Stage, Time, jsonl};
+use duress_core::history::{EventKind, Function, Host, Op, Phase, Stage, Time, jsonl};
 use duress_engine::{Engine, Failure, RunDir, scenario};
 use duress_fault::TimedFault;
-use duress_scenario::{Faults, Scenario};
+use duress_scenario::{Faults, Load, Scenario, Step, StepAction};
 use serde::{Deserialize, Serialize};
 
-/// A manually injected fault, in scenario syntax.
+/// A line of a run's log of manual actions. Times are relative to the start of the main phase.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct ManualFaultRecord {
-    pub(crate) number: u64,
-    pub(crate) fault: String,
+#[serde(untagged, deny_unknown_fields)]
+pub(crate) enum ManualAction {
+    /// A fault in scenario syntax. Its times are in the history.
+    Fault { number: u64, fault: String },
+    /// An operation.
+    Invoke { at: Duration, op: Op, node: Option<Host>, client_host: Option<Host> },
+    /// A change of the load. Zero is unlimited, and `None` stops the load.
+    Load { at: Duration, rate: Option<f64> },
 }
 
-/// The scenario of the run in `directory`, with its manual faults as a scripted schedule.
+/// The scenario of the run in `directory`, with its manual actions as scripted faults and steps.
 pub fn to_scenario(engine: &Engine, directory: &RunDir) -> Result<Scenario, Failure> {
     let mut scenario = scenario::stored(engine, directory)?;
-    let failed = |e: &dyn std::fmt::Display| Failure::Usage(format!("nothing was done by hand there: {e}"));
+    let failed = |e: &dyn std::fmt::Display| {
+        Failure::Usage(format!("cannot read the log of manual actions, which only `up` writes: {e}"))
+    };
     let records = std::fs::read_to_string(directory.manual_log()).map_err(|e| failed(&e))?;
     let (times, main_start, end) = times(&directory.history())?;
     let since = |time: Time| time.duration().saturating_sub(main_start.duration());
-    // Round to 10 ms, since manual timing is no more precise.
-    let round = |time: Duration| Duration::from_millis(time.as_millis() as u64 / 10 * 10);
-    let mut faults = Vec::new();
+    // Commands in a shell script can be only a few milliseconds apart.
+    let round = |time: Duration| Duration::from_millis(time.as_millis() as u64);
+    let (mut faults, mut steps, mut lock_operations) = (Vec::new(), Vec::new(), 0);
     for line in records.lines() {
-        let record: ManualFaultRecord = serde_json::from_str(line).map_err(|e| failed(&e))?;
-        // Skip faults that were never injected.
-        let Some((start, ended)) = times.get(&record.number) else { continue };
-        let fault = scenario.fault(&record.fault, "by hand").map_err(|e| failed(&e))?;
-        let duration = round(ended.unwrap_or(end).duration().saturating_sub(start.duration()));
-        let duration = duration.max(Duration::from_millis(10));
-        faults.push(TimedFault::new(faults.len() as u64 + 1, round(since(*start)), duration, fault));
+        match serde_json::from_str(line).map_err(|e| failed(&e))? {
+            ManualAction::Fault { number, fault } => {
+                // Skip faults that were never injected.
+                let Some((start, ended)) = times.get(&number) else { continue };
+                let fault = scenario.fault(&fault, "the manual fault").map_err(|e| failed(&e))?;
+                let duration = round(ended.unwrap_or(end).duration().saturating_sub(start.duration()));
+                let duration = duration.max(Duration::from_millis(10));
+                faults.push(TimedFault::new(faults.len() as u64 + 1, round(since(*start)), duration, fault));
+            }
+            ManualAction::Invoke { at, op, node, client_host } => match op.f {
+                Function::Read | Function::Write | Function::Cas => {
+                    steps.push(Step { at: round(at), action: StepAction::Invoke { op, node, client_host } });
+                }
+                _ => lock_operations += 1,
+            },
+            ManualAction::Load { at, rate } => {
+                let load = rate.map_or(Load::Stop, |rate| if rate > 0.0 { Load::Rate(rate) } else { Load::Start });
+                steps.push(Step { at: round(at), action: StepAction::Load(load) });
+            }
+        }
     }
-    scenario.name = format!("{}-by-hand", scenario.name);
-    scenario.time = Duration::from_secs(since(end).as_secs().max(1) + 1);
+    if lock_operations > 0 {
+        engine.warn(&format!(
+            "warning: lock operations ({lock_operations}) are omitted: their tokens differ between runs"
+        ));
+    }
+    steps.sort_by_key(|step| step.at);
+    // A cluster starts idle. A drill with faults alone keeps the default load, or it would have nothing to check.
+    if !steps.is_empty() {
+        steps.insert(0, Step { at: Duration::ZERO, action: StepAction::Load(Load::Stop) });
+    }
+    let last = steps.last().map_or(Duration::ZERO, |step| step.at).max(since(end));
+    scenario.name = format!("{:.56}-by-hand", scenario.name);
+    // The margin lets delayed operations finish.
+    scenario.time = Duration::from_secs(last.as_secs() + 2).min(scenario.time);
+    scenario.steps = steps;
     scenario.faults = if faults.is_empty() { Faults::None } else { Faults::Scripted(faults) };
+    if let Err(error) = Scenario::parse_stored(&scenario.to_yaml(), "recording", &engine.definitions()) {
+        return Err(Failure::Usage(format!("the drill exceeds the limits of a scenario: {error}")));
+    }
     Ok(scenario)
 }
 
@@ -48,7 +84,7 @@ type FaultTimes = BTreeMap<u64, (Time, Option<Time>)>;
 
 /// Returns each fault's start and end, the start of the main phase, and the time of the last event before recovery.
 fn times(history: &Path) -> Result<(FaultTimes, Time, Time), Failure> {
-    let failed = |e| Failure::infrastructure(&format!("can't read {}", history.display()), e);
+    let failed = |e| Failure::infrastructure(&format!("cannot read {}", history.display()), e);
     let mut file = File::open(history).map_err(failed)?;
     file.seek(SeekFrom::Start(0)).map_err(failed)?;
     let (mut times, mut main_start, mut end) = (FaultTimes::new(), Time(0), Time(0));

@@ -53,21 +53,21 @@ const CONTEXT_FILE: &str = "chosen";
 pub fn name(text: &str) -> Result<String, String> {
     let plain = |c: char| c.is_ascii_alphanumeric() || "-_".contains(c);
     if text.is_empty() || text.len() > 40 || !text.chars().all(plain) {
-        return Err("a name has letters, digits, - and _, at most 40".into());
+        return Err("a cluster name must be 1 to 40 letters, digits, - and _".into());
     }
     Ok(text.into())
 }
 
 fn folder() -> Result<PathBuf, Failure> {
     let folder = Journal::for_current_user().folder("clusters");
-    folder.map_err(|e| Failure::infrastructure("there is no place for clusters", e))
+    folder.map_err(|e| Failure::infrastructure("cannot create the cluster registry", e))
 }
 
 impl RegisteredCluster {
     /// All registered clusters, sorted by name.
     pub fn all() -> Result<Vec<RegisteredCluster>, Failure> {
         let folder = folder()?;
-        let files = std::fs::read_dir(&folder).map_err(|e| Failure::infrastructure("clusters can't be listed", e))?;
+        let files = std::fs::read_dir(&folder).map_err(|e| Failure::infrastructure("cannot list clusters", e))?;
         let files = files.flatten().map(|entry| entry.path());
         let files = files.filter(|path| path.extension().is_some_and(|extension| extension == "json"));
         let mut all: Vec<RegisteredCluster> =
@@ -96,7 +96,7 @@ impl RegisteredCluster {
                     let names: Vec<String> = all.into_iter().map(|cluster| cluster.name).collect();
                     let (names, program) = (names.join(", "), program::name());
                     return Err(Failure::Usage(format!(
-                        "which of {names}? Say --cluster, or `{program} context use NAME`"
+                        "several clusters are running ({names}); pass --cluster, or run `{program} context use NAME`"
                     )));
                 }
                 all.pop()
@@ -105,20 +105,22 @@ impl RegisteredCluster {
         match (found, requested) {
             (Some(cluster), _) if cluster.is_up() => Ok(cluster),
             (Some(cluster), _) => {
-                Err(Failure::Usage(format!("{} is not up any more: {}", cluster.name, cluster.exit_reason())))
+                Err(Failure::Usage(format!("{} is no longer running: {}", cluster.name, cluster.exit_reason())))
             }
             (None, Some(name)) => Err(Failure::Usage(format!(
-                "there is no cluster {name}; `{} up --name {}` makes one",
+                "no cluster is named {name}; start it with `{} up --name {}`",
                 program::name(),
                 shell_word(&name)
             ))),
-            (None, None) => Err(Failure::Usage(format!("no cluster is up; `{} up -d` starts one", program::name()))),
+            (None, None) => {
+                Err(Failure::Usage(format!("no cluster is running; start one with `{} up -d`", program::name())))
+            }
         }
     }
 
     /// The cluster's run directory.
     pub fn run(&self) -> Result<RunDir, Failure> {
-        let failed = |e| Failure::infrastructure(&format!("can't open {}", self.directory.display()), e);
+        let failed = |e| Failure::infrastructure(&format!("cannot open {}", self.directory.display()), e);
         RunDir::open(&self.directory).map_err(failed)
     }
 
@@ -156,9 +158,9 @@ impl RegisteredCluster {
     /// Explains why a cluster is no longer running.
     pub fn exit_reason(&self) -> String {
         let reason = match (self.has_completed(), self.results().is_some()) {
-            (true, _) => "it has ended; its run is in",
-            (false, true) => "its run could not be carried out; see duress.log in",
-            (false, false) => "whoever kept it was killed, and all of it went, too; what happened until then is in",
+            (true, _) => "the cluster has stopped; its run directory is",
+            (false, true) => "the run failed; see duress.log in",
+            (false, false) => "the daemon was killed, which stopped all nodes; the partial history is in",
         };
         format!("{reason} {}", self.directory.display())
     }
@@ -166,9 +168,10 @@ impl RegisteredCluster {
     /// Registers the cluster atomically.
     pub(crate) fn register(&self) -> Result<(), Failure> {
         let (partial, path) = (self.path("half")?, self.path("json")?);
-        let text = serde_json::to_string(self).map_err(|e| Failure::infrastructure("the cluster can't be noted", e))?;
+        let text =
+            serde_json::to_string(self).map_err(|e| Failure::infrastructure("cannot encode the registry entry", e))?;
         let written = std::fs::write(&partial, text).and_then(|()| std::fs::rename(&partial, &path));
-        written.map_err(|e| Failure::infrastructure("the cluster can't be put on the list", e))
+        written.map_err(|e| Failure::infrastructure("cannot register the cluster", e))
     }
 
     /// Unregisters the cluster. Succeeds if it is not registered.
@@ -176,7 +179,7 @@ impl RegisteredCluster {
         for extension in ["json", "sock", "log"] {
             match std::fs::remove_file(self.path(extension)?) {
                 Err(e) if e.kind() != ErrorKind::NotFound => {
-                    return Err(Failure::infrastructure("the cluster can't be taken off the list", e));
+                    return Err(Failure::infrastructure("cannot unregister the cluster", e));
                 }
                 _ => {}
             }
@@ -187,8 +190,8 @@ impl RegisteredCluster {
     /// Sends a request and waits for the reply.
     pub fn request<T: DeserializeOwned>(&self, message: &ClusterRequest) -> Result<T, Failure> {
         let lost = |e: &dyn std::fmt::Display| match self.is_up() {
-            true => Failure::Infrastructure(format!("{} does not answer: {e}", self.name)),
-            false => Failure::Infrastructure(format!("{} is not up any more: {}", self.name, self.exit_reason())),
+            true => Failure::Infrastructure(format!("{} is not responding: {e}", self.name)),
+            false => Failure::Infrastructure(format!("{} is no longer running: {}", self.name, self.exit_reason())),
         };
         let mut stream = UnixStream::connect(self.socket()?).map_err(|e| lost(&e))?;
         let line = serde_json::to_string(message).unwrap_or_default() + "\n";
@@ -197,6 +200,11 @@ impl RegisteredCluster {
         BufReader::new(stream).read_line(&mut reply).map_err(|e| lost(&e))?;
         let reply: Result<T, String> = serde_json::from_str(&reply).map_err(|e| lost(&e))?;
         reply.map_err(Failure::Usage)
+    }
+
+    /// Extends a timeout if the cluster's hosts are slow. Daemons of earlier releases do not know the request.
+    pub(crate) fn scaled(&self, timeout: Duration) -> Duration {
+        timeout * self.request(&ClusterRequest::TimeoutScale).unwrap_or(1)
     }
 
     /// Waits for the daemon to exit. Returns false on timeout.
@@ -228,5 +236,6 @@ pub(crate) fn clear_context(name: &str) -> Result<(), Failure> {
 
 /// Stores the context. An empty name clears it.
 pub fn set_context(name: &str) -> Result<(), Failure> {
-    std::fs::write(folder()?.join(CONTEXT_FILE), name).map_err(|e| Failure::infrastructure("that can't be kept", e))
+    std::fs::write(folder()?.join(CONTEXT_FILE), name)
+        .map_err(|e| Failure::infrastructure("cannot save the context", e))
 }

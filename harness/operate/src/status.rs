@@ -13,15 +13,12 @@ pub fn cells(node: &LiveNodeStatus, wide: bool) -> Vec<String> {
     let or_dash = |text: Option<String>| text.unwrap_or_else(|| "-".into());
     let number = |number: Option<u64>| or_dash(number.map(|number| number.to_string()));
     let clock = match node.ahead_ns {
-        ahead if ahead.abs() < 1_000_000 => "right".to_owned(),
+        ahead if ahead.abs() < 1_000_000 => "ok".to_owned(),
         ahead => format!("{:+.0} ms", ahead as f64 / 1e6),
     };
     let lead = if node.leads { " *" } else { "" };
-    let links = if node.harmed_from.is_empty() {
-        "whole".into()
-    } else {
-        format!("harmed from {}", node.harmed_from.join(","))
-    };
+    let links =
+        if node.harmed_from.is_empty() { "ok".into() } else { format!("faulty from {}", node.harmed_from.join(",")) };
     let mut cells = vec![
         node.name.to_string(),
         node.state.clone(),
@@ -38,4 +35,4 @@ pub fn cells(node: &LiveNodeStatus, wide: bool) -> Vec<String> {
 }
 
 /// The column headings for [`cells`].
-pub const HEADINGS: [&str; 9] = ["node", "process", "role", "term", "behind", "clock", "links", "index", "address"];
+pub const HEADINGS: [&str; 9] = ["node", "process", "role", "term", "lag", "clock", "links", "index", "address"];

@@ -16,14 +16,14 @@ pub struct Tail {
 impl Tail {
     /// Opens a file at its beginning.
     pub fn open(path: &Path) -> Result<Tail, Failure> {
-        let failed = |e| Failure::infrastructure(&format!("can't read {}", path.display()), e);
+        let failed = |e| Failure::infrastructure(&format!("cannot read {}", path.display()), e);
         Ok(Tail { file: File::open(path).map_err(failed)?, rest: Vec::new() })
     }
 
     /// Appends the complete lines written since the last call.
     pub fn read_new_lines(&mut self, to: &mut Vec<u8>) -> Result<(), Failure> {
         let mut new = std::mem::take(&mut self.rest);
-        self.file.read_to_end(&mut new).map_err(|e| Failure::infrastructure("can't read on", e))?;
+        self.file.read_to_end(&mut new).map_err(|e| Failure::infrastructure("cannot read new lines", e))?;
         let end = new.iter().rposition(|byte| *byte == b'\n').map_or(0, |at| at + 1);
         self.rest = new.split_off(end);
         to.append(&mut new);

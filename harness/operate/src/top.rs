@@ -27,11 +27,11 @@ const FAULT_DURATION: Duration = Duration::from_secs(30);
 /// The number of samples kept for the charts, which exceeds any terminal's width.
 const MAX_SAMPLES: usize = 500;
 
-const KEYS: &str = "↑↓ node  c crash  z pause  p cut off  j clock  f more  h heal  l load  q quit";
+const KEYS: &str = "↑↓ node  c kill  z pause  p isolate  j clock  f more  h heal  l load  q quit";
 
 /// Takes over the terminal and shows the cluster until the user quits.
 pub fn run(cluster: RegisteredCluster) -> Result<(), Failure> {
-    let mut terminal = ratatui::try_init().map_err(|e| Failure::Usage(format!("this needs a terminal: {e}")))?;
+    let mut terminal = ratatui::try_init().map_err(|e| Failure::Usage(format!("`top` requires a terminal: {e}")))?;
     let mut screen = Screen::new(cluster);
     let done = screen.run(&mut terminal);
     ratatui::restore();
@@ -61,7 +61,7 @@ impl Screen {
     }
 
     fn run(&mut self, terminal: &mut ratatui::DefaultTerminal) -> Result<(), Failure> {
-        let failed = |e| Failure::infrastructure("the terminal is gone", e);
+        let failed = |e| Failure::infrastructure("terminal I/O failed", e);
         let mut next = Instant::now();
         loop {
             if Instant::now() >= next {
@@ -134,7 +134,7 @@ impl Screen {
             KeyCode::Char('h') => {
                 self.request(ClusterRequest::Heal { faults: Vec::new() }, |reply: Vec<FaultEvidence>| {
                     match reply.len() {
-                        0 => "nothing was in force".into(),
+                        0 => "no fault to heal".into(),
                         _ => reply
                             .iter()
                             .map(|fault| format!("healed {}: {}", fault.number, fault.what))
@@ -145,7 +145,7 @@ impl Screen {
             }
             KeyCode::Char('l') => {
                 let on = self.now.as_ref().is_some_and(|now| now.look.load.is_some());
-                let text = if on { "clients stop" } else { "clients work" };
+                let text = if on { "load stopped" } else { "load started" };
                 self.request(ClusterRequest::Load { rate: (!on).then_some(0.0) }, move |()| text.into());
             }
             KeyCode::Char('q') | KeyCode::Esc => return false,
@@ -161,9 +161,9 @@ impl Screen {
         let others: Vec<&str> =
             nodes.iter().map(|other| other.name.as_str()).filter(|name| *name != node.name).collect();
         let fault = to_inline_yaml(&json!({ kind.name(): typical(kind, &node.name, &others) }));
-        self.message = format!("{} of {} …", kind.name(), node.name);
+        self.message = format!("injecting {} on {} …", kind.standard_name(), node.name);
         self.request(ClusterRequest::Inject { fault, lasts: FAULT_DURATION }, |reply: FaultEvidence| {
-            format!("{} {}: {}", reply.number, if reply.proven { "proven" } else { "NOT PROVEN" }, reply.what)
+            format!("{} {}: {}", reply.number, if reply.proven { "verified" } else { "NOT VERIFIED" }, reply.what)
         });
     }
 
@@ -195,11 +195,11 @@ impl Screen {
         .areas(frame.area());
         let mut text = vec![
             Span::styled(self.cluster.name.clone(), bold),
-            format!("  up {:.0} s  {} ok  {} failed  {} unknown", status.seconds, status.ok, status.fail, status.info)
+            format!("  up {:.0} s  {} ok  {} fail  {} info", status.seconds, status.ok, status.fail, status.info)
                 .into(),
         ];
         if *violated {
-            text.push(Span::styled("  A PROMISE WAS BROKEN", bold.fg(Color::Red)));
+            text.push(Span::styled("  VIOLATION FOUND", bold.fg(Color::Red)));
         }
         frame.render_widget(Line::from(text), head);
 
@@ -222,7 +222,7 @@ impl Screen {
         let last = |samples: &VecDeque<u64>| samples.back().copied().unwrap_or_default();
         for (area, samples, title) in [
             (halves[0], &self.rates, format!("{} operations/s", last(&self.rates))),
-            (halves[1], &self.latencies, format!("{:.1} ms each", last(&self.latencies) as f64 / 1e3)),
+            (halves[1], &self.latencies, format!("{:.1} ms mean latency", last(&self.latencies) as f64 / 1e3)),
         ] {
             let room = samples.len().saturating_sub(area.width.into());
             let line = Sparkline::default().data(samples.iter().skip(room).copied().collect::<Vec<_>>());
@@ -231,18 +231,19 @@ impl Screen {
 
         let listed = status.faults.iter().map(|fault| format!("fault {}: {}", fault.number, fault.what));
         let listed: Vec<String> =
-            if status.faults.is_empty() { vec!["no fault in force".into()] } else { listed.collect() };
+            if status.faults.is_empty() { vec!["no active faults".into()] } else { listed.collect() };
         frame.render_widget(Paragraph::new(listed.join("\n")), faults);
         let wrap = ratatui::widgets::Wrap { trim: true };
         frame.render_widget(Paragraph::new(self.message.as_str()).wrap(wrap), message);
         frame.render_widget(Line::styled(KEYS, Style::new().add_modifier(Modifier::DIM)), keys);
 
         if let Some(menu) = &mut self.menu {
-            let kinds = Kind::ALL.iter().map(|(kind, description)| format!("{:<15} {description}", kind.name()));
+            let kinds =
+                Kind::ALL.iter().map(|(kind, description)| format!("{:<15} {description}", kind.standard_name()));
             let area = frame.area().centered(Constraint::Percentage(90), Constraint::Percentage(80));
             let list = List::new(kinds).highlight_style(Style::new().add_modifier(Modifier::REVERSED));
             frame.render_widget(Clear, area);
-            frame.render_stateful_widget(list.block(Block::bordered().title("Enter does it, Esc doesn't")), area, menu);
+            frame.render_stateful_widget(list.block(Block::bordered().title("Enter: inject, Esc: cancel")), area, menu);
         }
     }
 }

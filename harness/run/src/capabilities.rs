@@ -11,7 +11,7 @@ use crate::clock_skew;
 /// The schedule needs a capability that the backend does not have. Faults are never skipped silently, so the run does
 /// not start.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
-#[error("this scenario's faults of {} ({}) need {}: {}", .unsupported.family, .kinds.join(", "), .unsupported.needs, .unsupported.why)]
+#[error("this scenario's faults on {} ({}) need {}: {}", .unsupported.family, .kinds.join(", "), .unsupported.needs, .unsupported.why)]
 pub struct UnsupportedFaults {
     /// The name of the backend.
     pub backend: &'static str,
@@ -69,10 +69,10 @@ pub fn families_of(kind: Kind) -> &'static [FaultFamily] {
 /// Describes the evidence that verifies faults of a family.
 pub fn evidence_description(family: FaultFamily) -> &'static str {
     match family {
-        FaultFamily::Links | FaultFamily::Frames => "datagrams over every link, and what became of each frame",
-        FaultFamily::Processes => "the processes as the kernel has them",
-        FaultFamily::Clocks => "the clocks as the process is told them, and that it asks for them",
-        FaultFamily::Disks => "calls on the disk itself, and how programs' calls ended",
+        FaultFamily::Links | FaultFamily::Frames => "probe datagrams on every link, and frame counters",
+        FaultFamily::Processes => "process states reported by the kernel",
+        FaultFamily::Clocks => "clock values and clock reads in the target's processes",
+        FaultFamily::Disks => "probe I/O on the disk, and the results of the target's system calls",
     }
 }
 

@@ -24,7 +24,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 /// The calls in progress, and the resource that locks protect.
 pub(crate) struct Clients {
-    cluster: Arc<Cluster>,
+    pub(crate) cluster: Arc<Cluster>,
     recorder: Recorder,
     progress: Progress,
     calls: Mutex<HashMap<u64, PendingCall>>,
@@ -135,7 +135,7 @@ impl Clients {
                         self.cluster.send_to_client(client, self.cluster.target.resource_answer(call, refused));
                     }
                 }
-                Err(e) => tracing::warn!("a client host was not understood: {e}"),
+                Err(e) => tracing::warn!("malformed message from a client host: {e}"),
             }
         }
     }
@@ -179,6 +179,10 @@ pub(crate) async fn run_slot(
                 }
             }
             Next::Op(op) => {
+                if let Some((client, node)) = lock(&generator).route(caller) {
+                    session.client = client;
+                    session.assign(node);
+                }
                 let completion = clients.perform(&mut session, op).await;
                 clients.cluster.scheduler.operation();
                 lock(&generator).completed(caller, &completion, began.elapsed());

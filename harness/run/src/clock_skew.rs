@@ -91,7 +91,7 @@ impl Skews {
         let all = self.active_on(host);
         let changes: Vec<_> = (1..=all.len()).flat_map(|count| changes_for_last(&all[..count])).collect();
         // A fault on this host fails with the same error, which its evidence records.
-        clocks.prepare(host, &changes).inspect_err(|e| tracing::warn!(host, "can't prepare the clocks: {e}"))
+        clocks.prepare(host, &changes).inspect_err(|e| tracing::warn!(host, "cannot prepare the clocks: {e}"))
             == Ok(true)
     }
 
@@ -256,7 +256,7 @@ mod tests {
         assert_eq!(
             change_to_heal(jump.change, ClockGroup::Monotonic, &all[..1]),
             None,
-            "a monotonic clock can't go back"
+            "a monotonic clock cannot go back"
         );
         assert_eq!(change_to_heal(rate.change, ClockGroup::Wall, &[]), Some(Change::Reset));
     }

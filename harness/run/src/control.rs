@@ -18,16 +18,22 @@ pub type ControlChannel = mpsc::Receiver<ControlRequest>;
 pub enum ControlRequest {
     /// Returns the current status.
     Status(oneshot::Sender<RunStatus>),
+    /// Returns the time since the start of the main phase.
+    Elapsed(oneshot::Sender<Duration>),
+    /// Returns the deployment's [timeout scale](duress_deploy_api::Deployment::timeout_scale).
+    TimeoutScale(oneshot::Sender<u32>),
     /// Invokes an operation on the target.
     Invoke {
         /// The operation.
         op: Op,
         /// The name of the manual session. Each session is a process that performs one operation at a time.
         session_name: String,
-        /// The node to contact first, if any.
-        node: Option<Host>,
-        /// Receives the completion, or the reason why the operation could not be invoked.
-        reply: oneshot::Sender<Result<Completion, String>>,
+        /// The index of the client host.
+        client: usize,
+        /// The index of the serving node to contact first.
+        node: usize,
+        /// Receives the completion.
+        reply: oneshot::Sender<Completion>,
     },
     /// Injects a fault.
     Inject {

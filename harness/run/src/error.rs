@@ -28,7 +28,7 @@ pub enum RunError {
     #[error("{0}")]
     Io(#[from] std::io::Error),
     /// The history could not be written completely.
-    #[error("the history can't be written to {}, so the run was ended: {source}{}", directory.display(), remedy(.source))]
+    #[error("cannot write the history to {}, so the run was aborted: {source}{}", directory.display(), remedy(.source))]
     History {
         /// The run directory.
         directory: PathBuf,
@@ -48,7 +48,7 @@ pub enum RunError {
         end: LogTail,
     },
     /// A node exited before it became ready.
-    #[error("{node} ended before it was ready; its log is {}{end}", log.display())]
+    #[error("{node} exited before it was ready; its log is {}{end}", log.display())]
     Ended {
         /// The node.
         node: Host,
@@ -73,13 +73,13 @@ pub enum RunError {
     )]
     SelfTest(String),
     /// The network was broken before any fault was injected.
-    #[error("before any fault, probes did not get through: {0}")]
+    #[error("network probes failed before any fault was injected: {0}")]
     Network(String),
     /// The target never served a request, although no fault was injected.
     #[error(
-        "no client got a good answer within {} s of deployment, before any fault{}; what clients said is in {}{end}",
+        "no operation succeeded within {} s of deployment, before any fault{}; the client log is {}{end}",
         within.as_secs(),
-        last.as_ref().map(|last| format!("; the last one got `{last}`")).unwrap_or_default(),
+        last.as_ref().map(|last| format!("; the last error was `{last}`")).unwrap_or_default(),
         log.display()
     )]
     NeverServed {
@@ -101,7 +101,7 @@ pub enum RunError {
 fn remedy(error: &std::io::Error) -> &'static str {
     match error.kind() {
         std::io::ErrorKind::StorageFull | std::io::ErrorKind::QuotaExceeded => {
-            "; make room there, or keep runs elsewhere with --out"
+            "; free some space, or choose another directory with --runs-dir"
         }
         _ => "",
     }
@@ -135,7 +135,7 @@ impl fmt::Display for LogTail {
         let lines: Vec<&str> = self.0.lines().filter(|line| !line.trim().is_empty()).collect();
         let shown = &lines[lines.len().saturating_sub(MAX_TAIL_LINES)..];
         if !shown.is_empty() {
-            f.write_str(", and ends:")?;
+            f.write_str(", which ends with:")?;
         }
         for line in shown {
             let line: String = line.chars().filter(|c| !c.is_control() || *c == '\t').take(200).collect();

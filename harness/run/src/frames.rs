@@ -35,7 +35,10 @@ impl Receiver {
             Err(e) => return Err(e),
         };
         if length > MAX_FRAME {
-            return Err(io::Error::new(io::ErrorKind::InvalidData, format!("a control frame of {length} bytes")));
+            return Err(io::Error::new(
+                io::ErrorKind::InvalidData,
+                format!("a control frame of {length} bytes exceeds the limit"),
+            ));
         }
         let mut frame = vec![0; length];
         match self.0.read_exact(&mut frame).await {

@@ -46,7 +46,7 @@ pub(crate) struct ControlHandler {
     pub(crate) stopping: AtomicBool,
 }
 
-/// How long to wait for a fault's evidence. An injection may wait for a primary, and a heal for nodes to start.
+/// How long to wait for a fault's evidence. An injection may wait for a leader, and a heal for nodes to start.
 const EVIDENCE_TIMEOUT: Duration = Duration::from_secs(30);
 /// How often to poll for evidence.
 const EVIDENCE_POLL_INTERVAL: Duration = Duration::from_millis(5);
@@ -73,32 +73,23 @@ impl ControlHandler {
                     let (handler, load) = (handler.clone(), load.as_ref().map(|load| load.rate));
                     tokio::task::spawn_blocking(move || reply.send(handler.status(load)));
                 }
-                ControlRequest::Invoke { op, session_name, node, reply } => {
-                    let first = match &node {
-                        None => Ok(0),
-                        Some(name) => {
-                            handler.cluster.node_index(name).ok_or_else(|| format!("there is no node {name}"))
-                        }
-                    };
-                    let first = match first {
-                        Ok(first) => first,
-                        Err(why) => {
-                            let _ = reply.send(Err(why));
-                            continue;
-                        }
-                    };
+                ControlRequest::Elapsed(reply) => {
+                    let _ = reply.send(handler.main.elapsed());
+                }
+                ControlRequest::TimeoutScale(reply) => {
+                    let _ = reply.send(handler.cluster.timeout_scale);
+                }
+                ControlRequest::Invoke { op, session_name, client, node, reply } => {
                     let new = || Arc::new(tokio::sync::Mutex::new(handler.clients.sessions().open(0, 0)));
                     let (session, handler) =
                         (sessions.entry(session_name).or_insert_with(new).clone(), handler.clone());
-                    let has_contact = node.is_some();
                     tokio::spawn(async move {
                         let mut session = session.lock().await;
-                        if has_contact {
-                            session.assign(first);
-                        }
+                        session.client = client;
+                        session.assign(node);
                         let completion = handler.clients.perform_manually(&mut session, op).await;
                         handler.cluster.scheduler.operation();
-                        let _ = reply.send(Ok(completion));
+                        let _ = reply.send(completion);
                     });
                 }
                 ControlRequest::Inject { fault, duration, reply } => {
@@ -148,7 +139,7 @@ impl ControlHandler {
     fn load(&self, concurrency: usize, rate: f64) -> RunningWorkload {
         let (halt, halted) = watch::channel(false);
         let mut slots = JoinSet::new();
-        let every = (rate > 0.0).then(|| Duration::from_secs_f64((concurrency as f64 / rate).min(3600.0)));
+        let every = (rate > 0.0).then(|| Duration::from_secs_f64(concurrency as f64 / rate));
         for slot in 0..concurrency {
             let session = self.clients.sessions().open(slot, slot);
             // Stagger the slots, so that a short fault can't fall into a gap between operations.
@@ -180,14 +171,16 @@ impl ControlHandler {
             // The deployed site has the final say.
             self.cluster.site.links().map_err(|unsupported| unsupported.to_string())?;
         }
-        if needs_disk(fault) && self.cluster.disk(0).is_none() {
-            return Err("the nodes' disks are plain directories here, to which nothing can be done".into());
+        if needs_disk(fault)
+            && let Some(reason) = &self.cluster.mount_error
+        {
+            return Err(format!("this cluster does not support disk faults: {reason}"));
         }
         if let Fault::Hosts { effect: action, .. } = fault
             && action.tampers()
             && self.cluster.target.tamper(0, &[], Seed(0)).is_none()
         {
-            return Err("nobody here understands what these programs say to each other".into());
+            return Err("this target does not support message tampering".into());
         }
         Ok(())
     }
@@ -199,8 +192,8 @@ impl ControlHandler {
             if let Some(Evidence { proven, what, .. }) = self.cluster.scheduler.evidence(number, stage) {
                 return FaultEvidence { number, proven, what };
             }
-            if began.elapsed() > EVIDENCE_TIMEOUT {
-                return FaultEvidence { number, proven: false, what: "nothing was measured yet".into() };
+            if began.elapsed() > self.cluster.scaled(EVIDENCE_TIMEOUT) {
+                return FaultEvidence { number, proven: false, what: "timed out waiting for evidence".into() };
             }
             tokio::time::sleep(EVIDENCE_POLL_INTERVAL).await;
         }
@@ -263,7 +256,7 @@ impl ControlHandler {
     ) -> Result<(i32, PathBuf), String> {
         static COUNT: AtomicU64 = AtomicU64::new(1);
         let mut command = VecDeque::from(command);
-        let program = command.pop_front().ok_or("there is no program to run")?;
+        let program = command.pop_front().ok_or("no program was given")?;
         std::fs::create_dir_all(folder).map_err(|e| e.to_string())?;
         let log = folder.join(format!("{}.log", COUNT.fetch_add(1, Ordering::Relaxed)));
         let spec = ProcessSpec::program(program, command, &log);
@@ -273,10 +266,13 @@ impl ControlHandler {
             if let Some(exit) = process.wait(PROGRAM_POLL_INTERVAL).map_err(|e| e.to_string())? {
                 return Ok((exit.0, log));
             }
-            if began.elapsed() >= PROGRAM_TIMEOUT || is_cancelled() || self.stopping.load(Ordering::Relaxed) {
+            if began.elapsed() >= self.cluster.scaled(PROGRAM_TIMEOUT)
+                || is_cancelled()
+                || self.stopping.load(Ordering::Relaxed)
+            {
                 let _ = process.kill();
                 let after = began.elapsed().as_secs();
-                return Err(format!("it was ended after {after} s; what it said is in {}", log.display()));
+                return Err(format!("the program was killed after {after} s; its output is in {}", log.display()));
             }
         }
     }

@@ -119,7 +119,7 @@ impl Driver<'_> {
         let Driver { plan, began, cluster, clients, nemesis, stop, summary, .. } = self;
         let ready = async {
             for node in 0..plan.config.nodes.len() {
-                cluster.wait_ready(node, plan.ready_timeout).await?;
+                cluster.wait_ready(node, cluster.ready_timeout).await?;
             }
             Ok::<_, RunError>(())
         };
@@ -139,16 +139,21 @@ impl Driver<'_> {
             nemesis.check_network().await?;
         }
         let nodes: Vec<usize> = (0..plan.config.serving_nodes).collect();
-        match unless_stopped(stop, wait_until_serving(clients, &nodes, plan.ready_timeout, Any)).await {
+        match unless_stopped(stop, wait_until_serving(clients, &nodes, cluster.ready_timeout, Any)).await {
             None => return Ok(Milestone::Interrupted),
             Some(false) => {
                 let (last, log) = (clients.last_error(), cluster.client_log(0));
-                return Err(RunError::NeverServed { within: plan.ready_timeout, last, end: LogTail::read(&log), log });
+                return Err(RunError::NeverServed {
+                    within: cluster.ready_timeout,
+                    last,
+                    end: LogTail::read(&log),
+                    log,
+                });
             }
             Some(true) => summary.serving = began.elapsed(),
         }
         if let Some(self_test) = plan.self_test {
-            let Some(tested) = unless_stopped(stop, self_test.run(clients, nodes.len(), plan.ready_timeout)).await
+            let Some(tested) = unless_stopped(stop, self_test.run(clients, nodes.len(), cluster.ready_timeout)).await
             else {
                 return Ok(Milestone::Interrupted);
             };

@@ -71,6 +71,7 @@ pub(crate) async fn wait_for_replicas(plan: &RunPlan, cluster: &Cluster, timeout
     if !cluster.target.has_log() {
         return true;
     }
+    let timeout = cluster.scaled(timeout);
     let reports = || cluster.reports().into_iter().take(plan.config.serving_nodes);
     let agreement = async {
         while !logs_agree(reports().map(|report| report.map(|report| (report.index, report.digest)))) {

@@ -128,7 +128,7 @@ impl Recorder {
                 Err(io::Error::other(format!("the disk fell more than {} events behind", self.shared.max_queued)))
             }
             Some(Ok(result)) => result,
-            Some(Err(_)) => Err(io::Error::other("the history's writer panicked")),
+            Some(Err(_)) => Err(io::Error::other("the history writer panicked")),
             None => Ok(()),
         }
     }

@@ -114,7 +114,7 @@ impl Pass<'_> {
 
     /// Reads the key until it holds `value`. Only the last read stays in the transcript.
     async fn expect(&mut self, value: i64, after: &str) -> Result<(), PassFailure> {
-        let deadline = Instant::now() + MAX_STALENESS;
+        let deadline = Instant::now() + self.clients.cluster.scaled(MAX_STALENESS);
         loop {
             let read = self.perform(Function::Read, Value::Nil).await;
             if read.outcome == Outcome::Ok && read.result == Value::Int(value) {

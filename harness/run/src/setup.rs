@@ -54,10 +54,10 @@ async fn run_recorded(
     let result = tokio::select! {
         // Panics are polled first, so that a run never completes after one.
         biased;
-        panic = panics::next() => Err(RunError::Harness(format!("a bug in Duress ended the run: it {panic}"))),
+        panic = panics::next() => Err(RunError::Harness(format!("internal error in Duress: a task {panic}"))),
         result = deploy_and_run(&mut plan, backend, target, generator, &recorder, progress, stop) => result,
         // Further events would be lost. The deployment ends with this process.
-        () = recorder.broken() => Err(RunError::Harness("the history's writer has ended".into())),
+        () = recorder.broken() => Err(RunError::Harness("the history writer has stopped".into())),
     };
     recorder.finish().map_err(|source| RunError::History { directory: plan.directory.clone(), source })?;
     result

@@ -37,7 +37,7 @@ impl Checker for Protocol {
         }
         for (problem, (count, first)) in &malformed {
             let node = run.operations[*first].client.as_ref().map_or("a node", |client| client.node.as_str());
-            violations.push(format!("{node}: {problem} ({} in all)", text::count(*count, "time")));
+            violations.push(format!("{node}: {problem} ({} in total)", text::count(*count, "time")));
         }
         let bad_replies: usize = malformed.values().map(|(count, _)| count).sum();
         let replies = requests(run).filter(|operation| operation.outcome == Outcome::Ok).count() + bad_replies;

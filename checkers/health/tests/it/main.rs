@@ -1,3 +1,4 @@
 //! The health checkers on small histories.
 
 mod cases;
+mod outages;

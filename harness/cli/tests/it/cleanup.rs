@@ -112,7 +112,7 @@ fn a_skew_whose_holders_are_both_killed_is_undone() {
         assert!(!skewed(&victim, journal));
         assert!(skewed(&other, journal), "that of a living controller stays");
         let (code, text) = run_command(&["cleanup"], journal);
-        assert!(code == Some(0) && text.contains("nothing is left"), "{text}");
+        assert!(code == Some(0) && text.contains("nothing to clean up"), "{text}");
         drop(healthy);
         wait_until("the other is true again", || !skewed(&other, journal));
     });
@@ -165,12 +165,12 @@ fn ignores_foreign_files() {
         let (code, text) = run_command(&["cleanup"], parent.path());
         assert_eq!((code, text.matches("left alone").count()), (Some(0), 4), "{text}");
         assert!(
-            precious.exists() && text.contains("no control group") && text.contains("doesn't bear our name"),
+            precious.exists() && text.contains("not a control group") && text.contains("Duress's prefix"),
             "{text}"
         );
         // A journal in a world-writable directory is not trusted.
         std::fs::set_permissions(&journal, std::os::unix::fs::PermissionsExt::from_mode(0o777)).unwrap();
         let (code, text) = run_command(&["cleanup"], parent.path());
-        assert!(code == Some(254) && text.contains("open to others"), "{text}");
+        assert!(code == Some(254) && text.contains("accessible to other users"), "{text}");
     });
 }

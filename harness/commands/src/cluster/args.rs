@@ -27,9 +27,9 @@ pub(crate) struct ClusterArgs {
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct OutputArgs {
     /// Output format
-    #[arg(long, short = 'o', value_name = "FORMAT", value_enum, default_value_t)]
-    pub(crate) output: OutputFormat,
-    /// The same as -o json
+    #[arg(long, alias = "output", short_alias = 'o', value_name = "FORMAT", value_enum, default_value_t)]
+    pub(crate) format: OutputFormat,
+    /// Short for --format json
     #[arg(long)]
     pub(crate) json: bool,
 }
@@ -56,7 +56,7 @@ impl ClusterArgs {
 
 impl OutputArgs {
     pub(crate) fn is_wide(&self) -> bool {
-        self.output == OutputFormat::Wide
+        self.format == OutputFormat::Wide
     }
 
     /// Prints `object` as JSON or YAML, or calls `print_text` for the table formats.
@@ -65,12 +65,12 @@ impl OutputArgs {
         object: &impl json::CommandOutput,
         print_text: impl FnOnce(),
     ) -> Result<ExitCode, Failure> {
-        match self.output {
+        match self.format {
             OutputFormat::Yaml => {
                 let text = serde_yaml::to_string(&console::object(None, object));
-                print!("{}", text.map_err(|e| Failure::infrastructure("that can't be written as YAML", e))?);
+                print!("{}", text.map_err(|e| Failure::infrastructure("cannot write the output as YAML", e))?);
             }
-            _ if self.json || self.output == OutputFormat::Json => console::json(None, object),
+            _ if self.json || self.format == OutputFormat::Json => console::json(None, object),
             _ => print_text(),
         }
         Ok(ExitCode::SUCCESS)

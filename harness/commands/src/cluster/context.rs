@@ -27,7 +27,7 @@ pub(crate) fn context(command: &ContextCommand) -> Result<ExitCode, Failure> {
         ContextCommand::Use { name } => {
             let name = name.as_deref().unwrap_or_default();
             if !name.is_empty() && RegisteredCluster::named(name)?.is_none() {
-                return Err(Failure::Usage(format!("there is no cluster {name}: see `{} ps`", program::name())));
+                return Err(Failure::Usage(format!("no cluster is named {name}; see `{} ps`", program::name())));
             }
             registry::set_context(name)?;
             Ok(ExitCode::SUCCESS)

@@ -69,10 +69,10 @@ pub(crate) fn down(args: &DownArgs) -> Result<ExitCode, Failure> {
             if results.is_none() || !cluster.has_completed() {
                 println!("{}: {}", cluster.name, cluster.exit_reason());
             }
-            println!("{} is down; what happened is in {}", cluster.name, cluster.directory.display());
+            println!("{} stopped\nRun directory: {}", cluster.name, cluster.directory.display());
         }
         if stopped.is_empty() {
-            println!("there is none");
+            println!("no cluster to stop");
         }
     })?;
     Ok(code)

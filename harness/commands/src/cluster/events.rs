@@ -51,11 +51,11 @@ pub(crate) fn events(args: &EventsArgs) -> Result<ExitCode, Failure> {
 fn describe(event: &EventKind) -> Option<String> {
     Some(match event {
         EventKind::Fault(fault) => {
-            let word = if fault.stage == Stage::Start { "begins" } else { "is healed" };
+            let word = if fault.stage == Stage::Start { "injected" } else { "healed" };
             format!("fault {} {word}: {}", fault.fault, fault.what)
         }
         EventKind::Evidence(evidence) => {
-            let word = if evidence.proven { "proven" } else { "NOT PROVEN" };
+            let word = if evidence.proven { "verified" } else { "NOT VERIFIED" };
             format!("fault {}: {word}: {}", evidence.fault, evidence.what)
         }
         EventKind::Observation(report) => {
@@ -63,8 +63,8 @@ fn describe(event: &EventKind) -> Option<String> {
             format!("{} is {}{term}", report.node, report.role.as_ref()?)
         }
         EventKind::Fact(fact) => format!("{}: {} {}", fact.node, fact.what, fact.value),
-        EventKind::Phase { phase: Phase::Main } => "it serves".into(),
-        EventKind::Phase { phase: Phase::Recovery } => "it goes down: everything is healed".into(),
+        EventKind::Phase { phase: Phase::Main } => "the cluster is ready".into(),
+        EventKind::Phase { phase: Phase::Recovery } => "shutting down: healing all faults".into(),
         _ => return None,
     })
 }

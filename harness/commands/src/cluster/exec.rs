@@ -29,8 +29,8 @@ pub(crate) struct ExecArgs {
 pub(crate) fn exec(args: &ExecArgs) -> Result<ExitCode, Failure> {
     let request = ClusterRequest::Execute { host: args.node.as_str().into(), command: args.command.clone() };
     let (status, log): (i32, Vec<u8>) = args.cluster_args.cluster()?.request(&request)?;
-    let output =
-        std::fs::read(OsString::from_vec(log)).map_err(|e| Failure::infrastructure("what it said is lost", e))?;
+    let output = std::fs::read(OsString::from_vec(log))
+        .map_err(|e| Failure::infrastructure("cannot read the program's output", e))?;
     let status = ExitStatus::from_raw(status);
     let code = status.code().or(status.signal().map(|signal| 128 + signal)).unwrap_or(1);
     let object = json::ExecOutput { exit: code, said: String::from_utf8_lossy(&output).into_owned() };

@@ -2,6 +2,7 @@
 
 use std::process::ExitCode;
 
+use clap::builder::{PossibleValue, PossibleValuesParser};
 use clap::{Args, Subcommand};
 use duress_engine::{Failure, program, scenario};
 use duress_fault::Kind;
@@ -19,14 +20,16 @@ use crate::json;
 pub(crate) const EXAMPLES: &str = "\
 Examples:
   duress fault add partition 'n1,n2 | n3,n4,n5' --for 10s
-  duress fault add partition primary-alone
+  duress fault add partition leader-alone
   duress fault add clock-jump n1 --set by=500ms
   duress fault add loss halves --set share=20%
   duress fault ls
-  duress heal 3                                  or all of them: duress heal --all
+  # Heal fault 3, or all faults
+  duress heal 3
+  duress heal --all
 
-Kinds and whom they hit are those of scenarios: `duress list faults`, `selectors` and `grudges`. A fault
-ends by itself after --for, also if nobody is there any more.";
+See `duress list faults`, `duress list selectors` and `duress list grudges`.
+A fault heals automatically after --for, even if you have disconnected.";
 
 /// By default a manual fault heals after this time, even if the user has disconnected.
 const DEFAULT_DURATION: &str = "5m";
@@ -42,17 +45,24 @@ pub(crate) enum FaultSubcommand {
 
 #[derive(Debug, Args)]
 pub(crate) struct AddArgs {
-    /// The fault kind: partition, loss, crash, clock-jump, … (`duress list faults`)
-    #[arg(value_parser = clap::builder::PossibleValuesParser::new(Kind::ALL.iter().map(|(kind, _)| kind.name())), hide_possible_values = true)]
+    /// The fault kind: partition, loss, kill, clock-jump, … (`duress list faults`)
+    #[arg(value_parser = kinds(), hide_possible_values = true)]
     kind: String,
     /// The affected hosts or links: sides such as 'n1 | n2,n3', a grudge, hosts such as n1,n2, or a selector such as
-    /// primary
+    /// leader
+    #[arg(value_name = "HOSTS")]
     whom: Option<String>,
     /// Fault parameters in scenario syntax: by=500ms, share=20%
     #[arg(long, value_name = "KEY=VALUE")]
     set: Vec<String>,
     #[command(flatten)]
     options: InjectArgs,
+}
+
+fn kinds() -> PossibleValuesParser {
+    PossibleValuesParser::new(
+        Kind::ALL.iter().map(|(kind, _)| PossibleValue::new(kind.standard_name()).alias(kind.name())),
+    )
 }
 
 // Options shared by the commands that inject faults.
@@ -81,7 +91,7 @@ pub(crate) fn faults(command: &FaultSubcommand) -> Result<ExitCode, Failure> {
                     println!("{:>4}  {}", fault.number, fault.what);
                 }
                 if status.faults.is_empty() {
-                    println!("none");
+                    println!("no active faults");
                 }
             };
             cluster_args
@@ -105,15 +115,16 @@ fn inject(fault: &Value, options: &InjectArgs) -> Result<ExitCode, Failure> {
     // Validate locally, so that reporting an error needs no request to the cluster.
     let checked = scenario.fault(&text, "the fault").map_err(|error| Failure::Usage(error.to_string()))?;
     if options.dry_run {
-        println!("would have {} suffer {} for {}: {text}", cluster.name, checked.kind().name(), options.lasts);
+        println!("{}: would inject {} for {}: {text}", cluster.name, checked.kind().standard_name(), options.lasts);
         return Ok(ExitCode::SUCCESS);
     }
     let injected: FaultEvidence = cluster.request(&ClusterRequest::Inject { fault: text, lasts: duration })?;
-    let heals = format!("heals in {}, or with `{} heal {}`", options.lasts, program::name(), injected.number);
+    let heals = format!("The fault heals in {}, or with `{} heal {}`", options.lasts, program::name(), injected.number);
     print_evidence(
         &options.cluster_args,
         &json::FaultOutput { faults: Some(vec![injected.clone()]), in_force: None },
         &[injected],
+        "injected",
         &heals,
     )
 }
@@ -123,11 +134,13 @@ pub(super) fn print_evidence(
     cluster_args: &ClusterArgs,
     output: &impl json::CommandOutput,
     results: &[FaultEvidence],
+    verb: &str,
     footer: &str,
 ) -> Result<ExitCode, Failure> {
     cluster_args.format.print(output, || {
         for FaultEvidence { number, proven: verified, what: description } in results {
-            println!("{number:>4}  {}: {description}", if *verified { "proven" } else { "NOT PROVEN" });
+            let state = if *verified { format!("{verb} and verified") } else { "NOT VERIFIED".into() };
+            println!("Fault {number} {state}: {description}");
         }
         println!("{footer}");
     })?;
@@ -137,7 +150,7 @@ pub(super) fn print_evidence(
 // Arguments of `kill`, `pause` and `power`.
 #[derive(Debug, Args)]
 pub(crate) struct HostFaultArgs {
-    /// Hosts, such as n1 or n1,n2, or a selector such as primary
+    /// Hosts, such as n1 or n1,n2, or a selector such as leader
     #[arg(value_name = "NODE")]
     who: String,
     #[command(flatten)]
@@ -148,7 +161,7 @@ pub(crate) struct HostFaultArgs {
 pub(crate) fn inject_on_hosts(kind: Kind, args: &HostFaultArgs) -> Result<ExitCode, Failure> {
     let hosts: Vec<&str> = args.who.split(',').collect();
     let hosts = if let [one] = hosts[..] { one.into() } else { json!(hosts) };
-    inject(&json!({ kind.name(): hosts }), &args.options)
+    inject(&json!({ kind.standard_name(): hosts }), &args.options)
 }
 
 #[derive(Debug, Args)]

@@ -30,14 +30,16 @@ pub(crate) fn heal(args: &HealArgs) -> Result<ExitCode, Failure> {
     let cluster = args.cluster_args.cluster()?;
     let healed: Vec<FaultEvidence> = cluster.request(&ClusterRequest::Heal { faults: args.faults.clone() })?;
     let footer = match healed.len() {
-        0 => "nothing of that was in force".to_owned(),
+        0 => "no matching fault is active".to_owned(),
         _ => match recovery(engine(), &cluster)? {
             Recovery::NotProbed => "healed".into(),
-            Recovery::Recovered(after) => format!("it serves: a write was answered {after:.1?} after the heal"),
-            Recovery::TimedOut => "it does not serve yet, after 10 s".into(),
+            Recovery::Recovered(after) => {
+                format!("The cluster is serving: a write succeeded {after:.1?} after the heal")
+            }
+            Recovery::TimedOut(timeout) => format!("The cluster is not serving: no write succeeded within {timeout:?}"),
         },
     };
-    print_evidence(&args.cluster_args, &json::HealOutput { faults: healed.clone() }, &healed, &footer)
+    print_evidence(&args.cluster_args, &json::HealOutput { faults: healed.clone() }, &healed, "healed", &footer)
 }
 
 // Arguments of `restart`, `join` and `resume`.
@@ -63,7 +65,7 @@ pub(crate) fn heal_node(kinds: &[Kind], args: &HealNodeArgs) -> Result<ExitCode,
         .filter(|fault| is_selected(&fault.kind) && fault.hosts.iter().any(|host| *host == args.node));
     let faults: Vec<u64> = hits.map(|fault| fault.number).collect();
     if faults.is_empty() {
-        let message = format!("{} is not held down by hand", args.node);
+        let message = format!("{} has no matching active fault", args.node);
         return args.cluster_args.format.print(&json::HealOutput { faults: Vec::new() }, || println!("{message}"));
     }
     let healed: Vec<FaultEvidence> = cluster.request(&ClusterRequest::Heal { faults })?;
@@ -71,6 +73,7 @@ pub(crate) fn heal_node(kinds: &[Kind], args: &HealNodeArgs) -> Result<ExitCode,
         &args.cluster_args,
         &json::HealOutput { faults: healed.clone() },
         &healed,
-        &format!("{} is back", args.node),
+        "healed",
+        &format!("{} is running again", args.node),
     )
 }

@@ -26,10 +26,17 @@ pub(crate) enum KvCommand {
         #[command(flatten)]
         args: OperationArgs,
     },
+    /// Delete a key
+    #[command(alias = "del")]
+    Delete {
+        key: String,
+        #[command(flatten)]
+        args: OperationArgs,
+    },
     /// Write TO if the register holds FROM
     Cas {
         key: String,
-        /// The expected value; `nil` stands for a register that was never written
+        /// The expected value; `nil` stands for a missing key
         #[arg(value_parser = value, allow_negative_numbers = true)]
         from: Value,
         #[arg(value_parser = value, allow_negative_numbers = true)]
@@ -61,6 +68,8 @@ pub(crate) fn kv(args: &KvCommand) -> Result<ExitCode, Failure> {
     match args {
         KvCommand::Get { key, args } => args.invoke_and_print(RegisterOp::Read.on(key.as_str())),
         KvCommand::Put { key, value, args } => args.invoke_and_print(RegisterOp::Write(value.clone()).on(key.as_str())),
+        // A missing key reads as nil, so every register checker understands a deletion as a write of nil.
+        KvCommand::Delete { key, args } => args.invoke_and_print(RegisterOp::Write(Value::Nil).on(key.as_str())),
         KvCommand::Cas { key, from, to, literal, args } => {
             let is_unset = !literal && matches!(from, Value::Text(text) if text == "nil");
             let from = if is_unset { Value::Nil } else { from.clone() };
@@ -72,7 +81,7 @@ pub(crate) fn kv(args: &KvCommand) -> Result<ExitCode, Failure> {
                 let read = args.completion(RegisterOp::Read.on(key.as_str()))?;
                 let now = format_completion(&read);
                 if last.as_ref() != Some(&now) {
-                    println!("{now}");
+                    args.print(&read)?;
                     last = Some(now);
                 }
                 std::thread::sleep(WATCH_INTERVAL);

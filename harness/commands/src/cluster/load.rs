@@ -5,6 +5,7 @@ use std::process::ExitCode;
 use clap::Subcommand;
 use duress_engine::Failure;
 use duress_operate::protocol::ClusterRequest;
+use duress_scenario::Load;
 
 use super::args::ClusterArgs;
 
@@ -14,7 +15,7 @@ use crate::json;
 pub(crate) enum LoadCommand {
     /// Start the scenario's workload
     Start {
-        /// Total operations per second [default: unlimited]
+        /// Total operations per second [default: the scenario's rate, else unlimited]
         #[arg(long, value_name = "N", value_parser = rate)]
         rate: Option<f64>,
         #[command(flatten)]
@@ -25,14 +26,14 @@ pub(crate) enum LoadCommand {
 }
 
 fn rate(text: &str) -> Result<f64, String> {
-    let rate = text.parse().ok().filter(|rate: &f64| rate.is_finite() && *rate > 0.0 && *rate <= 1e6);
-    rate.ok_or_else(|| "a rate is a number above 0, at most a million".into())
+    let rate = text.parse().ok().filter(|rate: &f64| Load::RATES.contains(rate));
+    rate.ok_or_else(|| "the rate must be from 0.01 to 1000000 operations per second".into())
 }
 
 pub(crate) fn load(command: &LoadCommand) -> Result<ExitCode, Failure> {
     let (cluster_args, rate, message) = match command {
-        LoadCommand::Start { rate, cluster_args } => (cluster_args, Some(rate.unwrap_or(0.0)), "clients are at work"),
-        LoadCommand::Stop(cluster_args) => (cluster_args, None, "clients have stopped"),
+        LoadCommand::Start { rate, cluster_args } => (cluster_args, Some(rate.unwrap_or(0.0)), "load started"),
+        LoadCommand::Stop(cluster_args) => (cluster_args, None, "load stopped"),
     };
     cluster_args.cluster()?.request::<()>(&ClusterRequest::Load { rate })?;
     cluster_args.format.print(&json::LoadOutput { rate }, || println!("{message}"))

@@ -8,7 +8,7 @@ use duress_checker_api::LockOp;
 use duress_core::history::Outcome;
 use duress_engine::{Failure, scenario, signals};
 
-use super::operation::{OperationArgs, format_completion};
+use super::operation::OperationArgs;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum LockCommand {
@@ -52,7 +52,7 @@ pub(crate) fn lock(args: &LockCommand) -> Result<ExitCode, Failure> {
         LockCommand::Hold { lock, lease, args } => {
             let lease_ms = ms(lease)?;
             let granted = args.completion(LockOp::Acquire { lease_ms }.on(lock.as_str()))?;
-            println!("{}", format_completion(&granted));
+            args.print(&granted)?;
             let (Outcome::Ok, Some(token)) = (granted.outcome, granted.result.as_u64()) else {
                 return Ok(ExitCode::FAILURE);
             };
@@ -64,7 +64,8 @@ pub(crate) fn lock(args: &LockCommand) -> Result<ExitCode, Failure> {
             while stopped.recv_timeout(Duration::from_millis(lease_ms / 2)).is_err() {
                 let renewed = args.completion(LockOp::Renew { token, lease_ms }.on(lock.as_str()))?;
                 if renewed.outcome != Outcome::Ok {
-                    println!("lost: {}", format_completion(&renewed));
+                    eprintln!("the lock was lost");
+                    args.print(&renewed)?;
                     return Ok(ExitCode::FAILURE);
                 }
             }

@@ -37,7 +37,7 @@ pub(crate) fn logs(args: &LogsArgs) -> Result<ExitCode, Failure> {
     };
     let mut tails = selected.map(|name| Ok((name, Tail::open(&path(name))?))).collect::<Result<Vec<_>, Failure>>()?;
     if tails.is_empty() {
-        return Err(Failure::Usage(format!("there is no node {}", args.node.as_deref().unwrap_or_default())));
+        return Err(Failure::Usage(format!("no node is named {}", args.node.as_deref().unwrap_or_default())));
     }
     let (several, mut last) = (tails.len() > 1, args.tail);
     let since = args.since.as_ref().map(|text| scenario::duration("--since", text)).transpose()?;

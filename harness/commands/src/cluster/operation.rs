@@ -16,9 +16,12 @@ use crate::json;
 pub(crate) struct OperationArgs {
     #[command(flatten)]
     cluster_args: ClusterArgs,
-    /// Contact this node first
+    /// The node to send the request to; the client may be redirected [default: the first node]
     #[arg(long)]
     node: Option<String>,
+    /// The client host to send the request from [default: c1]
+    #[arg(long, value_name = "HOST")]
+    client_host: Option<String>,
     /// The client's name; each client has one operation in flight at a time
     #[arg(long = "as", value_name = "CLIENT", default_value = "operator")]
     who: String,
@@ -27,15 +30,19 @@ pub(crate) struct OperationArgs {
 impl OperationArgs {
     pub(super) fn completion(&self, op: Op) -> Result<Completion, Failure> {
         let node = self.node.as_ref().map(Into::into);
-        self.cluster_args.cluster()?.request(&ClusterRequest::Invoke { op, who: self.who.clone(), node })
+        let client_host = self.client_host.as_ref().map(Into::into);
+        self.cluster_args.cluster()?.request(&ClusterRequest::Invoke { op, who: self.who.clone(), node, client_host })
+    }
+
+    pub(super) fn print(&self, completion: &Completion) -> Result<ExitCode, Failure> {
+        let output = json::OperationOutput { completion: completion.clone() };
+        self.cluster_args.format.print(&output, || println!("{}", format_completion(completion)))
     }
 
     /// Invokes an operation and prints its result. The exit code is 0 only if it completes with `ok`.
     pub(super) fn invoke_and_print(&self, op: Op) -> Result<ExitCode, Failure> {
         let completion = self.completion(op)?;
-        self.cluster_args.format.print(&json::OperationOutput { completion: completion.clone() }, || {
-            println!("{}", format_completion(&completion))
-        })?;
+        self.print(&completion)?;
         Ok(match completion.outcome {
             Outcome::Ok => ExitCode::SUCCESS,
             Outcome::Fail => ExitCode::FAILURE,
@@ -50,7 +57,7 @@ pub(super) fn format_completion(completion: &Completion) -> String {
     match completion.outcome {
         Outcome::Ok if completion.result.is_nil() && !completion.op.f.is_read() => format!("ok{by}"),
         Outcome::Ok => format!("{}{by}", completion.result),
-        Outcome::Fail => format!("it did not happen: {reason}{by}"),
-        Outcome::Info => format!("nobody knows whether it happened: {reason}{by}"),
+        Outcome::Fail => format!("fail: {reason}{by}"),
+        Outcome::Info => format!("info (indeterminate): {reason}{by}"),
     }
 }

@@ -25,7 +25,7 @@ pub(crate) fn ps(format: &OutputArgs) -> Result<ExitCode, Failure> {
     };
     format.print(&json::PsOutput { clusters: all.iter().map(object).collect() }, || {
         if all.is_empty() {
-            return println!("no cluster is kept; `{} up -d` starts one", program::name());
+            return println!("no clusters; start one with `{} up -d`", program::name());
         }
         let mut table = Builder::default();
         table.push_record(["", "name", "scenario", "state"]);

@@ -1,4 +1,4 @@
-//! `duress record`: prints a cluster's manual faults as a scenario.
+//! `duress record`: prints a cluster's manual faults, operations and load as a scenario.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -22,10 +22,12 @@ pub(crate) struct RecordArgs {
     json: bool,
 }
 
-/// Prints a scenario that repeats the manual faults.
+/// Prints a scenario that repeats the manual faults, operations and load.
 pub(crate) fn record(args: &RecordArgs) -> Result<ExitCode, Failure> {
     let directory = match &args.run {
-        Some(path) => RunDir::open(path).map_err(|e| Failure::Usage(format!("{} is no run: {e}", path.display())))?,
+        Some(path) => {
+            RunDir::open(path).map_err(|e| Failure::Usage(format!("{} is not a run directory: {e}", path.display())))?
+        }
         None => RegisteredCluster::resolve(args.cluster.as_deref())?.run()?,
     };
     let scenario = duress_operate::recording::to_scenario(engine(), &directory)?;

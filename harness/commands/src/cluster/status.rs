@@ -65,12 +65,12 @@ fn render(name: &str, snapshot: &RunStatus, violated: bool, rate: Option<f64>, w
     snapshot.nodes.iter().for_each(|node| table.push_record(cells(node, wide)));
     let rate = rate.map_or(String::new(), |rate| format!(", {rate:.0}/s now"));
     let clients = match snapshot.load {
-        None => "no clients at work".to_owned(),
-        Some(0.0) => "clients at work".into(),
-        Some(rate) => format!("clients at work, {rate} operations/s wanted"),
+        None => "no load".to_owned(),
+        Some(0.0) => "load running".into(),
+        Some(rate) => format!("load {rate} ops/s"),
     };
     let mut text = format!(
-        "{name}: up for {:.0} s; {} operations ok, {} failed, {} unknown{rate}; {clients}\n\n{}\n\n",
+        "{name}: up {:.0} s; {} ok, {} fail, {} info{rate}; {clients}\n\n{}\n\n",
         snapshot.seconds,
         snapshot.ok,
         snapshot.fail,
@@ -81,10 +81,10 @@ fn render(name: &str, snapshot: &RunStatus, violated: bool, rate: Option<f64>, w
         text += &format!("fault {}: {}\n", fault.number, fault.what);
     }
     if snapshot.faults.is_empty() {
-        text += "no fault in force\n";
+        text += "no active faults\n";
     }
     if violated {
-        text += "A PROMISE WAS BROKEN: the answers so far contradict each other; `duress down` tells how\n";
+        text += "VIOLATION FOUND: run `duress down` to see the counterexample\n";
     }
     text
 }

@@ -18,13 +18,15 @@ use crate::{backends, console, options};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
-  duress up -d                                   five Paxos nodes, which stay up until `duress down`
+  # Start five Paxos nodes, which run until `duress down`
+  duress up -d
+  # Start the cluster of a scenario
   duress up -d --name drill examples/atc-split-brain.yaml
-  duress up --target quorum --nodes 3            in the foreground; Ctrl-C ends it
-  duress kv put x 1 && duress fault add partition 'n1,n2 | n3,n4,n5' --for 10s && duress status
+  # Run in the foreground until Ctrl-C
+  duress up --target quorum --nodes 3
 
-It begins without faults and without clients at work: both are asked for by hand. Everything that
-happens is recorded, and judged when it goes down.";
+The cluster starts without load or faults: use `duress load start` and
+`duress fault add`. `duress down` checks the recorded history.";
 
 #[derive(Debug, Args)]
 pub(crate) struct UpArgs {
@@ -34,7 +36,7 @@ pub(crate) struct UpArgs {
     #[arg(long, value_parser = registry::name)]
     name: Option<String>,
     /// The backend to run on
-    #[arg(long, value_name = "WORLD", default_value = engine().default_backend(), value_parser = backends::real())]
+    #[arg(long = "backend", alias = "world", value_name = "BACKEND", default_value = engine().default_backend(), value_parser = backends::real())]
     world: String,
     /// Run in the background, and return once the cluster is ready
     #[arg(long, short)]
@@ -42,7 +44,7 @@ pub(crate) struct UpArgs {
     /// Describe the cluster without starting it
     #[arg(long)]
     dry_run: bool,
-    /// Don't ask before processes are started on other machines
+    /// Start processes on remote hosts without confirmation
     #[arg(long, short)]
     yes: bool,
 }
@@ -51,15 +53,15 @@ pub(crate) struct UpArgs {
 fn confirm(remote_effects: Option<String>, yes: bool) -> Result<(), Failure> {
     let Some(remote_effects) = remote_effects.filter(|_| !yes) else { return Ok(()) };
     if !std::io::stdin().is_terminal() {
-        return Err(Failure::Usage(format!("this {remote_effects}; say --yes if it may")));
+        return Err(Failure::Usage(format!("this command {remote_effects}; confirm with --yes")));
     }
-    eprint!("This {remote_effects}, until `{} down`. Go on? [y/N] ", program::name());
+    eprint!("This command {remote_effects}, until `{} down`. Continue? [y/N] ", program::name());
     let mut answer = String::new();
-    std::io::stdin().read_line(&mut answer).map_err(|e| Failure::infrastructure("can't read the answer", e))?;
+    std::io::stdin().read_line(&mut answer).map_err(|e| Failure::infrastructure("cannot read the answer", e))?;
     if answer.trim().to_lowercase().starts_with('y') {
         Ok(())
     } else {
-        Err(Failure::Usage("nothing was started".into()))
+        Err(Failure::Usage("cancelled; nothing was started".into()))
     }
 }
 
@@ -81,21 +83,22 @@ pub(crate) fn up(args: &UpArgs) -> Result<ExitCode, Failure> {
     let output = json::UpOutput { name: name.to_string() };
     if let Some(existing) = RegisteredCluster::named(&name)? {
         if existing.is_up() && existing.scenario != scenario.name {
-            let message = format!("{name} is up already, of {}; choose another --name", existing.scenario);
+            let message =
+                format!("{name} is already running the scenario {}; choose another --name", existing.scenario);
             return Err(Failure::Usage(message));
         }
         if existing.is_up() {
             if args.scenario_args.json {
                 console::json(Some(&scenario), &output)
             } else {
-                println!("{name} is up already")
+                println!("{name} is already running")
             }
             return Ok(ExitCode::SUCCESS);
         }
     }
     let backend = real::backend(engine(), &args.world)?;
     real::check(engine(), backend, &scenario)?;
-    let description = scenario::describe_with(&scenario, "faults by hand");
+    let description = scenario::describe_with(&scenario, "manual faults");
     if args.dry_run {
         println!("would start {name}: {description}");
         return Ok(ExitCode::SUCCESS);
@@ -103,10 +106,10 @@ pub(crate) fn up(args: &UpArgs) -> Result<ExitCode, Failure> {
     confirm(backend.beyond(&scenario.hosts), args.yes)?;
     let directory = daemon::create_run(engine(), &scenario, &args.scenario_args.out)?;
     if !args.scenario_args.json {
-        println!("{description}\nkept in {}", directory.path().display());
+        println!("{description}\nRun directory: {}", directory.path().display());
     }
     if !args.detach {
-        println!("{name} goes down with Ctrl-C or `{} down`", program::name());
+        println!("Stop {name} with Ctrl-C or `{} down`", program::name());
         return run_until_stopped(
             &directory,
             &name,
@@ -118,14 +121,14 @@ pub(crate) fn up(args: &UpArgs) -> Result<ExitCode, Failure> {
     if args.scenario_args.json {
         console::json(Some(&scenario), &output);
     } else {
-        println!("{name} serves; `{} down` ends it", program::name());
+        println!("{name} is ready; stop it with `{} down`", program::name());
     }
     Ok(ExitCode::SUCCESS)
 }
 
 /// The entry point of the background daemon.
 pub(crate) fn run_daemon(args: &DaemonArgs) -> Result<ExitCode, Failure> {
-    let directory = RunDir::open(&args.run).map_err(|e| Failure::infrastructure("there is no such run", e))?;
+    let directory = RunDir::open(&args.run).map_err(|e| Failure::infrastructure("cannot open the run directory", e))?;
     // Start a new session, so that the daemon survives the user's logout.
     let _ = nix::unistd::setsid();
     run_until_stopped(&directory, &args.name, &args.world, DaemonMode::Background)
@@ -134,6 +137,7 @@ pub(crate) fn run_daemon(args: &DaemonArgs) -> Result<ExitCode, Failure> {
 /// Runs the cluster until it is stopped, and prints its verdict.
 fn run_until_stopped(directory: &RunDir, name: &str, world: &str, mode: DaemonMode) -> Result<ExitCode, Failure> {
     let checked = daemon::run_cluster(engine(), directory, name, world, mode)?;
-    print!("{}", terminal::summary(&checked.results, &checked.facts, None, console::options()));
+    let facts = if console::options().verbose { checked.facts.clone() } else { checked.notable_facts() };
+    print!("{}", terminal::summary(&checked.results, &facts, None, console::options()));
     Ok(exit::code_for(daemon::shutdown_verdict(&checked.results)))
 }

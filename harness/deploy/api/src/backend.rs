@@ -11,7 +11,7 @@ use crate::{Deployment, Error, FaultFamily, HostSpec, Placement, UnsupportedFami
 
 /// A provider of hosts on which clusters are deployed.
 pub trait Backend: Sync {
-    /// The backend's one-word name, as given to `--world`.
+    /// The backend's one-word name, as given to `--backend`.
     fn name(&self) -> &'static str;
 
     /// A short description of the backend.

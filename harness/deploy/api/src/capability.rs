@@ -26,7 +26,7 @@ impl FaultFamily {
 }
 
 impl fmt::Display for FaultFamily {
-    /// A plural noun that fits after "faults of".
+    /// A plural noun that fits after "faults on".
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             FaultFamily::Links => "links",
@@ -40,7 +40,7 @@ impl fmt::Display for FaultFamily {
 
 /// A backend does not support a fault family, in this environment or at all.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-#[error("faults of {family} need {needs}: {why}")]
+#[error("faults on {family} need {needs}: {why}")]
 pub struct UnsupportedFamily {
     /// The unsupported family.
     pub family: FaultFamily,

@@ -58,6 +58,11 @@ pub trait Deployment: Send + Sync + fmt::Debug {
         None
     }
 
+    /// The factor by which the harness extends its own timeouts. Above 1 for slow hosts, such as emulated VMs.
+    fn timeout_scale(&self) -> u32 {
+        1
+    }
+
     /// Annotates the packet capture, if there is one, for example with the fault being injected.
     fn note(&self, _text: &str) {}
 

@@ -91,7 +91,7 @@ impl Placement {
         match self.size == HostSize::default() {
             true => Ok(()),
             false => {
-                Err(Error::failed("the size of hosts (`memory_mb`, `cpus`) takes `--world docker` or `--world vm`"))
+                Err(Error::failed("`hosts.memory_mb` and `hosts.cpus` require `--backend docker` or `--backend vm`"))
             }
         }
     }
@@ -103,7 +103,7 @@ impl Placement {
     pub fn reject_kernel_clocks(&self) -> Result<(), Error> {
         match self.clocks {
             ClockScope::Process => Ok(()),
-            ClockScope::Machine => Err(Error::failed("`hosts: {clocks: machine}` takes `--world vm`")),
+            ClockScope::Machine => Err(Error::failed("`hosts: {clocks: machine}` requires `--backend vm`")),
         }
     }
 
@@ -115,7 +115,8 @@ impl Placement {
         match self.images.first() {
             None => Ok(()),
             Some(HostImage { host, image, .. }) => {
-                let message = format!("{host} runs in the image {image}, which takes containers: add `--world docker`");
+                let message =
+                    format!("{host} runs in the image {image}, which requires containers; add `--backend docker`");
                 Err(Error::failed(message))
             }
         }

@@ -223,7 +223,7 @@ impl fmt::Display for Rule {
             (self.loss, "loss"),
             (self.duplicate, "duplication"),
             (self.corrupt, "corruption"),
-            (self.corrupt_unnoticed, "unnoticed corruption"),
+            (self.corrupt_unnoticed, "undetected corruption"),
         ] {
             if ppm > 0 {
                 parts.push(format!("{name} of {}", share(ppm)));

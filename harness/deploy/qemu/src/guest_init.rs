@@ -32,10 +32,10 @@ const COMPRESSED: u32 = 4;
 /// If this process is not PID 1.
 pub fn run_guest_init() -> io::Result<()> {
     if getpid().as_raw() != 1 {
-        return Err(io::Error::other("only the first process of a virtual machine does this"));
+        return Err(io::Error::other("this command must run as PID 1 of a virtual machine"));
     }
     if let Err(error) = serve() {
-        eprintln!("duress: this machine is of no use: {error}");
+        eprintln!("duress: guest initialization failed: {error}");
     }
     // No data needs to be saved.
     reboot(RebootMode::RB_POWER_OFF).map(|never| match never {}).map_err(io::Error::from)
@@ -79,7 +79,7 @@ fn serve() -> io::Result<()> {
     agent.env("TMPDIR", RUNS).env(duress_agent::AGENT_DIR_VARIABLE, Path::new(RUNS).join("duress-run"));
     agent.arg("agent").stdin(port.try_clone()?).stdout(port);
     let status = agent.status()?;
-    eprintln!("duress: the agent ended with {status}");
+    eprintln!("duress: the agent exited with {status}");
     Ok(())
 }
 
@@ -114,7 +114,7 @@ fn switch_root() -> io::Result<()> {
         found
     };
     if !parts.iter().any(holds_programs) {
-        return Err(io::Error::other("no file system on its disk (ext4 or xfs) has programs on it"));
+        return Err(io::Error::other("the disk image has no ext4 or xfs root file system"));
     }
     for mount_point in [INSTALL_DIR, "/dev", "/proc", "/sys"] {
         let target = format!("{ROOT}{mount_point}");
@@ -146,5 +146,5 @@ fn port() -> io::Result<PathBuf> {
         }
         std::thread::sleep(Duration::from_millis(10));
     }
-    Err(io::Error::new(io::ErrorKind::TimedOut, "the port to the controller did not appear"))
+    Err(io::Error::new(io::ErrorKind::TimedOut, "the virtio port to the controller did not appear"))
 }

@@ -64,29 +64,29 @@ impl AgentLauncher for QemuLauncher {
     }
 
     fn description(&self) -> &'static str {
-        "virtual machines of QEMU, one for each node"
+        "one QEMU virtual machine per node"
     }
 
     fn check(&self, _: &[HostSpec], placement: &Placement) -> Result<(), String> {
         placement.reject_images().map_err(|e| e.words)?;
         if placement.size.cpu_millis.is_some_and(|millis| !millis.is_multiple_of(1000)) {
-            return Err("machines have whole processors; make `hosts.cpus` a whole number".into());
+            return Err("`hosts.cpus` must be an integer for virtual machines".into());
         }
         if let Some(disk) = &placement.disk {
-            fs::File::open(disk).map_err(|e| format!("can't read {}: {e}", disk.display()))?;
+            fs::File::open(disk).map_err(|e| format!("cannot read {}: {e}", disk.display()))?;
         }
         let emulator = emulator();
         if !is_installed(&emulator) {
-            return Err(format!("there is no {emulator} on the PATH; install QEMU (Debian: qemu-system-x86)"));
+            return Err(format!("{emulator} was not found on the PATH; install QEMU (Debian: qemu-system-x86)"));
         }
         Kernel::find().map(|_| ())
     }
 
     fn requirements(&self, family: FaultFamily) -> &'static str {
         match family {
-            FaultFamily::Links | FaultFamily::Frames => "the kernel's module `veth`",
+            FaultFamily::Links | FaultFamily::Frames => "the `veth` kernel module",
             FaultFamily::Processes | FaultFamily::Clocks => "nothing",
-            FaultFamily::Disks => "`mke2fs`, and the kernel's modules `fuse` and `ext4`",
+            FaultFamily::Disks => "`mke2fs`, and the `fuse` and `ext4` kernel modules",
         }
     }
 
@@ -188,7 +188,7 @@ impl AgentLauncher for QemuLauncher {
 fn persistent_disk(host: &str) -> Result<String, String> {
     let path = broker::own_directory().map_err(|e| e.to_string())?.join(format!("{host}.disk"));
     if !path.exists() {
-        make_disk(&path, None).map_err(|reason| format!("{reason}; harm of disks takes it (Debian: e2fsprogs)"))?;
+        make_disk(&path, None).map_err(|reason| format!("{reason}; disk faults require mke2fs (Debian: e2fsprogs)"))?;
     }
     Ok(escape_path(&path))
 }
@@ -196,7 +196,7 @@ fn persistent_disk(host: &str) -> Result<String, String> {
 /// Creates an ext4 image. One that is populated from `contents` has no journal, since it need not survive a crash.
 fn make_disk(path: &Path, contents: Option<&Path>) -> Result<(), String> {
     let made = fs::File::create(path).and_then(|file| file.set_len(DISK_BYTES));
-    made.map_err(|e| format!("can't make {}: {e}", path.display()))?;
+    made.map_err(|e| format!("cannot create {}: {e}", path.display()))?;
     // `mke2fs` is usually not on an unprivileged user's PATH.
     let paths = format!("{}:/usr/sbin:/sbin", std::env::var("PATH").unwrap_or_default());
     let mut make = Command::new("mke2fs");
@@ -216,7 +216,7 @@ fn escape_path(path: &Path) -> String {
 fn format(disk: &Path) -> Result<&'static str, String> {
     let mut magic = [0; 4];
     let read = fs::File::open(disk).and_then(|mut file| io::Read::read_exact(&mut file, &mut magic));
-    read.map_err(|e| format!("can't read {}: {e}", disk.display()))?;
+    read.map_err(|e| format!("cannot read {}: {e}", disk.display()))?;
     Ok(if magic == *b"QFI\xfb" { "qcow2" } else { "raw" })
 }
 

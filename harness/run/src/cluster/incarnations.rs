@@ -102,7 +102,7 @@ impl Cluster {
         let resumed = process.resume().map_err(|e| e.to_string());
         // If the process has already exited, its control channel reports that.
         if let Err(error) = skewed.and(resumed) {
-            tracing::warn!(host, "clocks not skewed at the start: {error}");
+            tracing::warn!(host, "cannot skew the clocks at start-up: {error}");
         }
     }
 
@@ -145,7 +145,7 @@ impl Cluster {
                 let setup = lock(&self.nodes[node]).setup.clone();
                 match setup {
                     SetupState::Failed(why) => return RunError::Setup { node: name, why },
-                    SetupState::Running(until) if Instant::now() < until + SETUP_GRACE => {}
+                    SetupState::Running(until) if Instant::now() < until + self.scaled(SETUP_GRACE) => {}
                     _ if Instant::now() >= deadline => {
                         // This node may have been waiting for the setup of another one.
                         let not_ready =
@@ -201,17 +201,17 @@ impl Cluster {
         };
         if process.state() == ProcessState::Stopped {
             process.kill()?;
-            return Ok(format!("{name} stood still and was killed"));
+            return Ok(format!("{name} was paused and was killed"));
         }
         let began = Instant::now();
         process.ask_to_end(stop.signal)?;
         match process.wait(stop.timeout)? {
             Some(status) => {
-                Ok(format!("{name} ended {} ms after it was asked to ({status})", began.elapsed().as_millis()))
+                Ok(format!("{name} exited {} ms after the stop signal ({status})", began.elapsed().as_millis()))
             }
             None => {
                 process.kill()?;
-                Ok(format!("{name} didn't end within {:?} and was killed", stop.timeout))
+                Ok(format!("{name} did not exit within {:?} and was killed", stop.timeout))
             }
         }
     }

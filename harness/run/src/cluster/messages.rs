@@ -74,9 +74,9 @@ impl Cluster {
                 !self.scheduler.has_begun(),
             )
         {
-            tracing::info!("{name} ended ({exit}) and is started again");
+            tracing::info!("{name} exited ({exit}); restarting");
             if let Err(error) = self.replace_process(node, Some(incarnation)) {
-                tracing::warn!("can't restart {name}: {error}");
+                tracing::warn!("cannot restart {name}: {error}");
             }
         }
         // Does nothing if the incarnation was replaced.
@@ -203,7 +203,7 @@ async fn receive_messages(cluster: &Arc<Cluster>, node: usize, incarnation: u64,
                     }
                 });
             }
-            Err(e) => tracing::warn!(node = %cluster.node_names[node], "not understood: {e}"),
+            Err(e) => tracing::warn!(node = %cluster.node_names[node], "malformed message: {e}"),
         }
     }
 }

@@ -51,6 +51,10 @@ pub(crate) struct Cluster {
     clients: Vec<Mutex<ClientHost>>,
     /// The nodes' disks; empty unless the run may inject disk faults.
     disks: Vec<Arc<dyn Disk>>,
+    /// The reason why an interactive run has no disks.
+    pub(crate) mount_error: Option<String>,
+    /// The factor by which the harness's timeouts are extended, at least 1.
+    pub(crate) timeout_scale: u32,
     /// The durability model of all disks.
     pub(crate) disk_model: DiskModel,
     /// Whether a user, rather than a workload, decides what the nodes do.
@@ -134,6 +138,18 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
+/// Mounts a disk over the data directory of every node, or of none.
+fn mount_disks(site: &dyn Deployment, plan: &RunPlan) -> Result<Vec<Arc<dyn Disk>>, duress_deploy_api::Error> {
+    let (disks, mut mounted) = (site.disks()?, Vec::new());
+    for name in &plan.config.nodes {
+        match disks.mount(name, &data_directory(&plan.directory, name)) {
+            Ok(disk) => mounted.push(disk),
+            Err(error) => return mounted.iter().try_for_each(|disk| disk.unmount()).and(Err(error)),
+        }
+    }
+    Ok(mounted)
+}
+
 impl Cluster {
     /// Starts every process of the target on existing hosts.
     pub(crate) fn start(
@@ -148,16 +164,20 @@ impl Cluster {
         for name in plan.config.nodes.iter().chain(&plan.config.clients) {
             addresses.push(site.address(name).ok_or_else(|| RunError::Harness(format!("host {name} has no address")))?);
         }
-        // An interactive run may inject any disk fault, if the backend supports them.
-        let wanted = plan.control.is_some() && site.disks().is_ok();
-        let disks: Vec<Arc<dyn Disk>> = match wanted || plan.has_disk_faults() {
-            true => {
-                let disks = site.disks().map_err(duress_deploy_api::Error::from)?;
-                let mount = |name: &Host| disks.mount(name, &data_directory(&plan.directory, name));
-                plan.config.nodes.iter().map(mount).collect::<Result<_, _>>()?
+        let wanted = plan.control.is_some() || plan.has_disk_faults();
+        let (disks, mount_error) = match wanted.then(|| mount_disks(&*site, plan)).transpose() {
+            Ok(disks) => (disks.unwrap_or_default(), None),
+            Err(error) if plan.has_disk_faults() => return Err(error.into()),
+            // FUSE is optional: an interactive run uses plain directories, and refuses disk faults.
+            Err(error) => {
+                tracing::info!("disk faults are unavailable: {error}");
+                (Vec::new(), Some(error.to_string()))
             }
-            false => Vec::new(),
         };
+        let timeout_scale = site.timeout_scale().max(1);
+        if timeout_scale > 1 {
+            tracing::info!("the hosts are slow: harness timeouts are multiplied by {timeout_scale}");
+        }
         let skews = Skews::new(plan.may_skew_clocks());
         if plan.disk_model() == DiskModel::Posix {
             disks.iter().try_for_each(|disk| disk.set_model(Model::Posix))?;
@@ -188,16 +208,23 @@ impl Cluster {
             nodes: plan.config.nodes.iter().map(|_| Mutex::default()).collect(),
             clients,
             disks,
+            mount_error,
+            timeout_scale,
             disk_model: plan.disk_model(),
             is_manual: plan.control.is_some(),
             ready: plan.config.nodes.iter().map(|_| watch::Sender::new(0)).collect(),
-            ready_timeout: plan.ready_timeout,
+            ready_timeout: plan.ready_timeout * timeout_scale,
             power: Mutex::default(),
         });
         for node in 0..cluster.nodes.len() {
             cluster.start_node(node)?;
         }
         Ok(cluster)
+    }
+
+    /// Extends one of the harness's timeouts on slow hosts.
+    pub(crate) fn scaled(&self, timeout: Duration) -> Duration {
+        timeout * self.timeout_scale
     }
 
     /// Stops or continues a host's process, and returns when the kernel shows it.

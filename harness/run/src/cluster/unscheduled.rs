@@ -47,7 +47,10 @@ impl Cluster {
         match FenceDecision::decide(self.nodes.len(), requester, requester_alive, victim, victim_running) {
             FenceDecision::Stale => return Ok(()),
             FenceDecision::Invalid => {
-                return Err(RunError::Harness(format!("{} asks to fence node {victim}", self.node_names[requester])));
+                return Err(RunError::Harness(format!(
+                    "{} requested fencing of node {victim}",
+                    self.node_names[requester]
+                )));
             }
             FenceDecision::Kill => {
                 self.kill_node(victim)?;
@@ -72,7 +75,7 @@ impl Cluster {
         }
         let status = match state.take_process() {
             Some(process) => {
-                let status = process.wait(Duration::from_secs(2)).ok().flatten();
+                let status = process.wait(self.scaled(Duration::from_secs(2))).ok().flatten();
                 let _ = process.kill();
                 status
             }
@@ -87,12 +90,12 @@ impl Cluster {
         }
         let name = &self.node_names[node];
         self.scheduler.down(node);
-        let outcome = status.map_or_else(|| "closed its control channel".into(), |status| format!("ended: {status}"));
+        let outcome = status.map_or_else(|| "closed its control channel".into(), |status| format!("exited: {status}"));
         let log = self.log(node);
         let departure = match &broken {
-            Some(broken) => OutageCause::Halt(format!("{name} {outcome}, for {broken}; see {}", log.display())),
+            Some(broken) => OutageCause::Halt(format!("{name} {outcome}, because {broken}; see {}", log.display())),
             None if self.target.may_end() => OutageCause::Halt(format!("{name} {outcome}; see {}", log.display())),
-            None => OutageCause::Exit(format!("{name} {outcome}, and nobody asked it to; see {}", log.display())),
+            None => OutageCause::Exit(format!("{name} unexpectedly {outcome}; see {}", log.display())),
         };
         // Record the exit before other threads can see that the node is down.
         self.scheduler.notify(|scheduler, now| scheduler.outage_started(node, departure, now));
@@ -105,7 +108,7 @@ impl Cluster {
         let failed = disk.counters().failed().saturating_sub(before);
         match (failed, disk.is_damaged()) {
             (0, false) => None,
-            (0, true) => Some("its disk is damaged".into()),
+            (0, true) => Some("its disk is corrupted".into()),
             (1, _) => Some("its disk failed a call".into()),
             (failed, _) => Some(format!("its disk failed {failed} calls")),
         }
@@ -127,11 +130,11 @@ impl Cluster {
         if state.process.is_some() {
             None
         } else if scheduler.is_fenced(node) {
-            Some("it was shut off")
+            Some("it was fenced")
         } else if scheduler.is_halted(node) {
-            Some(if self.target.may_end() { "it has ended by itself" } else { "its disk is broken" })
+            Some(if self.target.may_end() { "it exited unexpectedly" } else { "its disk is faulty" })
         } else {
-            (state.lethal_faults > 0).then_some("it died of a limit")
+            (state.lethal_faults > 0).then_some("it exceeded a resource limit")
         }
     }
 }

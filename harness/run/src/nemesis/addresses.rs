@@ -69,14 +69,14 @@ impl Nemesis {
         new: Ipv4Addr,
     ) -> Result<(String, bool), RunError> {
         let site = &self.cluster.site;
-        for timeout in EXTRA_WAITS.map(|longer| PROBE_TIMEOUT + longer) {
+        for timeout in EXTRA_WAITS.map(|longer| PROBE_TIMEOUT + self.cluster.scaled(longer)) {
             if site.answers(witness, new, timeout)? {
                 let gone = !site.answers(witness, old, timeout)?;
-                let still = if gone { "is silent" } else { "answers still" };
-                let prober = if witness == host { "itself (other faults hide it from all)" } else { witness };
-                return Ok((format!("{host} answers {prober} at {new}, and {old} {still}"), gone));
+                let still = if gone { "is unreachable" } else { "is still reachable" };
+                let prober = if witness == host { "itself (other faults isolate it)" } else { witness };
+                return Ok((format!("{host} is reachable from {prober} at {new}, and {old} {still}"), gone));
             }
         }
-        Ok((format!("{witness} doesn't find {host} at {new}"), false))
+        Ok((format!("{witness} cannot reach {host} at {new}"), false))
     }
 }

@@ -163,7 +163,7 @@ impl Nemesis {
             let mut problems = measurement.problems(clock_skew::is_skewed(&all, *group));
             problems.extend(before.and_then(|before| measurement.jump_problem(by, before.ahead_ns, before.at_ns)));
             if expects_reads && seen.reads(group.clock()) == 0 {
-                let (clock, timeout_ms) = (group.name(), WATCH_TIMEOUT.as_millis());
+                let (clock, timeout_ms) = (group.name(), self.cluster.scaled(WATCH_TIMEOUT).as_millis());
                 problems.push(format!("no process of {host} read the {clock} clock within {timeout_ms} ms"));
             }
             measurement.metrics(&mut findings.metrics);
@@ -186,12 +186,13 @@ impl Nemesis {
     /// Watches a host's process until the thresholds in `enough` are met. If the process exits, watches its successor
     /// if that starts in time. Retries while the program is still loading.
     async fn watch_clocks(&self, host: &Host, enough: &[SamplingGoal]) -> Result<Option<ClockSamples>, String> {
-        let deadline = Instant::now() + WATCH_TIMEOUT;
+        let deadline = Instant::now() + self.cluster.scaled(WATCH_TIMEOUT);
         loop {
             let last = Instant::now() >= deadline;
             if let Some(process) = self.cluster.process_id(host) {
                 let (cluster, name, enough) = (self.cluster.clone(), host.clone(), enough.to_vec());
-                let watch = move || cluster.site.clocks()?.watch(&name, process, WATCH_TIMEOUT, &enough);
+                let watch =
+                    move || cluster.site.clocks()?.watch(&name, process, cluster.scaled(WATCH_TIMEOUT), &enough);
                 match blocking(watch).await {
                     Ok(Ok(seen)) => return Ok(Some(seen)),
                     Ok(Err(e)) => {
@@ -235,12 +236,12 @@ impl ClockMeasurement<'_> {
         let ((min, max), ppm) = (self.seen.range(clock), self.seen.ppm(clock));
         let mut problems = Vec::new();
         if !skewed && !clock.is_monotonic() && (min, max) != (0, 0) {
-            problems.push(format!("{} is {}, and nothing is in force", self.name(), describe_offset(max)));
+            problems.push(format!("{} is {}, although no clock fault is active", self.name(), describe_offset(max)));
         }
         match self.strobe {
             Some(by) if ((max - min) as f64 - by.abs() as f64).abs() > self.tolerance() => {
                 problems.push(format!(
-                    "{} flips by {}, not by {}",
+                    "{} strobes by {}, expected {}",
                     self.name(),
                     milliseconds(max - min),
                     milliseconds(by)
@@ -269,9 +270,8 @@ impl ClockMeasurement<'_> {
         // Between `at` and the change, the clock drifted at a different rate.
         let slack = self.tolerance() + gained.abs() + self.strobe.map_or(0.0, |by| by.abs() as f64);
         let deviation = moved - by as f64;
-        (deviation.abs() > slack).then(|| {
-            format!("{} has moved by {}, not by {}", self.name(), milliseconds(moved as i64), milliseconds(by))
-        })
+        (deviation.abs() > slack)
+            .then(|| format!("{} jumped by {}, expected {}", self.name(), milliseconds(moved as i64), milliseconds(by)))
     }
 
     fn tolerance(&self) -> f64 {
@@ -284,9 +284,9 @@ impl ClockMeasurement<'_> {
         let mut description = match self.strobe {
             Some(_) => {
                 let (min, max) = self.seen.range(clock);
-                format!("{} flips between {} and {}", self.name(), milliseconds(min), milliseconds(max))
+                format!("{} strobes between {} and {}", self.name(), milliseconds(min), milliseconds(max))
             }
-            None if ahead == 0 && ppm == 0.0 => format!("{} is true", self.name()),
+            None if ahead == 0 && ppm == 0.0 => format!("{} is correct", self.name()),
             None if ppm.abs() < 0.5 => format!("{} is {}", self.name(), describe_offset(ahead)),
             None => format!("{} is {} and {}", self.name(), describe_offset(ahead), describe_rate(ppm)),
         };
@@ -295,7 +295,7 @@ impl ClockMeasurement<'_> {
         }
         if expects_reads {
             description.push_str(&format!(
-                " (asked {} times in {})",
+                " (read {} times in {})",
                 self.seen.reads(clock),
                 milliseconds(self.seen.elapsed(clock))
             ));
@@ -325,7 +325,7 @@ fn describe_offset(ahead: i64) -> String {
 /// Describes a clock's rate.
 fn describe_rate(ppm: f64) -> String {
     match ppm {
-        _ if ppm <= -1e6 + RATE_TOLERANCE_PPM => "stands still".into(),
+        _ if ppm <= -1e6 + RATE_TOLERANCE_PPM => "is frozen".into(),
         _ if ppm < 0.0 => format!("runs {:.1} ppm slow", -ppm),
         _ => format!("runs {ppm:.1} ppm fast"),
     }

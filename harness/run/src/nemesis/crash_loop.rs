@@ -58,8 +58,8 @@ impl CrashLoop {
     }
 
     /// Waits for the first kill, with a timeout. Returns the number of kills.
-    pub(super) async fn wait_for_first_kill(&self) -> u64 {
-        let deadline = Instant::now() + FIRST_KILL_TIMEOUT;
+    pub(super) async fn wait_for_first_kill(&self, cluster: &Cluster) -> u64 {
+        let deadline = Instant::now() + cluster.scaled(FIRST_KILL_TIMEOUT);
         while self.kills() == 0 && Instant::now() < deadline && !self.task.is_finished() {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
@@ -76,7 +76,7 @@ impl CrashLoop {
     pub(super) async fn stop(self) -> Result<u64, RunError> {
         self.shared.stopping.send_replace(true);
         let joined = self.task.await;
-        joined.unwrap_or_else(|e| Err(RunError::Harness(format!("a crash loop's task died: {e}"))))?;
+        joined.unwrap_or_else(|e| Err(RunError::Harness(format!("the crash-loop task failed: {e}"))))?;
         Ok(self.shared.kills.load(Ordering::Relaxed))
     }
 }

@@ -70,8 +70,9 @@ impl Nemesis {
                 {
                     return Ok(findings);
                 }
-                if Instant::now() >= due + GRACE {
-                    let why = "the probes had not finished when the fault was due to be healed; raise `lasts`";
+                if Instant::now() >= due + self.cluster.scaled(GRACE) {
+                    let why =
+                        "the probes had not finished when the fault was due to be healed; increase its `duration`";
                     return Ok(FaultFindings { problems: vec![why.into()], ..FaultFindings::default() });
                 }
                 sleep(POLL_INTERVAL).await;

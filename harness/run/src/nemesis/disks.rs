@@ -66,7 +66,7 @@ impl DiskFaultState {
 impl Nemesis {
     fn disk(&self, host: &Host) -> Result<Arc<dyn Disk>, RunError> {
         let disk = self.cluster.node_index(host).and_then(|node| self.cluster.disk(node)).cloned();
-        disk.ok_or_else(|| RunError::Harness(format!("{host} has no disk that fails on demand")))
+        disk.ok_or_else(|| RunError::Harness(format!("{host} has no disk that supports faults")))
     }
 
     pub(super) async fn inject_disk_fault(
@@ -227,7 +227,7 @@ impl Nemesis {
             let key = (active.number, host.clone());
             let was_off = state.disks.off.contains(&key);
             let claim = match (fault, stage, was_off) {
-                (HostFault::PowerLoss { .. }, Stage::Start, true) => Ok(format!("{host}: its machine is off")),
+                (HostFault::PowerLoss { .. }, Stage::Start, true) => Ok(format!("{host}: the VM is powered off")),
                 // Measure at the first opportunity only, because probes of other faults overwrite the data.
                 (HostFault::PowerLoss { .. }, Stage::Start, false)
                 | (HostFault::PowerLoss { .. }, Stage::End, true) => self.measure_loss(&key, state).await?,
@@ -278,21 +278,20 @@ impl Nemesis {
     ) -> Result<Result<String, String>, RunError> {
         let host = &key.1;
         let Some(planted) = state.disks.planted.get(host).cloned() else {
-            return Ok(Err(format!("{host}: nothing was written for the power loss to take")));
+            return Ok(Err(format!("{host}: no probe data was written before the power loss")));
         };
         let disk = self.disk(host)?;
         let read = blocking(move || disk.planted()).await?;
         let loss = state.disks.losses.get(key).map(|report| report.loss).unwrap_or_default();
         let torn = if loss.torn > 0 { format!(", {} of a torn write kept", loss.torn) } else { String::new() };
         Ok(match read {
-            Ok(bytes) if bytes == planted => Ok(format!(
-                "{host}: what was synced is there and what was not is gone ({} bytes lost{torn})",
-                loss.bytes
-            )),
+            Ok(bytes) if bytes == planted => {
+                Ok(format!("{host}: synced data survived and unsynced data did not ({} bytes lost{torn})", loss.bytes))
+            }
             // An overlapping read-error fault explains the failed read.
             Err(_) if state.disks.conditions(host).read_error => Ok(format!("{host}: {} bytes lost{torn}", loss.bytes)),
-            Ok(_) => Err(format!("{host}: what was not synced is still there")),
-            Err(error) => Err(format!("{host}: what was synced can't be read: {error}")),
+            Ok(_) => Err(format!("{host}: unsynced data survived")),
+            Err(error) => Err(format!("{host}: cannot read synced data: {error}")),
         })
     }
 
@@ -316,7 +315,7 @@ impl Nemesis {
             }
             Err(_) if state.disks.conditions(host).read_error => Ok(format!("{host}: a bit of {location} is flipped")),
             Ok(read) => Err(format!("{host}: {location} reads {read:#04x}")),
-            Err(error) => Err(format!("{host}: {location} can't be read: {error}")),
+            Err(error) => Err(format!("{host}: {location} cannot be read: {error}")),
         })
     }
 
@@ -352,7 +351,7 @@ impl Nemesis {
         let deadline = Instant::now() + self.cluster.ready_timeout;
         if state.processes.down().any(|down| down == host) || state.disks.conditions(host) != DiskConditions::default()
         {
-            return Ok(Ok(format!("{host} is not free yet")));
+            return Ok(Ok(format!("{host} still has another active fault")));
         }
         loop {
             // The node may react to the last failed call only now.
@@ -360,14 +359,14 @@ impl Nemesis {
                 self.cluster.repair_node(node, self.cluster.ready_timeout).await?;
             }
             if !self.cluster.is_up(node) {
-                return Ok(Ok(format!("{host} is kept down by something else")));
+                return Ok(Ok(format!("{host} is down because of another fault")));
             }
             let ready = self.cluster.wait_ready(node, self.cluster.ready_timeout).await;
             if ready.is_ok() && self.cluster.is_up(node) {
-                return Ok(Ok(format!("{host} runs")));
+                return Ok(Ok(format!("{host} is running")));
             }
             if Instant::now() > deadline {
-                return Ok(Err(format!("{host} doesn't run")));
+                return Ok(Err(format!("{host} is not running")));
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
@@ -384,7 +383,7 @@ fn compare_probe(results: &DiskProbe, expected: &DiskConditions, healed: Option<
     let mut calls = vec![
         ("writes", results.write, write),
         ("reads", results.read, fails(read_error, libc::EIO)),
-        ("longer files", results.grow, write.and(fails(full, libc::ENOSPC))),
+        ("appends", results.grow, write.and(fails(full, libc::ENOSPC))),
     ];
     if !read_only {
         calls.push(("syncs", results.sync, fails(syncs == SyncBehavior::Fail, libc::EIO)));
@@ -395,10 +394,10 @@ fn compare_probe(results: &DiskProbe, expected: &DiskConditions, healed: Option<
         .map(|(label, actual, _)| format!("{label} {}", outcome(*actual)))
         .collect();
     if !read_only && results.durable != (syncs == SyncBehavior::Work) {
-        problems.push(format!("what is synced is {}durable", if results.durable { "" } else { "not " }));
+        problems.push(format!("synced data is {}durable", if results.durable { "" } else { "not " }));
     }
     if results.quickest < slow {
-        problems.push(format!("a call took {:?} only", results.quickest));
+        problems.push(format!("a call took only {:?}", results.quickest));
     }
     if let Some(healed) = healed
         && slow < healed
@@ -418,7 +417,7 @@ fn compare_probe(results: &DiskProbe, expected: &DiskConditions, healed: Option<
         seen.push("syncs succeed and nothing is durable".into());
     }
     if !slow.is_zero() {
-        seen.push(format!("calls are delayed (the probe's by {:?} or more)", results.quickest));
+        seen.push(format!("calls are delayed (by at least {:?} in the probe)", results.quickest));
     }
     if seen.is_empty() {
         seen.push("writes, syncs and reads work".into());

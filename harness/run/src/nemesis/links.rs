@@ -134,7 +134,7 @@ impl Nemesis {
     ) -> Result<Vec<String>, RunError> {
         let links = open_links(resolved, &state.links);
         let mut problems = Vec::new();
-        for longer in EXTRA_WAITS {
+        for longer in EXTRA_WAITS.map(|wait| self.cluster.scaled(wait)) {
             let specs = BurstSpec { count: 10, size: 1400, every: Duration::ZERO, wait: PROBE_TIMEOUT + longer };
             let bursts = self.send_bursts(links.clone(), vec![specs]).await?;
             let affected = |v: &BurstResult| v.arrived() < v.sent || v.copies + v.damaged + v.overtaken > 0;
@@ -144,7 +144,7 @@ impl Nemesis {
                 .filter(|(_, burst)| affected(burst))
                 .map(|((from, to), burst)| {
                     let (arrived, sent) = (burst.arrived(), burst.sent);
-                    format!("of {sent} datagrams over the open link {from} -> {to} {arrived} arrived, {} of them twice, {} damaged and {} out of order", burst.copies, burst.damaged, burst.overtaken)
+                    format!("open link {from} -> {to}: {arrived} of {sent} datagrams arrived, {} duplicated, {} corrupted, {} reordered", burst.copies, burst.damaged, burst.overtaken)
                 })
                 .collect();
             if problems.is_empty() {
@@ -172,22 +172,22 @@ impl Nemesis {
         ] {
             findings.metrics.insert(name.into(), value);
         }
-        let verb = if fault == LinkFault::Cut { "dropped" } else { "harmed" };
+        let verb = if fault == LinkFault::Cut { "dropped" } else { "affected" };
         match stage {
             Stage::Start => {
                 let (silent, arrived) = (probed.silent, probed.arrived);
-                findings.confirmed.push(format!("probes: {silent} links silent, {arrived} open, all as claimed"));
+                findings.confirmed.push(format!("{silent} links blocked, {arrived} open"));
                 let counts = match fault {
                     LinkFault::Cut => true,
                     LinkFault::Reset => self.verify_resets(resolved, &state.links, &mut findings).await?,
                     _ => self.verify_with_bursts(resolved, fault, &state.links, &mut findings).await?,
                 };
                 if counts && self.affected_frames(resolved).await? == active.affected_before {
-                    findings.problems.push(format!("no frame was {verb} on the links that are hit"));
+                    findings.problems.push(format!("no frame was {verb} on the faulty links"));
                 }
             }
             Stage::End => {
-                findings.confirmed.push("probes: the links carry frames again".into());
+                findings.confirmed.push("the links are restored".into());
                 match fault {
                     LinkFault::Cut => {}
                     LinkFault::Reset => {
@@ -204,7 +204,7 @@ impl Nemesis {
         }
         let affected = self.affected_frames(resolved).await?.saturating_sub(active.affected_before);
         findings.metrics.insert(format!("frames_{verb}").into(), affected as f64);
-        findings.confirmed.push(format!("{affected} frames were {verb}"));
+        findings.confirmed.push(format!("{affected} frames {verb}"));
         Ok(findings)
     }
 
@@ -223,7 +223,7 @@ impl Nemesis {
             return Ok(None);
         }
         let links = resolved.links.len();
-        let verb = if resolved.effect == Effect::Links(LinkFault::Cut) { "dropped" } else { "harmed" };
+        let verb = if resolved.effect == Effect::Links(LinkFault::Cut) { "dropped" } else { "affected" };
         let seen = format!("{links} links have the rule and applied it to {frames} frames; the probes were cut short");
         let metrics = [("links".into(), links as f64), (format!("frames_{verb}").into(), frames as f64)].into();
         Ok(Some(FaultFindings { confirmed: vec![seen], metrics, ..FaultFindings::default() }))
@@ -237,7 +237,7 @@ impl Nemesis {
     ) -> Result<Vec<String>, RunError> {
         let seen = self.read_links(&resolved.links).await?;
         let unset = resolved.links.iter().zip(seen).filter(|(link, (rule, _))| *rule != state.rule(link));
-        Ok(unset.map(|((from, to), _)| format!("another rule is in force on the link {from} -> {to}")).collect())
+        Ok(unset.map(|((from, to), _)| format!("a different rule is active on the link {from} -> {to}")).collect())
     }
 
     /// Verifies that the connections opened beforehand were reset. Returns false if other faults prevented opening any.
@@ -251,7 +251,9 @@ impl Nemesis {
         let connections = std::mem::take(&mut *state.connections.lock().unwrap_or_else(PoisonError::into_inner));
         let count = connections.len();
         if count == 0 {
-            findings.confirmed.push(format!("{} links have the rule, which other faults hide", resolved.links.len()));
+            findings
+                .confirmed
+                .push(format!("{} links have the rule, but other faults mask its effect", resolved.links.len()));
             return Ok(false);
         }
         let reset = |all: Vec<Box<dyn ProbeConnection>>| {
@@ -276,14 +278,14 @@ impl Nemesis {
         let (hidden, seen): (Vec<&Link>, Vec<&Link>) =
             resolved.links.iter().partition(|link| is_masked(&fault, &state.rule(link)));
         if seen.is_empty() {
-            findings.confirmed.push(format!("{} links have the rule, which other faults hide", hidden.len()));
+            findings.confirmed.push(format!("{} links have the rule, but other faults mask its effect", hidden.len()));
             return Ok(false);
         }
         let links = sample_evenly(seen);
         let rules: Vec<Rule> = links.iter().map(|link| state.rule(link)).collect();
         let max_latency = rules.iter().map(latency_upper_bound).max().unwrap_or_default();
         let mut problems = String::new();
-        for longer in EXTRA_WAITS {
+        for longer in EXTRA_WAITS.map(|wait| self.cluster.scaled(wait)) {
             let specs = plan_bursts(&fault, links.len(), max_latency + longer);
             if specs.is_empty() {
                 return Ok(false);
@@ -297,7 +299,7 @@ impl Nemesis {
             }
             problems = description;
         }
-        findings.problems.push(format!("{problems}, which doesn't fit a {fault}"));
+        findings.problems.push(format!("{problems}, which is inconsistent with {fault}"));
         Ok(true)
     }
 
@@ -333,7 +335,7 @@ impl Nemesis {
     async fn probe(self: &Arc<Self>, state: &LinkFaultState) -> Result<ProbeSummary, RunError> {
         let mut measured = ProbeSummary::default();
         let rules = Arc::new(state.rules());
-        for longer in EXTRA_WAITS {
+        for longer in EXTRA_WAITS.map(|wait| self.cluster.scaled(wait)) {
             let (nemesis, rules) = (self.clone(), rules.clone());
             measured = blocking(move || nemesis.probe_links(&rules, PROBE_TIMEOUT + longer)).await??;
             if measured.problems.is_empty() {
@@ -353,14 +355,16 @@ impl Nemesis {
             let rule = rules.get(&link).copied().unwrap_or(Rule::OPEN);
             let (a, b) = link;
             if passes_probes(&rule).is_some_and(|expected| expected != reached) {
-                let claim = if reached { "carries frames though it is cut" } else { "is silent though it is open" };
+                let claim = if reached { "should be blocked but is open" } else { "should be open but is blocked" };
                 measured.problems.push(format!("link {a} -> {b} {claim}"));
             }
             if let Some(latency) = latency
                 && latency < latency_lower_bound(&rule)
             {
                 let delay = latency_lower_bound(&rule);
-                measured.problems.push(format!("link {a} -> {b} takes {latency:?}, less than its delay of {delay:?}"));
+                measured
+                    .problems
+                    .push(format!("link {a} -> {b} has a latency of {latency:?}, less than its delay of {delay:?}"));
             }
         }
         Ok(measured)

@@ -263,7 +263,7 @@ impl Nemesis {
     fn refusal(&self, resolved: &ResolvedFault) -> Option<&'static str> {
         match resolved.effect {
             Effect::Hosts(HostFault::NewAddress) if !self.can_move(resolved) => {
-                Some("nodes of this target can't be told of each other's new addresses")
+                Some("this target does not support address changes")
             }
             Effect::Hosts(fault) if fault.disk_model().is_some_and(|model| model != self.cluster.disk_model) => {
                 Some("the disks were mounted with another `model`; only the faults of the scenario can select it")
@@ -341,7 +341,7 @@ impl Nemesis {
 
     fn node(&self, host: &str) -> Result<usize, RunError> {
         let node = self.cluster.node_index(host);
-        node.ok_or_else(|| RunError::Harness(format!("{host} can't be crashed: it is no node")))
+        node.ok_or_else(|| RunError::Harness(format!("cannot kill {host}: not a node")))
     }
 
     /// Verifies one stage of a fault.
@@ -367,7 +367,7 @@ impl Nemesis {
 /// Looks up an active fault.
 fn active_fault(state: &FaultState, number: u64) -> Result<Arc<InjectedFault>, RunError> {
     let known = state.faults.get(&number).cloned();
-    known.ok_or_else(|| RunError::Harness(format!("fault {number} is not in force")))
+    known.ok_or_else(|| RunError::Harness(format!("fault {number} is not active")))
 }
 
 fn release<K: Ord + Clone>(counted: &mut BTreeMap<K, usize>, key: &K) {
@@ -380,5 +380,5 @@ fn release<K: Ord + Clone>(counted: &mut BTreeMap<K, usize>, key: &K) {
 }
 
 async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, RunError> {
-    tokio::task::spawn_blocking(work).await.map_err(|e| RunError::Harness(format!("a task died: {e}")))
+    tokio::task::spawn_blocking(work).await.map_err(|e| RunError::Harness(format!("a background task failed: {e}")))
 }

@@ -287,7 +287,7 @@ impl Nemesis {
             self.cluster.set_limit(node, resource, state.limit(host, resource))?;
         }
         // A node whose allocation just failed may still be about to exit.
-        tokio::time::sleep(EXIT_GRACE).await;
+        tokio::time::sleep(self.cluster.scaled(EXIT_GRACE)).await;
         for (host, node, limited) in lifted {
             self.cluster.set_may_die(node, false);
             let died = self.cluster.deaths(node) - limited.deaths;

@@ -94,11 +94,11 @@ impl Nemesis {
                 let (cluster, name) = (self.cluster.clone(), host.clone());
                 let query = move || cluster.site.machines().map(|machines| machines.stands_still(&name)).transpose();
                 match blocking(query).await.and_then(|suspended| Ok(suspended?)) {
-                    Ok(Some(true)) => findings.confirmed.push(format!("the machine of {host} stands still")),
-                    Ok(Some(false)) => findings.problems.push(format!("the machine of {host} runs")),
+                    Ok(Some(true)) => findings.confirmed.push(format!("the VM of {host} is suspended")),
+                    Ok(Some(false)) => findings.problems.push(format!("the VM of {host} is running")),
                     // The host is not a virtual machine.
                     Ok(None) => {}
-                    Err(error) => findings.problems.push(format!("the machine of {host} can't be looked at: {error}")),
+                    Err(error) => findings.problems.push(format!("cannot query the VM of {host}: {error}")),
                 }
             }
             return findings;
@@ -122,7 +122,7 @@ impl Nemesis {
                     findings.add_metric("behind_ms", host, behind);
                     findings.record((format!("the clocks of {host} are {behind:.3} ms behind"), behind > 0.0));
                 }
-                Err(error) => findings.problems.push(format!("the clocks of {host} can't be read: {error}")),
+                Err(error) => findings.problems.push(format!("the clocks of {host} cannot be read: {error}")),
             }
         }
         findings

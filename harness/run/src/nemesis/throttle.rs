@@ -46,6 +46,6 @@ mod tests {
         assert!(fits(0.9, 10) && fits(0.8, 10) && fits(0.99, 10));
         assert!(!fits(0.0, 10) && !fits(0.4, 10) && !fits(1.0, 10), "not slowed, or not running at all");
         assert!(fits(0.5, 50) && !fits(0.9, 50));
-        assert!(fits(0.0, 100) && fits(0.01, 100) && !fits(0.5, 100), "free again");
+        assert!(fits(0.0, 100) && fits(0.01, 100) && !fits(0.5, 100), "no longer throttled");
     }
 }

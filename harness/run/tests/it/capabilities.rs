@@ -21,12 +21,12 @@ impl Backend for LimitedBackend {
     }
 
     fn about(&self) -> &'static str {
-        "a back end that can do less"
+        "a backend with limited capabilities"
     }
 
     fn lacks(&self, family: FaultFamily, _: &Placement) -> Option<UnsupportedFamily> {
-        let why = format!("{family} are out of reach. Use --world local");
-        self.0.contains(&family).then(|| UnsupportedFamily { family, needs: "what this one has not".into(), why })
+        let why = format!("{family} are unsupported. Use --backend local");
+        self.0.contains(&family).then(|| UnsupportedFamily { family, needs: "a missing capability".into(), why })
     }
 
     fn enter(&self, _: &[OsString]) -> Result<Box<dyn SandboxHandle>, Error> {
@@ -85,7 +85,7 @@ fn refusal_lists_kinds_that_need_the_family() {
         assert_eq!(refusal.kinds, kinds);
         let message = refusal.to_string();
         let expected =
-            [family[0].to_string(), kinds.join(", "), "what this one has not".into(), "--world local".into()];
+            [family[0].to_string(), kinds.join(", "), "a missing capability".into(), "--backend local".into()];
         assert!(expected.iter().all(|word| message.contains(word)), "{message}");
     }
 }

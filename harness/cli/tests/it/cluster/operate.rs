@@ -1,5 +1,7 @@
 //! The commands that operate long-running clusters.
 
+mod drills;
+
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -48,7 +50,7 @@ impl Operator {
 
     #[track_caller]
     fn json(&self, tokens: &[&str]) -> Value {
-        serde_json::from_str(&self.succeed(&[tokens, &["-o", "json"]].concat())).unwrap()
+        serde_json::from_str(&self.succeed(&[tokens, &["--format", "json"]].concat())).unwrap()
     }
 }
 
@@ -65,10 +67,10 @@ fn a_drill_becomes_a_scenario() {
     let _machine = share_machine();
     let operator = Operator::new();
     operator.succeed(&["up", "-d", "--nodes", "3", "--name", "drill"]);
-    assert!(operator.succeed(&["up", "-d", "--nodes", "3", "--name", "drill"]).contains("is up already"));
+    assert!(operator.succeed(&["up", "-d", "--nodes", "3", "--name", "drill"]).contains("is already running"));
     assert!(operator.succeed(&["kv", "put", "x", "7"]).starts_with("ok"));
     assert!(operator.succeed(&["kv", "get", "x"]).starts_with('7'));
-    assert_eq!(operator.run(&["kv", "cas", "x", "1", "2"]).0, Some(1), "it holds 7");
+    assert_eq!(operator.run(&["kv", "cas", "x", "1", "2"]).0, Some(1), "x is 7");
     operator.succeed(&["load", "start", "--rate", "100"]);
     let cut = operator.json(&["fault", "add", "partition", "n1 | n2,n3"]);
     assert_eq!(cut["faults"][0]["proven"], true, "{cut}");
@@ -78,7 +80,7 @@ fn a_drill_becomes_a_scenario() {
         (&"n3".into(), &1.into()),
         "{look}"
     );
-    assert!(operator.succeed(&["heal", "--all"]).contains("it serves"));
+    assert!(operator.succeed(&["heal", "--all"]).contains("is serving"));
     operator.succeed(&["kill", "n2"]);
     assert_eq!(operator.json(&["status"])["look"]["nodes"][1]["state"], "gone");
     // The verdict needs at least one operation during a fault, whatever its outcome.
@@ -86,7 +88,7 @@ fn a_drill_becomes_a_scenario() {
     operator.succeed(&["restart", "n2"]);
     assert_eq!(operator.json(&["status"])["look"]["nodes"][1]["state"], "running");
     let token = operator.json(&["lock", "acquire", "l"])["completion"]["result"].to_string();
-    assert_eq!(operator.run(&["lock", "acquire", "l", "--as", "another"]).0, Some(1), "it is held");
+    assert_eq!(operator.run(&["lock", "acquire", "l", "--as", "another"]).0, Some(1), "the lock is held");
     operator.succeed(&["lock", "release", "l", &token]);
     assert_eq!(operator.run(&["exec", "n1", "--", "sh", "-c", "exit 3"]).0, Some(3));
     // A program from `exec` ends with its caller or with the cluster.
@@ -103,20 +105,20 @@ fn a_drill_becomes_a_scenario() {
     };
     eventually(Duration::from_secs(10), stands, |stands| *stands);
     let mut last = operator.command(&["exec", "n1", "--", "sleep", "500"]).stderr(Stdio::null()).spawn().unwrap();
-    assert!(operator.succeed(&["events"]).contains("fault 1 is healed: partition"));
-    assert!(operator.succeed(&["logs"]).contains("leader in term"), "nodes log what they become");
+    assert!(operator.succeed(&["events"]).contains("fault 1 healed: partition"));
+    assert!(operator.succeed(&["logs"]).contains("leader in term"), "nodes log their role changes");
     operator.succeed(&["leave", "n3"]);
-    assert!(operator.succeed(&["join", "n3"]).contains("n3 is back"));
+    assert!(operator.succeed(&["join", "n3"]).contains("n3 is running again"));
     let (code, refused) = operator.run(&["fault", "add", "crash", "n9"]);
     assert!(code == Some(255) && refused.contains("nodes are n1 to n3"), "{refused}");
     std::fs::write(operator.0.path().join("drill.yaml"), operator.succeed(&["record"])).unwrap();
-    let down = operator.succeed(&["down"]);
+    let down = operator.succeed(&["down", "-v"]);
     operator.assert_verdict("paxos-register", "linearizable", "valid");
     assert!(down.contains("the end of partition"), "{down}");
     assert!(!last.wait().unwrap().success());
-    assert!(operator.succeed(&["ps"]).contains("no cluster is kept"));
-    let again = operator.succeed(&["run", "drill.yaml", "--world", "sim"]);
-    assert!(again.contains("3 faults proven"), "{again}");
+    assert!(operator.succeed(&["ps"]).contains("no clusters"));
+    let again = operator.succeed(&["run", "drill.yaml", "--backend", "sim", "-v"]);
+    assert!(again.contains("3 faults verified"), "{again}");
 }
 
 #[requires("userns")]
@@ -150,7 +152,7 @@ fn manual_operations_are_checked_with_the_workload() {
     assert!(code == Some(255) && refused.contains("up --workload register"), "{refused}");
     operator.succeed(&["lock", "acquire", "l"]);
     eventually(Duration::from_secs(20), || operator.json(&["status"])["look"]["ok"].as_u64(), |ok| *ok > Some(50));
-    let down = operator.succeed(&["down"]);
+    let down = operator.succeed(&["down", "-v"]);
     operator.assert_verdict("paxos-counter", "counter", "valid");
     operator.assert_verdict("paxos-counter", "mutual-exclusion", "valid");
     assert!(down.contains("1 grant of 1 lock") && !down.contains("register"), "{down}");
@@ -163,7 +165,7 @@ fn manual_operations_are_checked_with_the_workload() {
 }
 
 /// The status message of a failed cluster.
-const FAILED: &str = "its run could not be carried out";
+const FAILED: &str = "the run failed";
 
 /// Starts a detached cluster, calls `used`, and then kills the cluster.
 fn fails(operator: &Operator, options: &[&str], used: impl FnOnce()) {
@@ -193,7 +195,7 @@ fn a_cluster_that_fails_in_the_background_does_not_just_vanish() {
     assert!(code == Some(255) && refused.contains(FAILED), "{refused}");
     let (code, down) = operator.run(&["down"]);
     assert!(code == Some(2) && down.contains(FAILED), "{down}");
-    assert!(operator.succeed(&["down"]).contains("there is none"));
+    assert!(operator.succeed(&["down"]).contains("no cluster to stop"));
 }
 
 #[requires("userns")]
@@ -244,7 +246,7 @@ fn killing_the_daemon_leaves_nothing_behind() {
         daemon.wait().unwrap();
         eventually(Duration::from_secs(20), || marked(&mark), Vec::is_empty);
         let (code, ps) = operator.run(&["ps"]);
-        let early = ps.contains("no cluster is kept");
+        let early = ps.contains("no clusters");
         assert!(code == Some(0) && (early || ps.contains("was killed")), "{ps}");
         let (code, refused) = operator.run(&["kv", "get", "x"]);
         assert!(code == Some(255) && !refused.contains("panicked"), "{refused}");
@@ -292,17 +294,17 @@ fn top_shows_the_cluster_and_handles_keys() {
     let shows = |tokens: &str| {
         eventually(Duration::from_secs(20), || tmux(&["capture-pane", "-p"]), |screen| screen.contains(tokens));
     };
-    shows("no fault in force");
+    shows("no active faults");
     tmux(&["send-keys", "Down", "c"]);
-    shows("proven");
+    shows("verified");
     shows("fault 1: crash: n2");
     tmux(&["send-keys", "f"]);
-    shows("Enter does it");
+    shows("Enter: inject");
     tmux(&["resize-window", "-x", "120", "-y", "40"]);
     tmux(&["send-keys", "Enter"]);
     shows("fault 2: partition");
     tmux(&["send-keys", "h"]);
-    shows("no fault in force");
+    shows("no active faults");
     tmux(&["send-keys", "q"]);
     eventually(
         Duration::from_secs(20),

@@ -22,15 +22,16 @@ impl Kernel {
     /// Finds the configured kernel, or else the newest readable one.
     pub(super) fn find() -> Result<Kernel, String> {
         let hint =
-            format!("install one (Debian: linux-image-cloud-amd64), or name one by {KERNEL_VARIABLE}=/boot/vmlinuz-…");
+            format!("install a kernel (Debian: linux-image-cloud-amd64), or set {KERNEL_VARIABLE}=/boot/vmlinuz-…");
         let named = env_setting(KERNEL_VARIABLE).map(PathBuf::from);
         let found = || {
             let boot = fs::read_dir("/boot").ok()?;
             let all = boot.flatten().map(|entry| entry.path());
             all.filter(|path| version(path).is_some() && fs::File::open(path).is_ok()).max()
         };
-        let image = named.or_else(found).ok_or_else(|| format!("no kernel can be read in /boot; {hint}"))?;
-        let version = version(&image).ok_or_else(|| format!("{} is not called vmlinuz-…", image.display()))?;
+        let image = named.or_else(found).ok_or_else(|| format!("/boot has no readable kernel; {hint}"))?;
+        let version =
+            version(&image).ok_or_else(|| format!("the file name of {} must start with vmlinuz-", image.display()))?;
         // The modules are under the parent of the image's directory.
         let root = image.parent().and_then(Path::parent).unwrap_or(Path::new("/"));
         let modules = root.join("lib/modules").join(version);
@@ -101,7 +102,7 @@ impl RootFileSystem {
                     let mode = if content.is_some() { 0o100_755 } else { 0o40_755 };
                     all.add(name, mode, content.as_deref().unwrap_or_default());
                 }
-                fs::write(&archive, all.finish()).map_err(|e| format!("can't write {}: {e}", archive.display()))?;
+                fs::write(&archive, all.finish()).map_err(|e| format!("cannot write {}: {e}", archive.display()))?;
             }
         }
         Ok(if archive.is_file() { RootFileSystem::Archive(archive) } else { RootFileSystem::Disk(disk) })
@@ -119,7 +120,7 @@ fn entries(kernel: &Kernel, disk_modules: &[&str]) -> Result<Vec<Entry>, String>
     all.extend(program.into_iter().map(|(name, bytes)| (format!("{folder}/{name}"), Some(bytes))));
     for (index, path) in kernel.required_modules(disk_modules)?.iter().enumerate() {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
-        let bytes = fs::read(path).map_err(|e| format!("can't read {}: {e}", path.display()))?;
+        let bytes = fs::read(path).map_err(|e| format!("cannot read {}: {e}", path.display()))?;
         all.push((format!("{modules}/{index:03}-{name}"), Some(bytes)));
     }
     Ok(all)

@@ -172,7 +172,7 @@ pub(super) fn check_bursts(
     specs: &[BurstSpec],
     bursts: &[Vec<BurstResult>],
 ) -> (bool, String, Vec<(&'static str, f64)>) {
-    let Some(first) = bursts.first() else { return (false, "nothing was sent".to_owned(), Vec::new()) };
+    let Some(first) = bursts.first() else { return (false, "no probes were sent".to_owned(), Vec::new()) };
     let total = sum(first);
     let mean_probability = |ppm: fn(&Rule) -> u32| {
         let all: f64 = rules.iter().map(|rule| f64::from(ppm(rule)) / f64::from(ALL)).sum();
@@ -185,16 +185,16 @@ pub(super) fn check_bursts(
     let mut metrics = vec![("datagrams_sent", f64::from(total.sent)), ("datagrams_arrived", f64::from(total.arrived))];
     let sent = total.sent;
     let (good, description) = match *fault {
-        LinkFault::Cut | LinkFault::Reset => (false, "datagrams don't show it".to_owned()),
+        LinkFault::Cut | LinkFault::Reset => (false, "datagram probes cannot detect this fault".to_owned()),
         LinkFault::Loss(_) | LinkFault::Corrupt { checksum: Checksum::Wrong, .. } => {
             let good = matches_probability(missing, sent, 1.0 - spared * intact);
-            (good, format!("{missing} of {sent} datagrams didn't arrive whole"))
+            (good, format!("{missing} of {sent} datagrams were lost or corrupted"))
         }
         LinkFault::Corrupt { checksum: Checksum::Right, .. } => {
             metrics.push(("datagrams_damaged", f64::from(total.damaged)));
             let good =
                 matches_probability(total.damaged, sent, mean_probability(|rule| rule.corrupt_unnoticed) * spared);
-            (good, format!("{} of {sent} datagrams arrived damaged", total.damaged))
+            (good, format!("{} of {sent} datagrams arrived corrupted", total.damaged))
         }
         LinkFault::Duplicate(_) => {
             metrics.push(("datagrams_twice", f64::from(total.copies)));
@@ -208,7 +208,7 @@ pub(super) fn check_bursts(
             let good = total.overtaken > 0
                 && (matches_probability(total.overtaken, total.arrived, share)
                     || f64::from(total.overtaken) < f64::from(total.arrived) * share);
-            (good, format!("{} of {} datagrams were overtaken", total.overtaken, total.arrived))
+            (good, format!("{} of {} datagrams were reordered", total.overtaken, total.arrived))
         }
         LinkFault::Delay { .. } => check_delay(rules, first, &mut metrics),
         LinkFault::Bandwidth { .. } => check_rate(rules, specs, first, &mut metrics),
@@ -231,7 +231,7 @@ pub(super) fn check_bursts(
             metrics.push(("turns", turns as f64));
             let seen_whole = every >= MAX_FLAP_OBSERVATION || first.iter().all(|burst| burst.arrived() > 0);
             let seen_cut = first.iter().all(|burst| burst.arrived() < burst.sent);
-            let description = format!("{missing} of {sent} datagrams didn't arrive, in {turns} turns");
+            let description = format!("{missing} of {sent} datagrams were lost, with {turns} link state changes");
             (seen_cut && seen_whole, description)
         }
     };
@@ -261,8 +261,7 @@ fn check_delay(rules: &[Rule], bursts: &[BurstResult], metrics: &mut Vec<(&'stat
             && median + tolerance >= expected
             && late <= tolerance + Duration::from_millis(10)
             && high.saturating_sub(low) >= rule.jitter.mul_f64(spread / 2.0);
-        description =
-            format!("datagrams took {low:.1?} to {high:.1?} (10th to 90th percentile), {median:.1?} in the middle");
+        description = format!("datagrams took {low:.1?} to {high:.1?} (10th to 90th percentile), median {median:.1?}");
         let millis = |duration: Duration| duration.as_secs_f64() * 1e3;
         metrics.retain(|(name, _)| !name.starts_with("latency"));
         metrics.extend([
@@ -294,7 +293,7 @@ fn check_rate(
         good &= after_first > 0 && rate <= 1.15 * rule.rate.unwrap_or(u64::MAX) as f64;
     }
     metrics.push(("bits_per_second", fastest.round()));
-    (good, format!("datagrams came through at {fastest:.0} bit/s"))
+    (good, format!("measured throughput {fastest:.0} bit/s"))
 }
 
 #[cfg(test)]

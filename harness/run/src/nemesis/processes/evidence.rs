@@ -101,7 +101,7 @@ impl Nemesis {
     fn or_excused(&self, host: &Host, (description, ok): (String, bool)) -> (String, bool) {
         let node = self.cluster.node_index(host).filter(|_| !ok);
         match node.and_then(|node| self.cluster.down_reason(node)) {
-            Some(why) => (format!("{host} has no process, for {why}"), true),
+            Some(why) => (format!("{host} has no process, because {why}"), true),
             None => (description, ok),
         }
     }
@@ -114,10 +114,10 @@ impl Nemesis {
         let began = Instant::now();
         let ready = match self.cluster.node_index(host) {
             Some(node) => self.cluster.wait_ready(node, self.cluster.ready_timeout).await,
-            None => Err(RunError::Harness(format!("{host} is no node"))),
+            None => Err(RunError::Harness(format!("{host} is not a node"))),
         };
         match ready {
-            Ok(()) => (format!("{host} answers again after {} ms", began.elapsed().as_millis()), true),
+            Ok(()) => (format!("{host} is ready again after {} ms", began.elapsed().as_millis()), true),
             Err(e) => self.or_excused(host, (e.to_string(), false)),
         }
     }
@@ -132,10 +132,10 @@ impl Nemesis {
         findings: &mut FaultFindings,
     ) -> (String, bool) {
         let (Ok(node), Some((_, sequence))) = (self.node(host), faults.tampered.get(host)) else {
-            return (format!("{host} was not asked to harm its messages"), false);
+            return (format!("{host} was sent no tamper command"), false);
         };
         let (began, mut reported) = (Instant::now(), self.cluster.tampered(node));
-        while reported.order < *sequence && began.elapsed() < ACK_TIMEOUT {
+        while reported.order < *sequence && began.elapsed() < self.cluster.scaled(ACK_TIMEOUT) {
             if faults.down().any(|down| down == host) {
                 return self.measure_state(host, faults);
             }
@@ -144,16 +144,16 @@ impl Nemesis {
         }
         let (metric, count, description) = match fault {
             HostFault::Lie(_) => ("forged", reported.forged, "were forged"),
-            _ => ("stalled", reported.stalled, "had to wait"),
+            _ => ("stalled", reported.stalled, "were stalled"),
         };
         findings.add_metric(metric, host, count as f64);
         let acknowledged = *sequence > 0 && reported.order >= *sequence;
         let so_far = format!("{count} of its messages {description}");
         (
             match (acknowledged, stage) {
-                (false, _) => format!("{host} doesn't confirm what is done to its messages; {so_far}"),
-                (true, Stage::Start) => format!("{host} confirms what is done to its messages"),
-                (true, Stage::End) => format!("{host} treats its messages as before; {so_far}"),
+                (false, _) => format!("{host} did not acknowledge the tamper command; {so_far}"),
+                (true, Stage::Start) => format!("{host} acknowledged the tamper command"),
+                (true, Stage::End) => format!("{host} stopped tampering; {so_far}"),
             },
             acknowledged,
         )
@@ -184,7 +184,7 @@ impl Nemesis {
                 findings.add_metric("processor_share", host, seen.used);
                 let (stopped, used) = (seen.stopped * 100.0, seen.used * 100.0);
                 let description =
-                    format!("{host} was stopped in {stopped:.0} % of the looks, and used {used:.0} % of a processor");
+                    format!("{host} was stopped in {stopped:.0} % of samples, and used {used:.0} % of a CPU");
                 findings.record(excuse(host, (description, throttle::fits(&seen, faults.share(host)))));
             }
             if findings.problems.is_empty() {
@@ -204,10 +204,10 @@ impl Nemesis {
     ) -> (String, bool) {
         if stage == Stage::Start {
             let ended = match faults.looping.get(host) {
-                Some(crash_loop) => crash_loop.wait_for_first_kill().await,
+                Some(crash_loop) => crash_loop.wait_for_first_kill(&self.cluster).await,
                 None => 0,
             };
-            return (format!("{host} was killed and seen gone {} so far", times(ended)), ended >= 1);
+            return (format!("{host} was killed {} so far", times(ended)), ended >= 1);
         }
         let ended = faults.ended.get(host).copied().unwrap_or_default().kills;
         findings.add_metric("lives", host, ended as f64);
@@ -215,7 +215,7 @@ impl Nemesis {
         // A node whose disk prevents it from starting can be killed only once.
         let halted = self.cluster.node_index(host).is_some_and(|node| self.cluster.scheduler.lock().is_halted(node));
         let enough = if halted { 1 } else { 2 };
-        (format!("{host} was killed and seen gone {}; {recovery}", times(ended)), recovered && ended >= enough)
+        (format!("{host} was killed {}; {recovery}", times(ended)), recovered && ended >= enough)
     }
 
     /// Compares the limit that the kernel reports with the expected one.
@@ -232,8 +232,11 @@ impl Nemesis {
             let HealedFault { kills: died, limit: before } = faults.ended.get(host).copied().unwrap_or_default();
             findings.add_metric("deaths", host, died as f64);
             let (recovery, recovered) = self.measure_return(host, faults).await;
-            let description =
-                if died > 0 { format!("{host} died of it; {recovery}") } else { format!("{host} lived through it") };
+            let description = if died > 0 {
+                format!("{host} exited under the limit; {recovery}")
+            } else {
+                format!("{host} survived the limit")
+            };
             let lifted = match (self.limit_of(host, resource).0, faults.limit(host, resource)) {
                 (None, _) => true,
                 (Some(limit), Some(others)) => limit == others,
@@ -253,7 +256,7 @@ impl Nemesis {
         };
         findings.add_metric("limit", host, limit as f64);
         findings.add_metric("used", host, used as f64);
-        let bound = if limit == u64::MAX { "any number of".into() } else { format!("at most {limit}") };
+        let bound = if limit == u64::MAX { "unlimited".into() } else { format!("at most {limit}") };
         let claim = format!("{host} uses {used} of {bound} {}", unit(resource));
         if limit != claimed || resource != Resource::Descriptors || spare > MAX_SPARE.into() {
             return (claim, limit == claimed);
@@ -274,7 +277,7 @@ impl Nemesis {
         }
         let AcceptProbe { tried, waiting } = probe;
         findings.add_metric("connections_waiting", host, f64::from(waiting));
-        (format!("{claim}; of {tried} connections to it {waiting} were not taken in"), waiting > 0)
+        (format!("{claim}; {waiting} of {tried} connections were not accepted"), waiting > 0)
     }
 
     fn limit_of(&self, host: &Host, resource: Resource) -> (Option<u64>, Option<u64>) {

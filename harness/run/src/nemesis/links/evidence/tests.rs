@@ -103,7 +103,7 @@ fn other_faults_can_mask_a_fault() {
     assert!(is_masked(&loss, &rule.combine(Rule::CUT)));
     assert!(!is_masked(&loss, &rule.combine(rule_of(&LinkFault::Duplicate(Share::ALL)))));
     for fault in all() {
-        assert!(!is_masked(&fault, &rule_of(&fault)), "{fault} hides itself");
+        assert!(!is_masked(&fault, &rule_of(&fault)), "{fault} masks itself");
     }
 }
 
@@ -141,5 +141,5 @@ fn delay_check_tolerates_load_and_reports_failing_link() {
         |late: [u64; 2]| check_bursts(&fault, &[rule_of(&fault), rule_of(&fault)], &specs, &[late.map(burst).into()]);
     assert!(check([0, 0]).0 && check([7, 0]).0);
     let (good, description, _) = check([10, 0]);
-    assert!(!good && description.contains("80.0ms in the middle"), "{description}");
+    assert!(!good && description.contains("median 80.0ms"), "{description}");
 }

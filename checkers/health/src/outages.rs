@@ -1,0 +1,183 @@
+//! Measures the outage and the failover time of each fault, from the fault's start.
+//!
+//! A *stall* runs from the first invocation after a served request until the next served request. A fault's outage is
+//! the longest stall that overlaps it, so replies that were in flight at the injection cannot hide it. The failover time
+//! runs from the fault's start to the end of that stall. `docs/operators.md` has the full definitions.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use duress_checker_api::{FaultSpan, Run, Table, text};
+use duress_core::history::{Operation, Outcome, Time};
+use smol_str::{SmolStr, format_smolstr};
+
+/// The title of the table of outages in the report of `stats`.
+pub const OUTAGES: &str = "Outages";
+
+/// The shortest outage, in nanoseconds. Shorter stalls are ordinary latency.
+const MIN_OUTAGE: u64 = 100_000_000;
+/// An outage must span this many typical intervals between requests. A few requests in a row may hit a faulty node
+/// while the others still serve.
+const MIN_INTERVALS: u64 = 10;
+/// The typical interval is the median over this many requests on each side.
+const NEIGHBOURS: usize = 32;
+/// The maximum width of the first column, which keeps the table within 80 columns.
+const MAX_LABEL_CHARS: usize = 28;
+/// Errors with which a working service declines a request.
+const DECLINED: [&str; 6] = ["cas-mismatch", "lock-held", "not-holder", "not-done", "conflict", "empty"];
+
+/// A client request of the main phase. Times are in nanoseconds.
+struct Request {
+    invoked: u64,
+    /// The completion, or the end of the main phase if that is earlier.
+    ended: u64,
+    served: bool,
+}
+
+/// A period with requests, none of which was served.
+#[derive(Clone, Copy)]
+struct Stall {
+    from: u64,
+    to: u64,
+    /// Whether a served request ended the stall. Otherwise the load ended first.
+    recovered: bool,
+}
+
+/// The effect of one fault on clients.
+enum Impact {
+    NotMeasured,
+    /// There was no outage of this many nanoseconds or more.
+    Below(u64),
+    Outage(Stall),
+}
+
+/// The requests in order of invocation.
+fn requests(run: &Run<'_>, (start, end): (Time, Time)) -> Vec<Request> {
+    // An `access` uses the resource that a lock protects, and never reaches the target.
+    let is_load =
+        |o: &&Operation| (start..end).contains(&o.invoked_at()) && !o.op.is_probe() && o.op.name() != "access";
+    let request = |o: &Operation| {
+        let completed = o.completed_at().filter(|at| *at <= end);
+        let declined = o.outcome == Outcome::Fail && o.error_name().is_some_and(|name| DECLINED.contains(&name));
+        let served = completed.is_some() && (o.outcome == Outcome::Ok || declined);
+        Request { invoked: o.invoked_at().0, ended: completed.unwrap_or(end).max(o.invoked_at()).0, served }
+    };
+    let mut requests: Vec<_> = run.operations.iter().filter(is_load).map(request).collect();
+    // The timestamps of imported histories need not be monotonic.
+    requests.sort_unstable_by_key(|request| request.invoked);
+    requests
+}
+
+/// The shortest outage that the request rate around `index` can reveal.
+fn resolution(requests: &[Request], index: usize) -> u64 {
+    let nearby = &requests[index.saturating_sub(NEIGHBOURS)..requests.len().min(index + NEIGHBOURS)];
+    let mut intervals: Vec<u64> = nearby.windows(2).map(|pair| pair[1].invoked - pair[0].invoked).collect();
+    intervals.sort_unstable();
+    intervals.get(intervals.len() / 2).map_or(u64::MAX, |median| median.saturating_mul(MIN_INTERVALS).max(MIN_OUTAGE))
+}
+
+/// The stalls that are long enough to be outages, in order.
+fn stalls(requests: &[Request]) -> Vec<Stall> {
+    let mut replies: Vec<u64> = requests.iter().filter(|request| request.served).map(|request| request.ended).collect();
+    replies.sort_unstable();
+    let (mut stalls, mut next) = (Vec::new(), 0);
+    for reply in replies.into_iter().chain([u64::MAX]) {
+        let end = next + requests[next..].iter().take_while(|request| request.invoked < reply).count();
+        while next < end && reply - requests[next].invoked >= MIN_OUTAGE {
+            let (from, resolution) = (requests[next].invoked, resolution(requests, next));
+            // The stall ends early if clients are idle for longer than the resolution.
+            let mut busy_until = from;
+            while next < end && requests[next].invoked.saturating_sub(busy_until) <= resolution {
+                busy_until = busy_until.max(requests[next].ended);
+                next += 1;
+            }
+            let recovered = reply != u64::MAX && reply.saturating_sub(busy_until) <= resolution;
+            let to = if recovered { reply } else { busy_until };
+            if to - from >= resolution {
+                stalls.push(Stall { from, to, recovered });
+            }
+        }
+        next = end;
+    }
+    stalls
+}
+
+/// The impact of a fault that was active from `start` to `end`.
+fn impact(requests: &[Request], stalls: &[Stall], start: u64, end: u64) -> Impact {
+    let first = requests.partition_point(|request| request.invoked < start);
+    let resolution = resolution(requests, first);
+    let later = &stalls[stalls.partition_point(|stall| stall.to <= start)..];
+    let is_stalled = later.first().is_some_and(|stall| stall.from <= start);
+    if !is_stalled && requests.get(first).is_none_or(|next| next.invoked > end || next.invoked - start > resolution) {
+        return Impact::NotMeasured;
+    }
+    let overlapping = later.iter().take_while(|stall| stall.from <= end);
+    let clipped = overlapping.map(|stall| Stall { from: stall.from.max(start), ..*stall });
+    let during = || requests[first..].iter().take_while(|request| request.invoked <= end);
+    match clipped.max_by_key(|stall| stall.to - stall.from) {
+        Some(stall) => Impact::Outage(stall),
+        // A few manual operations are not a load.
+        None if during().nth(MIN_INTERVALS as usize - 1).is_none() => Impact::NotMeasured,
+        None => Impact::Below(resolution),
+    }
+}
+
+/// The table of outages, if a fault started in the main phase. Adds the measured times to `metrics`.
+pub(crate) fn table(run: &Run<'_>, main: (Time, Time), metrics: &mut BTreeMap<SmolStr, f64>) -> Option<Table> {
+    let active = |fault: &FaultSpan| {
+        let start = fault.start.filter(|start| (main.0..main.1).contains(start))?;
+        Some((start.0, fault.end.unwrap_or(main.1).0))
+    };
+    let faults: Vec<_> = run.faults.iter().filter_map(|fault| Some((fault, active(fault)?))).collect();
+    if faults.is_empty() {
+        return None;
+    }
+    let requests = requests(run, main);
+    let stalls = stalls(&requests);
+    let span = |nanos| text::span(Duration::from_nanos(nanos));
+    let mut rows = Vec::new();
+    for &(fault, (start, end)) in &faults {
+        let mut record = |name: &str, longest: &'static str, nanos: u64| {
+            let millis = nanos as f64 / 1e6;
+            metrics.insert(format_smolstr!("fault_{}_{name}_ms", fault.fault), millis);
+            let longest = metrics.entry(SmolStr::new_static(longest)).or_default();
+            *longest = longest.max(millis);
+        };
+        let [outage, failover] = match impact(&requests, &stalls, start, end) {
+            Impact::NotMeasured => ["not measured".into(), "not measured".into()],
+            Impact::Below(resolution) => {
+                record("outage", "longest_fault_outage_ms", 0);
+                record("failover", "longest_failover_ms", 0);
+                [format!("< {}", span(resolution)), "-".into()]
+            }
+            Impact::Outage(Stall { from, to, recovered }) => {
+                record("outage", "longest_fault_outage_ms", to - from);
+                let is_shared =
+                    faults.iter().any(|(other, (start, end))| other.fault != fault.fault && *start < to && *end > from);
+                let outage = span(to - from) + if is_shared { " (shared)" } else { "" };
+                if recovered {
+                    record("failover", "longest_failover_ms", to - start);
+                    [outage, span(to - start) + if to > end { " (after heal)" } else { "" }]
+                } else {
+                    [format!("> {outage}"), "not observed".into()]
+                }
+            }
+        };
+        rows.push(vec![label(fault), span(start), outage, failover]);
+    }
+    Some(Table {
+        title: OUTAGES.into(),
+        columns: ["fault", "start", "outage", "failover"].map(Into::into).into(),
+        rows,
+    })
+}
+
+/// The fault's number and description. Unscheduled faults have only an internal number, above `u32::MAX`.
+fn label(fault: &FaultSpan) -> String {
+    let label =
+        u32::try_from(fault.fault).map_or_else(|_| fault.what.clone(), |number| format!("{number} {}", fault.what));
+    if label.chars().count() <= MAX_LABEL_CHARS {
+        return label;
+    }
+    label.chars().take(MAX_LABEL_CHARS - 1).chain(['…']).collect()
+}

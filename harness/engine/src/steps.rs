@@ -1,0 +1,143 @@
+//! Executes a scenario's `steps`: paces the workload, and invokes the scripted operations in a slot of their own.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::time::Duration;
+
+use duress_core::history::{Completion, Function, Op, Value};
+use duress_scenario::{Load, Scenario, StepAction};
+use duress_workload_api::{FinalOp, Generator, Next, Slot};
+
+/// A period in which the workload runs.
+struct LoadPeriod {
+    start: Duration,
+    end: Duration,
+    /// The time between two operations of the whole workload. Zero is unlimited.
+    interval: Duration,
+}
+
+fn load_periods(scenario: &Scenario) -> Vec<LoadPeriod> {
+    let mut changes = vec![(Duration::ZERO, Load::Start)];
+    changes.extend(scenario.steps.iter().filter_map(|step| match step.action {
+        StepAction::Load(load) => Some((step.at.min(scenario.time), load)),
+        StepAction::Invoke { .. } => None,
+    }));
+    changes.push((scenario.time, Load::Stop));
+    let period = |pair: &[(Duration, Load)]| {
+        let ((start, load), (end, _)) = (pair[0], pair[1]);
+        let rate = match load {
+            Load::Stop => return None,
+            Load::Start => scenario.workload.rate(),
+            Load::Rate(rate) => Some(rate),
+        };
+        let interval = rate.map_or(Duration::ZERO, |rate| Duration::from_secs_f64(1.0 / rate));
+        (start < end).then_some(LoadPeriod { start, end, interval })
+    };
+    changes.windows(2).filter_map(period).collect()
+}
+
+/// Whether the workload runs at any time.
+pub(crate) fn has_load(scenario: &Scenario) -> bool {
+    !load_periods(scenario).is_empty()
+}
+
+/// A workload under the control of steps.
+pub(crate) struct StepGenerator {
+    /// The workload, without a rate limit.
+    workload: Box<dyn Generator>,
+    periods: Vec<LoadPeriod>,
+    /// The latest invocation of each workload slot. The slot after these invokes the scripted operations.
+    invoked: Vec<Option<Duration>>,
+    /// The remaining scripted operations, with their times and routes.
+    script: VecDeque<(Duration, Op, (usize, usize))>,
+    /// The client host and node of the latest scripted operation.
+    route: (usize, usize),
+    /// The keys that scripted operations wrote, for the final reads.
+    written: BTreeSet<Value>,
+    nodes: usize,
+}
+
+impl StepGenerator {
+    pub(crate) fn new(workload: Box<dyn Generator>, scenario: &Scenario) -> StepGenerator {
+        let script = scenario.steps.iter().filter_map(|step| {
+            let StepAction::Invoke { op, node, client_host } = &step.action else { return None };
+            // Parsing validated the hosts, but a shrinker's candidate may have fewer.
+            Some((step.at, op.clone(), scenario.route(client_host.as_ref(), node.as_ref()).unwrap_or_default()))
+        });
+        StepGenerator {
+            workload,
+            periods: load_periods(scenario),
+            invoked: vec![None; scenario.workload.concurrency().into()],
+            script: script.collect(),
+            route: (0, 0),
+            written: BTreeSet::new(),
+            nodes: scenario.target.facts().serving_nodes().into(),
+        }
+    }
+
+    fn is_scripted(&self, slot: Slot) -> bool {
+        slot.index >= self.invoked.len()
+    }
+
+    fn next_scripted(&mut self, now: Duration) -> Next {
+        if let Some((at, ..)) = self.script.front().filter(|(at, ..)| *at > now) {
+            return Next::Wait(*at);
+        }
+        let Some((_, op, route)) = self.script.pop_front() else { return Next::Done };
+        self.route = route;
+        self.written.extend(op.key.clone().filter(|_| !op.f.is_read()));
+        Next::Op(op)
+    }
+
+    /// The next turn of a workload slot. As in `duress load start`, slots take turns and skip the turns that they miss.
+    fn due(&self, slot: usize, period: &LoadPeriod) -> Duration {
+        let first = period.start + period.interval * slot as u32;
+        let cycle = period.interval * self.invoked.len() as u32;
+        match self.invoked[slot] {
+            Some(last) if last >= first && !cycle.is_zero() => {
+                last + cycle - Duration::from_nanos(((last - first).as_nanos() % cycle.as_nanos()) as u64)
+            }
+            _ => first,
+        }
+    }
+}
+
+impl Generator for StepGenerator {
+    fn next(&mut self, slot: Slot, now: Duration) -> Next {
+        if self.is_scripted(slot) {
+            return self.next_scripted(now);
+        }
+        let current = self.periods.partition_point(|period| period.end <= now);
+        let Some(period) = self.periods.get(current) else { return Next::Done };
+        let due = self.due(slot.index, period);
+        if due > now {
+            return Next::Wait(due.min(period.end));
+        }
+        let next = self.workload.next(slot, now);
+        if let Next::Op(_) = next {
+            self.invoked[slot.index] = Some(now);
+        }
+        next
+    }
+
+    fn route(&self, slot: Slot) -> Option<(usize, usize)> {
+        self.is_scripted(slot).then_some(self.route)
+    }
+
+    fn completed(&mut self, slot: Slot, completion: &Completion, now: Duration) {
+        if !self.is_scripted(slot) {
+            self.workload.completed(slot, completion, now);
+        }
+    }
+
+    fn finale(&self) -> Vec<FinalOp> {
+        let reads = self.written.iter().enumerate().flat_map(|(index, key)| {
+            let op = Op::on(Function::Read, key.clone(), Value::Nil);
+            (0..self.nodes.min(2)).map(move |replica| FinalOp { node: (index + replica) % self.nodes, op: op.clone() })
+        });
+        reads.chain(self.workload.finale()).collect()
+    }
+
+    fn follow_up(&mut self, node: usize, completion: &Completion) -> Option<Op> {
+        self.workload.follow_up(node, completion)
+    }
+}
