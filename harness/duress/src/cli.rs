@@ -19,6 +19,6 @@ impl Plugins<'_> {
     /// Like [`main`], with all of these plugins.
     pub fn main(&self) -> ExitCode {
         let backends = [duress_local::BACKEND, duress_docker::BACKEND, duress_qemu::BACKEND, duress_ssh::BACKEND];
-        duress_commands::main(self.registry(&backends), duress_docs::PAGES)
+        duress_commands::main(self.registry(&backends), duress_docs::PAGES, duress_docs::examples)
     }
 }

@@ -56,7 +56,7 @@ struct RunOutput {
 /// assert_eq!(run.verdict, duress::Verdict::Valid, "{run}");
 /// ```
 ///
-/// The `local` backend needs Linux with unprivileged user namespaces and `/dev/net/tun`, but not root. Disk faults need
+/// The `local` backend needs Linux with unprivileged user namespaces, but not root. Disk faults need
 /// FUSE, and clock faults need ptrace. The binary's `doctor` subcommand checks all of these.
 ///
 /// # Errors

@@ -6,6 +6,7 @@
 mod cycles;
 mod dependencies;
 mod layout;
+mod manual;
 mod modules;
 mod publishing;
 mod purity;

@@ -13,85 +13,18 @@ use duress_testkit::requires;
 use crate::support::{BINARY, NO_DOCKER, Workspace, printed, retry, root, share_machine};
 
 /// Commands that build or test the project, which this test does not run.
-const BUILD: &[&str] = &[
-    "cargo nextest",
-    "cargo install",
-    "cargo test",
-    "cargo build",
-    "cargo xtask",
-    ".ci/run",
-    "duress suite suite.yaml --bisect",
-];
+const BUILD: &[&str] = &["cargo ", ".ci/run", "duress suite suite.yaml --bisect"];
 
-/// Substitutions for placeholders and for commands that would take too long.
-const SUBSTITUTIONS: &[(&str, &str)] = &[
-    ("duress compare", "duress compare --runs 2"),
-    (" --time 10s", ""),
-    (" --time 20s", ""),
-    ("cargo run --release --", "duress"),
-    ("FILE.repro.yaml", "duress-runs/quorum-r1w1-hunt/latest/linearizable.repro.yaml"),
-    ("duress clock 4711", "duress clock $$"),
-    ("run/history.jsonl", "duress-runs/atc-split-brain/latest/history.jsonl"),
-    ("--at 127.0.0.1", "--at $HERE"),
-    ("--times 20", "--times 2"),
-    ("--times 10", "--times 2"),
-    ("--time-limit 10", "--time-limit 3"),
-    ("--time 20m", "--time 2m"),
-    ("--keep-going", "--keep-going --seed 41 --seeds 40 --shrink 2s"),
-    ("duress validate", "duress validate --time 500ms"),
-    ("read_quorum=1..3,write_quorum=1..3", "read_quorum=1..2,write_quorum=1..2"),
-    ("hunt examples/quorum-r1w1.yaml", "hunt examples/quorum-r1w1.yaml --seed 1"),
-    // On real processes this loses a write only by chance.
-    ("run --target primary-backup", "run --world sim --seed 2 --time 10s --rate 1000 --target primary-backup"),
-    ("run --target", "run --time 3s --rate 300 --seed 1 --target"),
-    ("run --faults", "run --time 3s --rate 300 --seed 1 --faults"),
-    ("run --workload", "run --time 3s --workload"),
-    ("run examples/own-program", "run --time 10s --rate 50 --seed 1 examples/own-program"),
-    ("run mine/kv.yaml", "run --time 10s --rate 50 --seed 1 mine/kv.yaml"),
-];
+/// An unthrottled cluster saturates every core, which would starve the tests that run next to it.
+const SUBSTITUTIONS: &[(&str, &str)] =
+    &[("duress run --duration 10s", "duress run --duration 10s --rate 100 --seed 1")];
 
-/// A script that creates the input files that a page assumes.
-fn setup_script(page: &str) -> &'static str {
-    match page {
-        "README.md" | "docs/transactions.md" => "duress generate --model list-append --ops 200 --seed 1 -o history.edn",
-        "docs/bug-reports.md" => {
-            "duress hunt examples/atc-split-brain.yaml --seed 1 --shrink 2s
-             duress generate --model register --ops 60 --anomaly stale-read --seed 3 -o history.edn
-             duress run --target quorum --nodes 3 --time 2s --rate 300 --seed 1
-             duress bundle duress-runs/quorum-register/latest -o real.zip"
-        }
-        "docs/checking.md" => {
-            "duress generate --model cas-register --ops 100 --seed 1 -o history.edn
-             mkdir -p store/etcd/latest store/latest && cp history.edn store/etcd/latest && cp history.edn store/latest
-             gzip < history.edn > h.edn.gz
-             sed 's/:process 0/:process 10/; s/:process 1,/:process 11,/' history.edn > part.edn
-             printf 'id,client,op,arg,from,to\\n1,1,write,5,10,20\\n2,2,read,5,30,40\\n' > ops.csv
-             for c in 1 2 3; do
-               echo \"{\\\"process\\\": $c, \\\"type\\\": \\\"invoke\\\", \\\"f\\\": \\\"write\\\", \\\"value\\\": $c, \\\"time\\\": $((c * 10))}\"
-               echo \"{\\\"process\\\": $c, \\\"type\\\": \\\"ok\\\", \\\"f\\\": \\\"write\\\", \\\"value\\\": $c, \\\"time\\\": $((c * 10 + 5))}\"
-             done | split -l 2 --numeric-suffixes=1 -a 1 --additional-suffix=.json - c
-             sed -i 's/write/read/; s/\"value\": 3/\"value\": 2/' c3.json
-             duress generate --model queue --ops 100 --anomaly duplicate --seed 7 -o queue.json
-             duress run examples/atc-split-brain.yaml --world sim --seed 1"
-        }
-        "docs/ci.md" => "cp examples/ci/suite.yaml . && sed -i 's,\\.\\./,examples/,' suite.yaml",
-        "docs/clients.md" => {
-            "cp examples/own-program/client.py .
-             timeout 60 python3 examples/own-program/server.py $HERE $HERE > /dev/null 2>&1 &
-             curl --noproxy '*' --retry 30 --retry-delay 1 --retry-connrefused $HERE:8000"
-        }
-        "docs/maelstrom.md" => {
-            "printf '#!/bin/sh\nexec python3 %s/examples/maelstrom/broadcast.py\n' \"$PWD\" > node && chmod +x node"
-        },
-        "docs/reports.md" => {
-            "duress hunt examples/atc-split-brain.yaml --seed 1 --shrink 2s
-             duress run examples/atc-split-brain.yaml --world sim --seed 1"
-        }
-        "docs/usage.md" => {
-            "cp examples/../harness/cli/tests/conformance/paxos-all-crash.script my.script
-             duress run --world sim --time 3s --seed 1"
-        }
-        _ => "true",
+/// Creates the input files that a page shows or assumes.
+fn create_inputs(page: &str, workspace: &Workspace) {
+    assert_eq!(workspace.run("init examples").0, 0);
+    if page == "docs/conformance.md" {
+        let script = root().join("harness/cli/tests/conformance/paxos-leader-alone.script");
+        fs::copy(script, workspace.path("my.script")).unwrap();
     }
 }
 
@@ -149,7 +82,7 @@ fn parse(line: &str) -> (String, i32) {
         rest.split(|c: char| !c.is_ascii_digit()).next().and_then(|code| code.parse().ok()).expect(line)
     });
     let command = SUBSTITUTIONS.iter().fold(command.to_owned(), |command, (from, to)| command.replace(from, to));
-    (if command == "duress run" { "duress run --time 3s --rate 300 --seed 1".into() } else { command }, code)
+    (command, code)
 }
 
 /// Runs the commands of a page in order, in a new directory.
@@ -161,21 +94,17 @@ fn check_page(page: &str) {
     }
     let _machine = share_machine();
     let workspace = Workspace::new();
-    std::os::unix::fs::symlink(root().join("examples"), workspace.path("examples")).unwrap();
+    create_inputs(page, &workspace);
     let path = format!("{}:{}", Path::new(BINARY).parent().unwrap().display(), std::env::var("PATH").unwrap());
-    // A private loopback address, because the documented port may be in use on 127.0.0.1.
-    let address = std::net::Ipv4Addr::from(0x7f80_0000 | std::process::id()).to_string();
     let shell = |script: &str| {
         let mut command = Command::new("timeout");
         command.args(["240", "sh", "-c", script]).current_dir(workspace.path("")).stdin(Stdio::null());
-        command.env("PATH", &path).env("HERE", &address).env("XDG_RUNTIME_DIR", workspace.path("")).envs(NO_DOCKER);
+        command.env("PATH", &path).env("XDG_RUNTIME_DIR", workspace.path("")).envs(NO_DOCKER);
         let began = Instant::now();
         let output = command.output().unwrap();
         eprintln!("{page}: {script}: {} after {:.1?}", output.status, began.elapsed());
         output
     };
-    // The setup includes hunts that find violations, so its exit code is not checked.
-    shell(setup_script(page));
     let mut failures = Vec::new();
     for DocumentedCommand { command, output: lines } in commands {
         let (command, code) = parse(&command);
@@ -217,11 +146,12 @@ macro_rules! page_tests {
 }
 
 page_tests! {
-    readme: "README.md", ("userns", "python3");
-    bug_reports: "docs/bug-reports.md", ("userns");
-    clients: "docs/clients.md", ("python3", "curl");
+    readme: "README.md", ("userns");
+    bug_reports: "docs/bug-reports.md", ("userns", "python3");
+    clients: "docs/clients.md", ("python3");
     maelstrom: "docs/maelstrom.md", ("userns", "python3");
-    operators: "docs/operators.md", ("userns", "ip");
+    operators: "docs/operators.md", ("userns", "ptrace", "curl");
+    own_system: "docs/own-system.md", ("userns", "python3");
+    troubleshooting: "docs/troubleshooting.md", ("userns");
     tutorial: "docs/tutorial.md", ("userns");
-    usage: "docs/usage.md", ("userns", "fuse", "ptrace", "python3");
 }

@@ -29,7 +29,7 @@ pub(crate) fn real(line: &str) -> TestRun {
 
 /// A simulated run with a fixed seed. `line` is split at spaces.
 pub(crate) fn simulated(line: &str) -> TestRun {
-    real(&format!("{line} --world sim --seed 1")).max_attempts(1)
+    real(&format!("{line} --backend sim --seed 1")).max_attempts(1)
 }
 
 impl TestRun {
@@ -63,7 +63,7 @@ impl TestRun {
     pub(crate) fn execute(&self) -> FinishedRun {
         let _machine = share_machine();
         let out = tempfile::tempdir().unwrap();
-        let mut command = duress(&["run", "--out", out.path().to_str().unwrap()]);
+        let mut command = duress(&["run", "-v", "--runs-dir", out.path().to_str().unwrap()]);
         command.args(&self.args);
         let output = finish(command);
         let (code, output) = (output.status.code(), printed(&output));

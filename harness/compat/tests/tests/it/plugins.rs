@@ -8,8 +8,8 @@ use crate::program::TestProgram;
 fn programs() -> [(TestProgram, [String; 4]); 2] {
     let names = |prefix| ["target", "workload", "checker", "backend"].map(|kind| format!("{prefix}-{kind}"));
     [
-        (TestProgram::new(env!("CARGO_BIN_EXE_frozen-plugins")), names("frozen")),
-        (TestProgram::new(env!("CARGO_BIN_EXE_template-plugins")), names("template")),
+        (TestProgram::example("frozen-plugins"), names("frozen")),
+        (TestProgram::example("template-plugins"), names("template")),
     ]
 }
 

@@ -1,24 +1,30 @@
 //! Runs a binary in a temporary directory.
 
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use serde_json::Value;
 use tempfile::TempDir;
 
 pub(crate) struct TestProgram {
-    path: &'static str,
+    path: PathBuf,
     directory: TempDir,
 }
 
 impl TestProgram {
-    pub(crate) fn new(path: &'static str) -> TestProgram {
-        TestProgram { path, directory: tempfile::tempdir().unwrap() }
+    pub(crate) fn new(path: impl Into<PathBuf>) -> TestProgram {
+        TestProgram { path: path.into(), directory: tempfile::tempdir().unwrap() }
+    }
+
+    /// An example of this package. Cargo builds the examples with the tests, unless a target is selected.
+    pub(crate) fn example(name: &str) -> TestProgram {
+        TestProgram::new(Path::new(env!("CARGO_BIN_EXE_frozen-own-system")).with_file_name("examples").join(name))
     }
 
     /// Asserts the exit code and parts of the output, and returns standard output. `line` is split at spaces.
     #[track_caller]
     pub(crate) fn expect(&self, line: &str, code: i32, parts: &[&str]) -> String {
-        let mut command = Command::new(self.path);
+        let mut command = Command::new(&self.path);
         let output = command.args(line.split(' ')).current_dir(&self.directory).stdin(Stdio::null()).output().unwrap();
         let [stdout, stderr] = [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
         assert_eq!(output.status.code(), Some(code), "{line}\n{stdout}{stderr}");

@@ -102,6 +102,12 @@ impl VirtualMachine {
         Ok(self.execute("query-status")?["status"] == "paused")
     }
 
+    /// Whether QEMU emulates the CPU. If the query fails, longer timeouts are the safe assumption.
+    pub(crate) fn is_emulated(&self) -> bool {
+        let _state = lock(&self.state);
+        !self.execute("query-kvm").is_ok_and(|kvm| kvm["enabled"] == true)
+    }
+
     /// Whether missing heartbeats are expected: the VM is suspended, off, or has only just resumed.
     pub(crate) fn is_silence_expected(&self) -> bool {
         let state = lock(&self.state);

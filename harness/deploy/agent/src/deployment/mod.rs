@@ -29,6 +29,8 @@ use crate::protocol::AgentRequest;
 
 /// How long a host may take to answer the first packet.
 const FIRST_REPLY_TIMEOUT: Duration = Duration::from_secs(10);
+/// The factor by which harness timeouts are extended for VMs without KVM.
+const EMULATED_TIMEOUT_SCALE: u32 = 5;
 
 /// The hosts of one run.
 #[derive(Debug)]
@@ -189,6 +191,11 @@ impl Deployment for RemoteDeployment {
     fn machines(&self) -> Option<&dyn SuspendableHosts> {
         let all = self.connections.all().all(|connection| connection.machine().is_some());
         all.then_some(self)
+    }
+
+    fn timeout_scale(&self) -> u32 {
+        let emulated = self.connections.all().any(|connection| connection.machine().is_some_and(|vm| vm.is_emulated()));
+        if emulated { EMULATED_TIMEOUT_SCALE } else { 1 }
     }
 
     fn note(&self, text: &str) {

@@ -109,7 +109,9 @@ fn spawn_error(program: &Path, host: &str, source: io::Error) -> DeployError {
         program: program.display().to_string(),
         host: host.into(),
         advice: match Errno::from_raw(source.raw_os_error().unwrap_or(0)) {
-            Errno::ENOENT => "Check that the program and its working directory exist".into(),
+            Errno::ENOENT => {
+                "Check that the program exists. For a file next to the scenario, write {here}/PROGRAM".into()
+            }
             Errno::EAGAIN => "A limit on processes is reached (`ulimit -u`, or the pids limit of a container)".into(),
             other => advice::inside(other),
         },

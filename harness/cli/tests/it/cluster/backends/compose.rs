@@ -105,7 +105,7 @@ fn a_project_starts_in_order_and_survives_faults() {
         let output = finish(command);
         (output.status.code(), printed(&output))
     };
-    let run = |more: &[&str]| duress(&[&["run", "project.yaml", "--world", "docker"], more].concat());
+    let run = |more: &[&str]| duress(&[&["run", "-v", "project.yaml", "--backend", "docker"], more].concat());
 
     let (_, output) = run(&["--out", "runs"]);
     let stored = |name: &str| fs::read_to_string(at("runs/project/latest").join(name)).expect(&output);

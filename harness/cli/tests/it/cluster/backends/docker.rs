@@ -59,31 +59,36 @@ fn passes_the_backend_checks() {
     let built = services.replacen("\n  image:", "\n  build: {context: ./root, dockerfile: Recipe}\n  image:", 1);
     fs::write(folder.path().join("compose.yaml"), built).unwrap();
     let out = tempfile::tempdir().unwrap();
-    let run = |world: &str| {
+    let run = |backend: &str| {
         let out = out.path().to_str().unwrap();
-        let mut command = duress(&["run", scenario.to_str().unwrap(), "--world", world, "--out", out]);
+        let mut command = duress(&["run", "-v", scenario.to_str().unwrap(), "--backend", backend, "--out", out]);
         command.env("DOCKER_HOST", &socket);
         transcript(finish(command))
     };
-    let (code, tokens) = run("local");
-    assert!(code == Some(254) && tokens.contains("--world docker"), "{tokens}");
-    let (code, tokens) = run("docker");
-    assert!(code == Some(0) && tokens.contains("faults proven and healed"), "{tokens}");
-    assert!(tokens.contains("building the image quay.io/coreos/etcd"), "{tokens}");
+    let (code, output) = run("local");
+    assert!(code == Some(254) && output.contains("--backend docker"), "{output}");
+    let (code, output) = run("docker");
+    assert!(code == Some(0) && output.contains("faults verified and healed"), "{output}");
+    assert!(output.contains("building the image quay.io/coreos/etcd"), "{output}");
 
     // A lost host ends the run, and is not blamed on the target.
-    let mut command = duress(&["run", "--world", "docker", "--nodes", "1", "--time", "600s", "--faults", "none"]);
+    let mut command =
+        duress(&["run", "-v", "--backend", "docker", "--nodes", "1", "--time", "600s", "--faults", "none"]);
     command.args(["--set", "limits.max_latency=1ms", "--out"]).arg(out.path()).env("DOCKER_HOST", &socket);
     let run = std::thread::spawn(move || transcript(finish(command)));
     let history = || fs::read_to_string(out.path().join("paxos-register/latest/history.jsonl")).unwrap_or_default();
     eventually(Duration::from_secs(60), || history().contains("\"main\""), |serves| *serves);
     assert!(docker(&["kill", &docker(&["ps", "--quiet"]).1]).0);
-    let (code, tokens) = run.join().unwrap();
-    assert!(code == Some(254) && tokens.contains("lost contact with the host of n1") && !tokens.contains("INVALID"), "{tokens}");
+    let (code, output) = run.join().unwrap();
+    assert!(
+        code == Some(254) && output.contains("lost contact with the host of n1") && !output.contains("INVALID"),
+        "{output}"
+    );
 
     // Killing the controller leaves no container behind.
     let out = tempfile::tempdir().unwrap();
-    let mut command = duress(&["run", "--world", "docker", "--time", "60s", "--out", out.path().to_str().unwrap()]);
+    let mut command =
+        duress(&["run", "-v", "--backend", "docker", "--time", "60s", "--out", out.path().to_str().unwrap()]);
     let mut run = command.env("DOCKER_HOST", &socket).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
     let running = || docker(&["ps", "--quiet"]).1.lines().count();
     eventually(Duration::from_secs(60), running, |containers| *containers > 2);

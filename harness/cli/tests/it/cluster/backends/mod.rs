@@ -51,32 +51,32 @@ pub(super) fn transcript(output: Output) -> (Option<i32>, String) {
 
 /// Checks a backend: the split-brain example fails, a safe cluster survives a verified fault of each family, faults
 /// without effect are detected, and a conformance script passes.
-pub(super) fn check_backend(world: &str, settings: &[(&str, &str)], hosts: &[&str]) {
+pub(super) fn check_backend(backend: &str, settings: &[(&str, &str)], hosts: &[&str]) {
     let out = tempfile::tempdir().unwrap();
     let there = |what: &str, args: &[&str], sabotage: &str| {
-        let mut command = duress(&[what, "--world", world, "--out", out.path().to_str().unwrap()]);
+        let mut command = duress(&[what, "-v", "--backend", backend, "--out", out.path().to_str().unwrap()]);
         command.args(args).envs(settings.iter().copied()).env("DURESS_TEST_SABOTAGE", sabotage);
         transcript(finish(command))
     };
     let run = |args: &[&str]| there("run", &[args, hosts].concat(), "");
     let (code, transcript) = there("conform", &["harness/cli/tests/conformance/primary-backup-serves.script"], "");
-    assert!(code == Some(0), "{world}: {code:?} {transcript}");
+    assert!(code == Some(0), "{backend}: {code:?} {transcript}");
     let claimed = "faults=[{at: 0s, lasts: 1s, partition: {links: [[c1, n1]]}}, {at: 0s, lasts: 1s, pause: n1}, \
                    {at: 0s, lasts: 1s, clock-jump: {who: n1, by: 1s}}, {at: 0s, lasts: 1s, read-only-disk: n1}]";
     let args = ["--nodes", "1", "--time", "3s", "--rate", "50", "--set", claimed];
     let (code, transcript) = there("run", &args, "partition,pause,clock-jump,read-only-disk");
     assert!(
-        transcript.starts_with(&format!("world {world}: can do all of this scenario (partition, ")),
+        transcript.starts_with(&format!("Backend {backend}: supports all faults of this scenario (partition, ")),
         "{transcript}"
     );
-    assert!(code == Some(2) && transcript.contains("4 of 4 faults not proven"), "{world}: {code:?} {transcript}");
+    assert!(code == Some(2) && transcript.contains("4 of 4 faults not verified"), "{backend}: {code:?} {transcript}");
     let (code, transcript) = run(&["examples/atc-split-brain.yaml"]);
-    assert_eq!(code, Some(1), "{world}: {transcript}");
+    assert_eq!(code, Some(1), "{backend}: {transcript}");
     assert_verdict(&stored_results(&out.path().join("atc-split-brain/latest")), "split-brain", "invalid");
     let scenario = out.path().join("each-sort.yaml");
     fs::write(&scenario, EACH_FAMILY).unwrap();
     let (code, transcript) = run(&[scenario.to_str().unwrap()]);
-    assert!(code == Some(0) && transcript.contains("5 faults proven and healed"), "{world}: {code:?} {transcript}");
+    assert!(code == Some(0) && transcript.contains("5 faults verified and healed"), "{backend}: {code:?} {transcript}");
 }
 
 /// Fills `folder` with a minimal root file system: these programs from `/usr/bin`, and their libraries.

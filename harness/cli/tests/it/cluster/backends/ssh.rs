@@ -56,7 +56,8 @@ fn passes_the_backend_checks() {
 
     // The copied binary is kept on request, and a tampered copy is not executed.
     let keeping = || {
-        let mut command = duress(&["run", "--world", "ssh", "--nodes", "1", "--time", "1s", "--faults", "none"]);
+        let mut command =
+            duress(&["run", "-v", "--backend", "ssh", "--nodes", "1", "--time", "1s", "--faults", "none"]);
         command.args(["--set", &hosts, "--set", "hosts.keep_agent=true", "--out", &at("kept")]);
         command.env("DURESS_SSH", at("client"));
         transcript(finish(command))
@@ -65,13 +66,25 @@ fn passes_the_backend_checks() {
     let kept = eventually(Duration::from_secs(20), left, |left| left.len() == 1).remove(0);
     fs::rename(&kept, at("foreign")).unwrap();
     std::os::unix::fs::symlink(at("foreign"), &kept).unwrap();
-    let (code, tokens) = keeping();
-    assert!(code == Some(254) && tokens.contains("is not a directory owned by this user"), "{tokens}");
+    let (code, output) = keeping();
+    assert!(code == Some(254) && output.contains("is not a directory owned by this user"), "{output}");
 
     // A broken agent connection is re-established without affecting the run.
     fs::remove_file(at("numbers")).unwrap();
     let args = [
-        "run", "--world", "ssh", "--target", "paxos", "--nodes", "3", "--time", "8s", "--rate", "200", "--faults",
+        "run",
+        "-v",
+        "--backend",
+        "ssh",
+        "--target",
+        "paxos",
+        "--nodes",
+        "3",
+        "--time",
+        "8s",
+        "--rate",
+        "200",
+        "--faults",
         "pause",
     ];
     let mut command = duress(&args);
@@ -84,8 +97,8 @@ fn passes_the_backend_checks() {
     std::thread::sleep(Duration::from_secs(2));
     let numbers = fs::read_to_string(at("numbers")).unwrap();
     kill(numbers.lines().next().unwrap().parse().unwrap(), Signal::SIGTERM);
-    let (code, tokens) = run.join().unwrap();
-    assert!(code == Some(0) && tokens.contains("was disconnected"), "{tokens}");
+    let (code, output) = run.join().unwrap();
+    assert!(code == Some(0) && output.contains("was disconnected"), "{output}");
 }
 
 #[requires("userns", "root", "sshd", "ssh-keygen", "nft", "ip")]
@@ -109,7 +122,7 @@ fn hosts_can_stay_on_their_own_network() {
         command.current_dir(folder.path());
         command
     };
-    let first = |tokens: &str| transcript(in_network(&at("client"), &["198.51.100.1", tokens]).output().unwrap());
+    let first = |output: &str| transcript(in_network(&at("client"), &["198.51.100.1", output]).output().unwrap());
     eventually(Duration::from_secs(20), || first("true"), |(code, _)| *code == Some(0));
 
     let scenario = "{target: {kind: paxos, nodes: 3}, time: 4s, limits: {min_ok: 1}, faults: [{at: 1s, lasts: 2s, \
@@ -117,23 +130,26 @@ fn hosts_can_stay_on_their_own_network() {
                     share: 30%}}], hosts: {ssh: [198.51.100.1, 198.51.100.2, 198.51.100.3], network: host}}";
     fs::write(at("lan.yaml"), scenario).unwrap();
     let duress = |args: &[&str]| {
-        in_network(BINARY, &[&["run", "lan.yaml", "--world", "ssh", "--seed", "1", "--rate", "200"], args].concat())
+        in_network(
+            BINARY,
+            &[&["run", "-v", "lan.yaml", "--backend", "ssh", "--seed", "1", "--rate", "200"], args].concat(),
+        )
     };
-    let (code, tokens) = transcript(finish(duress(&[])));
-    assert!(code == Some(0) && tokens.contains("2 faults proven and healed"), "{code:?} {tokens}");
+    let (code, output) = transcript(finish(duress(&[])));
+    assert!(code == Some(0) && output.contains("2 faults verified and healed"), "{code:?} {output}");
     // A partition without effect is detected. Probes are retried for several seconds, so the fault must be long.
     let long = "faults=[{at: 0s, lasts: 15s, partition: {links: [[n1, n2]]}}]";
     let mut idle = duress(&["--time", "16s", "--set", long]);
     idle.env("DURESS_TEST_SABOTAGE", "partition");
-    let (code, tokens) = transcript(finish(idle));
-    assert!(code == Some(2) && tokens.contains("carries frames though it is cut"), "{code:?} {tokens}");
+    let (code, output) = transcript(finish(idle));
+    assert!(code == Some(2) && output.contains("should be blocked but is open"), "{code:?} {output}");
     for (args, why) in [
-        (["--faults", "partition,delay"], "faults of frames (delay) need a network of Duress's own"),
-        (["--nodes", "5"], "5 nodes with `network: host` need 5 hosts, and 3 are named"),
-        (["--set", "clients=2"], "add `clients: 1`"),
+        (["--faults", "partition,delay"], "Duress's virtual network"),
+        (["--nodes", "5"], "5 nodes with `network: host` need 5 hosts, but 3 are configured"),
+        (["--set", "clients=2"], "set `clients: 1`"),
     ] {
-        let (code, tokens) = transcript(finish(duress(&args)));
-        assert!(code == Some(254) && tokens.contains(why) && !tokens.contains("kept in"), "{code:?} {tokens}");
+        let (code, output) = transcript(finish(duress(&args)));
+        assert!(code == Some(254) && output.contains(why) && !output.contains("Run directory:"), "{code:?} {output}");
     }
 
     // Killing the controller removes the partition's packet filters.

@@ -17,7 +17,7 @@ fn programs_run_from_a_user_disk_image() {
     let made = Command::new("/sbin/mke2fs").args(["-q", "-t", "ext4", "-d"]).arg(&root).arg(&disk).arg("200M").status();
     assert!(made.unwrap().success());
     let out = folder.path().join("runs");
-    let mut command = duress(&["run", "examples/systems/etcd.yaml", "--world", "vm", "--time", "10s"]);
+    let mut command = duress(&["run", "-v", "examples/systems/etcd.yaml", "--backend", "vm", "--time", "10s"]);
     command.args(["--set", "target.nodes=1", "--set", "target.quorum=1", "--faults", "pause", "--out"]).arg(&out);
     // On a busy machine a write takes seconds, and too few would complete within the default timeout.
     command.args(["--set", "target.client.timeout=20s"]);

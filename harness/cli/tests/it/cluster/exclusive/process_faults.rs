@@ -46,7 +46,7 @@ fn an_injected_out_of_memory_crash_is_expected_and_healed() {
         let history = valid("4s", "100000", "{at: 300ms, lasts: 2500ms, memory: {who: all, headroom: 4KB}}");
         let died =
             ["n1", "n2", "n3"].map(|node| metric(&history, 1, "end", &format!("deaths_{node}"))).iter().sum::<f64>();
-        assert!(!history.contains("nobody asked it to"), "an unscheduled end is on record");
+        assert!(!history.contains("unexpectedly"), "an unscheduled end is on record");
         (died > 0.0).then_some(())
     });
 }
@@ -59,7 +59,7 @@ fn a_run_ends_in_which_a_node_moves_while_others_start() {
     let out = tempfile::tempdir().unwrap();
     let moves: String = (1..=12).map(|n| format!(", {{at: {}ms, lasts: 10ms, new-address: n2}}", n * 250)).collect();
     let faults = format!("faults=[{{at: 0s, lasts: 3500ms, crash-loop: {{who: [n1, n3], every: 1ms}}}}{moves}]");
-    let mut command = duress(&["run", "--nodes", "3", "--rate", "50", "--time", "4s", "--set", &faults]);
+    let mut command = duress(&["run", "-v", "--nodes", "3", "--rate", "50", "--time", "4s", "--set", &faults]);
     command.arg("--out").arg(out.path());
     let output = finish(command);
     // On a busy machine the moves overlap, and some cannot be verified.

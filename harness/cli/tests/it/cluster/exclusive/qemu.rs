@@ -35,16 +35,17 @@ fn suspend_power_loss_and_clock_faults_affect_the_whole_machine() {
     let out = folder.path().join("runs");
     let scenario = folder.path().join("machines.yaml");
     fs::write(&scenario, MACHINES).unwrap();
-    let mut command = duress(&["run", scenario.to_str().unwrap(), "--world", "vm", "--out"]);
+    let mut command = duress(&["run", "-v", scenario.to_str().unwrap(), "--backend", "vm", "--out"]);
     command.arg(&out);
     let (code, output) = transcript(finish(command));
-    assert!(code == Some(0) && output.contains("4 faults proven and healed"), "{output}");
+    assert!(code == Some(0) && output.contains("4 faults verified and healed"), "{output}");
     let history = fs::read_to_string(out.join("machines/latest/history.jsonl")).unwrap();
-    assert!(history.contains("the machine of n1 stands still") && history.contains("n2: its machine is off"));
-    assert!(!history.contains("(asked"), "no process has clocks of its own");
-    for (world, why) in [("vm", "(clock-freeze) need the clocks of a process"), ("local", "takes `--world vm`")] {
-        let command = duress(&["run", scenario.to_str().unwrap(), "--world", world, "--faults", "clock-freeze"]);
+    assert!(history.contains("the VM of n1 is suspended") && history.contains("n2: the VM is powered off"));
+    assert!(!history.contains("(read "), "no process has clocks of its own");
+    for (backend, why) in [("vm", "per-process clocks"), ("local", "`--backend vm`")] {
+        let command =
+            duress(&["run", "-v", scenario.to_str().unwrap(), "--backend", backend, "--faults", "clock-freeze"]);
         let (code, output) = transcript(finish(command));
-        assert!(code == Some(254) && output.contains(why) && !output.contains("kept in"), "{output}");
+        assert!(code == Some(254) && output.contains(why) && !output.contains("Run directory:"), "{output}");
     }
 }
