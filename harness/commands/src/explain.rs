@@ -13,15 +13,18 @@ use crate::json;
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
-  duress explain                     which pages there are
-  duress explain checkers            a page
-  duress explain split-brain         the part of a page that has this heading
-  duress explain ring                what a system does, and its options
-  duress explain tutorial | less";
+  # List the pages of the manual
+  duress explain
+  # Show a page
+  duress explain tutorial | less
+  # Show the section with this heading
+  duress explain split-brain
+  # Describe a target and its options
+  duress explain ring";
 
 #[derive(Debug, Args)]
 pub(crate) struct ExplainArgs {
-    /// A page, or words of a heading
+    /// A page name, or words from a heading
     topic: Vec<String>,
     /// Print the result as JSON
     #[arg(long)]
@@ -39,14 +42,14 @@ pub(crate) fn explain(args: &ExplainArgs, pages: Pages) -> Result<ExitCode, Fail
                 .collect();
             console::json(None, &json::ExplainOutput { pages: Some(pages), ..Default::default() });
         } else {
-            pages.iter().for_each(|(name, title)| println!("{name:<14} {title}"));
-            println!("\n{} explain PAGE shows one; words of a heading do, too", program::name());
+            pages.iter().for_each(|(name, title)| println!("{name:<16} {title}"));
+            println!("\nRun `{} explain TOPIC` with a page name or words from a heading.", program::name());
         }
         return Ok(ExitCode::SUCCESS);
     }
     let (page, text) = lookup(pages, &topic).ok_or_else(|| {
         let names: Vec<&str> = pages.iter().map(|(name, _)| *name).collect();
-        Failure::Usage(format!("nothing explains {topic:?}; there are {}", names.join(", ")))
+        Failure::Usage(format!("no documentation matches {topic:?}; available pages: {}", names.join(", ")))
     })?;
     match args.json {
         true => console::json(

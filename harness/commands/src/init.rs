@@ -1,9 +1,13 @@
-//! `duress init`: writes a ready-to-run starter scenario and the programs that it needs.
+//! `duress init`: writes the examples, or a starter scenario with the programs that it needs.
 
+use std::fs::{self, Permissions};
+use std::io;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::Args;
+use clap::builder::{PossibleValue, PossibleValuesParser};
 use duress_adapter::ScenarioTemplate;
 use duress_engine::{Failure, files, program};
 use duress_report::text::shell_path;
@@ -14,14 +18,24 @@ use crate::json;
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
-  duress init exec                  a store in Python, its client and their scenario, to put yours in their place
-  duress init etcd --dir etcd-test  three nodes of etcd, asked by HTTP
-  duress doctor kv.yaml             then: does each part of it work?
-  duress run kv.yaml                and: does it keep its promise?";
+  # Write all examples of the manual to ./examples
+  duress init examples
+  # Write a three-node etcd scenario
+  duress init etcd --dir etcd-test
+  # Write a Python server, its client and a scenario; check the setup; run it
+  duress init exec
+  duress doctor kv.yaml
+  duress run kv.yaml";
+
+/// The kind that writes all examples, and the directory that it creates.
+const ALL_EXAMPLES: &str = "examples";
+
+/// Returns the relative path, the contents and the executable bit of each example file.
+pub(crate) type Examples = fn() -> Vec<(&'static str, Vec<u8>, bool)>;
 
 #[derive(Debug, Args)]
 pub(crate) struct InitArgs {
-    /// The template
+    /// The template to write
     #[arg(value_name = "KIND", value_parser = kinds())]
     kind: String,
     /// Output directory
@@ -40,35 +54,58 @@ fn templates() -> impl Iterator<Item = &'static ScenarioTemplate> {
     engine().targets().flat_map(|adapter| adapter.starts())
 }
 
-fn kinds() -> clap::builder::PossibleValuesParser {
-    let kinds = templates().map(|template| clap::builder::PossibleValue::new(template.kind).help(template.about));
-    clap::builder::PossibleValuesParser::new(kinds)
+fn kinds() -> PossibleValuesParser {
+    let examples = PossibleValue::new(ALL_EXAMPLES).help("all examples of the manual, in DIR/examples");
+    let kinds = templates().map(|template| PossibleValue::new(template.kind).help(template.about));
+    PossibleValuesParser::new(kinds.chain([examples]))
 }
 
-pub(crate) fn init(args: &InitArgs) -> Result<ExitCode, Failure> {
+pub(crate) fn init(args: &InitArgs, examples: Examples) -> Result<ExitCode, Failure> {
     let template = templates().find(|template| template.kind == args.kind);
-    let template = template.ok_or_else(|| Failure::Usage(format!("there is nothing to begin {} from", args.kind)))?;
-    let path = |name: &str| args.dir.join(name);
-    let existing = template.files.iter().map(|(name, _)| path(name)).find(|path| path.symlink_metadata().is_ok());
-    if let Some(existing) = existing.filter(|_| !args.force) {
-        let message = format!("{} is there already; choose another --dir, or --force", existing.display());
+    let (directory, contents) = match template {
+        Some(template) => {
+            // Strip the template's folder from the commands in its comments, so that they work in the new directory.
+            let files = template
+                .files
+                .iter()
+                .map(|(name, text)| (*name, text.replace(template.folder, "").into_bytes(), false));
+            (args.dir.clone(), files.collect())
+        }
+        None => (args.dir.join(ALL_EXAMPLES), examples()),
+    };
+    let paths: Vec<PathBuf> = contents.iter().map(|(name, ..)| directory.join(name)).collect();
+    let mut writes: Vec<_> = paths.iter().zip(&contents).collect();
+    if template.is_none() {
+        // Many guides start with `init examples`, so repeating it is not an error.
+        writes.retain(|(path, (_, bytes, _))| !(path.is_file() && fs::read(path).is_ok_and(|found| found == *bytes)));
+    }
+    if let Some((path, _)) = writes.iter().find(|(path, _)| !args.force && path.symlink_metadata().is_ok()) {
+        let message = format!("{} already exists; use --force to overwrite it, or another --dir", path.display());
         return Err(Failure::Usage(message));
     }
-    let failed = |path: &Path, e| Failure::Usage(format!("can't write {}: {e}", path.display()));
-    std::fs::create_dir_all(&args.dir).map_err(|e| failed(&args.dir, e))?;
-    for (name, text) in template.files {
-        // Strip the template's folder from the commands in its comments, so that they work in the new directory.
-        files::replace(&path(name), text.replace(template.folder, "").as_bytes())
-            .map_err(|e| failed(&path(name), e))?;
+    for (path, (_, bytes, executable)) in writes {
+        write(path, bytes, *executable).map_err(|e| Failure::Usage(format!("cannot write {}: {e}", path.display())))?;
     }
-    let files: Vec<String> = template.files.iter().map(|(name, _)| path(name).display().to_string()).collect();
     if args.json {
+        let files = paths.iter().map(|path| path.display().to_string()).collect();
         console::json(None, &json::InitOutput { files });
-        return Ok(ExitCode::SUCCESS);
+    } else if template.is_some() {
+        paths.iter().for_each(|path| println!("Wrote {}", path.display()));
+        let (name, file) = (program::name(), shell_path(&paths[0]));
+        println!("\nCheck the setup: {name} doctor {file}\nRun the test:    {name} run {file}");
+    } else {
+        println!("Wrote {} files to {}. Its README.md describes them.", paths.len(), directory.display());
     }
-    files.iter().for_each(|file| println!("wrote {file}"));
-    let scenario = path(template.files[0].0);
-    let (name, file) = (program::name(), shell_path(&scenario));
-    println!("\n{name} doctor {file}    proves each part of it alone\n{name} run {file}       runs it");
     Ok(ExitCode::SUCCESS)
+}
+
+fn write(path: &Path, bytes: &[u8], executable: bool) -> io::Result<()> {
+    path.parent().map_or(Ok(()), fs::create_dir_all)?;
+    files::replace(path, bytes)?;
+    if executable {
+        // Deriving the execute bits from the read bits respects the umask.
+        let mode = path.metadata()?.permissions().mode();
+        fs::set_permissions(path, Permissions::from_mode(mode | ((mode & 0o444) >> 2)))?;
+    }
+    Ok(())
 }

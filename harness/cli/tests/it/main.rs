@@ -4,11 +4,13 @@
 
 mod browser;
 mod check;
+mod ci_install;
 mod ci_workflows;
 mod cleanup;
 mod clock;
 mod cluster;
 mod doctor;
+mod embedded;
 mod examples;
 mod generated_docs;
 mod histories;
@@ -21,6 +23,7 @@ mod planted_bugs;
 mod releases;
 mod schedule;
 mod stored_runs;
+mod suite;
 mod support;
 mod validate;
 mod validate_configs;

@@ -10,8 +10,27 @@ pub(super) type Pages = &'static [(&'static str, &'static str)];
 /// The page of all options.
 const REFERENCE_PAGE: &str = "reference";
 
+/// The pages whose tables describe faults, checkers and other plugins, the most detailed first.
+const TABLE_PAGES: [&str; 11] = [
+    "network",
+    "processes",
+    "clocks",
+    "disks",
+    "messages",
+    "faults",
+    "checkers",
+    "checking",
+    "transactions",
+    "targets",
+    "backends",
+];
+
+/// Page names of earlier releases, and the pages that replace them.
+const ALIASES: [(&str, &str); 3] = [("worlds", "backends"), ("usage", "concepts"), ("glossary", "concepts")];
+
 /// The name of the best page for a lowercase `topic`, and the text to show.
 pub(super) fn lookup(pages: Pages, topic: &str) -> Option<(&'static str, String)> {
+    let topic = ALIASES.iter().find(|(old, _)| *old == topic).map_or(topic, |(_, new)| new);
     let entry = || listed(pages, topic);
     let found =
         exact(pages, topic).or_else(entry).or_else(|| find(pages, topic).map(|(page, text)| (page, text.to_owned())));
@@ -51,6 +70,7 @@ fn exact(pages: Pages, topic: &str) -> Option<(&'static str, String)> {
 
 /// The description that `list` gives for a name, with the matching row of a documentation table.
 fn listed(pages: Pages, topic: &str) -> Option<(&'static str, String)> {
+    let topic = duress_fault::RENAMED.iter().find(|(_, old)| *old == topic).map_or(topic, |(new, _)| new);
     let description = list::description(topic)?;
     let first = |line: &str| line.strip_prefix('|')?.split('|').next().map(|cell| cell.trim().replace('`', ""));
     let row = |(page, text): &(&'static str, &'static str)| {
@@ -58,9 +78,8 @@ fn listed(pages: Pages, topic: &str) -> Option<(&'static str, String)> {
         let cells: Vec<&str> = row.trim_matches('|').split(" | ").skip(1).map(str::trim).collect();
         Some((*page, cells.join("\n\n")))
     };
-    // Skip overview pages, whose rows have little detail.
-    let tables =
-        pages.iter().filter(|(name, text)| ![REFERENCE_PAGE, "bugs"].contains(name) && !text.starts_with("# Faults\n"));
+    // Tables on other pages use the same words for other things, such as commands and scenario keys.
+    let tables = TABLE_PAGES.iter().filter_map(|name| pages.iter().find(|(page, _)| page == name));
     // The first matching row on a page is the description.
     let (page, more) = tables.filter_map(row).next().unwrap_or(("checkers", String::new()));
     let more = if more.is_empty() { more } else { format!("\n\n{more}") };
@@ -112,7 +131,7 @@ mod tests {
     /// Reads the pages at run time, so that editing one does not rebuild these tests.
     fn read_pages() -> Pages {
         let mut pages = Vec::new();
-        for folder in ["", "faults"] {
+        for folder in ["", "faults", "systems"] {
             let entries = std::fs::read_dir(format!("{}/../../docs/{folder}", env!("CARGO_MANIFEST_DIR"))).unwrap();
             let mut files: Vec<_> = entries.map(|entry| entry.unwrap().path()).collect();
             files.sort();
@@ -131,12 +150,13 @@ mod tests {
         assert!(pages.len() > 15 && pages.iter().all(|(_, text)| !title(text).is_empty()));
         assert!(find(pages, "checkers").unwrap().1.contains("# Checkers"));
         assert!(find(pages, "disks").is_some() && find(pages, "faults").is_some());
-        let section = find(pages, "exit codes").unwrap().1;
-        assert!(section.starts_with("## Exit codes") && section.contains("254"), "{section}");
-        assert!(find(pages, "split-brain").unwrap().1.to_lowercase().contains("split-brain"), "it has no heading");
+        let section = find(pages, "and exit codes").unwrap().1;
+        assert!(section.starts_with("## Verdicts and exit codes") && section.contains("254"), "{section}");
+        assert!(find(pages, "split-brain").unwrap().1.to_lowercase().contains("split-brain"));
         assert_eq!(find(pages, "ring").unwrap().0, "targets");
         assert!(find(pages, "no such thing at all").is_none());
-        for fault in ["partition", "crash", "power-loss", "suspend"] {
+        assert_eq!(listed(pages, "crash"), listed(pages, "kill"));
+        for fault in ["partition", "kill", "power-loss", "suspend"] {
             let (_, text) = listed(pages, fault).unwrap();
             assert!(text.starts_with(&format!("# {fault}")) && text.lines().count() > 6, "{text}");
         }
