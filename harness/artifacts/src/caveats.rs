@@ -23,14 +23,14 @@ pub fn caveat(checked: &RunResults, directory: &RunDir, scenario: &Scenario) -> 
     if checked.results.verdict == Verdict::Invalid && facts.synchronous {
         if scenario.faults != Faults::None {
             return Some(format!(
-                "It assumes that {}. What faults beyond that do to it is their price.",
+                "The target assumes that {}. Violations are expected under faults that break this assumption.",
                 facts.assumes
             ));
         }
         if !directory.is_simulated() && facts.caveat().is_none() {
             let assumes = &facts.assumes;
             return Some(format!(
-                "It assumes that {assumes}. A busy machine can break that; the simulator (--world sim) doesn't."
+                "The target assumes that {assumes}. An overloaded machine can break this assumption; use `--backend sim` to rule that out."
             ));
         }
     }
@@ -41,7 +41,7 @@ pub fn caveat(checked: &RunResults, directory: &RunDir, scenario: &Scenario) -> 
     let name = program::name();
     let single_run_note = caveat.map(|caveat| {
         format!(
-            "One run proves little here: {caveat}. `{name} hunt {}` tries thousands, and `{name} model {}` every state of a tiny cluster.",
+            "A single run is weak evidence: {caveat}. Run `{name} hunt {}` to try thousands of seeds, or `{name} model {}` to check every state of a small cluster.",
             shell_path(&directory.scenario()),
             model_arguments(scenario)
         )
@@ -73,9 +73,9 @@ fn outage_caveat(checked: &RunResults, facts: &TargetFacts) -> Option<String> {
         |fault: &&FaultSpan| fault.start.is_some_and(|start| start < until) && fault.end.is_none_or(|end| end > from);
     let fault = run.faults.iter().find(overlaps).filter(|_| length >= MIN_REPORTED_OUTAGE)?;
     Some(format!(
-        "Nobody was served for {:.1} s from {from}, with a fault in force: {}. It assumes that {}.",
+        "No operation succeeded for {:.1} s from {from}, during this fault: {}. The target assumes that {}.",
         length.as_secs_f64(),
-        fault.what,
+        duress_fault::standard_description(&fault.what),
         facts.assumes
     ))
 }
@@ -91,11 +91,14 @@ pub fn fault_model_caveat(scenario: &Scenario, extra_kinds: &[Kind]) -> Option<S
     }
     if kinds.contains(&Kind::Byzantine) {
         let assumption = match scenario.target.facts().liars {
-            0 => "It assumes that no node lies".to_owned(),
-            max_byzantine => format!("It is made for {max_byzantine} of its nodes, at most, that may lie"),
+            0 => "The target assumes that no node is Byzantine".to_owned(),
+            max_byzantine => format!("The target tolerates Byzantine faults in at most {max_byzantine} of its nodes"),
         };
-        return Some(format!("{assumption}. What lies beyond that do to it is their price."));
+        return Some(format!("{assumption}. Violations are expected beyond that limit."));
     }
     let disks = kinds.iter().find(|kind| matches!(kind, Kind::BitFlip | Kind::SyncLies))?;
-    Some(format!("It assumes that what was synced stays as it is. What {} does to it is its price.", disks.name()))
+    Some(format!(
+        "The target assumes that synced data stays intact. Violations are expected under {} faults.",
+        disks.name()
+    ))
 }

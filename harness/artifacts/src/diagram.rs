@@ -54,7 +54,7 @@ impl DiagramSource {
         match check::find_run(path)? {
             Some(directory) if directory.is_simulated() => Ok(DiagramSource::Simulated(directory)),
             Some(directory) => Ok(DiagramSource::Real(directory)),
-            None => Err(Failure::Usage(format!("{} is neither a finding nor a run", path.display()))),
+            None => Err(Failure::Usage(format!("{} is not a repro file or a run directory", path.display()))),
         }
     }
 
@@ -99,7 +99,7 @@ fn simulated(
         trace::mismatch(directory)
     ));
     let checked = check::check(engine, directory, &scenario, &check::budget_of(&scenario).into(), |_| Ok(()))?;
-    let run = checked.run().ok_or_else(|| Failure::Usage("its history makes no sense".into()))?;
+    let run = checked.run().ok_or_else(|| Failure::Usage("the run's history is malformed".into()))?;
     let (from, to) = select_window(counterexample::window(&run, &checked.results.reports));
     let mut diagram = messages::operations(scenario.host_names(), run.events);
     diagram.note(to, "Stored history only: no messages are shown");
@@ -114,19 +114,19 @@ fn captured(
 ) -> Result<Drawing, Failure> {
     if !directory.capture().is_file() {
         return Err(Failure::Usage(format!(
-            "{} is a run of real processes: which messages they sent is known only if `{} run --pcap` captured them",
+            "{} has no packet capture; use `{} run --pcap` to record the messages of real processes",
             directory.path().display(),
             program::name()
         )));
     }
     let scenario = scenario::stored(engine, directory)?;
     let checked = check::check(engine, directory, &scenario, &check::budget_of(&scenario).into(), |_| Ok(()))?;
-    let run = checked.run().ok_or_else(|| Failure::Usage("its history makes no sense".into()))?;
+    let run = checked.run().ok_or_else(|| Failure::Usage("the run's history is malformed".into()))?;
     let (from, to) = select_window(counterexample::window(&run, &checked.results.reports));
     let mut diagram = Diagram::new(scenario.node_names().into_iter().chain(scenario.client_names()).collect());
     let started = run.header.as_ref().map_or(0, |header| header.started_unix_ms) * 1_000_000;
     crate::capture::draw(&directory.capture(), started, from, to, &mut diagram)
-        .map_err(|e| Failure::infrastructure("can't read the capture", e))?;
+        .map_err(|e| Failure::infrastructure("cannot read the packet capture", e))?;
     Ok(Drawing { from, to, svg: annotated_svg(diagram, run.events, from, to, true), same_run: None })
 }
 

@@ -1,12 +1,17 @@
 //! Renders and stores the HTML report of a run.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
+use std::time::Duration;
 
-use duress_checker_api::Verdict;
+use duress_checker_api::{Run, Verdict, check_all, text};
+use duress_core::plugin::TargetFacts;
+use duress_engine::simulation::simulator;
 use duress_engine::{Engine, RunDir, RunResults, assemble, hunt, node_logs, program, scenario};
-use duress_report::html::{Finding, HtmlReport};
+use duress_fault::{Kind, standard_description};
+use duress_report::html::{Finding, HtmlReport, counterexample_diagrams};
 use duress_report::text::shell_path;
-use duress_report::{ci, logs};
+use duress_report::{logs, terminal};
 use duress_scenario::Scenario;
 
 use crate::counterexample::{steps_from_reports, window};
@@ -38,29 +43,30 @@ pub fn render_report(
     rerun_command: String,
     diagram: String,
 ) -> String {
-    let Some(run) = checked.run() else { return String::new() };
+    let Some(mut run) = checked.run() else { return String::new() };
+    standardize_faults(&mut run);
     let reports = &checked.results.reports;
     let facts = scenario.target.facts();
     let stored = shell_path(&directory.scenario());
-    let mut commands = vec![("asks for the same", rerun_command)];
+    let is_drill = directory.manual_log().exists();
+    let mut commands = vec![("Rerun", rerun_command)];
     let name = program::name();
-    if checked.results.verdict == Verdict::Invalid && assemble::require_simulatable(engine, scenario).is_ok() {
-        commands.push(("looks for it in the simulator, and makes it small", format!("{name} hunt {stored}")));
+    if !is_drill
+        && checked.results.verdict == Verdict::Invalid
+        && assemble::require_simulatable(engine, scenario).is_ok()
+    {
+        commands.push(("Find and shrink", format!("{name} hunt {stored}")));
     }
-    commands.push(("judges it again", format!("{name} check {}", shell_path(directory.path()))));
+    commands.push(("Check again", format!("{name} check {}", shell_path(directory.path()))));
     let (from, to) = window(&run, reports);
     let started_ms = run.header.as_ref().map_or(0, |header| header.started_unix_ms);
     let tails = node_logs::tails(directory);
     let texts = tails.iter().map(|(node, log)| (node.as_str(), log.as_str()));
     let page = HtmlReport {
         name: &scenario.name,
-        verdict: headline(checked),
-        subject: scenario::describe(scenario),
-        guarantees: [&facts.promises, &facts.assumes]
-            .iter()
-            .filter(|text| !text.is_empty())
-            .map(|text| text.to_string())
-            .collect(),
+        verdict: terminal::headline(&checked.results),
+        subject: if is_drill { describe_drill(scenario, &run) } else { scenario::describe(scenario) },
+        guarantees: guarantees(facts),
         counterexample: steps_from_reports(&run, reports),
         commands,
         facts: checked.facts.clone(),
@@ -74,6 +80,12 @@ pub fn render_report(
     page.html()
 }
 
+/// A target's guarantees and assumptions, as labelled lines.
+pub fn guarantees(facts: &TargetFacts) -> Vec<String> {
+    let stated = [("Guarantees", &facts.promises), ("Assumptions", &facts.assumes)];
+    stated.iter().filter(|(_, text)| !text.is_empty()).map(|(label, text)| format!("{label}: {text}")).collect()
+}
+
 /// The section of an HTML report for one finding of a hunt with `runs` runs.
 pub fn html_finding(engine: &Engine, finding: &hunt::Finding, runs: u64) -> Finding {
     let shrunk = &finding.shrunk;
@@ -83,6 +95,7 @@ pub fn html_finding(engine: &Engine, finding: &hunt::Finding, runs: u64) -> Find
         summary: finding.summary(),
         remarks: finding.remarks(runs),
         counterexample: finding.counterexample(),
+        operations: finding_diagrams(engine, finding),
         replay: finding.replay(engine),
         // Drawing simulates the case again, which would show a different run if the finding is not repeatable.
         diagram: if finding.repeatable { messages::draw(engine, &shrunk.case, from, to, false) } else { String::new() },
@@ -96,21 +109,34 @@ pub fn store(engine: &Engine, page: &HtmlReport<'_>, directory: &RunDir) {
 
 fn store_html(engine: &Engine, html: &str, directory: &RunDir) {
     if let Err(error) = std::fs::write(directory.report(), html) {
-        engine.warn(&format!("{}: there is no report: {}: {error}", program::name(), directory.report().display()));
+        engine.warn(&format!("{}: cannot write {}: {error}", program::name(), directory.report().display()));
     }
 }
 
-/// The verdict, with the summary of the first report that led to it.
-fn headline(checked: &RunResults) -> String {
-    let results = &checked.results;
-    let first = results.reports.iter().find(|report| report.verdict == results.verdict);
-    match results.verdict {
-        Verdict::Valid => "Valid: no promise was broken, and every fault was proven to have happened.".into(),
-        Verdict::Invalid => format!("Invalid: {}", first.map_or("", |report| &report.summary)),
-        Verdict::Unknown => format!(
-            "Unknown ({}): {}",
-            ci::outcome_name(results.class),
-            first.map_or("nothing was judged", |report| &report.summary)
-        ),
-    }
+/// Rewrites fault descriptions for display. Histories store the released spellings.
+fn standardize_faults(run: &mut Run<'_>) {
+    run.faults.iter_mut().for_each(|fault| fault.what = standard_description(&fault.what));
+}
+
+/// Describes a long-running cluster from its history. Its scenario has no faults, and only a maximum duration.
+fn describe_drill(scenario: &Scenario, run: &Run<'_>) -> String {
+    let injected: Vec<_> = run.faults.iter().filter(|fault| fault.start.is_some()).collect();
+    let kinds: BTreeSet<&str> = injected.iter().map(|fault| Kind::standardize(&fault.kind)).collect();
+    let faults = match injected.len() {
+        0 => "no faults".into(),
+        count => format!("{} ({})", text::count(count, "manual fault"), Vec::from_iter(kinds).join(", ")),
+    };
+    let mut actual = scenario.clone();
+    actual.time = Duration::from_secs(run.end.seconds().ceil() as u64);
+    scenario::describe_with(&actual, &faults)
+}
+
+/// The diagrams of a finding. A hunt keeps only the text of a violation, so the shrunk history is checked again.
+fn finding_diagrams(engine: &Engine, finding: &hunt::Finding) -> String {
+    let Ok(mut run) = Run::new(&finding.shrunk.run.events, false) else { return String::new() };
+    let checkers = simulator(engine).checkers(&finding.shrunk.case.scenario);
+    let mut reports = check_all(&run, &checkers, &duress_hunt::BUDGET.into()).reports.into_iter();
+    let report = reports.find(|report| report.summary == finding.shrunk.violation.summary);
+    standardize_faults(&mut run);
+    counterexample_diagrams(&report.unwrap_or_else(|| finding.report(Some(&run))), &run)
 }

@@ -14,11 +14,13 @@ use crate::json;
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
-  duress diagram duress-runs/atc-hunt/latest/linearizable.repro.yaml -o messages.svg
+  # Draw the messages around a hunt's finding
+  duress diagram duress-runs/atc-hunt/latest -o messages.svg
+  # Draw part of a run
   duress diagram duress-runs/atc/latest --from 4.2s --to 4.5s > messages.svg
 
-A simulated run is simulated again to get its messages, with a warning if the trace differs from the
-stored one. For real processes, the frames that `duress run --pcap` captured are drawn.";
+A simulated run is replayed to recover its messages, with a warning if the
+trace differs. A run on real processes needs `duress run --pcap`.";
 
 #[derive(Debug, Args)]
 pub(crate) struct DiagramArgs {
@@ -44,7 +46,7 @@ pub(crate) fn diagram(args: &DiagramArgs) -> Result<ExitCode, Failure> {
     let (from, to) = (time("--from", &args.from)?, time("--to", &args.to)?);
     let Drawing { from, to, svg, same_run } = render(engine(), &args.run, from, to)?;
     if svg.is_empty() {
-        return Err(Failure::Usage(format!("no node sent anything from {from} to {to}")));
+        return Err(Failure::Usage(format!("no messages were sent between {from} and {to}; widen the range with --from and --to")));
     }
     match &args.output {
         Some(file) => files::write(file, svg.as_bytes())?,

@@ -150,7 +150,7 @@ pub(crate) fn write(path: &Path, text: &str, append: bool) -> io::Result<()> {
 
 /// Prints the error of writing to `path`, if there is one, and returns whether there was none.
 pub(crate) fn succeeded(path: &Path, written: io::Result<()>) -> bool {
-    written.inspect_err(|error| eprintln!("{}: can't write {}: {error}", program::name(), path.display())).is_ok()
+    written.inspect_err(|error| eprintln!("{}: cannot write {}: {error}", program::name(), path.display())).is_ok()
 }
 
 /// The exit code of a verdict. A file that could not be written fails a valid run, but never hides another verdict.

@@ -39,21 +39,21 @@ pub(crate) fn publish(args: &ReportArgs, reports: &[CiRun], json: bool) -> bool 
 }
 
 /// The counterexample and every checker's metrics, for `check --explain`.
-pub(crate) fn explanation(checked: &RunResults) -> String {
+fn explanation(checked: &RunResults) -> String {
     let mut lines = steps(checked);
     for report in checked.results.reports.iter().filter(|report| !report.figures.is_empty()) {
-        lines.push(format!("{}, metrics", report.checker));
+        lines.push(format!("Metrics ({})", report.checker));
         lines.extend(report.figures.iter().map(|(name, value)| format!("  {name:<28} {value}")));
     }
-    lines.join("\n") + "\n\n"
+    lines.join("\n")
 }
 
 /// Prints the results of a run. `rerun_command` is the command that repeats it.
 pub(crate) fn show(checked: &RunResults, directory: &RunDir, scenario: &Scenario, rerun_command: &str, json: bool) {
-    show_with(checked, directory, scenario, rerun_command, json, stored_report(directory).as_deref());
+    show_with(checked, directory, scenario, rerun_command, json, stored_report(directory).as_deref(), false);
 }
 
-/// Like [`show`], with the HTML report at `page`.
+/// Like [`show`], with the HTML report at `page`. `explain` implies verbose output, and adds the metrics.
 pub(crate) fn show_with(
     checked: &RunResults,
     directory: &RunDir,
@@ -61,6 +61,7 @@ pub(crate) fn show_with(
     rerun_command: &str,
     json: bool,
     page: Option<&Path>,
+    explain: bool,
 ) {
     let caveat = caveat(checked, directory, scenario);
     if json {
@@ -75,8 +76,16 @@ pub(crate) fn show_with(
         };
         return console::json(Some(scenario), &output);
     }
-    print!("{}", terminal::summary(&checked.results, &checked.facts, caveat.as_deref(), console::options()));
-    println!("\nthe whole story: {}", page.unwrap_or(directory.path()).display());
+    let options = terminal::Options { verbose: explain || console::options().verbose, ..console::options() };
+    let facts = if options.verbose { &checked.facts[..] } else { checked.notable_facts() };
+    print!("{}", terminal::summary(&checked.results, facts, caveat.as_deref(), options));
+    if explain {
+        println!("\n{}", explanation(checked));
+    }
+    match page {
+        Some(page) => println!("\nReport: {}", page.display()),
+        None => println!("\nRun directory: {}", directory.path().display()),
+    }
 }
 
 /// Writes every operation and fault of a run as a Perfetto trace, if `file` is given. Returns `false` if that fails.

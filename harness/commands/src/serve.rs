@@ -15,11 +15,14 @@ use crate::json;
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
-  duress serve                                    http://127.0.0.1:8080: the runs in duress-runs
-  duress serve /srv/runs --listen 0.0.0.0:8080    for others; prints an address with a token
-  duress serve --keep-for 30d --keep-size 20GiB   removes older runs, those that failed last
+  # Browse ./duress-runs at http://127.0.0.1:8080
+  duress serve
+  # Accept remote clients; prints a URL with an access token
+  duress serve /srv/runs --listen 0.0.0.0:8080
+  # Remove old runs, passing runs first
+  duress serve --keep-for 30d --keep-size 20GiB
 
-Ctrl-C ends it. Runs that it has started go on.";
+Ctrl-C stops the server. Runs started from the browser continue.";
 
 #[derive(Debug, Args)]
 pub(crate) struct ServeArgs {
@@ -38,7 +41,7 @@ pub(crate) struct ServeArgs {
     /// Maximum total size of stored runs, such as 20GiB
     #[arg(long, value_name = "SIZE", value_parser = size)]
     keep_size: Option<u64>,
-    /// Let "run again" start the programs that a stored scenario names, and let bundles include its files
+    /// Let "Rerun" start the programs that a stored scenario names, and let bundles include its files
     #[arg(long)]
     allow_programs: bool,
     /// Print the server's URL as JSON
@@ -56,7 +59,7 @@ pub(crate) fn serve(args: &ServeArgs) -> Result<ExitCode, Failure> {
         Options { directory: args.directory.clone(), listen: args.listen, limits, allow_programs: args.allow_programs };
     duress_web::serve(engine(), &options, &|url| match args.json {
         true => console::json(None, &json::ServeOutput { url: url.to_string() }),
-        false => println!("{url} has the runs of {}; Ctrl-C ends it", args.directory.display()),
+        false => println!("{url} serves the runs in {}. Press Ctrl-C to stop.", args.directory.display()),
     })?;
     Ok(ExitCode::SUCCESS)
 }

@@ -1,20 +1,17 @@
 //! The report of a checked history file: its input, models and results.
 
 use std::collections::BTreeMap;
-use std::fmt::Write;
 use std::time::Duration;
 
-use duress_checker_api::{Budget, Results, Verdict};
+use duress_checker_api::{Budget, Report, Results, Verdict};
 use duress_core::history::packed::CompactHistory;
 use duress_core::history::{FailureSemantics, Format, Imported, NilRead, Operation};
 
-use crate::terminal::{self, Options};
+use crate::terminal::{self, Options, Summary};
 use crate::timeline::{self, Timeline};
 
-/// The number of leading lines shown of an abbreviated explanation.
-const HEAD_LINES: usize = 16;
-/// The number of trailing lines shown, which contain the operation that no order explains.
-const TAIL_LINES: usize = 8;
+/// The maximum number of process names listed below a counterexample.
+const MAX_NAMES: usize = 16;
 
 /// A history and the results of checking it.
 #[derive(Debug)]
@@ -71,6 +68,15 @@ pub struct Counts {
 }
 
 impl Counts {
+    fn describe(self) -> String {
+        let Counts { ok, failed, indeterminate, .. } = self;
+        let (operations, processes) = (count(self.operations, "operation"), count(self.processes, "process"));
+        let keys = if self.keys > 0 { format!(" on {}", count(self.keys, "key")) } else { String::new() };
+        let others =
+            if self.others > 0 { format!("; {} skipped", count(self.others, "nemesis event")) } else { String::new() };
+        format!("{operations} ({ok} ok, {failed} failed, {indeterminate} indeterminate) by {processes}{keys}{others}")
+    }
+
     fn from_history(history: &CompactHistory) -> Counts {
         let (counts, sample) = (history.counts(), history.sample());
         Counts {
@@ -106,59 +112,36 @@ impl HistoryReport<'_> {
         results
     }
 
-    /// Renders the report as text. `explain` adds the full counterexample and a timeline.
+    /// Renders the report as text. `explain` implies verbose output, and adds a timeline and the metrics.
     pub fn text(&self, explain: bool, options: Options) -> String {
-        let mut text = String::new();
-        for (label, description) in self.facts() {
-            let _ = writeln!(text, "{label:<8} {description}");
-        }
-        text.push('\n');
-        for report in &self.results.reports {
-            let word = terminal::paint(report.verdict, &format!("{:<8}", report.verdict.to_string()), options);
-            let _ = writeln!(text, "{word} {:<17} {}", report.checker, report.summary);
-            if let Some(coverage) = terminal::coverage(report) {
-                let _ = writeln!(text, "  Coverage: {coverage}.");
-            }
-            let folded = if explain { 0..0 } else { HEAD_LINES..report.explanation.len().saturating_sub(TAIL_LINES) };
-            for (at, line) in report.explanation.iter().enumerate() {
-                if folded.len() < 2 || !folded.contains(&at) {
-                    let _ = writeln!(text, "  {line}");
-                } else if at == folded.start {
-                    let _ = writeln!(text, "  … {} lines more: --explain", folded.len());
-                }
-            }
+        let options = Options { verbose: options.verbose || explain, ..options };
+        let details = |report: &Report| {
+            let mut lines = self.names(report);
             if explain && !report.core.is_empty() {
-                text.push('\n');
-                for line in self.timeline(report).text() {
-                    let _ = writeln!(text, "  {line}");
-                }
+                lines.extend(self.timeline(report).text());
                 for (order, impossible) in timeline::orders(|at| self.operation(at), self.history.conventions, report) {
-                    let _ = writeln!(text, "  after {order}\n    impossible: {impossible}");
+                    lines.extend([format!("after {order}"), format!("  impossible: {impossible}")]);
                 }
             }
-            for line in self.names(report) {
-                let _ = writeln!(text, "  {line}");
-            }
-            if explain {
-                for table in &report.tables {
-                    terminal::push_table(&mut text, table, options);
-                }
-                for (name, value) in &report.figures {
-                    let _ = writeln!(text, "  {name:<28} {value}");
-                }
-            }
-        }
-        let _ = writeln!(text, "\n{}", terminal::paint(self.results.verdict, &self.verdict(), options));
-        text
+            lines.extend(report.figures.iter().filter(|_| explain).map(|(name, value)| format!("{name:<28} {value}")));
+            lines
+        };
+        let facts = self.facts(options.verbose).into_iter();
+        let footer = facts.map(|(label, text)| format!("{:<9} {text}", format!("{label}:"))).collect();
+        let headline = match self.results.verdict {
+            Verdict::Valid => self.verdict(),
+            _ => terminal::headline(self.results),
+        };
+        Summary { results: self.results, headline, caveat: None, details: &details, footer }.render(options)
     }
 
     /// The timeline of a report's counterexample.
-    pub fn timeline(&self, report: &duress_checker_api::Report) -> Timeline {
+    pub fn timeline(&self, report: &Report) -> Timeline {
         Timeline::new(&self.history.operations, self.history.conventions, &self.core(report))
     }
 
     /// The indices of a report's core operations in `history`.
-    fn core(&self, report: &duress_checker_api::Report) -> Vec<usize> {
+    fn core(&self, report: &Report) -> Vec<usize> {
         report.core.iter().map(|at| self.cited_index(*at)).collect()
     }
 
@@ -172,13 +155,13 @@ impl HistoryReport<'_> {
     }
 
     /// One line for each named process in a report's counterexample.
-    fn names(&self, report: &duress_checker_api::Report) -> Vec<String> {
+    fn names(&self, report: &Report) -> Vec<String> {
         let mut processes: Vec<_> =
             self.core(report).into_iter().filter_map(|at| self.history.operations.get(at)).collect();
         processes.sort_by_key(|operation| operation.process);
         processes.dedup_by_key(|operation| operation.process);
         let name = |operation: &&Operation| Some((operation.process.0, self.history.account.name(operation.process)?));
-        let named = processes.iter().filter_map(name).take(HEAD_LINES);
+        let named = processes.iter().filter_map(name).take(MAX_NAMES);
         named.map(|(number, name)| format!("Process {number} is {name}.")).collect()
     }
 
@@ -199,69 +182,40 @@ impl HistoryReport<'_> {
         format!("{word}: {}", reasons.join(" "))
     }
 
-    /// Labelled lines that describe the input and how it was checked.
-    pub fn facts(&self) -> Vec<(&'static str, String)> {
-        let budget = ("budget", format!("{:?} and {}", self.budget.time, size(self.budget.memory_bytes as f64)));
+    /// Labelled lines that describe the input and the model. `verbose` adds conventions, timings and limits.
+    pub fn facts(&self, verbose: bool) -> Vec<(&'static str, String)> {
+        let limits = ("Limits", format!("{:?} and {}", self.budget.time, size(self.budget.memory_bytes as f64)));
+        let mut facts = vec![("History", self.name.to_owned())];
         if self.whole.is_none() {
-            return vec![("history", format!("{}: not read to its end", self.name)), budget];
+            facts.extend([("Content", "not read completely".into()), limits]);
+            return facts;
         }
         let counts = self.counts();
-        let keys = match counts.keys {
-            0 => String::new(),
-            keys => format!(" on {}", count(keys, "key")),
-        };
-        let others = match counts.others {
-            0 => String::new(),
-            1 => "; 1 entry of the nemesis left out".into(),
-            others => format!("; {others} entries of the nemesis left out"),
-        };
-        let mut facts = vec![(
-            "history",
-            format!(
-                "{}: {}, {} ({} ok, {} failed, {} indeterminate) by {}{keys}{others}",
-                self.name,
-                self.history.format.name(),
-                count(counts.operations, "operation"),
-                counts.ok,
-                counts.failed,
-                counts.indeterminate,
-                count(counts.processes, "process"),
-            ),
-        )];
-        let speed = match self.bytes {
-            Some(bytes) => format!(", {}/s", size(bytes as f64 / self.read.as_secs_f64().max(1e-9))),
-            None => String::new(),
-        };
-        let rate = |elapsed: Duration| {
-            format!("{} operations/s", metric(counts.operations as f64 / elapsed.as_secs_f64().max(1e-9)))
-        };
-        facts.push(("read", format!("in {:.1?} ({}{speed})", self.read, rate(self.read))));
-        let conventions = self.history.conventions;
-        facts.push((
-            "taken",
-            format!(
-                "{}, {}",
-                match conventions.nil_read {
-                    NilRead::Unset => "a read of nil as \"unset\"",
-                    NilRead::Unknown => "a read of nil as telling nothing",
-                },
-                match conventions.failed {
-                    FailureSemantics::Drop => "a failed operation as telling nothing",
-                    FailureSemantics::Assert => "a failed cas as having seen another value",
-                }
-            ),
-        ));
+        facts.push(("Content", format!("{}, {}", self.history.format.name(), counts.describe())));
         for remark in &self.history.account.remarks {
-            facts.push(("note", format!("{}: {}, the first on line {}", remark.what, remark.count, remark.line)));
+            facts.push(("Note", format!("{}: {}, the first on line {}", remark.what, remark.count, remark.line)));
         }
-        for summary in self.model_summaries {
-            let reason = summary.guess.as_ref().map_or(String::new(), |reason| format!(", because {reason}"));
-            facts.push((
-                "model",
-                format!("{}{reason}; judged in {:.1?} ({})", summary.model, summary.elapsed, rate(summary.elapsed)),
-            ));
+        let per_second = |amount: f64, elapsed: Duration| amount / elapsed.as_secs_f64().max(1e-9);
+        let rate = |elapsed| format!("{} operations/s", metric(per_second(counts.operations as f64, elapsed)));
+        for ModelSummary { model, guess, elapsed } in self.model_summaries {
+            let reason = guess.as_ref().map_or(String::new(), |reason| format!(", because {reason}"));
+            let time = if verbose { format!("; checked in {elapsed:.1?} ({})", rate(*elapsed)) } else { String::new() };
+            facts.push(("Model", format!("{model}{reason}{time}")));
         }
-        facts.push(budget);
+        if verbose {
+            let speed =
+                self.bytes.map_or(String::new(), |bytes| format!(", {}/s", size(per_second(bytes as f64, self.read))));
+            let nil_read = match self.history.conventions.nil_read {
+                NilRead::Unset => "a nil read means \"unset\"",
+                NilRead::Unknown => "a nil read matches any value",
+            };
+            let failed = match self.history.conventions.failed {
+                FailureSemantics::Drop => "failed operations are ignored",
+                FailureSemantics::Assert => "a failed cas observed a different value",
+            };
+            let parsed = format!("in {:.1?} ({}{speed})", self.read, rate(self.read));
+            facts.extend([("Assumed", format!("{nil_read}; {failed}")), ("Parsed", parsed), limits]);
+        }
         facts
     }
 }

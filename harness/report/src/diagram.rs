@@ -68,7 +68,9 @@ impl Diagram {
         match first {
             Some(arrow) => self.arrows[arrow].received = Some(at),
             // A duplicate delivery.
-            None => self.arrows.push(Arrow { from, to, sent: at, received: Some(at), text: format!("{text} (again)") }),
+            None => {
+                self.arrows.push(Arrow { from, to, sent: at, received: Some(at), text: format!("{text} (duplicate)") })
+            }
         }
     }
 
@@ -106,7 +108,7 @@ impl Diagram {
         // One item per line keeps diffs of stored diagrams readable.
         finish(html! {
             svg xmlns="http://www.w3.org/2000/svg" class="messages" width=(width) height=(height)
-                viewBox={ "0 0 " (width) " " (height) } role="img" aria-label="Messages between nodes, time downwards"
+                viewBox={ "0 0 " (width) " " (height) } role="img" aria-label="Message sequence diagram"
             {
                 "\n"
                 @if standalone { style { (STYLE) } rect width="100%" height="100%" fill="#fff" {} }
@@ -122,7 +124,7 @@ impl Diagram {
                     line.rail x1=(x) x2=(x) y1="26" y2=(px(scale.end + 16.0)) {} "\n"
                 }
                 @if left_out > 0 {
-                    text.note x="4" y="32" { (left_out) " messages and events before are not drawn" } "\n"
+                    text.note x="4" y="32" { (left_out) " earlier messages and events omitted" } "\n"
                 }
                 @for arrow in arrows { (draw_arrow(arrow, &scale)) "\n" }
                 @for point in points { (draw_point(point, &scale)) "\n" }
@@ -173,7 +175,7 @@ fn draw_arrow(arrow: &Arrow, scale: &Scale) -> Markup {
         Some(_) => (half_way, y1 + 8.0, "message", None),
         None => (half_way, y1 + 8.0, "message lost", None),
     };
-    let took = arrow.received.map_or("is not seen to arrive".into(), |at| format!("arrives {at:.6}"));
+    let took = arrow.received.map_or("not delivered".into(), |at| format!("delivered at {at:.6}"));
     // If all messages share one type, its `say` field distinguishes them.
     let what = arrow.text.split_once("say: ").map_or(&*arrow.text, |(_, what)| what);
     let label = short(what.split(['{', '(', ',', ' ']).next().unwrap_or_default(), 22);
@@ -250,7 +252,7 @@ mod tests {
         let svg = diagram.svg(ms(0), ms(9), true);
         assert_eq!((svg.matches("marker-end").count(), svg.matches("message lost").count()), (1, 1), "{svg}");
         assert!(svg.contains(">Vote</text>") && svg.contains("crashes &lt;now&gt;"), "{svg}");
-        assert_eq!(diagram.svg(ms(5), ms(9), true), "", "nothing happened then");
+        assert_eq!(diagram.svg(ms(5), ms(9), true), "", "the interval has no events");
     }
 
     #[test]
@@ -259,6 +261,6 @@ mod tests {
         let mut diagram = Diagram::new(vec![n1.clone(), n2.clone()]);
         (0..1_000).for_each(|at| diagram.sent(Time(at * 1_000_000), &n1, &n2, &format!("Ping {at}")));
         let svg = diagram.svg(Time(0), Time(u64::MAX), false);
-        assert!(svg.contains("740 messages and events before are not drawn") && svg.contains("Ping 999"), "{svg}");
+        assert!(svg.contains("740 earlier messages and events omitted") && svg.contains("Ping 999"), "{svg}");
     }
 }

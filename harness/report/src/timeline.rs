@@ -15,6 +15,8 @@ const MAX_LABEL_CHARS: usize = 60;
 /// One operation of a timeline.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Row {
+    /// The index of the operation in the history.
+    pub index: usize,
     /// The invoking process.
     pub process: u64,
     /// The rendered key. Empty in histories without keys.
@@ -46,21 +48,23 @@ impl Timeline {
     /// The timeline of the operations with these indices; the last ones, if there are too many.
     pub fn new(history: &[Operation], conventions: Conventions, operations: &[usize]) -> Timeline {
         let omitted = operations.len().saturating_sub(MAX_ROWS);
-        let mut chosen: Vec<&Operation> = operations[omitted..].iter().filter_map(|at| history.get(*at)).collect();
-        chosen.sort_by_key(|operation| operation.invoked.index);
+        let mut chosen: Vec<(usize, &Operation)> =
+            operations[omitted..].iter().filter_map(|at| Some((*at, history.get(*at)?))).collect();
+        chosen.sort_by_key(|(_, operation)| operation.invoked.index);
         let end = |operation: &Operation| match operation.outcome {
             Outcome::Info => None,
             _ => operation.completed,
         };
         let mut moments: Vec<u64> = chosen
             .iter()
-            .flat_map(|operation| [Some(operation.invoked.index), end(operation).map(|moment| moment.index)])
+            .flat_map(|(_, operation)| [Some(operation.invoked.index), end(operation).map(|moment| moment.index)])
             .flatten()
             .collect();
         moments.sort_unstable();
         moments.dedup();
         let column = |index: u64| moments.partition_point(|moment| *moment < index);
-        let row = |operation: &&Operation| Row {
+        let row = |&(index, operation): &(usize, &Operation)| Row {
+            index,
             process: operation.process.0,
             key: operation.op.key.as_ref().map_or(String::new(), |key| short(&key.to_string())),
             label: label(operation, conventions),
@@ -101,7 +105,7 @@ impl Timeline {
             text.push(line.trim_end().to_string());
         }
         if self.omitted > 0 {
-            text.push(format!("({} more before these)", self.omitted));
+            text.push(format!("({} earlier operations omitted)", self.omitted));
         }
         text
     }
@@ -120,7 +124,7 @@ pub fn orders<'o>(
     };
     let describe_dead_end = |end: &DeadEnd| {
         let order: Vec<String> = end.order.iter().filter_map(describe).collect();
-        let order = if order.is_empty() { "at first".into() } else { order.join(", ") };
+        let order = if order.is_empty() { "the initial state".into() } else { order.join(", ") };
         let reason = end.instead.as_ref().map_or(String::new(), |instead| format!(": {instead}"));
         Some((order, format!("{}{reason}", describe(&end.impossible)?)))
     };
@@ -136,7 +140,7 @@ fn bar(from: usize, to: Option<usize>, width: usize) -> String {
     format!("{}|{}{end}", " ".repeat(from), "-".repeat(length))
 }
 
-/// An operation and its answer: `write 5`, `read → 3`, `cas [1 2] failed`.
+/// An operation and its result: `write 5`, `read → 3`, `cas [1 2] failed`.
 fn label(operation: &Operation, conventions: Conventions) -> String {
     let mut label = operation.op.f.to_string();
     if operation.op.value != Value::Nil {
@@ -144,7 +148,7 @@ fn label(operation: &Operation, conventions: Conventions) -> String {
     }
     let end = match (operation.effect(conventions), operation.outcome) {
         (_, Outcome::Fail) => " failed".to_string(),
-        (_, Outcome::Info) => " (unknown whether)".to_string(),
+        (_, Outcome::Info) => " (indeterminate)".to_string(),
         (KnownEffect::Happened(result), _) if *result != operation.op.value => match (result, operation.op.f.is_read())
         {
             (Value::Nil, false) => String::new(),

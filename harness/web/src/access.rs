@@ -22,21 +22,22 @@ pub(crate) fn random() -> Result<u64, Failure> {
     let mut bytes = [0; 8];
     let read =
         std::fs::File::open("/dev/urandom").and_then(|mut file| std::io::Read::read_exact(&mut file, &mut bytes));
-    read.map(|()| u64::from_ne_bytes(bytes)).map_err(|e| Failure::infrastructure("there is no randomness", e))
+    read.map(|()| u64::from_ne_bytes(bytes)).map_err(|e| Failure::infrastructure("cannot read /dev/urandom", e))
 }
 
 /// Authorizes a request. A loopback server requires a loopback `Host` header, and any other requires the token.
 pub(crate) async fn authorize(State(state): SharedState, request: Request, next: Next) -> Response {
     let headers = request.headers();
     if !state.requires_token && !has_loopback_host(headers) {
-        return (StatusCode::FORBIDDEN, "ask for it by the address that it printed").into_response();
+        return (StatusCode::FORBIDDEN, "Unexpected Host header. Use the URL that the server printed.").into_response();
     }
     let cookie = format!("duress={}", state.secret);
     let text = |name: header::HeaderName| headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
     let has_cookie = text(header::COOKIE).split("; ").any(|one| one == cookie);
     if state.requires_token && !has_cookie {
         if !request.uri().query().unwrap_or_default().split('&').any(|one| one == format!("token={}", state.secret)) {
-            return (StatusCode::FORBIDDEN, "this needs the address with the token that it printed").into_response();
+            return (StatusCode::FORBIDDEN, "Missing or wrong token. Use the URL that the server printed.")
+                .into_response();
         }
         let mut response = Redirect::to("/").into_response();
         // Not `Strict`: a link from one sandboxed report to another counts as cross-site.

@@ -23,7 +23,7 @@ pub(crate) async fn bundle(State(state): SharedState, Path((scenario, time)): Pa
     // A new private folder: in a shared one, another user could plant a link under the file's name.
     let folder = random().ok().map(|random| std::env::temp_dir().join(format!("duress-bundle-{random:016x}")));
     let Some(folder) = folder.filter(|folder| DirBuilder::new().mode(0o700).create(folder).is_ok()) else {
-        return (StatusCode::INTERNAL_SERVER_ERROR, "can't create a temporary folder").into_response();
+        return (StatusCode::INTERNAL_SERVER_ERROR, "Cannot create a temporary directory.").into_response();
     };
     let made = async {
         let mut command = tokio::process::Command::new(std::env::current_exe().ok()?);
@@ -36,7 +36,10 @@ pub(crate) async fn bundle(State(state): SharedState, Path((scenario, time)): Pa
     };
     let bytes = made.await;
     let _ = tokio::fs::remove_dir_all(&folder).await;
-    let Some(bytes) = bytes else { return (StatusCode::INTERNAL_SERVER_ERROR, "it can't be bundled").into_response() };
+    let Some(bytes) = bytes else {
+        return (StatusCode::INTERNAL_SERVER_ERROR, "Cannot create the bundle. See the server's output.")
+            .into_response();
+    };
     let name = format!("attachment; filename=\"{name}\"");
     ([(header::CONTENT_TYPE, "application/zip".to_owned()), (header::CONTENT_DISPOSITION, name)], Body::from(bytes))
         .into_response()
@@ -52,7 +55,7 @@ pub(crate) struct RerunForm {
 /// Repeats a run in a child process that may outlive the server.
 pub(crate) async fn rerun(State(state): SharedState, Form(form): Form<RerunForm>) -> Response {
     if form.secret != state.secret {
-        return (StatusCode::FORBIDDEN, "this must come from one of our own pages").into_response();
+        return (StatusCode::FORBIDDEN, "Invalid CSRF token. Reload the page.").into_response();
     }
     let Some(file) = state.store.file(&form.scenario, &form.time, "scenario.yaml") else {
         return StatusCode::NOT_FOUND.into_response();
@@ -64,9 +67,9 @@ pub(crate) async fn rerun(State(state): SharedState, Form(form): Form<RerunForm>
     let simulated = run.is_simulated();
     let spawned = std::env::current_exe().and_then(|program| {
         let mut command = tokio::process::Command::new(program);
-        command.arg("run").arg(&file).arg("--out").arg(state.store.path());
+        command.arg("run").arg(&file).arg("--runs-dir").arg(state.store.path());
         if simulated {
-            command.args(["--world", "sim"]);
+            command.args(["--backend", "sim"]);
         }
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
         command.spawn()
@@ -76,7 +79,7 @@ pub(crate) async fn rerun(State(state): SharedState, Form(form): Form<RerunForm>
             tokio::spawn(async move { child.wait().await });
             Redirect::to("/").into_response()
         }
-        Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, format!("it can't be started: {error}")).into_response(),
+        Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, format!("Cannot start the run: {error}")).into_response(),
     }
 }
 
@@ -88,7 +91,7 @@ fn may_run(engine: &Engine, run: &RunDir, allow_programs: bool) -> Result<(), (S
         return Ok(());
     }
     let reason = format!(
-        "This scenario runs programs with your permissions. Read it below. To allow that, restart `{} serve` with \
+        "This scenario runs programs with your permissions. Review it below. To allow programs, restart `{} serve` with \
          --allow-programs.\n\n{}",
         program::name(),
         scenario.to_yaml()
@@ -109,7 +112,7 @@ const REPLAY_TIMEOUT: Duration = Duration::from_secs(120);
 /// Replays a finding in the simulator and shows the output.
 pub(crate) async fn replay(State(state): SharedState, Form(form): Form<ReplayForm>) -> Response {
     if form.secret != state.secret {
-        return (StatusCode::FORBIDDEN, "this must come from one of our own pages").into_response();
+        return (StatusCode::FORBIDDEN, "Invalid CSRF token. Reload the page.").into_response();
     }
     let file = form.run.split_once('/').and_then(|(scenario, time)| state.store.file(scenario, time, &form.file));
     let Some(file) = file.filter(|file| file.extension().is_some_and(|kind| kind == "yaml")) else {
@@ -126,6 +129,6 @@ pub(crate) async fn replay(State(state): SharedState, Form(form): Form<ReplayFor
             Html(pages::text_page(&file.display().to_string(), &String::from_utf8_lossy(&captured))).into_response()
         }
         Ok(Err(error)) => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),
-        Err(_) => (StatusCode::INTERNAL_SERVER_ERROR, "it takes too long").into_response(),
+        Err(_) => (StatusCode::INTERNAL_SERVER_ERROR, "The replay timed out.").into_response(),
     }
 }

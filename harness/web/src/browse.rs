@@ -10,10 +10,9 @@ use crate::store::RunQuery;
 use crate::{pages, report};
 
 pub(crate) async fn list(State(state): SharedState, Query(search): Query<RunQuery>) -> Response {
-    let began = std::time::Instant::now();
-    let (task_state, query) = (state.clone(), search.clone());
-    match tokio::task::spawn_blocking(move || task_state.store.runs(&query)).await {
-        Ok(runs) => Html(pages::list(&state.engine, &runs, &search, began.elapsed(), &state.secret)).into_response(),
+    let render = move || pages::list(&state, &state.store.runs(&search), &search);
+    match tokio::task::spawn_blocking(render).await {
+        Ok(page) => Html(page).into_response(),
         Err(_) => StatusCode::INTERNAL_SERVER_ERROR.into_response(),
     }
 }
@@ -34,7 +33,7 @@ pub(crate) async fn compare(State(state): SharedState, Query(query): Query<Compa
     };
     match (found(&query.run), found(&query.with)) {
         (Some(one), Some(other)) => Html(pages::compare(&one, &other)).into_response(),
-        _ => (StatusCode::NOT_FOUND, "choose two runs that have reports").into_response(),
+        _ => (StatusCode::NOT_FOUND, "Select two finished runs to compare.").into_response(),
     }
 }
 
@@ -51,7 +50,7 @@ pub(crate) async fn file(
         return match rendered.unwrap_or_else(|error| Err(error.to_string())) {
             Ok(page) => Html(page).into_response(),
             Err(reason) => {
-                (StatusCode::UNPROCESSABLE_ENTITY, format!("the report can't be rendered: {reason}")).into_response()
+                (StatusCode::UNPROCESSABLE_ENTITY, format!("Cannot render the report: {reason}")).into_response()
             }
         };
     };

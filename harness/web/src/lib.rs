@@ -7,6 +7,7 @@
 mod access;
 mod actions;
 mod browse;
+mod details;
 mod live;
 mod pages;
 mod report;
@@ -14,6 +15,7 @@ mod retention;
 mod server;
 mod state;
 mod store;
+mod trends;
 
 pub use retention::RetentionLimits;
 pub use server::{Options, serve};

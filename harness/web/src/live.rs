@@ -58,8 +58,13 @@ impl HistoryFollower {
 
     /// Reads the new events and returns the current status.
     fn poll(&mut self) -> Value {
-        if self.directory.join("report.html").is_file() {
-            self.finished = true;
+        // Probe the lock first: a run that ends in between has then written its results.
+        let is_active = store::is_active(&self.directory);
+        let exists = |name: &str| self.directory.join(name).is_file();
+        let has_results = ["results.json", "hunt.json", "validate.json", "suite.jsonl"].into_iter().any(exists);
+        let has_report = exists("report.html") || (has_results && !is_active);
+        self.finished = has_report || !is_active;
+        if has_report {
             return json!({ "over": true });
         }
         let _ = self.read_new_events();
@@ -67,6 +72,7 @@ impl HistoryFollower {
         json!({
             "time": format!("{:.1} s", self.seconds),
             "phase": self.phase.map_or("deploying".into(), |phase| format!("{phase:?}").to_lowercase()),
+            "aborted": !is_active,
             "ok": ok,
             "failed": fail,
             "unknown": info,
@@ -101,10 +107,35 @@ impl HistoryFollower {
                     Outcome::Info => 2,
                 }] += 1;
             }
-            EventKind::Fault(fault) if fault.stage == Stage::Start => drop(self.faults.insert(fault.fault, fault.what)),
+            EventKind::Fault(fault) if fault.stage == Stage::Start => {
+                drop(self.faults.insert(fault.fault, duress_fault::standard_description(&fault.what)))
+            }
             EventKind::Fault(fault) => drop(self.faults.remove(&fault.fault)),
             EventKind::Phase { phase } => self.phase = Some(phase),
             _ => {}
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs::File;
+    use std::time::UNIX_EPOCH;
+
+    use super::*;
+
+    #[test]
+    fn the_stream_ends_when_the_command_exits_with_or_without_results() {
+        for (file, ending) in [("scenario.yaml", "aborted"), ("results.json", "over")] {
+            let run = tempfile::tempdir().unwrap();
+            std::fs::write(run.path().join(file), "").unwrap();
+            let lock = File::open(run.path()).unwrap();
+            lock.set_modified(UNIX_EPOCH).unwrap();
+            lock.lock_shared().unwrap();
+            let mut follower = HistoryFollower::new(run.path().into());
+            assert!(follower.poll()["aborted"] == false && !follower.finished, "an idle run is still active");
+            drop(lock);
+            assert!(follower.poll()[ending] == true && follower.finished, "{ending}");
         }
     }
 }

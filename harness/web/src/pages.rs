@@ -1,21 +1,23 @@
 //! The pages that the server renders itself.
 
-use std::time::Duration;
-
-use duress_engine::Engine;
+use duress_checker_api::text;
+use duress_engine::{Engine, run_dir};
 use duress_fault::Kind;
 use duress_report::ci::percent_encode;
 use duress_report::html::STYLE;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
+use rayon::prelude::*;
 
-use crate::store::{RunQuery, StoredRun};
+use crate::details::Details;
+use crate::state::ServerState;
+use crate::store::{RunQuery, RunStore, StoredRun, is_active};
 
 /// The number of runs per page.
 const PAGE_SIZE: usize = 200;
 
 const OUTCOMES: [&str; 6] = ["bug", "unavailable", "inconclusive", "infrastructure", "ok", "unfinished"];
 
-fn page(title: &str, body: Markup) -> String {
+pub(crate) fn page(title: &str, body: Markup) -> String {
     let page = html! {
         (DOCTYPE)
         html lang="en" {
@@ -24,7 +26,7 @@ fn page(title: &str, body: Markup) -> String {
                 meta name="viewport" content="width=device-width, initial-scale=1";
                 link rel="icon" href="data:,";
                 title { (title) }
-                style { (PreEscaped(STYLE)) }
+                style { (PreEscaped(STYLE)) (PreEscaped(include_str!("pages.css"))) }
             }
             body { (body) }
         }
@@ -32,81 +34,112 @@ fn page(title: &str, body: Markup) -> String {
     duress_report::html::finish(page)
 }
 
+/// The links between the top-level pages.
+pub(crate) fn navigation(current: &str) -> Markup {
+    html! {
+        nav {
+            h1 { "Duress" }
+            @for (name, url) in [("Runs", "/"), ("Trends", "/trends")] {
+                a href=(url) aria-current=[(name == current).then_some("page")] { (name) }
+            }
+        }
+    }
+}
+
 /// The list of runs that match a search.
-pub(crate) fn list(engine: &Engine, runs: &[StoredRun], search: &RunQuery, took: Duration, secret: &str) -> String {
+pub(crate) fn list(state: &ServerState, runs: &[StoredRun], search: &RunQuery) -> String {
+    const COLUMNS: [&str; 9] =
+        ["Started (UTC)", "Scenario", "Outcome", "Summary", "Duration", "Seed", "Backend", "Actions", "Compare"];
+    let remaining = runs.get(search.page.saturating_mul(PAGE_SIZE)..).unwrap_or_default();
+    let rows: Vec<Markup> = remaining.par_iter().take(PAGE_SIZE).map(|run| row(&state.store, run)).collect();
     let body = html! {
         main {
-            h1 { "Runs" }
-            (search_form(engine, search, runs.len(), took))
+            (navigation("Runs"))
+            (search_form(&state.engine, search, true))
             form action="/compare" {
                 table class="list" {
-                    tr { th { "when (UTC)" } th { "scenario" } th { "outcome" } th {} th { "compare" } }
-                    @for run in runs.iter().skip(search.page * PAGE_SIZE).take(PAGE_SIZE) { (row(run)) }
+                    tr { @for name in COLUMNS { th { (name) } } }
+                    @for row in rows { (row) }
                 }
-                @if runs.is_empty() { p { "There is none." } }
-                button { "Compare two" }
+                p.totals { button { "Compare selected" } span.subject { (text::count(runs.len(), "matching run")) } }
             }
             @for (action, field) in [("again", "scenario"), ("replay", "run")] {
                 form id=(action) method="post" action={ "/" (action) } {
-                    input type="hidden" name="secret" value=(secret);
+                    input type="hidden" name="secret" value=(state.secret);
                     input type="hidden" name=(field);
                 }
             }
         }
-        @if runs.len() > (search.page + 1) * PAGE_SIZE {
-            main { p { a href=(next_page_url(search)) { "older ones" } } }
+        @if remaining.len() > PAGE_SIZE {
+            main { p { a href=(next_page_url(search)) { "Older runs" } } }
         }
     };
     page("Duress: runs", body)
 }
 
-fn search_form(engine: &Engine, search: &RunQuery, found: usize, took: Duration) -> Markup {
+pub(crate) fn search_form(engine: &Engine, search: &RunQuery, by_outcome: bool) -> Markup {
     let targets = engine.targets().map(|adapter| adapter.target().name());
     html! {
         form class="search" {
-            input type="search" name="q" value=(search.q) placeholder="words of the scenario" aria-label="words" autofocus;
-            (choice("outcome", &search.outcome, OUTCOMES.into_iter()))
+            input type="search" name="q" value=(search.q) placeholder="Search scenarios" aria-label="Search" autofocus;
+            @if by_outcome { (choice("outcome", &search.outcome, OUTCOMES.into_iter())) }
             (choice("target", &search.target, targets))
-            (choice("fault", &search.fault, Kind::ALL.iter().map(|(kind, _)| kind.name())))
+            (choice("fault", Kind::standardize(&search.fault), Kind::ALL.iter().map(|(kind, _)| kind.standard_name())))
             @for (name, day) in [("from", &search.from), ("to", &search.to)] {
                 " " label { (name) " " input type="date" name=(name) value=(day); }
             }
-            " " button { "Find" }
-            " " span class="subject" { (format!("{found} found in {:.0} ms", took.as_secs_f64() * 1e3)) }
+            " " button { "Search" }
         }
     }
 }
 
 /// One row of the list. The store admits no quotes or backslashes in names, so they are safe in the inline handlers.
-fn row(run: &StoredRun) -> Markup {
+fn row(store: &RunStore, run: &StoredRun) -> Markup {
     let StoredRun { scenario, time, .. } = run;
     let verdict = run.verdict.map_or("unknown".into(), |verdict| verdict.to_string());
     let place = format!("{scenario}/{time}");
-    let open = if run.verdict.is_some() || run.outcome != "unfinished" {
-        format!("/runs/{place}/report.html")
-    } else {
-        format!("/live/{place}")
+    let details = Details::read(store, run);
+    let (link, outcome, summary) = match run.verdict {
+        Some(_) => (report_url(run), &*run.outcome, &*details.summary),
+        None if is_active(&store.path().join(&place)) => (format!("/live/{place}"), "running", &*details.summary),
+        None => (format!("/live/{place}"), &*run.outcome, "The command ended without a verdict."),
     };
     html! {
         tr class=(verdict) {
-            td { (time) }
-            td { a href=(open) { (scenario) } }
-            td { b { (run.outcome) } }
-            td {
-                a href={ "/bundle/" (place) } { "bundle" }
-                " " a href={ "/runs/" (place) "/scenario.yaml" } { "scenario" }
+            td { (start_time(run)) }
+            td { a href=(link) { (scenario) } }
+            td { b class={ "badge " (verdict) } { (outcome) } }
+            td.summary { (summary) }
+            td { @if let Some(seconds) = details.seconds { (format_args!("{seconds:.1} s")) } }
+            td { @if let Some(seed) = run.seed { (seed) } }
+            td { (details.backend) }
+            td.actions {
+                a href={ "/bundle/" (place) } { "Bundle" }
+                " " a href={ "/runs/" (place) "/scenario.yaml" } { "YAML" }
                 " " button form="again" name="time" value=(time) onclick={ "this.form.scenario.value='" (scenario) "'" } {
-                    "run again"
+                    "Rerun"
                 }
                 @if let Some(file) = &run.finding {
                     " " button form="replay" name="file" value=(file) onclick={ "this.form.run.value='" (place) "'" } {
-                        "replay"
+                        "Replay"
                     }
                 }
             }
             td { input type="radio" name="run" value=(place); " " input type="radio" name="with" value=(place); }
         }
     }
+}
+
+pub(crate) fn report_url(run: &StoredRun) -> String {
+    format!("/runs/{}/{}/report.html", run.scenario, run.time)
+}
+
+/// The start time as `2027-01-31 12:00:00`, or the name of a renamed run.
+pub(crate) fn start_time(StoredRun { time, .. }: &StoredRun) -> String {
+    if run_dir::started(time).is_none() {
+        return time.clone();
+    }
+    format!("{}-{}-{} {}:{}:{}", &time[..4], &time[4..6], &time[6..8], &time[9..11], &time[11..13], &time[13..15])
 }
 
 fn next_page_url(search: &RunQuery) -> String {
@@ -142,16 +175,17 @@ pub(crate) fn compare(one: &str, other: &str) -> String {
             }
         }
     };
-    page("Duress: two runs", body)
+    page("Duress: comparison", body)
 }
 
 /// The live view of an active run.
 pub(crate) fn live(run: &str) -> String {
     let body = html! {
         main {
-            h1 { (run) }
-            p class="subject" { "Under way. " a href="/" { "All runs" } }
-            table class="facts" id="seen" data-run=(run) {}
+            (navigation(""))
+            h2 { (run) }
+            p #state { "Running." }
+            table class="facts" id="progress" data-run=(run) {}
             script { (PreEscaped(include_str!("live.js"))) }
         }
     };

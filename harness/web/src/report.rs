@@ -8,10 +8,11 @@ use duress_artifacts::{html, messages};
 use duress_checker_api::Verdict;
 use duress_engine::simulation::trace;
 use duress_engine::{Engine, RunDir, check, program, scenario};
-use duress_report::html::{Finding, HtmlReport, ListedRun};
+use duress_report::html::{Finding, HtmlReport};
 use duress_report::text::shell_path;
 use serde::Deserialize;
 
+use crate::details::suite_entries;
 use crate::store::RunStore;
 
 /// The file name of a report.
@@ -19,10 +20,12 @@ pub(crate) const FILE: &str = "report.html";
 
 /// Whether a directory of the store has a report, or the results to render one from.
 pub(crate) fn is_available(store: &RunStore, scenario: &str, time: &str) -> bool {
-    [FILE, "results.json", "hunt.json", "suite.jsonl"].iter().any(|name| store.file(scenario, time, name).is_some())
+    [FILE, "results.json", "hunt.json", "validate.json", "suite.jsonl"]
+        .iter()
+        .any(|name| store.file(scenario, time, name).is_some())
 }
 
-/// The page, or why it can't be rendered.
+/// The page, or why it cannot be rendered.
 pub(crate) fn render(engine: &Engine, store: &RunStore, scenario: &str, time: &str) -> Result<String, String> {
     // `RunStore::file` follows no links.
     let file = |name| store.file(scenario, time, name);
@@ -31,7 +34,7 @@ pub(crate) fn render(engine: &Engine, store: &RunStore, scenario: &str, time: &s
     }
     let folder = file("scenario.yaml").and_then(|_| store.run(scenario, time)).ok_or("scenario.yaml is missing")?;
     let directory = RunDir::open(&folder).map_err(|error| error.to_string())?;
-    match (file("hunt.json"), file("history.jsonl")) {
+    match (file("hunt.json").or_else(|| file("validate.json")), file("history.jsonl")) {
         (Some(results), _) => hunt(engine, &directory, &results),
         (None, Some(_)) => run(engine, &directory),
         (None, None) => Err("history.jsonl is missing".into()),
@@ -48,18 +51,19 @@ fn run(engine: &Engine, directory: &RunDir) -> Result<String, String> {
         check::recorded(directory).map_err(|failure| failure.to_string())?.ok_or("results.json is unreadable")?;
     let case = directory.is_simulated().then(|| trace::case(engine, &scenario)).flatten();
     let diagram = case.map(|case| messages::violation_diagram(engine, &checked, &case)).unwrap_or_default();
-    let world = if directory.is_simulated() { " --world sim" } else { "" };
-    let rerun_command = format!("{} run {}{world}", program::name(), shell_path(&directory.scenario()));
+    let backend = if directory.is_simulated() { " --backend sim" } else { "" };
+    let rerun_command = format!("{} run {}{backend}", program::name(), shell_path(&directory.scenario()));
     let page = html::render_report(engine, &checked, directory, &scenario, rerun_command, diagram);
     if page.is_empty() { Err("history.jsonl is malformed".into()) } else { Ok(page) }
 }
 
-/// The fields of `hunt.json` that every version wrote.
+/// The fields of `hunt.json` that every version wrote, or those of `validate.json`.
 #[derive(Deserialize)]
 struct Hunt {
     verdict: Verdict,
     #[serde(default)]
     statistics: String,
+    summary: Option<String>,
     findings: Vec<HuntFinding>,
 }
 
@@ -72,22 +76,24 @@ struct HuntFinding {
 
 fn hunt(engine: &Engine, directory: &RunDir, results: &Path) -> Result<String, String> {
     let scenario = scenario::stored(engine, directory).map_err(|failure| failure.to_string())?;
-    let hunt: Hunt = serde_json::from_str(&read(results)?).map_err(|error| format!("hunt.json: {error}"))?;
+    let hunt: Hunt =
+        serde_json::from_str(&read(results)?).map_err(|error| format!("{}: {error}", results.display()))?;
     let verdict = match (hunt.findings.first(), hunt.verdict) {
-        (Some(first), _) => format!("Invalid: {}", first.summary),
-        (None, Verdict::Valid) => "Valid: no violation was found.".into(),
-        (None, _) => "Unknown: the hunt has no verdict.".into(),
+        (Some(first), _) => format!("INVALID: {}", first.summary),
+        (None, Verdict::Valid) => "VALID: no violation found.".into(),
+        (None, _) => "UNKNOWN: the hunt has no verdict.".into(),
     };
     let finding = |HuntFinding { property, summary, story }| {
         let repro = directory.path().join(format!("{property}.repro.yaml"));
-        let replay = format!("{} replay {}", program::name(), shell_path(&repro));
+        let replay =
+            if repro.is_file() { format!("{} replay {}", program::name(), shell_path(&repro)) } else { String::new() };
         Finding { property, summary, counterexample: story, replay, ..Finding::default() }
     };
     let page = HtmlReport {
         name: &scenario.name,
-        verdict,
+        verdict: hunt.summary.unwrap_or(verdict),
         outcome: Some(hunt.verdict),
-        subject: format!("{}; {}", scenario::describe(&scenario), hunt.statistics),
+        subject: format!("{}; {}", scenario::describe(&scenario), hunt.statistics).trim_end_matches("; ").into(),
         findings: hunt.findings.into_iter().map(finding).collect(),
         scenario: scenario.to_yaml(),
         ..HtmlReport::default()
@@ -95,34 +101,13 @@ fn hunt(engine: &Engine, directory: &RunDir, results: &Path) -> Result<String, S
     Ok(page.html())
 }
 
-/// A line of `suite.jsonl`.
-#[derive(Deserialize)]
-struct Entry {
-    name: String,
-    verdict: Verdict,
-    outcome: String,
-    words: String,
-    seconds: f64,
-}
-
 fn suite(name: &str, journal: &Path) -> Result<String, String> {
-    let listed: Vec<ListedRun> = (read(journal)?.lines())
-        // A crash can cut off the last line.
-        .filter_map(|line| serde_json::from_str(line).ok())
-        .map(|Entry { name, verdict, outcome, words, seconds }| ListedRun {
-            name,
-            verdict,
-            outcome,
-            summary: words,
-            seconds,
-            page: String::new(),
-        })
-        .collect();
+    let listed = suite_entries(&read(journal)?);
     let expected = listed.iter().filter(|entry| entry.verdict == Verdict::Valid).count();
     let finished = journal.with_file_name("suite.json").is_file();
     let worst = listed.iter().map(|entry| entry.verdict).chain((!finished).then_some(Verdict::Unknown)).max();
     let verdict = format!(
-        "{expected} of {} as expected{}",
+        "{expected} of {} scenarios passed{}",
         listed.len(),
         if finished { "" } else { "; the suite is unfinished" }
     );

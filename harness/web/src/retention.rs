@@ -54,7 +54,7 @@ impl RetentionLimits {
             let Some(path) = store.run(&run.scenario, &run.time) else { continue };
             match std::fs::remove_dir_all(&path) {
                 Ok(()) => removed = (removed.0 + 1, removed.1 + run.bytes),
-                Err(error) => engine.warn(&format!("{} can't be removed: {error}", path.display())),
+                Err(error) => engine.warn(&format!("cannot remove {}: {error}", path.display())),
             }
         }
         removed

@@ -14,10 +14,10 @@ use duress_engine::{Engine, Failure};
 use crate::access::{authorize, random};
 use crate::actions::{bundle, replay, rerun};
 use crate::browse::{compare, file, list};
-use crate::live;
 use crate::retention::RetentionLimits;
 use crate::state::ServerState;
 use crate::store::RunStore;
+use crate::{live, trends};
 
 /// The server's settings.
 #[derive(Debug)]
@@ -34,7 +34,7 @@ pub struct Options {
 
 /// Serves until a termination signal arrives. `on_ready` receives the URL once the server is listening.
 pub fn serve(engine: &Engine, options: &Options, on_ready: &dyn Fn(&str)) -> Result<(), Failure> {
-    let failed = |e| Failure::Usage(format!("can't serve {}: {e}", options.directory.display()));
+    let failed = |e| Failure::Usage(format!("cannot serve {}: {e}", options.directory.display()));
     let store = RunStore::open(&options.directory).map_err(failed)?;
     let requires_token = !options.listen.ip().is_loopback();
     let secret = format!("{:016x}{:016x}", random()?, random()?);
@@ -47,6 +47,7 @@ pub fn serve(engine: &Engine, options: &Options, on_ready: &dyn Fn(&str)) -> Res
     });
     let router = Router::new()
         .route("/", get(list))
+        .route("/trends", get(trends::page))
         .route("/compare", get(compare))
         .route("/runs/{scenario}/{time}/{file}", get(file))
         .route("/live/{scenario}/{time}", get(live::page))
@@ -56,7 +57,7 @@ pub fn serve(engine: &Engine, options: &Options, on_ready: &dyn Fn(&str)) -> Res
         .route("/replay", post(replay))
         .layer(from_fn_with_state(state.clone(), authorize))
         .with_state(state);
-    let failure = |e| Failure::infrastructure(&format!("can't listen on {}", options.listen), e);
+    let failure = |e| Failure::infrastructure(&format!("cannot listen on {}", options.listen), e);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(failure)?;
     runtime.block_on(async {
         let listener = tokio::net::TcpListener::bind(options.listen).await.map_err(failure)?;

@@ -3,9 +3,11 @@
 use std::cmp::Reverse;
 use std::io::Read;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use duress_checker_api::{Class, Verdict};
 use duress_engine::{files, run_dir};
+use duress_fault::Kind;
 use duress_report::ci::outcome_name;
 use rayon::prelude::*;
 use serde::Deserialize;
@@ -49,14 +51,15 @@ impl RunQuery {
         let is = |filter: &String, actual: &str| filter.is_empty() || filter == actual;
         is(&self.outcome, &run.outcome)
             && is(&self.target, &run.target)
-            && (self.fault.is_empty() || contains_word(&run.faults, &self.fault))
+            && (self.fault.is_empty() || names_fault(&run.faults, &self.fault))
             && words.iter().all(|word| run.text.contains(word))
     }
 }
 
-/// Whether `text` contains `name` as a whole word.
-fn contains_word(text: &str, name: &str) -> bool {
-    text.split(|c: char| !c.is_alphanumeric() && c != '-').any(|word| word == name)
+/// Whether `text` contains the fault kind `name`, in any spelling, as a whole word.
+fn names_fault(text: &str, name: &str) -> bool {
+    text.split(|c: char| !c.is_alphanumeric() && c != '-')
+        .any(|word| Kind::standardize(word) == Kind::standardize(name))
 }
 
 /// A run in the store.
@@ -73,6 +76,8 @@ pub(crate) struct StoredRun {
     pub(crate) finding: Option<String>,
     /// The target's kind.
     pub(crate) target: String,
+    /// The scenario's seed. A suite has none.
+    pub(crate) seed: Option<u64>,
     /// The scenario's `faults` section.
     faults: String,
     /// The lowercase text for full-text search.
@@ -88,6 +93,15 @@ struct ResultsHeader {
 }
 
 impl ResultsHeader {
+    /// The class of the verdict. Validations store none.
+    fn class(&self) -> Option<Class> {
+        self.class.or(match self.verdict {
+            Verdict::Valid => None,
+            Verdict::Unknown => Some(Class::Inconclusive),
+            Verdict::Invalid => Some(Class::Bug),
+        })
+    }
+
     /// Reads a results file. A run's file may be large but starts with these fields, so a prefix is tried first.
     fn read(path: &Path) -> Option<ResultsHeader> {
         const HEAD: u64 = 256;
@@ -143,13 +157,14 @@ impl RunStore {
 
     /// A file of a run. Only known file names are allowed.
     pub(crate) fn file(&self, scenario: &str, time: &str, name: &str) -> Option<PathBuf> {
-        const FILES: [&str; 10] = [
+        const FILES: [&str; 11] = [
             "report.html",
             "scenario.yaml",
             "results.json",
             "history.jsonl",
             "run.json",
             "hunt.json",
+            "validate.json",
             "coverage.json",
             "suite.jsonl",
             "duress.log",
@@ -165,6 +180,32 @@ impl RunStore {
 /// `path`, if it is a regular file. A received run may hold links to this machine's files, or pipes that never end.
 pub(crate) fn regular(path: PathBuf) -> Option<PathBuf> {
     path.symlink_metadata().is_ok_and(|found| found.is_file()).then_some(path)
+}
+
+/// Whether a command is still working in a run's directory. It holds a shared lock on the directory until it exits.
+/// Recent writes count too, because older versions and some network file systems do not lock.
+pub(crate) fn is_active(directory: &Path) -> bool {
+    const GRACE: Duration = Duration::from_secs(10);
+    let is_recent = |path: &Path| {
+        let modified = path.symlink_metadata().and_then(|found| found.modified());
+        modified.is_ok_and(|time| time.elapsed().unwrap_or_else(|ahead| ahead.duration()) < GRACE)
+    };
+    let is_locked = |file: std::fs::File| matches!(file.try_lock(), Err(std::fs::TryLockError::WouldBlock));
+    is_recent(directory)
+        || is_recent(&directory.join("history.jsonl"))
+        || std::fs::File::open(directory).is_ok_and(is_locked)
+}
+
+/// The verdict and headline of a stored HTML report, which is the only result of a validation by version 0.1.
+pub(crate) fn report_headline(directory: &Path) -> Option<(Verdict, String)> {
+    let mut head = Vec::new();
+    std::fs::File::open(regular(directory.join("report.html"))?).ok()?.take(1 << 15).read_to_end(&mut head).ok()?;
+    let head = String::from_utf8_lossy(&head);
+    let between = |start: &str, end: &str| Some(head.split_once(start)?.1.split_once(end)?.0);
+    let verdict = serde_json::from_value(between("<title>", ":")?.into()).ok()?;
+    let entities = [("&lt;", "<"), ("&gt;", ">"), ("&quot;", "\""), ("&#39;", "'"), ("&amp;", "&")];
+    let escaped = between("<h1>", "</h1>")?.to_owned();
+    Some((verdict, entities.iter().fold(escaped, |text, (entity, plain)| text.replace(entity, plain))))
 }
 
 /// `name`, if it is safe to use as one path component.
@@ -186,18 +227,20 @@ fn load_run(store: &Path, scenario: &str, time: &str) -> Option<StoredRun> {
     let path = store.join(scenario).join(time);
     let yaml = regular(path.join("scenario.yaml")).and_then(|file| files::read(&file).ok());
     let yaml = yaml.map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
-    let header = ["results.json", "hunt.json", "suite.json"]
+    let header = ["results.json", "hunt.json", "suite.json", "validate.json"]
         .iter()
-        .find_map(|name| ResultsHeader::read(&regular(path.join(name))?));
+        .find_map(|name| ResultsHeader::read(&regular(path.join(name))?))
+        .or_else(|| report_headline(&path).map(|(verdict, _)| ResultsHeader { verdict, class: None }));
     if yaml.is_none() && !path.join("suite.jsonl").is_file() {
         return None;
     }
-    let outcome = header.as_ref().map_or_else(|| "unfinished".into(), |header| outcome_name(header.class));
+    let outcome = header.as_ref().map_or_else(|| "unfinished".into(), |header| outcome_name(header.class()));
     let yaml = yaml.unwrap_or_default();
     let target = section(&yaml, "target").find_map(|line| line.trim().strip_prefix("kind: "));
     let target = target.unwrap_or_default().to_owned();
     let faults = section(&yaml, "faults").collect::<Vec<_>>().join("\n");
     let text = format!("{scenario} {time} {outcome} {yaml}").to_lowercase();
+    let seed = yaml.lines().find_map(|line| line.strip_prefix("seed: ")?.parse().ok());
     let verdict = header.map(|header| header.verdict);
     let finding = || {
         let file_names =
@@ -205,7 +248,17 @@ fn load_run(store: &Path, scenario: &str, time: &str) -> Option<StoredRun> {
         file_names.filter(|name| safe_component(name).is_some() && name.ends_with(".repro.yaml")).min()
     };
     let finding = if outcome == "bug" && scenario.ends_with("-hunt") { finding() } else { None };
-    Some(StoredRun { scenario: scenario.into(), time: time.into(), verdict, outcome, finding, target, faults, text })
+    Some(StoredRun {
+        scenario: scenario.into(),
+        time: time.into(),
+        verdict,
+        outcome,
+        finding,
+        target,
+        seed,
+        faults,
+        text,
+    })
 }
 
 /// The lines of a top-level key in a scenario as it is stored.
@@ -251,6 +304,19 @@ mod tests {
         assert_eq!(found(RunQuery { fault: text("pause"), ..RunQuery::default() }), ["3", "2", "1"]);
         assert!(found(RunQuery { fault: text("crash"), ..RunQuery::default() }).is_empty());
         assert_eq!(found(RunQuery { from: text("2"), to: text("2"), ..RunQuery::default() }), ["2"]);
+    }
+
+    #[test]
+    fn a_validation_is_finished_with_either_kind_of_result() {
+        for (name, text) in [
+            ("validate.json", r#"{"verdict":"invalid"}"#),
+            ("report.html", "<title>invalid: ring</title><h1>Unsafe</h1>"),
+        ] {
+            let folder = tempfile::tempdir().unwrap();
+            let store = store(folder.path());
+            std::fs::write(store.path().join("ring/2").join(name), text).unwrap();
+            assert_eq!(load_run(store.path(), "ring", "2").unwrap().outcome, "bug", "{name}");
+        }
     }
 
     #[test]

@@ -1,16 +1,16 @@
 //! Findings as GitHub workflow commands, which GitHub shows as code annotations.
 
-use duress_checker_api::{Class, Verdict};
+use duress_checker_api::Verdict;
 
 use super::CiRun;
 
 /// GitHub's limit for annotations of each kind.
 const MAX_ANNOTATIONS: usize = 10;
 
-/// One annotation for each invalid or unknown check.
+/// One annotation for each invalid or unknown check, errors first.
 pub fn annotations(all: &[CiRun]) -> Vec<String> {
     let line = |(run, check): (&CiRun, &super::CiCheck)| {
-        let kind = if check.class == Some(Class::Bug) { "error" } else { "warning" };
+        let kind = if check.is_error() { "error" } else { "warning" };
         let title = format!("{}: {}", run.name, check.name);
         let replay = if run.replay.is_empty() { String::new() } else { format!("\n{}", run.replay) };
         let message = format!("{}{replay}", check.summary);
@@ -18,7 +18,9 @@ pub fn annotations(all: &[CiRun]) -> Vec<String> {
         format!("::{kind} file={file},line={},title={title}::{}", run.line.max(1), escaped(&message, false))
     };
     let checks = all.iter().flat_map(|run| run.checks.iter().map(move |check| (run, check)));
-    checks.filter(|(_, check)| check.verdict != Verdict::Valid).take(MAX_ANNOTATIONS).map(line).collect()
+    let failed = checks.filter(|(_, check)| check.verdict != Verdict::Valid);
+    let (errors, warnings): (Vec<_>, Vec<_>) = failed.partition(|(_, check)| check.is_error());
+    [errors, warnings].into_iter().flat_map(|kind| kind.into_iter().take(MAX_ANNOTATIONS)).map(line).collect()
 }
 
 /// Escapes text so that it cannot start another command or property.
@@ -33,10 +35,19 @@ fn escaped(text: &str, property: bool) -> String {
 #[cfg(test)]
 mod tests {
     #[test]
+    fn warnings_do_not_crowd_out_errors() {
+        let examples = super::super::examples();
+        let mut runs = vec![examples[1].clone(); 12];
+        runs.push(examples[0].clone());
+        let lines = super::annotations(&runs);
+        assert!(lines[0].starts_with("::error ") && lines.len() == 11, "{lines:?}");
+    }
+
+    #[test]
     fn annotates_each_failed_check() {
         insta::assert_snapshot!(super::annotations(&super::super::examples()).join("\n"), @r#"
         ::error file=examples/atc.yaml,line=3,title=atc%3A linearizable::A read of "x" was stale, 100 %25 sure.%0Aduress run examples/atc.yaml --seed 7
-        ::warning file=ring.yaml,line=1,title=ring%3A faults-proven::Not proven.
+        ::warning file=ring.yaml,line=1,title=ring%3A faults-proven::Not verified.
         "#);
     }
 }

@@ -82,7 +82,7 @@ fn case(xml: &mut Xml, run: &CiRun, check: &CiCheck, first: bool) -> io::Result<
 }
 
 fn system_out(run: &CiRun) -> String {
-    let replay = (!run.replay.is_empty()).then(|| format!("again: {}", run.replay));
+    let replay = (!run.replay.is_empty()).then(|| format!("Rerun: {}", run.replay));
     // Jenkins and GitLab show these files with the test.
     let attachments = run.attachments.iter().map(|file| format!("[[ATTACHMENT|{file}]]"));
     run.counterexample.iter().cloned().chain(replay).chain(attachments).map(|line| line + "\n").collect()
@@ -91,7 +91,7 @@ fn system_out(run: &CiRun) -> String {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn unknown_is_an_error_and_broken_a_failure() {
+    fn unknown_is_an_error_and_invalid_a_failure() {
         let xml = super::junit(&super::super::examples());
         assert!(
             xml.contains("<testsuites name=\"duress\" tests=\"3\" failures=\"1\" errors=\"1\" time=\"1.250\">"),

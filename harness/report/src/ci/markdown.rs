@@ -7,7 +7,7 @@ use duress_checker_api::Verdict;
 use super::{CiRun, outcome_name};
 use crate::text::markdown as escaped;
 
-/// GitHub takes summaries of up to 1 MiB.
+/// GitHub accepts summaries of up to 1 MiB.
 const MAX_BYTES: usize = 1_000_000;
 
 /// Renders a summary of all runs, failures first.
@@ -18,7 +18,7 @@ pub fn markdown(all: &[CiRun]) -> String {
     if all.len() > 1 {
         let bad = all.iter().filter(|run| run.verdict() != Verdict::Valid).count();
         let _ = writeln!(text, "## Duress: {} of {} are valid\n", all.len() - bad, all.len());
-        text.push_str("| | scenario | outcome | |\n|---|---|---|---|\n");
+        text.push_str("| | scenario | outcome | summary |\n|---|---|---|---|\n");
         for run in &sorted {
             let _ = writeln!(
                 text,
@@ -37,7 +37,7 @@ pub fn markdown(all: &[CiRun]) -> String {
         }
         let part = render_run(run);
         if text.len() + part.len() > MAX_BYTES {
-            let _ = writeln!(text, "{} more are in the reports.", sorted.len() - at);
+            let _ = writeln!(text, "{} more runs are omitted; see their HTML reports.", sorted.len() - at);
             break;
         }
         text.push_str(&part);
@@ -71,7 +71,7 @@ fn render_run(run: &CiRun) -> String {
         // Prevent the command from closing the code fence.
         let _ = writeln!(text, "```sh\n{}\n```\n", run.replay.replace("```", "'''"));
     }
-    text.push_str("| promise | | |\n|---|---|---|\n");
+    text.push_str("| checker | verdict | summary |\n|---|---|---|\n");
     for check in &run.checks {
         let _ = writeln!(text, "| {} | {} | {} |", escaped(&check.name), check.verdict, escaped(&check.summary));
     }
@@ -93,6 +93,6 @@ mod tests {
         many[0].counterexample = vec!["x".repeat(10_000); 10];
         let many = vec![many[0].clone(); 300];
         let text = markdown(&many);
-        assert!(text.len() < 1 << 20 && text.contains("more are in the reports"), "{}", text.len());
+        assert!(text.len() < 1 << 20 && text.contains("more runs are omitted"), "{}", text.len());
     }
 }

@@ -56,6 +56,11 @@ pub struct CiCheck {
 }
 
 impl CiCheck {
+    /// Whether code hosts show the check as an error rather than a warning.
+    fn is_error(&self) -> bool {
+        self.verdict == Verdict::Invalid || self.class == Some(Class::Bug)
+    }
+
     /// One entry for each checker report.
     pub fn from_results(results: &Results) -> Vec<CiCheck> {
         let check = |report: &duress_checker_api::Report| CiCheck {
@@ -124,7 +129,7 @@ fn examples() -> Vec<CiRun> {
         name: "ring".into(),
         file: "ring.yaml".into(),
         line: 1,
-        checks: vec![check("faults-proven", Verdict::Unknown, Some(Class::Infrastructure), "Not proven.")],
+        checks: vec![check("faults-proven", Verdict::Unknown, Some(Class::Infrastructure), "Not verified.")],
         ..CiRun::default()
     };
     vec![bad, unsure]

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use duress_checker_api::{Class, Verdict};
+use duress_checker_api::Verdict;
 use serde_json::{Value, json};
 
 use super::{CiRun, outcome_name, percent_encode};
@@ -26,8 +26,8 @@ pub fn sarif(all: &[CiRun], version: &str) -> Value {
         json!({
             "id": format!("duress/{name}"),
             "name": name,
-            "shortDescription": { "text": format!("A promise that {name} judges was broken, or could not be judged") },
-            "help": { "text": "`duress list checkers` says what each judge looks at." },
+            "shortDescription": { "text": format!("The {name} check failed or was inconclusive") },
+            "help": { "text": "Run `duress list checkers` for a description of each checker." },
         })
     };
     json!({
@@ -54,11 +54,11 @@ fn results(ci_run: &CiRun, rules: &BTreeMap<&str, usize>) -> Vec<Value> {
     let steps: Vec<Value> = ci_run.counterexample.iter().map(step).collect();
     let bad = ci_run.checks.iter().filter(|check| check.verdict != Verdict::Valid);
     let result = |check: &super::CiCheck| {
-        let replay = if ci_run.replay.is_empty() { String::new() } else { format!("\nAgain: {}", ci_run.replay) };
+        let replay = if ci_run.replay.is_empty() { String::new() } else { format!("\nRerun: {}", ci_run.replay) };
         let mut result = json!({
             "ruleId": format!("duress/{}", check.name),
             "ruleIndex": rules[check.name.as_str()],
-            "level": if check.class == Some(Class::Bug) { "error" } else { "warning" },
+            "level": if check.is_error() { "error" } else { "warning" },
             "message": { "text": format!("{}: {}{replay}", ci_run.name, clip(&check.summary)) },
             "locations": [{ "physicalLocation": location }],
             // A stable fingerprint deduplicates findings across runs.

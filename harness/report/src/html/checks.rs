@@ -4,28 +4,30 @@ use duress_checker_api::{Report, Results, Run, Table, Verdict};
 use duress_core::history::{Operation, Outcome};
 use maud::{Markup, html};
 
-use super::{graph, intervals};
-use crate::timeline::{Row, Timeline, orders as orders_of};
+use super::{graph, intervals, operations};
+use crate::terminal::OUTAGE_TABLE;
+use crate::timeline::orders as orders_of;
 
 /// The number of explanation lines shown before the rest is collapsed.
 const MAX_VISIBLE_LINES: usize = 60;
 
-/// Renders each checker's report. Valid ones start collapsed.
-pub(super) fn checks(results: &Results, run: Option<&Run<'_>>) -> Markup {
+/// Renders each checker's report. Valid ones start collapsed. The diagrams of `featured` are at the top of the page.
+pub(super) fn checks(results: &Results, run: Option<&Run<'_>>, featured: Option<&Report>) -> Markup {
     let mut reports: Vec<&Report> = results.reports.iter().collect();
     reports.sort_by_key(|report| std::cmp::Reverse(report.verdict));
     html! {
         section #checks {
-            h2 { "Judges" }
+            h2 { "Checkers" }
             @for report in reports {
                 details class={ "check " (report.verdict) } open[report.verdict != Verdict::Valid] {
                     summary { b { (report.verdict) } " " span { (report.checker) } " " (report.summary) }
                     @if let Some(coverage) = crate::terminal::coverage(report) { p { "Coverage: " (coverage) "." } }
+                    @if featured != Some(report) { (diagrams(report, run)) }
                     (explanation(report, run))
-                    @for data in &report.tables { (table(data)) }
+                    @for data in report.tables.iter().filter(|table| table.title != OUTAGE_TABLE) { (table(data)) }
                     @if !report.figures.is_empty() {
                         details {
-                            summary { "Figures" }
+                            summary { "Metrics" }
                             table { @for (name, value) in &report.figures { tr { th { (name) } td { (value) } } } }
                         }
                     }
@@ -35,43 +37,31 @@ pub(super) fn checks(results: &Results, run: Option<&Run<'_>>) -> Markup {
     }
 }
 
-/// Renders the diagrams and text that explain a verdict.
-fn explanation(report: &Report, run: Option<&Run<'_>>) -> Markup {
-    let (shown, folded) = report.explanation.split_at(report.explanation.len().min(MAX_VISIBLE_LINES));
+/// Renders the outage and failover time of each fault.
+pub(super) fn outages(results: &Results) -> Markup {
+    let mut tables = results.reports.iter().flat_map(|report| &report.tables);
+    html! { @if let Some(data) = tables.find(|table| table.title == OUTAGE_TABLE) { section #outages { (table(data)) } } }
+}
+
+/// Renders the diagrams of a report's counterexample. Empty if the report has none.
+pub(super) fn diagrams(report: &Report, run: Option<&Run<'_>>) -> Markup {
     html! {
-        @if let Some(drawing) = &report.drawing { (graph::svg(drawing)) }
         (intervals::bars(&report.bars))
-        @if let Some(run) = run {
-            @if report.checker == "split-brain" && report.verdict == Verdict::Invalid { (both_acknowledged(run)) }
-            @if !report.core.is_empty() { (core(report, run)) (orders(report, run)) }
-        }
-        @if !shown.is_empty() { pre { (shown.join("\n")) } }
-        @if !folded.is_empty() { details { summary { (folded.len()) " lines more" } pre { (folded.join("\n")) } } }
+        @if let Some(run) = run { (operations::figure(report, run)) }
+        @if let Some(drawing) = &report.drawing { (graph::svg(drawing)) }
     }
 }
 
-/// The operations that show a violation, as intervals that overlap where they did.
-fn core(report: &Report, run: &Run<'_>) -> Markup {
-    let timeline = Timeline::new(&run.operations, run.conventions, &report.core);
-    let mut keys: Vec<&str> = timeline.rows.iter().map(|row| row.key.as_str()).collect();
-    keys.sort_unstable();
-    keys.dedup();
+/// Renders the tables and text that explain a verdict.
+fn explanation(report: &Report, run: Option<&Run<'_>>) -> Markup {
+    let (shown, folded) = report.explanation.split_at(report.explanation.len().min(MAX_VISIBLE_LINES));
     html! {
-        @for key in keys {
-            @let rows: Vec<&Row> = timeline.rows.iter().filter(|row| row.key == key).collect();
-            @if !key.is_empty() { h3 { "key " (key) } }
-            (intervals::operations(&rows, timeline.columns))
+        @if let Some(run) = run {
+            @if report.checker == "split-brain" && report.verdict == Verdict::Invalid { (both_acknowledged(run)) }
+            (orders(report, run))
         }
-        @if timeline.omitted > 0 { p { (timeline.omitted) " operations before these are not shown." } }
-        table {
-            tr { th { "line" } th { "process" } th { "key" } th { "operation" } th { "answered" } }
-            @for row in &timeline.rows {
-                tr {
-                    td { (row.lines.0) } td { (row.process) } td { (row.key) } td { (row.label) }
-                    td { @if let Some(line) = row.lines.1 { "line " (line) } @else { "never" } }
-                }
-            }
-        }
+        @if !shown.is_empty() { pre { (shown.join("\n")) } }
+        @if !folded.is_empty() { details { summary { (folded.len()) " more lines" } pre { (folded.join("\n")) } } }
     }
 }
 
@@ -84,8 +74,8 @@ fn orders(report: &Report, run: &Run<'_>) -> Markup {
     if rows.is_empty() {
         return Markup::default();
     }
-    let title = "No order explains them: all that were tried".into();
-    table(&Table { title, columns: vec!["after".into(), "this is impossible".into()], rows })
+    let title = "Attempted linearizations".into();
+    table(&Table { title, columns: vec!["legal order".into(), "impossible next operation".into()], rows })
 }
 
 /// The maximum number of acknowledgements shown for two concurrent leaders.
@@ -117,8 +107,8 @@ fn both_acknowledged(run: &Run<'_>) -> Markup {
         let (left, right) = if ack.node == *old { (label, String::new()) } else { (String::new(), label) };
         vec![ack.completed_at().unwrap_or_default().to_string(), left, right]
     };
-    let columns = vec!["at".into(), format!("{} acknowledged", name(old)), format!("{} acknowledged", name(new))];
-    let title = "Who acknowledged what".into();
+    let columns = vec!["time".into(), format!("{} acknowledged", name(old)), format!("{} acknowledged", name(new))];
+    let title = "Writes acknowledged by each leader".into();
     table(&Table { title, columns, rows: both.iter().map(row).collect() })
 }
 

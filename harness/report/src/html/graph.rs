@@ -39,7 +39,7 @@ pub(super) fn svg(drawing: &Drawing) -> Markup {
         html! {
             path d=(format_args!("M{sx:.0} {sy:.0} Q{cx:.0} {cy:.0} {ex:.0} {ey:.0}"))
                 fill="none" stroke="currentColor" marker-end="url(#arrow)" {}
-            text x=(px(tx)) y=(px(ty)) text-anchor="middle" { (label) }
+            text.edge x=(px(tx)) y=(px(ty)) text-anchor="middle" { (label) }
         }
     };
     html! {
@@ -53,8 +53,8 @@ pub(super) fn svg(drawing: &Drawing) -> Markup {
                 @for dependency in &drawing.edges { (edge(dependency)) }
                 @for (index, name) in drawing.nodes.iter().enumerate() {
                     @let (x, y) = place(index);
-                    circle.info cx=(px(x)) cy=(px(y)) r=(NODE) {}
-                    text.words x=(px(x)) y=(px(y + 4.0)) text-anchor="middle" { (name) }
+                    circle.transaction cx=(px(x)) cy=(px(y)) r=(NODE) {}
+                    text.inverse x=(px(x)) y=(px(y + 4.0)) text-anchor="middle" { (name) }
                 }
             }
         }

@@ -1,42 +1,13 @@
-//! SVG pictures of intervals in lanes: the operations of a counterexample, or the holders of a resource.
+//! Draws the intervals during which a lock or leadership was held, as SVG.
 
 use duress_checker_api::Bar;
-use duress_core::history::{Outcome, Time};
+use duress_core::history::Time;
 use maud::{Markup, html};
-
-use crate::timeline::Row;
 
 /// Dimensions in pixels.
 const LANE: usize = 34;
 const LABEL: usize = 150;
-const MIN_STEP: usize = 14;
 const WIDTH: usize = 1000;
-
-/// A lane for each process, a bar for each operation. Bars overlap if their operations overlapped in
-/// time; widths mean nothing.
-pub(super) fn operations(rows: &[&Row], columns: usize) -> Markup {
-    let mut processes: Vec<u64> = rows.iter().map(|row| row.process).collect();
-    processes.sort_unstable();
-    processes.dedup();
-    let step = (WIDTH / columns.max(1)).clamp(MIN_STEP, 120);
-    let (width, height) = (LABEL + columns.max(1) * step + 10, processes.len() * LANE + 8);
-    let operation = |row: &Row| {
-        let lane = processes.binary_search(&row.process).unwrap_or_default();
-        let (from, to) = (row.columns.0, row.columns.1.unwrap_or(columns));
-        let length = (to.saturating_sub(from) * step).saturating_sub(4).max(8);
-        let class = match row.outcome {
-            Outcome::Ok => "ok",
-            Outcome::Fail => "fail",
-            Outcome::Info => "info",
-        };
-        bar(class, lane, (LABEL + from * step, length), &row.label, &hover(row))
-    };
-    let content = html! {
-        @for (lane, process) in processes.iter().enumerate() { (label(lane, width, &format!("process {process}"))) }
-        @for row in rows { (operation(row)) }
-    };
-    frame(width, height, &content)
-}
 
 /// Draws the intervals of resource holders to scale, and highlights the overlap of two.
 pub(super) fn bars(bars: &[Bar]) -> Markup {
@@ -52,13 +23,13 @@ pub(super) fn bars(bars: &[Bar]) -> Markup {
             @if start < end {
                 @let ms = (end.0 - start.0) as f64 / 1e6;
                 rect.overlap x=(x(start)) y="0" width=((x(end) - x(start)).max(2)) height=(height) {}
-                text.bad x=(x(start)) y=(height - 6) { (format_args!("both, for {ms:.3} ms from {start}")) }
+                text.bad x=(x(start).min(WIDTH - 100)) y=(height - 6) { (format_args!("overlap: {ms:.3} ms from {start}")) }
             }
         }
         @for (lane, span) in bars.iter().enumerate() {
             @let tooltip = format!("{}: {}\nfrom {} to {}", span.who, span.what, span.from, span.to);
             (label(lane, LABEL + WIDTH, &span.who))
-            (bar("ok", lane, (x(span.from), (x(span.to) - x(span.from)).max(4)), &span.what, &tooltip))
+            (bar(lane, (x(span.from), (x(span.to) - x(span.from)).max(4)), &span.what, &tooltip))
         }
     };
     frame(LABEL + WIDTH + 10, height, &content)
@@ -80,27 +51,14 @@ fn label(lane: usize, width: usize, name: &str) -> Markup {
     }
 }
 
-fn bar(class: &str, lane: usize, (x, length): (usize, usize), caption: &str, tooltip: &str) -> Markup {
+fn bar(lane: usize, (x, length): (usize, usize), caption: &str, tooltip: &str) -> Markup {
     let y = lane * LANE + 8;
     let caption: String = caption.chars().take(length / 7).collect();
     html! {
-        g {
+        g.bar.ok {
             title { (tooltip) }
-            rect class=(class) x=(x) y=(y) width=(length) height=(LANE - 8) {}
-            text.label x=(x + 4) y=(y + 17) { (caption) }
+            rect x=(x) y=(y) width=(length) height=(LANE - 8) {}
+            text x=(x + 4) y=(y + 17) { (caption) }
         }
     }
-}
-
-fn hover(row: &Row) -> String {
-    let end = row.lines.1.map_or("never".to_string(), |line| format!("line {line}"));
-    let ms = |ns: Option<i64>| ns.map_or(String::new(), |ns| format!(" ({:.3} ms)", ns as f64 / 1e6));
-    format!(
-        "process {}: {}\nasked at line {}{}, answered {end}{}",
-        row.process,
-        row.label,
-        row.lines.0,
-        ms(row.times_ns.0),
-        ms(row.times_ns.1)
-    )
 }

@@ -1,15 +1,16 @@
 //! A self-contained HTML report that loads no fonts or other resources.
 //!
-//! The verdict, guarantees, counterexample and replay command are readable without scripts. `page.js` draws the
+//! The verdict, guarantees, counterexample and replay command are readable without scripts. The files in `script/` draw the
 //! timeline from embedded data.
 
 mod chart;
 mod checks;
 mod graph;
 mod intervals;
+mod operations;
 mod sections;
 
-use duress_checker_api::{Results, Run, Verdict};
+use duress_checker_api::{Report, Results, Run, Verdict};
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
 use self::chart::Chart;
@@ -17,6 +18,7 @@ use self::chart::source::Source;
 use crate::checked::HistoryReport;
 use crate::logs::MergedLogLine;
 pub use crate::markup::{escape, finish};
+use crate::terminal::decisive;
 
 /// The content of an HTML report. Empty parts are omitted.
 #[derive(Default)]
@@ -83,6 +85,8 @@ pub struct Finding {
     pub remarks: Vec<String>,
     /// The steps of the counterexample.
     pub counterexample: Vec<String>,
+    /// The HTML of [`counterexample_diagrams`].
+    pub operations: String,
     /// The command that reproduces the violation.
     pub replay: String,
     /// Messages between nodes, as a drawing of [`crate::diagram`].
@@ -100,7 +104,19 @@ pub struct Curve {
 
 /// The stylesheet of HTML reports.
 pub const STYLE: &str = include_str!("page.css");
-const SCRIPT: &str = include_str!("page.js");
+/// The timeline's files share one block scope, and run only on a page that has a timeline.
+const SCRIPT: &str = concat!(
+    "'use strict';\n",
+    include_str!("script/copy.js"),
+    "if (document.getElementById('data')) {\n",
+    include_str!("script/view.js"),
+    include_str!("script/tracks.js"),
+    include_str!("script/operations.js"),
+    include_str!("script/plots.js"),
+    include_str!("script/draw.js"),
+    include_str!("script/controls.js"),
+    "}\n"
+);
 
 /// Keeps browsers from asking a server for a page's icon.
 pub const NO_ICON: &str = "<link rel=\"icon\" href=\"data:,\">";
@@ -129,7 +145,12 @@ impl HtmlReport<'_> {
                     style { (PreEscaped(STYLE)) }
                 }
                 body {
-                    header class=(verdict) { p.name { (self.name) } h1 { (self.verdict) } }
+                    header class=(verdict) {
+                        p.name { (self.name) }
+                        h1 { (self.verdict) }
+                        @if !self.subject.is_empty() { p.subject { (self.subject) } }
+                        @for guarantee in &self.guarantees { p.subject { (guarantee) } }
+                    }
                     main { (self.summary()) (self.details(chart.as_ref())) }
                     script { (PreEscaped(SCRIPT)) }
                 }
@@ -142,42 +163,55 @@ impl HtmlReport<'_> {
     fn details(&self, chart: Option<&Chart>) -> Markup {
         html! {
             @if !self.listed.is_empty() { (sections::list(&self.listed)) }
-            @for finding in &self.findings { (sections::finding(finding)) }
             (sections::curves(&self.curves))
             @if let Some(chart) = chart { (sections::timeline(chart)) }
-            @if let Some(results) = self.results { (checks::checks(results, self.run)) }
+            @if let Some(results) = self.results { (checks::outages(results)) }
+            @if !self.commands.is_empty() {
+                section #reproduce {
+                    h2 { "Reproduce" }
+                    @for (label, command) in &self.commands { (sections::command(label, command)) }
+                }
+            }
+            @if let Some(results) = self.results { (checks::checks(results, self.run, self.featured())) }
             @if !self.diagram.is_empty() {
                 section #messages { h2 { "Messages" } div.picture { (PreEscaped(&self.diagram)) } }
             }
             @if !self.logs.is_empty() { (sections::logs(&self.logs)) }
             @if !self.facts.is_empty() {
                 section {
-                    h2 { "Facts" }
+                    h2 { "Details" }
                     table.facts { @for (name, value) in &self.facts { tr { th { (name) } td { (value) } } } }
                 }
             }
             @if !self.scenario.is_empty() {
-                section { details { summary { "The scenario, with every default" } pre { (self.scenario) } } }
+                section { details { summary { "Scenario, including defaults" } pre { (self.scenario) } } }
             }
         }
     }
 
-    /// Renders the subject, guarantees, counterexample and replay commands.
+    /// The violation that the top of the page shows.
+    fn featured(&self) -> Option<&Report> {
+        self.results.and_then(decisive).filter(|report| report.verdict == Verdict::Invalid)
+    }
+
+    /// Renders the counterexamples, diagrams first.
     fn summary(&self) -> Markup {
+        let featured = self.featured().filter(|_| self.findings.is_empty());
+        let diagrams = featured.map(|report| checks::diagrams(report, self.run)).unwrap_or_default();
         html! {
-            @if !self.subject.is_empty() { p.subject { (self.subject) } }
-            @if !self.guarantees.is_empty() {
-                section.guarantees { h2 { "What was promised" } @for guarantee in &self.guarantees { p { (guarantee) } } }
-            }
-            @if !self.counterexample.is_empty() { section #story { h2 { "What happened" } (sections::counterexample(&self.counterexample)) } }
-            @if !self.commands.is_empty() {
-                section #again {
-                    h2 { "Again" }
-                    @for (label, command) in &self.commands { (sections::command(label, command)) }
+            @if !self.counterexample.is_empty() || !diagrams.0.is_empty() {
+                section #counterexample {
+                    h2 { "Counterexample" } (diagrams) (sections::counterexample(&self.counterexample))
                 }
             }
+            @for finding in &self.findings { (sections::finding(finding)) }
         }
     }
+}
+
+/// The diagrams of a report's counterexample, for [`Finding::operations`].
+pub fn counterexample_diagrams(report: &Report, run: &Run<'_>) -> String {
+    finish(checks::diagrams(report, Some(run)))
 }
 
 /// Renders the HTML report of a checked history file.
@@ -187,7 +221,7 @@ pub fn page(checked: &HistoryReport<'_>) -> String {
     HtmlReport {
         name: checked.name,
         verdict: checked.verdict(),
-        facts: checked.facts().into_iter().map(|(label, description)| (label.to_string(), description)).collect(),
+        facts: checked.facts(true).into_iter().map(|(label, description)| (label.to_string(), description)).collect(),
         results: Some(&results),
         run: Some(&run),
         ..HtmlReport::default()
@@ -251,6 +285,25 @@ mod tests {
         });
     }
 
+    fn chart_data(page: &str) -> serde_json::Value {
+        let data = page.split("type=\"application/json\">").nth(1).unwrap().split("</script>").next().unwrap();
+        serde_json::from_str(data).unwrap()
+    }
+
+    #[test]
+    fn latency_is_split_by_operation_and_includes_timeouts() {
+        let text = "{:process 0, :type :invoke, :f :write, :value 1, :time 0}\n\
+                    {:process 1, :type :invoke, :f :read, :value nil, :time 1000000}\n\
+                    {:process 1, :type :ok, :f :read, :value 7, :time 3000000}\n\
+                    {:process 0, :type :info, :f :write, :value 1, :time 5000000000}\n";
+        with_report(text, vec![1], |checked| {
+            let series = &chart_data(&page(checked))["latencies"]["series"];
+            let (write, read) = (&series[0], &series[1]);
+            assert_eq!([&write["name"], &read["name"]], ["write", "read"]);
+            assert_eq!([&write["slowest"][2][0], &write["p99"][0], &read["p50"][0]], [5_000_000, 5_000_000, 2_000]);
+        });
+    }
+
     #[test]
     fn long_history_is_aggregated_without_loss() {
         let mut text = String::new();
@@ -268,15 +321,14 @@ mod tests {
             assert!(page == super::page(&HistoryReport { history: &cited, cited_indices: &places, ..*checked }));
             let unpacked = compact::CompactHistory::from(checked.history.clone());
             assert!(page == super::page(&HistoryReport { whole: Some(&unpacked), ..*checked }));
-            let data = page.split("type=\"application/json\">").nth(1).unwrap().split("</script>").next().unwrap();
-            let data: serde_json::Value = serde_json::from_str(data).unwrap();
-            let drawn = data["operations"]["began"].as_array().unwrap().len();
-            let cells = data["counted"]["cells"].as_array().unwrap().iter();
+            let data = chart_data(&page);
+            let drawn = data["operations"]["start"].as_array().unwrap().len();
+            let cells = data["aggregated"]["cells"].as_array().unwrap().iter();
             let counted: u64 = cells.map(|cell| (2..5).map(|at| cell[at].as_u64().unwrap()).sum::<u64>()).sum();
             assert_eq!((drawn as u64 + counted, data["operations"]["total"].as_u64()), (count, Some(count)));
             // Both operations of the violation are there, wherever they are.
             let core: Vec<u64> = serde_json::from_value(data["anomalies"][0]["operations"].clone()).unwrap();
-            let description = |at: u64| data["operations"]["words"][at as usize].as_str().unwrap().to_owned();
+            let description = |at: u64| data["operations"]["label"][at as usize].as_str().unwrap().to_owned();
             assert_eq!([description(core[0]), description(core[1])], ["write 5 → ok", "write 40000 → ok"]);
         });
     }

@@ -3,9 +3,10 @@
 use maud::{Markup, PreEscaped, html};
 
 use super::chart::Chart;
+use super::chart::rates::round_width;
 use super::{Curve, Finding, ListedRun};
 use crate::logs::MergedLogLine;
-use crate::markup::script_data;
+use crate::markup::{px, script_data};
 
 /// Renders the steps of a counterexample, keeping any leading numbers.
 pub(super) fn counterexample(steps: &[String]) -> Markup {
@@ -28,13 +29,15 @@ pub(super) fn command(label: &str, command: &str) -> Markup {
 pub(super) fn finding(finding: &Finding) -> Markup {
     html! {
         section.finding {
-            h2 { (finding.property) ": " (finding.summary) }
+            h2 { "Counterexample: " (finding.property) }
+            p { (finding.summary) }
+            (PreEscaped(&finding.operations))
             @if !finding.counterexample.is_empty() { (counterexample(&finding.counterexample)) }
-            (command("repeats it exactly", &finding.replay))
+            @if !finding.replay.is_empty() { (command("Replay", &finding.replay)) }
             @for remark in &finding.remarks { p.remark { (remark) } }
             @if !finding.diagram.is_empty() {
-                details open {
-                    summary { "Messages between the nodes; time runs downwards" }
+                details {
+                    summary { "Message sequence diagram" }
                     div.picture { (PreEscaped(&finding.diagram)) }
                 }
             }
@@ -48,28 +51,37 @@ pub(super) fn curves(curves: &[Curve]) -> Markup {
     let curves: Vec<&Curve> = curves.iter().filter(|curve| curve.points.len() > 2).collect();
     html! {
         @if !curves.is_empty() {
-            section { h2 { "How it went on" } div.curves { @for curve in curves { (plot(curve)) } } }
+            section { h2 { "Progress" } div.curves { @for curve in curves { (plot(curve)) } } }
         }
     }
 }
 
 fn plot(Curve { name, points }: &Curve) -> Markup {
-    const WIDTH: f64 = 300.0;
-    const HEIGHT: f64 = 90.0;
-    const BASELINE: f64 = HEIGHT + 22.0;
+    const LEFT: f64 = 64.0;
+    const WIDTH: f64 = 270.0;
+    const HEIGHT: f64 = 100.0;
+    const BASELINE: f64 = HEIGHT + 30.0;
     let (end, max) = points.iter().fold((0.0f64, 0.0f64), |(x, y), point| (x.max(point.0), y.max(point.1)));
-    let position = |(x, y): &(f64, f64)| {
-        let (x, y) = (x / end.max(f64::MIN_POSITIVE) * WIDTH, y / max.max(1.0) * HEIGHT);
-        format!("{x:.1},{:.1}", BASELINE - y)
+    let step = round_width(max as i64, 4) as f64;
+    let ticks = (max / step).ceil().max(1.0);
+    let y = |value: f64| BASELINE - value / (ticks * step) * HEIGHT;
+    let position = |(time, value): &(f64, f64)| {
+        format!("{:.1},{:.1}", LEFT + time / end.max(f64::MIN_POSITIVE) * WIDTH, y(*value))
     };
     let line: Vec<String> = std::iter::once(&(0.0, 0.0)).chain(points).map(position).collect();
-    let end = format!("{end:.1} s");
     html! {
-        svg width=(WIDTH) height=(HEIGHT + 40.0) role="img" aria-label={ (name) ": " (max) " after " (end) } {
-            text x="0" y="13" { (name) ": " (max) }
+        svg width=(LEFT + WIDTH + 30.0) height=(BASELINE + 22.0) role="img" aria-label={ (name) " over time" } {
+            text x=(LEFT) y="14" { (name) ": " (max) }
+            @for value in (0..=ticks as u32).map(|tick| f64::from(tick) * step) {
+                line.lane x1=(LEFT) x2=(LEFT + WIDTH) y1=(px(y(value))) y2=(px(y(value))) {}
+                text.detail x=(LEFT - 6.0) y=(px(y(value) + 4.0)) text-anchor="end" { (value) }
+            }
+            @for share in [0.0, 0.5, 1.0] {
+                text.detail x=(LEFT + WIDTH * share) y=(BASELINE + 16.0) text-anchor="middle" {
+                    (format_args!("{:.1} s", end * share))
+                }
+            }
             polyline.curve points=(line.join(" ")) {}
-            line.lane x1="0" x2=(WIDTH) y1=(BASELINE) y2=(BASELINE) {}
-            text x=(WIDTH) y=(HEIGHT + 37.0) text-anchor="end" { (end) }
         }
     }
 }
@@ -81,14 +93,14 @@ pub(super) fn timeline(chart: &Chart) -> Markup {
     html! {
         section #timeline {
             h2 { "Timeline" }
-            noscript { p { "It is drawn by a script, which is not allowed here." } }
+            noscript { p { "The timeline requires JavaScript." } }
             div #tools role="toolbar" aria-label="Timeline" {}
             div #stage {
-                canvas #canvas tabindex="0" role="img" aria-label="Operations, faults and who led, over time" {}
+                canvas #canvas tabindex="0" role="img" aria-label="Operations, faults and leaders over time" {}
                 div #hint hidden {}
             }
-            p #told aria-live="polite" {}
-            div #legend {}
+            p #selection aria-live="polite" {}
+            div #help {}
             script #data type="application/json" { (script_data(&data)) }
         }
     }
@@ -99,7 +111,7 @@ pub(super) fn list(runs: &[ListedRun]) -> Markup {
     html! {
         section {
             table.list {
-                tr { th {} th { "scenario" } th { "outcome" } th { "took" } th {} }
+                tr { th { "Verdict" } th { "Scenario" } th { "Outcome" } th { "Duration" } th { "Summary" } }
                 @for run in runs {
                     tr class=(run.verdict) {
                         td { b { (run.verdict) } }
@@ -118,7 +130,7 @@ pub(super) fn list(runs: &[ListedRun]) -> Markup {
 pub(super) fn logs(lines: &[MergedLogLine]) -> Markup {
     html! {
         section #logs {
-            h2 { "What the nodes logged then" }
+            h2 { "Node logs" }
             div.picture {
                 table.logs {
                     @for line in lines {

@@ -14,7 +14,7 @@ use webdriver::{Browser, ENTER};
 
 /// Runs the split-brain example and returns its report.
 fn report(folder: &Path) -> PathBuf {
-    let run = ["run", "examples/atc-split-brain.yaml", "--world", "sim", "--seed", "1", "--json", "--out"];
+    let run = ["run", "examples/atc-split-brain.yaml", "--backend", "sim", "--seed", "1", "--json", "--runs-dir"];
     let output = binary().args(run).arg(folder).output().unwrap();
     let text: Value = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!((output.status.code(), &text["outcome"]), (Some(1), &"bug".into()), "{text}");
@@ -31,7 +31,7 @@ fn a_report_supports_keyboard_navigation() {
     let changes = || browser.until("canvas.toDataURL() !== seen");
     look();
     browser.press('n');
-    browser.until("told.textContent.startsWith('1 of ')");
+    browser.until("selection.textContent.startsWith('1 of ')");
     changes();
     look();
     browser.press('0');
@@ -41,8 +41,64 @@ fn a_report_supports_keyboard_navigation() {
     browser.write("#tools input", "write");
     browser.until("document.querySelector('#tools .count').textContent.includes(' found')");
     browser.press(ENTER);
-    browser.until("told.textContent.includes('write')");
+    browser.until("selection.textContent.includes('write')");
     assert_eq!(browser.console_messages(), Vec::<String>::new());
+}
+
+#[requires("chromedriver")]
+#[test]
+fn a_report_marks_the_impossible_operation_and_labels_its_plots() {
+    let browser = Browser::start();
+    let folder = tempfile::tempdir().unwrap();
+    browser.open(&format!("file://{}", report(folder.path()).display()));
+    browser.until("document.querySelector('.bar.impossible').getBoundingClientRect().bottom < innerHeight");
+    let process = browser.value("`process ${document.querySelector('.bar.impossible').dataset.process} on `");
+    browser.until(&format!("document.querySelector('h1').textContent.includes({process})"));
+    // Record the text of the next frame.
+    browser.value("(window.drawn = [], canvas.getContext('2d').fillText = (text) => drawn.push(text), null)");
+    browser.press('0');
+    browser
+        .until("['Latency: read', 'Latency: write', '10 ms', '0 ops/s', 'p99'].every((text) => drawn.includes(text))");
+    browser.until("[...document.querySelectorAll('text.process')].every((lane) => drawn.includes(lane.textContent))");
+}
+
+#[test]
+fn the_report_of_a_drill_describes_its_recorded_faults_and_duration() {
+    let folder = tempfile::tempdir().unwrap();
+    let page = report(folder.path());
+    let run = page.parent().unwrap();
+    // `duress up` stores a scenario like this one, and a log of manual faults.
+    std::fs::write(run.join("scenario.yaml"), "name: drill\ntarget: {kind: primary-backup}\ntime: 24h\nfaults: none\n")
+        .unwrap();
+    std::fs::write(run.join("by-hand.jsonl"), "").unwrap();
+    let page = folder.path().join("drill.html");
+    let output = binary().arg("check").arg(run).arg("--html").arg(&page).output().unwrap();
+    assert_eq!(output.status.code(), Some(1), "{output:?}");
+    let html = std::fs::read_to_string(page).unwrap();
+    let header = &html[html.find("<header").unwrap()..html.find("</header>").unwrap()];
+    assert!(header.contains("1 manual fault (partition)") && !header.contains("24h"), "{header}");
+}
+
+#[requires("chromedriver")]
+#[test]
+fn trends_follow_a_failure_from_new_to_resolved() {
+    let browser = Browser::start();
+    let folder = tempfile::tempdir().unwrap();
+    let (_server, address) = Server::start(folder.path(), &[]);
+    let status = || {
+        browser.open(&format!("{address}trends"));
+        browser.value("document.querySelector('[data-checker=linearizable] .badge').textContent")
+    };
+    for expected in ["new", "ongoing"] {
+        report(folder.path());
+        assert_eq!(status(), expected);
+    }
+    let passing = "run examples/atc-split-brain.yaml --backend sim --seed 7 --duration 2s --faults none --runs-dir";
+    assert!(binary().args(passing.split(' ')).arg(folder.path()).output().unwrap().status.success());
+    assert_eq!(status(), "resolved");
+    browser.open(&address);
+    browser
+        .until(r"/\sok\s.*operations.*\s\d\.\d s\s+7\s+sim\s/.test(document.querySelector('.list').rows[1].innerText)");
 }
 
 /// A server that ends with the test.
@@ -66,14 +122,14 @@ fn the_list_of_runs_is_searched_and_leads_to_reports() {
     let browser = Browser::start();
     let folder = tempfile::tempdir().unwrap();
     report(folder.path());
-    let good = ["run", "--world", "sim", "--seed", "1", "--time", "2s", "--faults", "crash", "--out"];
+    let good = ["run", "--backend", "sim", "--seed", "1", "--duration", "2s", "--faults", "kill", "--runs-dir"];
     assert!(binary().args(good).arg(folder.path()).stdout(Stdio::null()).status().unwrap().success());
     let (_server, address) = Server::start(folder.path(), &[]);
     let found = |count: usize| {
         browser.until(&format!("document.querySelectorAll('.list td a[href*=report]').length === {count}"));
     };
     for (filter, choice, count) in
-        [("fault", "loss", 0), ("target", "paxos", 1), ("fault", "crash", 1), ("outcome", "bug", 1)]
+        [("fault", "loss", 0), ("target", "paxos", 1), ("fault", "kill", 1), ("outcome", "bug", 1)]
     {
         browser.open(&address);
         found(2);
@@ -85,7 +141,7 @@ fn the_list_of_runs_is_searched_and_leads_to_reports() {
     browser.until("document.querySelector('header.invalid h1')");
     // The report's own script works in the sandbox.
     browser.press('n');
-    browser.until("told.textContent.startsWith('1 of ')");
+    browser.until("selection.textContent.startsWith('1 of ')");
     assert_eq!(browser.console_messages(), Vec::<String>::new());
 }
 

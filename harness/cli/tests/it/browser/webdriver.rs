@@ -124,7 +124,7 @@ impl Browser {
         while self.value(&format!("Boolean({expression})")) != true {
             assert!(
                 began.elapsed() < TIMEOUT,
-                "never: {expression}; the page says {}",
+                "timed out waiting for {expression}; page text: {}",
                 self.value("document.body.innerText.slice(0, 1000)")
             );
             std::thread::sleep(Duration::from_millis(20));

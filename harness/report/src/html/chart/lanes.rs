@@ -11,8 +11,8 @@ const MAX_LANES: usize = 400;
 
 /// The lanes of a run's processes.
 pub(super) struct Lanes {
-    /// The label of each lane.
-    pub(super) names: Vec<String>,
+    /// The client host and the busiest process of each lane.
+    pub(super) names: Vec<(Option<Host>, u64)>,
     by_process: HashMap<Process, u32>,
 }
 
@@ -20,11 +20,12 @@ impl Lanes {
     /// Assigns lanes. A new process reuses the lane of a finished one on the same client host, as a client does after
     /// an indeterminate operation. O(n log n).
     pub(super) fn by_process(source: Source<'_>) -> Lanes {
-        let mut last: HashMap<Process, u64> = HashMap::new();
+        // The last position and the operation count of each process.
+        let mut last: HashMap<Process, (u64, usize)> = HashMap::new();
         for operation in source.outlines() {
             let end = operation.completed.map_or(u64::MAX, |moment| moment.index);
             let known = last.entry(operation.process).or_default();
-            *known = end.max(*known);
+            *known = (end.max(known.0), known.1 + 1);
         }
         // The lanes of each host, ordered by when their process ends.
         let mut taken: BTreeMap<Option<&Host>, BTreeSet<(u64, u32)>> = BTreeMap::new();
@@ -49,31 +50,25 @@ impl Lanes {
                 }
                 None => (process.0 % MAX_LANES as u64) as u32,
             };
-            host_lanes.insert((last[&process], lane));
+            host_lanes.insert((last[&process].0, lane));
             lanes[lane as usize].1.push(process.0);
             by_process.insert(process, lane);
         }
+        let busiest = |lane: usize| {
+            lanes[lane].1.iter().copied().max_by_key(|process| last[&Process(*process)].1).unwrap_or_default()
+        };
         // Group lanes by host.
         let mut order: Vec<usize> = (0..lanes.len()).collect();
-        order.sort_by_key(|lane| (lanes[*lane].0, lanes[*lane].1.first().copied()));
+        order.sort_by_cached_key(|lane| (lanes[*lane].0, busiest(*lane)));
         let mut position = vec![0; lanes.len()];
         order.iter().enumerate().for_each(|(to, from)| position[*from] = to as u32);
         by_process.values_mut().for_each(|lane| *lane = position[*lane as usize]);
-        let names = order.iter().map(|lane| name(lanes[*lane].0, &lanes[*lane].1)).collect();
+        let names = order.iter().map(|lane| (lanes[*lane].0.cloned(), busiest(*lane))).collect();
         Lanes { names, by_process }
     }
 
     /// The lane of a process of this run.
     pub(super) fn lane(&self, process: Process) -> u32 {
         self.by_process.get(&process).copied().unwrap_or_default()
-    }
-}
-
-fn name(host: Option<&Host>, processes: &[u64]) -> String {
-    let first = processes.first().copied().unwrap_or_default();
-    let more = if processes.len() > 1 { " …" } else { "" };
-    match host {
-        Some(host) => format!("{host}  p{first}{more}"),
-        None => format!("p{first}{more}"),
     }
 }

@@ -5,7 +5,8 @@
 
 mod axis;
 mod lanes;
-mod rates;
+mod latencies;
+pub(super) mod rates;
 pub(super) mod source;
 
 use std::collections::BTreeMap;
@@ -16,6 +17,7 @@ use serde::Serialize;
 
 use self::axis::{TimeAxis, micros};
 use self::lanes::Lanes;
+use self::latencies::Latencies;
 use self::rates::{Rates, round_width};
 use self::source::Source;
 
@@ -38,10 +40,10 @@ pub(super) struct Chart {
     end: i64,
     /// The start of each phase.
     phases: Vec<(i64, String)>,
-    lanes: Vec<String>,
+    lanes: Vec<(Option<Host>, u64)>,
     operations: Operations,
     /// The aggregated operations.
-    counted: Option<AggregatedOperations>,
+    aggregated: Option<AggregatedOperations>,
     faults: Vec<Band>,
     /// The roles of each node over time.
     roles: BTreeMap<Host, Vec<Span>>,
@@ -51,10 +53,11 @@ pub(super) struct Chart {
     clocks: BTreeMap<String, Vec<(i64, f64)>>,
     anomalies: Vec<Anomaly>,
     rates: Rates,
+    latencies: Latencies,
     /// The disk sync counts of each node, if measured.
     syncs: Option<Syncs>,
     /// Descriptions of omitted data.
-    left_out: Vec<String>,
+    omitted: Vec<String>,
 }
 
 /// The individually listed operations, in columnar form.
@@ -64,14 +67,16 @@ struct Operations {
     total: usize,
     /// The time range in which all operations are listed.
     whole: (i64, i64),
-    began: Vec<i64>,
+    start: Vec<i64>,
     /// -1 if it never ended.
-    took: Vec<i64>,
+    latency: Vec<i64>,
     lane: Vec<u32>,
     process: Vec<u64>,
     /// 0 ok, 1 fail, 2 info.
     outcome: Vec<u8>,
-    words: Vec<String>,
+    label: Vec<String>,
+    /// The index of the latency series.
+    series: Vec<usize>,
 }
 
 #[derive(Serialize)]
@@ -88,7 +93,7 @@ struct Band {
     from: i64,
     /// `None`: it was never healed.
     to: Option<i64>,
-    proven: bool,
+    verified: bool,
     evidence: Vec<String>,
     hosts: Vec<Host>,
     links: Vec<(Host, Host)>,
@@ -116,6 +121,8 @@ struct Anomaly {
     what: String,
     /// Indices into [`Operations`].
     operations: Vec<usize>,
+    /// The operation that cannot be linearized, if the checker names one.
+    impossible: Option<usize>,
 }
 
 impl Chart {
@@ -127,12 +134,13 @@ impl Chart {
         let end = if run.foreign { end } else { end.max(micros(run.end)) }.max(1);
         let lanes = Lanes::by_process(source);
         let chosen = ListedSelection::new(run, source, reports);
-        let mut left_out = Vec::new();
-        let operations = operations(source, clock, &lanes, &chosen);
+        let mut omitted = Vec::new();
+        let latencies = Latencies::new(source, clock, end);
+        let operations = operations(source, clock, &lanes, &latencies, &chosen);
         let (mut facts, clocks) = facts_and_clocks(run);
-        clip(&mut facts, "facts that nodes stated", &mut left_out);
+        clip(&mut facts, "node events", &mut omitted);
         let mut faults: Vec<Band> = run.faults.iter().filter_map(band).collect();
-        clip(&mut faults, "faults", &mut left_out);
+        clip(&mut faults, "faults", &mut omitted);
         let phase = |(phase, time, _): &(duress_core::history::Phase, Time, usize)| {
             (micros(*time), format!("{phase:?}").to_lowercase())
         };
@@ -140,24 +148,25 @@ impl Chart {
             timed: matches!(clock, TimeAxis::Time),
             end,
             phases: if run.foreign { Vec::new() } else { run.phases.iter().map(phase).collect() },
-            counted: counted(source, clock, &lanes, &chosen, end),
+            aggregated: aggregated(source, clock, &lanes, &chosen, end),
             lanes: lanes.names,
             anomalies: anomalies(run, source, clock, reports, &chosen),
             operations,
             faults,
-            roles: roles(run, end, &mut left_out),
+            roles: roles(run, end, &mut omitted),
             facts,
             clocks,
             rates: Rates::new(source, clock, end),
+            latencies,
             syncs: syncs(run, end),
-            left_out,
+            omitted,
         })
     }
 }
 
-fn clip<T>(list: &mut Vec<T>, noun: &str, left_out: &mut Vec<String>) {
+fn clip<T>(list: &mut Vec<T>, noun: &str, omitted: &mut Vec<String>) {
     if list.len() > MAX_MARKS {
-        left_out.push(format!("{} of {} {noun}", list.len() - MAX_MARKS, list.len()));
+        omitted.push(format!("{} of {} {noun}", list.len() - MAX_MARKS, list.len()));
         list.truncate(MAX_MARKS);
     }
 }
@@ -209,7 +218,13 @@ impl ListedSelection {
     }
 }
 
-fn operations(source: Source<'_>, clock: TimeAxis, lanes: &Lanes, chosen: &ListedSelection) -> Operations {
+fn operations(
+    source: Source<'_>,
+    clock: TimeAxis,
+    lanes: &Lanes,
+    latencies: &Latencies,
+    chosen: &ListedSelection,
+) -> Operations {
     let at = |position: usize| {
         if position < source.len() { clock.at(source.outline(position).invoked) } else { i64::MAX >> 12 }
     };
@@ -217,13 +232,14 @@ fn operations(source: Source<'_>, clock: TimeAxis, lanes: &Lanes, chosen: &Liste
     let mut all = Operations { total: source.len(), whole, ..Operations::default() };
     for at in chosen.all() {
         let operation = &source.operation(at);
-        let began = clock.at(operation.invoked);
-        all.began.push(began);
-        all.took.push(operation.completed.map_or(-1, |end| (clock.at(end) - began).max(0)));
+        let start = clock.at(operation.invoked);
+        all.start.push(start);
+        all.latency.push(operation.completed.map_or(-1, |end| (clock.at(end) - start).max(0)));
         all.lane.push(lanes.lane(operation.process));
         all.process.push(operation.process.0);
         all.outcome.push(operation.outcome as u8);
-        all.words.push(label(operation));
+        all.series.push(latencies.series_of(&operation.op.f));
+        all.label.push(label(operation));
     }
     all
 }
@@ -235,7 +251,7 @@ fn label(operation: &Operation) -> String {
         (Outcome::Ok, Some(result), _) if *result != operation.op.value => operation.op.render_result(result),
         (Outcome::Ok, ..) => "ok".into(),
         (_, _, Some(error)) => error.to_string(),
-        (_, _, None) => operation.error.as_ref().map_or_else(|| "no answer".into(), Value::to_string),
+        (_, _, None) => operation.error.as_ref().map_or_else(|| "no response".into(), Value::to_string),
     };
     let by = operation.node.as_ref().map_or_else(String::new, |node| format!(" by {node}"));
     let term = operation.term.filter(|term| *term > 0).map_or_else(String::new, |term| format!(" in term {term}"));
@@ -243,7 +259,7 @@ fn label(operation: &Operation) -> String {
     if label.len() <= MAX_LABEL_CHARS { label } else { label.chars().take(MAX_LABEL_CHARS).chain(['…']).collect() }
 }
 
-fn counted(
+fn aggregated(
     source: Source<'_>,
     clock: TimeAxis,
     lanes: &Lanes,
@@ -274,7 +290,7 @@ fn band(fault: &FaultSpan) -> Option<Band> {
         what: fault.what.clone(),
         from: micros(fault.start?),
         to: fault.end.map(micros),
-        proven: !fault.evidence.is_empty() && fault.evidence.iter().all(|evidence| evidence.proven),
+        verified: !fault.evidence.is_empty() && fault.evidence.iter().all(|evidence| evidence.proven),
         evidence: fault.evidence.iter().map(|evidence| evidence.what.clone()).collect(),
         hosts: fault.hosts.clone(),
         links: fault.links.clone(),
@@ -282,7 +298,7 @@ fn band(fault: &FaultSpan) -> Option<Band> {
 }
 
 /// The role of each node between observations. A node that is down has none.
-fn roles(run: &Run<'_>, end: i64, left_out: &mut Vec<String>) -> BTreeMap<Host, Vec<Span>> {
+fn roles(run: &Run<'_>, end: i64, omitted: &mut Vec<String>) -> BTreeMap<Host, Vec<Span>> {
     let mut roles: BTreeMap<Host, Vec<Span>> = BTreeMap::new();
     let mut open: BTreeMap<Host, Span> = BTreeMap::new();
     let mut close = |node: &Host, span: Option<Span>, at: i64| {
@@ -295,7 +311,7 @@ fn roles(run: &Run<'_>, end: i64, left_out: &mut Vec<String>) -> BTreeMap<Host, 
         match &event.kind {
             EventKind::Observation(report) => {
                 let Some(role) = &report.role else { continue };
-                let role = report.term.map_or_else(|| role.to_string(), |term| format!("{role} {term}"));
+                let role = report.term.map_or_else(|| role.to_string(), |term| format!("{role}, term {term}"));
                 if open.get(&report.node).is_some_and(|known| known.role == role && known.leads == report.leads) {
                     continue;
                 }
@@ -312,7 +328,7 @@ fn roles(run: &Run<'_>, end: i64, left_out: &mut Vec<String>) -> BTreeMap<Host, 
         close(&node, Some(span), end);
     }
     for (node, spans) in &mut roles {
-        clip(spans, &format!("roles of {node}"), left_out);
+        clip(spans, &format!("role changes of {node}"), omitted);
     }
     roles
 }
@@ -383,14 +399,15 @@ fn anomalies(
                 from: *from,
                 to: *to,
                 what: format!("{}: {}", report.checker, report.summary),
+                impossible: report.orders.first().and_then(|end| chosen.position(end.impossible)),
                 operations,
             });
         }
     }
     for fault in run.faults.iter().filter(|fault| fault.evidence.iter().any(|evidence| !evidence.proven)) {
         let (Some(from), end) = (fault.start, fault.end.unwrap_or(run.end)) else { continue };
-        let what = format!("not proven: {}", fault.what);
-        found.push(Anomaly { from: micros(from), to: micros(end), what, operations: Vec::new() });
+        let what = format!("Unverified fault: {}", fault.what);
+        found.push(Anomaly { from: micros(from), to: micros(end), what, operations: Vec::new(), impossible: None });
     }
     found.truncate(MAX_ANOMALIES);
     found

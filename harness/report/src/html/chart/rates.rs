@@ -1,4 +1,4 @@
-//! Throughput and latency over time.
+//! Throughput over time.
 
 use std::collections::BTreeMap;
 
@@ -9,10 +9,7 @@ use super::axis::TimeAxis;
 use super::source::Source;
 
 /// The maximum number of points per curve.
-const MAX_POINTS: i64 = 400;
-
-/// The latency quantiles, in parts per 10,000.
-const QUANTILES: [usize; 5] = [5_000, 9_000, 9_900, 9_990, 10_000];
+const MAX_POINTS: i64 = 120;
 
 /// Operations bucketed by completion time.
 #[derive(Serialize)]
@@ -21,20 +18,16 @@ pub(super) struct Rates {
     width: i64,
     /// The counts of ok, fail and info per bucket.
     outcomes: [Vec<u32>; 3],
-    /// The p50, p90, p99, p99.9 and maximum latencies of successes in µs, or -1 for an empty bucket.
-    latencies: [Vec<i64>; 5],
     /// The successes per responding node and bucket.
     nodes: BTreeMap<Host, Vec<u32>>,
 }
 
 impl Rates {
-    /// O(n log n).
     pub(super) fn new(source: Source<'_>, clock: TimeAxis, end: i64) -> Rates {
         let width = round_width(end, MAX_POINTS);
         let spans = (end / width) as usize + 1;
         let mut outcomes = [(); 3].map(|()| vec![0; spans]);
         let mut nodes: BTreeMap<Host, Vec<u32>> = BTreeMap::new();
-        let mut samples: Vec<(u32, i64)> = Vec::new();
         for (at, operation) in source.outlines().enumerate() {
             let Some(ended) = operation.completed.map(|moment| clock.at(moment)) else { continue };
             let span = ((ended / width).max(0) as usize).min(spans - 1);
@@ -42,7 +35,6 @@ impl Rates {
             if operation.outcome != Outcome::Ok {
                 continue;
             }
-            samples.push((span as u32, (ended - clock.at(operation.invoked)).max(0)));
             if let Some(node) = source.with_hosts(at).and_then(|full| full.node.as_ref()) {
                 match nodes.get_mut(node) {
                     Some(counts) => counts[span] += 1,
@@ -54,20 +46,12 @@ impl Rates {
                 }
             }
         }
-        samples.sort_unstable();
-        let mut latencies = [(); 5].map(|()| vec![-1; spans]);
-        for span in samples.chunk_by(|a, b| a.0 == b.0) {
-            for (curve, share) in latencies.iter_mut().zip(QUANTILES) {
-                let rank = (span.len() * share).div_ceil(10_000).max(1);
-                curve[span[0].0 as usize] = span[rank - 1].1;
-            }
-        }
-        Rates { width, outcomes, latencies, nodes }
+        Rates { width, outcomes, nodes }
     }
 }
 
 /// The smallest round width (1, 2 or 5 times a power of ten) that fits fewer than `max_buckets` times into `length`.
-pub(super) fn round_width(length: i64, max_buckets: i64) -> i64 {
+pub(crate) fn round_width(length: i64, max_buckets: i64) -> i64 {
     let mut decade = 1;
     loop {
         if let Some(width) = [1, 2, 5].map(|step| step * decade).into_iter().find(|width| length / width < max_buckets)

@@ -2,8 +2,8 @@
 
 use std::borrow::Cow;
 
-use duress_core::history::Operation;
 use duress_core::history::packed::{CompactHistory, OperationOutline};
+use duress_core::history::{Function, Operation};
 
 /// The operations of a history, in the order of their invocations.
 #[derive(Clone, Copy)]
@@ -36,6 +36,13 @@ impl<'a> Source<'a> {
         match self {
             Source::Full(operations) => Cow::Borrowed(&operations[at]),
             Source::Packed(history) => history.operation(at),
+        }
+    }
+
+    pub(super) fn function(self, at: usize) -> Function {
+        match self {
+            Source::Full(operations) => operations[at].op.f.clone(),
+            Source::Packed(history) => history.function(at),
         }
     }
 

@@ -1,0 +1,160 @@
+//! Reads the summary, duration, backend and checker verdicts of a stored run, hunt, validation or suite.
+
+use std::fs::File;
+use std::io::{Read, Seek, SeekFrom};
+use std::path::Path;
+
+use duress_checker_api::{Results, Verdict};
+use duress_core::history::jsonl;
+use duress_engine::RunDir;
+use duress_report::html::ListedRun;
+use duress_report::terminal::decisive;
+use serde::Deserialize;
+
+use crate::store::{RunStore, StoredRun, regular, report_headline};
+
+/// A larger results file is not summarized.
+const MAX_BYTES: u64 = 16 << 20;
+/// How far from the end of a history its last event is looked for.
+const TAIL_BYTES: u64 = 1 << 14;
+
+/// The details of a run. Fields that were not recorded are empty.
+#[derive(Debug, Default)]
+pub(crate) struct Details {
+    pub(crate) summary: String,
+    /// The length of a run's history, or the time that a hunt, validation or suite took.
+    pub(crate) seconds: Option<f64>,
+    pub(crate) backend: String,
+    pub(crate) checks: Vec<Check>,
+    /// Whether `checks` lists only violations, as for a hunt or a validation.
+    pub(crate) only_failures: bool,
+}
+
+/// The result of one checker, or of one scenario of a suite.
+#[derive(Debug)]
+pub(crate) struct Check {
+    pub(crate) name: String,
+    pub(crate) verdict: Verdict,
+    pub(crate) summary: String,
+}
+
+impl Details {
+    pub(crate) fn read(store: &RunStore, run: &StoredRun) -> Details {
+        let path = store.path().join(&run.scenario).join(&run.time);
+        let details = single_run(&path).or_else(|| search(&path)).or_else(|| suite(&path));
+        details.unwrap_or_else(|| Details {
+            summary: report_headline(&path).map(|(_, headline)| headline).unwrap_or_default(),
+            seconds: history_seconds(&path),
+            backend: backend(&path),
+            ..Details::default()
+        })
+    }
+}
+
+fn read(directory: &Path, name: &str) -> Option<String> {
+    std::io::read_to_string(File::open(regular(directory.join(name))?).ok()?.take(MAX_BYTES)).ok()
+}
+
+fn single_run(directory: &Path) -> Option<Details> {
+    let results: Results = serde_json::from_str(&read(directory, "results.json")?).ok()?;
+    let stats = results.reports.iter().find(|report| report.checker == "stats");
+    let summary = decisive(&results).or(stats).or(results.reports.first()).map(|report| report.summary.clone());
+    let checks = results.reports.into_iter().map(|report| Check {
+        name: report.checker.into(),
+        verdict: report.verdict,
+        summary: report.summary,
+    });
+    Some(Details {
+        summary: summary.unwrap_or_default(),
+        seconds: history_seconds(directory),
+        backend: backend(directory),
+        checks: checks.collect(),
+        only_failures: false,
+    })
+}
+
+/// The fields that `hunt.json` and `validate.json` share.
+#[derive(Deserialize)]
+struct Search {
+    summary: Option<String>,
+    statistics: Option<String>,
+    elapsed_s: Option<f64>,
+    findings: Vec<Finding>,
+}
+
+#[derive(Deserialize)]
+struct Finding {
+    property: String,
+    summary: String,
+}
+
+fn search(directory: &Path) -> Option<Details> {
+    let text = read(directory, "hunt.json").or_else(|| read(directory, "validate.json"))?;
+    let search: Search = serde_json::from_str(&text).ok()?;
+    let first = search.findings.first().map(|finding| finding.summary.clone());
+    let check = |Finding { property, summary }| Check { name: property, verdict: Verdict::Invalid, summary };
+    Some(Details {
+        summary: search.summary.or(first).or(search.statistics).unwrap_or_default(),
+        seconds: search.elapsed_s,
+        backend: "sim".into(),
+        checks: search.findings.into_iter().map(check).collect(),
+        only_failures: true,
+    })
+}
+
+/// A line of `suite.jsonl`.
+#[derive(Deserialize)]
+struct Entry {
+    name: String,
+    verdict: Verdict,
+    outcome: String,
+    words: String,
+    seconds: f64,
+}
+
+/// The entries of a suite's journal.
+pub(crate) fn suite_entries(journal: &str) -> Vec<ListedRun> {
+    journal
+        .lines()
+        // A crash can cut off the last line.
+        .filter_map(|line| serde_json::from_str(line).ok())
+        .map(|Entry { name, verdict, outcome, words, seconds }| ListedRun {
+            name,
+            verdict,
+            outcome,
+            summary: words,
+            seconds,
+            page: String::new(),
+        })
+        .collect()
+}
+
+fn suite(directory: &Path) -> Option<Details> {
+    let entries = suite_entries(&read(directory, "suite.jsonl")?);
+    let passed = entries.iter().filter(|entry| entry.verdict == Verdict::Valid).count();
+    let check = |ListedRun { name, verdict, summary, .. }| Check { name, verdict, summary };
+    Some(Details {
+        summary: format!("{passed} of {} scenarios passed.", entries.len()),
+        seconds: Some(entries.iter().map(|entry| entry.seconds).sum()),
+        checks: entries.into_iter().map(check).collect(),
+        ..Details::default()
+    })
+}
+
+/// The backend's name. Version 0.1 recorded only whether the processes were real.
+fn backend(directory: &Path) -> String {
+    match read(directory, "backend.txt") {
+        Some(name) => name.trim().chars().take(32).collect(),
+        None if RunDir::open(directory).is_ok_and(|run| run.is_simulated()) => "sim".into(),
+        None => "real".into(),
+    }
+}
+
+/// The time of the last complete event.
+fn history_seconds(directory: &Path) -> Option<f64> {
+    let mut file = File::open(regular(directory.join("history.jsonl"))?).ok()?;
+    file.seek(SeekFrom::Start(file.metadata().ok()?.len().saturating_sub(TAIL_BYTES))).ok()?;
+    let mut tail = Vec::new();
+    file.take(TAIL_BYTES).read_to_end(&mut tail).ok()?;
+    tail.rsplit(|byte| *byte == b'\n').find_map(|line| Some(jsonl::event(line).ok()?.time.seconds()))
+}
