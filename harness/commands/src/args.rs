@@ -9,14 +9,15 @@ use crate::backends;
 
 pub(crate) const RUN_EXAMPLES: &str = "\
 Examples:
-  duress run                                      30 s, five Paxos nodes, partitions, crashes, pauses
-  duress run --time 10s --faults loss,clock-jump,power-loss --nodes 3
-  duress run --target primary-backup --set target.failover=timeout --faults partition
-  duress run --workload lock --target quorum --set workload.fencing=false
-  duress run examples/quorum-r1w1.yaml --seed 7 --json
+  # Five Paxos nodes for 30 s, under partitions, kills and pauses
+  duress run
+  duress run --duration 10s --faults loss,clock-jump,power-loss --nodes 3
+  duress run --target primary-backup --set target.failover=timeout
+  # A scenario file, in the deterministic simulator
+  duress run examples/quorum-r1w1.yaml --backend sim --seed 7
 
-Without SCENARIO the run is made from the options; with it, the options change it. --set takes any
-key of a scenario file, by its dotted path. Everything is kept in duress-runs/<scenario>/<time>/.";
+Options override the scenario file. --set accepts any scenario key by its dotted path. The history, logs and
+HTML report are stored in duress-runs/SCENARIO/TIMESTAMP/.";
 
 // The scenario to run: a file, options, or both.
 #[derive(Clone, Debug, Args)]
@@ -36,7 +37,7 @@ pub(crate) struct ScenarioArgs {
     #[arg(long, value_name = "KIND")]
     pub(crate) workload: Option<String>,
     /// Fault kinds to schedule from the seed: loss, power-loss, clock-jump, … (`duress list faults`), or none [default:
-    /// partition, crash, pause]
+    /// partition, kill, pause]
     #[arg(long, value_name = "KINDS", value_delimiter = ',')]
     pub(crate) faults: Option<Vec<String>>,
     /// The checkers to apply, such as queue,session; see `duress check --list-models` [default: the workload's own]
@@ -56,7 +57,7 @@ pub(crate) struct ScenarioArgs {
     #[arg(long, value_name = "N", value_parser = seed)]
     pub(crate) seed: Option<u64>,
     /// Directory for stored runs
-    #[arg(long, value_name = "DIR", default_value = "duress-runs")]
+    #[arg(long = "runs-dir", alias = "out", value_name = "DIR", default_value = "duress-runs")]
     pub(crate) out: PathBuf,
     /// Print the results as JSON instead of a summary
     #[arg(long)]
@@ -64,7 +65,7 @@ pub(crate) struct ScenarioArgs {
 }
 
 impl ScenarioArgs {
-    /// These arguments as options for the scenario parser. `time` is the value of `--time`.
+    /// These arguments as options for the scenario parser. `time` is the value of `--duration`.
     pub(crate) fn options(&self, time: Option<&str>) -> Options {
         Options {
             target: self.target.clone(),
@@ -83,7 +84,7 @@ impl ScenarioArgs {
 }
 
 fn seed(text: &str) -> Result<u64, String> {
-    text.parse().map_err(|_| format!("a seed is a whole number from 0 to {}", u64::MAX))
+    text.parse().map_err(|_| format!("expected a whole number from 0 to {}", u64::MAX))
 }
 
 #[derive(Debug, Args)]
@@ -91,10 +92,10 @@ pub(crate) struct RunArgs {
     #[command(flatten)]
     pub(crate) scenario_args: ScenarioArgs,
     /// Duration of the workload [default: 30s]
-    #[arg(long, value_name = "DURATION")]
+    #[arg(long = "duration", alias = "time", value_name = "DURATION")]
     pub(crate) time: Option<String>,
-    /// The backend, such as local (processes in namespaces), or sim for the simulator
-    #[arg(long, value_name = "WORLD", default_value = backends::default(), value_parser = backends::worlds())]
+    /// Where to run; sim is the deterministic simulator (see `list backends`)
+    #[arg(long = "backend", alias = "world", value_name = "NAME", default_value = backends::default(), value_parser = backends::worlds())]
     pub(crate) world: String,
     /// Stop soon after a non-linearizable register operation, or after transactions that violate their isolation level
     #[arg(long)]

@@ -1,4 +1,4 @@
-//! The values of `--world`: the backends and the simulator.
+//! The values of `--backend`: the backends and the simulator.
 
 use clap::builder::PossibleValuesParser;
 use duress_engine::SIM;

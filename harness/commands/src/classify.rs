@@ -14,12 +14,15 @@ use crate::json;
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
-  duress classify --target paxos                                   PC/EC
-  duress classify --target paxos --set target.reads=local          PC/EL
-  duress classify --target primary-backup --set target.failover=timeout
+  # PC/EC
+  duress classify --target paxos
+  # PC/EL
+  duress classify --target paxos --set target.reads=local
 
-Simulated runs show it: one half of the nodes is cut off from the other, with clients on both sides, and
-then links are whole and slow. Exit codes: 0 measured; 254 the harness failed; 255 usage.";
+Two experiments run in the simulator: a partition into halves with clients on both sides, and slow links
+without a partition.
+
+Exit codes: 0 classified, 254 harness failure, 255 usage error.";
 
 #[derive(Debug, Args)]
 pub(crate) struct ClassifyArgs {
@@ -60,16 +63,12 @@ pub(crate) fn classify(args: &ClassifyArgs) -> Result<ExitCode, Failure> {
         (true, _) => "availability",
         (false, false) => "consistency",
         // The target is inconsistent even without a partition.
-        (false, true) => "consistency, as much as there is without one",
+        (false, true) => "consistency, to the same degree as without a partition",
     };
-    println!("If there is a partition: {preserved}");
+    println!("During a partition, the target favours {preserved}");
+    println!("  worst client host: {:.0} % of reads and {:.0} % of writes succeeded", reads * 100.0, writes * 100.0);
     println!(
-        "  the clients that fared worst: {:.0} % of their reads and {:.0} % of their writes were served",
-        reads * 100.0,
-        writes * 100.0
-    );
-    println!(
-        "  {partition_violations} of {RUNS} runs were inconsistent\nElse: {}",
+        "  {partition_violations} of {RUNS} runs were inconsistent\nWithout a partition, the target favours {}",
         if slow_link_violations > 0 { "latency" } else { "consistency" }
     );
     println!(

@@ -1,5 +1,7 @@
 //! The top-level command line and its subcommands.
 
+mod groups;
+
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -12,15 +14,18 @@ use crate::{
     explain, generate, hunt, init, internal, list, maelstrom, model, replay, schedule, serve, suite, validate,
 };
 
-/// Tests a cluster under injected faults and checks whether its guarantees hold.
+/// Jepsen-style fault injection and consistency checking for distributed systems
 #[derive(Debug, Parser)]
-#[command(name = "duress", version, max_term_width = 100, after_help = EXAMPLES)]
+#[command(name = "duress", version, max_term_width = console::WIDTH, after_help = EXAMPLES)]
 pub(crate) struct Cli {
     #[command(subcommand)]
     pub(crate) command: Command,
-    /// Whether to use colours; `auto` does on terminals, unless NO_COLOR is set
-    #[arg(long, global = true, value_enum, default_value_t, value_name = "WHEN")]
+    /// When to use colours; auto respects NO_COLOR
+    #[arg(long, global = true, value_enum, default_value_t, value_name = "WHEN", display_order = 901)]
     pub(crate) color: Colour,
+    /// Show full detail in summaries
+    #[arg(short, long, global = true, display_order = 900)]
+    pub(crate) verbose: bool,
 }
 
 /// When to use colours.
@@ -38,6 +43,8 @@ fn command() -> clap::Command {
         .name(program::name())
         .bin_name(program::name())
         .version(program::version().leak() as &'static str);
+    let template = groups::help_template(&command);
+    let command = command.help_template(template);
     // A value parser gives a better error for a negative number than "unknown option `-1`".
     joined(command).mut_subcommands(|command| joined(command).allow_negative_numbers(true))
 }
@@ -68,8 +75,8 @@ pub(crate) fn completions(shell: clap_complete::Shell) -> Result<ExitCode, Failu
 /// Writes a manual page for each command.
 pub(crate) fn manual(directory: &Path) -> Result<ExitCode, Failure> {
     let written = std::fs::create_dir_all(directory).and_then(|()| clap_mangen::generate_to(command(), directory));
-    written.map_err(|e| Failure::Usage(format!("can't write to {}: {e}", directory.display())))?;
-    println!("wrote the manual pages to {}", directory.display());
+    written.map_err(|e| Failure::Usage(format!("cannot write to {}: {e}", directory.display())))?;
+    println!("Wrote the man pages to {}", directory.display());
     Ok(ExitCode::SUCCESS)
 }
 
@@ -82,17 +89,14 @@ pub(crate) fn parse() -> Result<Cli, clap::Error> {
 
 const EXAMPLES: &str = "\
 Examples:
-  duress run                                      five Paxos nodes under partitions, crashes and pauses
-  duress run examples/atc-split-brain.yaml        the air-traffic-control story: a split brain
-  duress run examples/atc-split-brain.yaml --set target.failover=vote
-  duress init exec                                a program of your own as the cluster: begin here
-  duress run --target quorum --set target.read_quorum=1 --faults partition --time 10s
-  duress check duress-runs/paxos-register/latest  judge a stored run again
-  duress check history.edn --model cas-register   judge a history of Jepsen, Maelstrom, Porcupine
-  duress list                                     targets, workloads, faults, checkers and bugs
+  # Test five Paxos nodes under partitions, kills and pauses
+  duress run
+  # Create a scenario for your own program
+  duress init exec
+  # Check a history from Jepsen, Maelstrom or Porcupine
+  duress check history.edn --model cas-register
 
-Exit codes: 0 valid, 1 invalid, 2 unknown (nothing that was cut short is valid), 254 the harness or the
-infrastructure failed, 255 usage or configuration error.";
+Exit codes: 0 valid, 1 invalid, 2 unknown, 254 harness or infrastructure failure, 255 usage error.";
 
 // `defer` builds only the invoked subcommand's arguments, because building all of them dominates startup time. Types
 // that derive `Args` must therefore have no doc comment, which would replace the description here.
@@ -102,16 +106,16 @@ pub(crate) enum Command {
     /// Deploy a cluster, inject faults, and check the history
     #[command(after_help = RUN_EXAMPLES)]
     Run(Box<RunArgs>),
-    /// Search many seeds of a scenario for a violation, in the simulator
+    /// Search many seeds for a violation, in the simulator
     #[command(after_help = hunt::EXAMPLES)]
     Hunt(Box<hunt::HuntArgs>),
-    /// Test whether a configuration is safe, and show a minimal counterexample if not
+    /// Test whether a configuration is safe
     #[command(after_help = validate::EXAMPLES)]
     Validate(Box<validate::ValidateArgs>),
-    /// Compare two configurations under the same seeds: guarantees, latency, messages, outages, losses
+    /// Compare the latency, outages and safety of two configurations
     #[command(after_help = compare::EXAMPLES)]
     Compare(Box<compare::CompareArgs>),
-    /// Measure what a configuration gives up: consistency, availability or latency (CAP, PACELC)
+    /// Measure a configuration's CAP and PACELC class
     #[command(after_help = classify::EXAMPLES)]
     Classify(Box<classify::ClassifyArgs>),
     /// Run many scenarios and compare each result with its expectation
@@ -120,7 +124,8 @@ pub(crate) enum Command {
     /// Show a scenario's fault schedule without running it
     #[command(after_help = schedule::EXAMPLES)]
     Schedule(Box<schedule::ScheduleArgs>),
-    /// Replay a hunt's finding
+    /// Replay a repro file or a bundle
+    #[command(after_help = replay::EXAMPLES)]
     Replay(replay::ReplayArgs),
     /// Draw a run's message sequence diagram as SVG
     #[command(after_help = diagram::EXAMPLES)]
@@ -134,7 +139,7 @@ pub(crate) enum Command {
     /// Explore every state of a tiny cluster with a model checker
     #[command(after_help = model::EXAMPLES)]
     Model(Box<model::ModelArgs>),
-    /// Run scripts in the simulator and on a real cluster, and compare the results
+    /// Compare simulated and real behaviour with scripted operations
     #[command(after_help = conform::EXAMPLES)]
     Conform(conform::ConformArgs),
     /// Check a stored run again, or a history from another tool
@@ -152,7 +157,7 @@ pub(crate) enum Command {
     /// Skew or show the clocks of a running process
     #[command(after_help = clock::EXAMPLES)]
     Clock(clock::ClockArgs),
-    /// Create a ready-to-run scenario for your own program or a known system
+    /// Create a scenario for your system, or write the examples
     #[command(after_help = init::EXAMPLES)]
     Init(init::InitArgs),
     /// Start a long-running cluster for manual operations and faults
@@ -167,15 +172,15 @@ pub(crate) enum Command {
     Context(cluster::context::ContextCommand),
     /// Show a cluster's nodes, links, clocks and faults
     Status(cluster::status::StatusArgs),
-    /// Show a live full-screen view of a cluster, with keys to inject and heal faults
+    /// Watch a cluster and inject faults in a full-screen view
     Top(cluster::args::ClusterArgs),
     /// Show a cluster's faults, role changes and phases
     Events(cluster::events::EventsArgs),
     /// Show the logs of a cluster's nodes
     Logs(cluster::logs::LogsArgs),
-    /// Convert a cluster's manual faults into a scenario
+    /// Save a cluster's manual faults and operations as a scenario
     Record(cluster::record::RecordArgs),
-    /// Read and write a cluster's registers
+    /// Read, write and delete a cluster's keys
     #[command(subcommand)]
     Kv(cluster::kv::KvCommand),
     /// Acquire, hold and release a cluster's locks
@@ -191,11 +196,11 @@ pub(crate) enum Command {
     Fault(cluster::fault::FaultSubcommand),
     /// Heal faults and verify that they have ended
     Heal(cluster::heal::HealArgs),
-    /// Kill nodes until `restart` or a timeout
+    /// Kill the processes of nodes with SIGKILL
     Kill(cluster::fault::HostFaultArgs),
     /// Restart a node that was killed or lost power
     Restart(cluster::heal::HealNodeArgs),
-    /// Stop a node until `join`; a remaining quorum keeps serving
+    /// Take a node out of service until `join`
     Leave(cluster::fault::LeaveArgs),
     /// Restart a stopped node with its existing data
     Join(cluster::heal::HealNodeArgs),
@@ -224,7 +229,7 @@ pub(crate) enum Command {
         /// The shell
         shell: clap_complete::Shell,
     },
-    /// Write manual pages
+    /// Write man pages
     Man {
         /// Output directory, such as ~/.local/share/man/man1
         directory: PathBuf,
@@ -260,3 +265,27 @@ pub(crate) enum Command {
     #[command(hide = true)]
     Inside(controller::ControllerArgs),
 }
+
+impl Command {
+    /// Whether the text output may be wrapped in a pipe. Other commands print data, such as YAML, logs and values.
+    pub(crate) fn prints_prose(&self) -> bool {
+        matches!(
+            self,
+            Self::Run(_)
+                | Self::Maelstrom(_)
+                | Self::Hunt(_)
+                | Self::Replay(_)
+                | Self::Validate(_)
+                | Self::Compare(_)
+                | Self::Classify(_)
+                | Self::Schedule(_)
+                | Self::Model(_)
+                | Self::Conform(_)
+                | Self::List(_)
+                | Self::Doctor(_)
+        )
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -17,18 +17,22 @@ use crate::json;
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
-  duress clock 4711                         what the process is told, and how often it asked
-  duress clock 4711 --jump=-500ms           set its wall clock back by half a second
-  duress clock 4711 --rate 500ppm           its wall clock runs fast by 500 parts per million
+  # Show the skew and the number of clock reads
+  duress clock 4711
+  # Step the wall clock back by half a second
+  duress clock 4711 --jump=-500ms
+  # Run two clocks at double speed for 30 s
   duress clock 4711 --rate 2x --clock realtime,monotonic --for 30s
-  duress clock 4711 --strobe 200ms/10ms     200 ms ahead and back again, every 10 ms
-  duress clock 4711 --tree --reset          the true time again, for it and its descendants
+  # Step 200 ms forward and back, every 10 ms
+  duress clock 4711 --strobe 200ms/10ms
+  # Restore the true time for the process and its descendants
+  duress clock 4711 --tree --reset
 
-This works without a restart and in any language, on your own children or, as root, on any process.
+This works without a restart and in any language, on your own child processes or, as root, on any process.
 Only clock reads through the vDSO are skewed. A wait with an absolute deadline still expires on the
 true clock, so it may hang or spin. Clock faults in a run have neither limit.";
 
-const DEADLINE_WARNING: &str = "warning: the deadlines of a running process can't be translated, so its timed waits \
+const DEADLINE_WARNING: &str = "warning: the deadlines of a running process cannot be translated, so its timed waits \
     may hang or spin while its clock is skewed. Clock faults in `duress run` and `duress up` translate them.";
 
 #[derive(Debug, Args)]
@@ -98,7 +102,7 @@ fn signed(text: &str) -> Result<i64, String> {
         None => (1, text.strip_prefix('+').unwrap_or(text)),
     };
     let duration = duration::read(rest)?;
-    let nanos = i64::try_from(duration.as_nanos()).map_err(|_| "no clock is set by more than 30 years")?;
+    let nanos = i64::try_from(duration.as_nanos()).map_err(|_| "the offset must be at most 30 years")?;
     Ok(sign * nanos)
 }
 
@@ -108,13 +112,13 @@ fn rate(text: &str) -> Result<f64, String> {
     let ppm = match (text.strip_suffix("ppm"), text.strip_suffix('x')) {
         (Some(ppm), _) => number(ppm)?,
         (_, Some(times)) => (number(times)? - 1.0) * 1e6,
-        _ => return Err("say ppm or x: 500ppm, 1.05x".into()),
+        _ => return Err("expected a rate such as 500ppm or 1.05x".into()),
     };
     Ok(ppm)
 }
 
 fn strobe(text: &str) -> Result<(i64, Duration), String> {
-    let (by, every) = text.split_once('/').ok_or("say by how much and every how long: 200ms/10ms")?;
+    let (by, every) = text.split_once('/').ok_or("expected OFFSET/INTERVAL, such as 200ms/10ms")?;
     Ok((signed(by)?, duration::read(every)?))
 }
 

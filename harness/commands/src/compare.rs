@@ -2,15 +2,17 @@
 
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::sync::{Mutex, PoisonError};
 
 use clap::Args;
 use duress_engine::{Failure, assemble, scenario};
 use duress_hunt::statistics;
+use duress_report::terminal;
 use duress_scenario::Scenario;
 use duress_validate::compare;
 use duress_validate::compare::{Comparison, Difference};
+use indicatif::{ProgressBar, ProgressStyle};
 use tabled::builder::Builder;
-use tabled::settings::Style;
 
 use crate::args::ScenarioArgs;
 use crate::frontend::engine;
@@ -20,12 +22,12 @@ use crate::{console, options};
 pub(crate) const EXAMPLES: &str = "\
 Examples:
   duress compare --target primary-backup --with target.replication=async
-  duress compare --target quorum --nodes 3 --with target.read_quorum=1 --with target.write_quorum=3
   duress compare examples/paxos-crashes.yaml examples/quorum-r2w2.yaml
 
-A is the scenario of the options; B is the other file, or A with what --with changes. Both are simulated
-with the same seeds, so that chance is the same for both. What differs by less than its bound may not
-differ. Exit codes: 0 compared; 254 the harness failed; 255 usage or configuration error.";
+Configuration A is SCENARIO with the options. Configuration B is OTHER, or A with the overrides of --with.
+Both are simulated with the same seeds. Each difference has a 95 % confidence interval.
+
+Exit codes: 0 compared, 254 harness failure, 255 usage error.";
 
 #[derive(Debug, Args)]
 pub(crate) struct CompareArgs {
@@ -43,7 +45,7 @@ pub(crate) struct CompareArgs {
 
 pub(crate) fn compare(args: &CompareArgs) -> Result<ExitCode, Failure> {
     if args.other.is_none() && args.with.is_empty() {
-        return Err(Failure::Usage("say what is different: --with KEY=VALUE, or a second scenario file".into()));
+        return Err(Failure::Usage("nothing to compare; add --with KEY=VALUE or a second scenario file".into()));
     }
     let one = options::scenario(&args.scenario_args, None)?;
     let set = args.scenario_args.set.iter().chain(&args.with).cloned().collect();
@@ -52,23 +54,23 @@ pub(crate) fn compare(args: &CompareArgs) -> Result<ExitCode, Failure> {
     [&one, &other].into_iter().try_for_each(|scenario| assemble::require_simulatable(engine(), scenario))?;
     if !args.scenario_args.json {
         for (name, scenario) in [("A", &one), ("B", &other)] {
-            println!("{name}  {}\n   promises: {}", scenario::describe(scenario), scenario.target.facts().promises);
+            println!("{name}  {}\n   Guarantees: {}", scenario::describe(scenario), scenario.target.facts().promises);
         }
-        println!("\n{} runs of each …", args.runs);
     }
-    let Comparison { metrics, violations: [a, b] } = compare::compare(engine(), &one, &other, args.runs);
+    let Comparison { metrics, violations: [a, b] } = compare_with_progress(&one, &other, args);
     let mut builder = Builder::default();
-    builder.push_record(["", "A", "B", "B - A"]);
+    builder.push_record(["metric", "A", "B", "B - A"]);
     let mut rows = Vec::new();
     for Difference { name, unit, a, b, difference: delta, bound } in metrics {
         let with_unit = |value: f64| format!("{value:.1} {unit}").trim_end().to_owned();
-        let difference = if delta.abs() > bound { format!("{delta:+.1} ± {bound:.1}") } else { "none seen".into() };
+        let difference =
+            if delta.abs() > bound { format!("{delta:+.1} ± {}", with_unit(bound)) } else { "not significant".into() };
         builder.push_record([name.to_owned(), with_unit(a), with_unit(b), difference]);
         rows.push(json::MetricRow { name: name.to_string(), unit: unit.to_string(), a, b, difference: delta, bound });
     }
     let runs = u64::from(args.runs);
     let share = |violations: u64| format!("{violations} of {runs}");
-    builder.push_record(["runs that broke a promise".to_owned(), share(a), share(b), String::new()]);
+    builder.push_record(["runs with a violation".to_owned(), share(a), share(b), String::new()]);
     if args.scenario_args.json {
         let side = |scenario: &Scenario, violations: u64| json::SideRow {
             what: scenario::describe(scenario).to_string(),
@@ -79,9 +81,30 @@ pub(crate) fn compare(args: &CompareArgs) -> Result<ExitCode, Failure> {
         console::json(Some(&one), &result);
         return Ok(ExitCode::SUCCESS);
     }
-    println!("\n{}", builder.build().with(Style::sharp()));
+    println!("\n{}", terminal::rendered(builder, console::options()));
+    println!("Means over {runs} runs each; ± is the 95 % confidence interval.\n");
     for (name, violations) in [("A", a), ("B", b)] {
         println!("{name}: {}", statistics::describe(violations, runs));
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// Runs the comparison with progress on standard error: a bar on a terminal, and otherwise a line per quarter.
+fn compare_with_progress(a: &Scenario, b: &Scenario, args: &CompareArgs) -> Comparison {
+    let total = 2 * u64::from(args.runs);
+    let style = ProgressStyle::with_template("Simulated {pos} of {len} runs {bar:30} {eta} left");
+    let bar = ProgressBar::new(total).with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()));
+    // With `--json`, programs expect only an error object on standard error.
+    let prints_lines = bar.is_hidden() && !args.scenario_args.json;
+    let finished = Mutex::new(0);
+    let comparison = compare::compare(engine(), a, b, args.runs, &|| {
+        let mut finished = finished.lock().unwrap_or_else(PoisonError::into_inner);
+        *finished += 1;
+        bar.set_position(*finished);
+        if prints_lines && *finished * 4 / total > (*finished - 1) * 4 / total {
+            eprintln!("Simulated {finished} of {total} runs");
+        }
+    });
+    bar.finish_and_clear();
+    comparison
 }

@@ -14,17 +14,17 @@ use crate::{backends, console};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
-  duress conform harness/cli/tests/conformance/*.script
-  duress conform --world sim my.script
+  duress conform tests/*.script
+  duress conform --backend sim my.script
 
-A script is a scenario, a line ---, and a line for each operation with what must come of it:
+A script has a scenario, a --- line, and operations with expected results:
 
   500ms  c1.n1  write x 1  -> ok
   then   c2.n2  read x     -> ok 1 | info timeout
   then   c2.n3  read x     until ok 1
 
-Exit codes: 0 every script did in every world what it expects, 1 some did not, 2 it was interrupted,
-254 the harness or the infrastructure failed, 255 usage or configuration error.";
+Exit codes: 0 all scripts passed on every backend, 1 a script failed, 2 interrupted, 254 harness or
+infrastructure failure, 255 usage error.";
 
 #[derive(Debug, Args)]
 pub(crate) struct ConformArgs {
@@ -32,10 +32,10 @@ pub(crate) struct ConformArgs {
     #[arg(required = true)]
     files: Vec<PathBuf>,
     /// Run the scripts on sim, local or both
-    #[arg(long, value_name = "WORLD", default_value = "both", value_parser = backends::worlds_or_both())]
+    #[arg(long = "backend", alias = "world", value_name = "NAME", default_value = "both", value_parser = backends::worlds_or_both())]
     world: String,
     /// Directory for stored runs
-    #[arg(long, value_name = "DIR", default_value = "duress-runs")]
+    #[arg(long = "runs-dir", alias = "out", value_name = "DIR", default_value = "duress-runs")]
     out: PathBuf,
     /// Print each script's result as JSON
     #[arg(long)]
@@ -70,10 +70,10 @@ pub(crate) fn conform(args: &ConformArgs) -> Result<ExitCode, Failure> {
             continue;
         }
         match problems.is_empty() {
-            true => println!("{}: as expected ({})", file.display(), worlds.join(", ")),
+            true => println!("{}: passed ({})", file.display(), worlds.join(", ")),
             false => {
                 failed += 1;
-                println!("{}: NOT AS EXPECTED", file.display());
+                println!("{}: FAILED", file.display());
                 problems.iter().for_each(|line| println!("  {line}"));
                 played.iter().for_each(|played| println!("  {}: {}", played.world, played.directory.display()));
             }

@@ -57,9 +57,26 @@ pub(crate) fn options() -> Options {
     *OPTIONS.get_or_init(Options::for_stdout)
 }
 
-/// Forces colours on or off. Must be called before any output.
-pub(crate) fn colour(colour: bool) {
-    let _ = OPTIONS.set(Options { colour, ..Options::for_stdout() });
+/// The width of help, and of wrapped output in a pipe, in columns.
+pub(crate) const WIDTH: usize = 80;
+
+/// Applies the global flags. Must be called before any output.
+///
+/// With `wrap_pipes`, output to a pipe or file is wrapped too, unless it is verbose.
+pub(crate) fn configure(colour: Option<bool>, verbose: bool, wrap_pipes: bool) {
+    let detected = Options::for_stdout();
+    let width = detected.width.or((wrap_pipes && !verbose).then_some(WIDTH));
+    let _ = OPTIONS.set(Options { colour: colour.unwrap_or(detected.colour), width, verbose });
+}
+
+/// Prints a line or a drawing to standard output without wrapping it.
+pub(crate) fn print_unwrapped(text: &str) {
+    write((escaped(text) + "\n").as_bytes());
+}
+
+/// Prints a labelled path on one line, so that it can be copied.
+pub(crate) fn print_path(label: &str, path: &Path) {
+    print_unwrapped(&format!("{label}: {}", path.display()));
 }
 
 /// Prints to standard output, wrapped to the terminal's width. Control characters and CI log commands are escaped.
@@ -115,9 +132,8 @@ pub(crate) fn finish(code: ExitCode) -> ExitCode {
     let results_directory = output
         .results_directory
         .as_ref()
-        .map_or_else(String::new, |path| format!("; all of it is in {}", path.display()));
-    let failure =
-        Failure::Infrastructure(format!("standard output can't be written to its end: {error}{results_directory}"));
+        .map_or_else(String::new, |path| format!("; the results are stored in {}", path.display()));
+    let failure = Failure::Infrastructure(format!("cannot write to standard output: {error}{results_directory}"));
     self::failure(&failure);
     failure.code()
 }
@@ -126,9 +142,15 @@ pub(crate) fn finish(code: ExitCode) -> ExitCode {
 /// too.
 pub(crate) fn wants_json() -> bool {
     let args: Vec<_> = std::env::args_os().skip(1).take_while(|word| word != "--").collect();
-    let is_json_format = |pair: &[std::ffi::OsString]| (pair[0] == "-o" || pair[0] == "--output") && pair[1] == "json";
-    args.iter().any(|word| word == "--json" || word == "-ojson" || word == "--output=json")
-        || args.windows(2).any(is_json_format)
+    let has = |word: &str| args.iter().any(|argument| argument == word);
+    let is_json =
+        |flag: &str| has(&format!("{flag}=json")) || args.windows(2).any(|pair| pair[0] == flag && pair[1] == "json");
+    // In these commands, `--format` is the format of a history and `-o` is a file.
+    let is_global = |word: &str| word.starts_with('-') || ["auto", "always", "never"].contains(&word);
+    let command = args.iter().filter_map(|word| word.to_str()).find(|word| !is_global(word));
+    let has_output_format =
+        !matches!(command, Some("check" | "reduce" | "convert" | "generate" | "bundle" | "diagram"));
+    has("--json") || has_output_format && (has("-ojson") || ["--format", "--output", "-o"].into_iter().any(is_json))
 }
 
 /// Prints a command's output as one JSON object.
@@ -168,7 +190,7 @@ fn with_envelope(command: &str, scenario: Option<&Scenario>, output: Value) -> V
 /// Fails if both `--json` and an output file would use standard output.
 pub(crate) fn check_stdout_conflict(json: bool, written: &Path) -> Result<(), Failure> {
     match json && written == Path::new("-") {
-        true => Err(Failure::Usage("--json takes standard output; name a file for what is written".into())),
+        true => Err(Failure::Usage("--json uses standard output; specify an output file".into())),
         false => Ok(()),
     }
 }

@@ -41,12 +41,11 @@ pub(crate) struct ControllerArgs {
 }
 
 pub(crate) fn run_controller(args: &ControllerArgs) -> Result<ExitCode, Failure> {
-    let backend = engine()
-        .backend(&args.world)
-        .ok_or_else(|| Failure::Usage(format!("there is no back end named {:?}", args.world)))?;
+    let backend =
+        engine().backend(&args.world).ok_or_else(|| Failure::Usage(format!("unknown backend {:?}", args.world)))?;
     backend.prepare().map_err(|e| Failure::Infrastructure(e.to_string()))?;
     let directory = RunDir::open(&args.run)
-        .map_err(|e| Failure::infrastructure(&format!("can't open {}", args.run.display()), e))?;
+        .map_err(|e| Failure::infrastructure(&format!("cannot open {}", args.run.display()), e))?;
     log_to(&directory)?;
     let options = LaunchOptions { stop_on_violation: args.stop_on_violation, pcap: args.pcap, ..LaunchOptions::QUIET };
     let mut controller = Controller::new(engine(), &directory, options)?;
@@ -56,7 +55,7 @@ pub(crate) fn run_controller(args: &ControllerArgs) -> Result<ExitCode, Failure>
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
-        .map_err(|e| Failure::infrastructure("can't start the runtime", e))?;
+        .map_err(|e| Failure::infrastructure("cannot start the runtime", e))?;
     runtime.block_on(async {
         let (stop, stopped) = tokio::sync::watch::channel(false);
         let mut control = args
@@ -94,7 +93,7 @@ pub(crate) fn run_controller(args: &ControllerArgs) -> Result<ExitCode, Failure>
 
 fn log_to(directory: &RunDir) -> Result<(), Failure> {
     let file = std::fs::File::options().create(true).append(true).open(directory.log());
-    let file = file.map_err(|e| Failure::infrastructure("can't open duress.log", e))?;
+    let file = file.map_err(|e| Failure::infrastructure("cannot open duress.log", e))?;
     // `DURESS_LOG=debug`, or `duress_run=trace,info`.
     let requested = std::env::var("DURESS_LOG").ok().and_then(|text| text.parse::<Targets>().ok());
     let filter = requested.unwrap_or_else(|| Targets::new().with_default(tracing::Level::INFO));
@@ -106,7 +105,9 @@ fn log_to(directory: &RunDir) -> Result<(), Failure> {
 /// Shows a live progress line, and prints a line whenever a fault starts or is healed.
 async fn show_progress(progress: Progress, time: Option<Duration>) {
     let bar = ProgressBar::new_spinner();
-    bar.set_style(ProgressStyle::with_template("{spinner} {msg}").unwrap_or_else(|_| ProgressStyle::default_spinner()));
+    bar.set_style(
+        ProgressStyle::with_template("{spinner} {wide_msg}").unwrap_or_else(|_| ProgressStyle::default_spinner()),
+    );
     let guard = ClearOnDrop(bar.clone());
     let mut began = None;
     let mut faults: Vec<String> = Vec::new();
@@ -136,13 +137,13 @@ async fn show_progress(progress: Progress, time: Option<Duration>) {
                 Some(time) => format!("{:.1}s of {}s", elapsed.as_secs_f64(), time.as_secs_f64()),
                 None => format!("up for {:.0}s", elapsed.as_secs_f64()),
             },
-            Some(Phase::Recovery) => "healed; waiting for every node to answer".into(),
+            Some(Phase::Recovery) => "waiting for recovery".into(),
             Some(Phase::Final) => "final reads".into(),
             Some(Phase::End) => "stopping".into(),
         };
-        let active = if faults.is_empty() { "no fault".to_string() } else { faults.join("; ") };
+        let active = if faults.is_empty() { "no faults".to_string() } else { faults.join("; ") };
         bar.set_message(format!(
-            "{phase} | {} ok, {} failed, {} unknown, {rate:.0}/s | {active}",
+            "{phase} | {} ok, {} fail, {} info, {rate:.0}/s | {active}",
             snapshot.ok, snapshot.fail, snapshot.info
         ));
         bar.tick();

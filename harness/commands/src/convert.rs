@@ -16,13 +16,15 @@ use crate::json;
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
-  duress convert store/latest/history.edn h.json        the format is told by the name's ending
-  duress convert jepsen.log h.edn --lossy               leave out what EDN's conventions can't say
-  duress convert run/history.jsonl - --to edn           one of Duress's own runs, to standard output
-  duress convert txns.edn h.txt --to plume --lossy      transactions for Plume and PolySI, without times
+  # The extension selects the output format
+  duress convert store/latest/history.edn h.json
+  # Write to standard output
+  duress convert run/history.jsonl - --to edn
+  # Transactions for Plume and PolySI, which have no timestamps
+  duress convert txns.edn h.txt --to plume --lossy
 
-What the other format can't say is listed. If a verdict might change by it, nothing is written
-unless --lossy is given.";
+Information that the output format cannot represent is listed. If the loss could change the verdict, the
+conversion requires --lossy.";
 
 #[derive(Debug, Args)]
 pub(crate) struct ConvertArgs {
@@ -53,21 +55,22 @@ pub(crate) fn convert(args: &ConvertArgs) -> Result<ExitCode, Failure> {
         Some(Named(None)) | None => format_from_extension(&args.out)?,
     };
     if !to.is_writable() {
-        return Err(Failure::Usage(format!("{} is only read; json says everything", to.name())));
+        return Err(Failure::Usage(format!("{} is an input-only format; use --to json, which is lossless", to.name())));
     }
     let read = input::find(&args.from)?.read(&args.reading.options())?;
     let lost = losses(&read.history, to);
     let significant: Vec<&ConversionLoss> = lost.iter().filter(|loss| loss.grave).collect();
     for loss in lost.iter().filter(|_| !args.json) {
-        eprintln!("duress: {} can't say {}: {}{}", to.name(), loss.what, loss.count, line(loss));
+        eprintln!("warning: {} cannot represent {}: {}{}", to.name(), loss.what, loss.count, line(loss));
     }
     if !significant.is_empty() && !args.lossy {
         return Err(Failure::Usage(format!(
-            "nothing was written: a verdict on it might differ from one on {}; --lossy writes it all the same",
+            "nothing was written, because the conversion could change the verdict of {}; add --lossy to \
+             convert anyway",
             read.name
         )));
     }
-    let failed = |e| Failure::infrastructure(&format!("can't write {}", args.out.display()), e);
+    let failed = |e| Failure::infrastructure(&format!("cannot write {}", args.out.display()), e);
     let mut file = open(&args.out)?;
     write(&read.history, to, &mut file).map_err(failed)?;
     file.flush().map_err(failed)?;
@@ -97,7 +100,7 @@ pub(crate) fn open(path: &Path) -> Result<Box<dyn Write>, Failure> {
         return Ok(Box::new(BufWriter::with_capacity(1 << 16, ConsoleWriter)));
     }
     let file =
-        File::create(path).map_err(|e| Failure::infrastructure(&format!("can't write {}", path.display()), e))?;
+        File::create(path).map_err(|e| Failure::infrastructure(&format!("cannot write {}", path.display()), e))?;
     Ok(Box::new(BufWriter::with_capacity(1 << 20, file)))
 }
 
@@ -124,6 +127,10 @@ pub(crate) fn format_from_extension(path: &Path) -> Result<Format, Failure> {
         "jsonl" => Ok(Format::JsonLines),
         "log" => Ok(Format::JepsenLog),
         "txt" => Ok(Format::HistoryText),
-        _ => Err(Failure::Usage(format!("{} doesn't tell its format by its ending; --to does", path.display()))),
+        _ => Err(Failure::Usage(format!(
+            "cannot infer a format from the extension of {}; use .edn, .json, .jsonl, .log or .txt, or specify the \
+         output format",
+            path.display()
+        ))),
     }
 }

@@ -15,7 +15,8 @@ use crate::{
 /// Runs the command line of this process with the plugins in `registry`, and returns the exit code.
 ///
 /// `pages` holds the name and the text of each documentation page, for `explain`.
-pub fn main(registry: Registry, pages: &'static [(&'static str, &'static str)]) -> ExitCode {
+/// `examples` returns the path, the contents and the executable bit of each example file, for `init`.
+pub fn main(registry: Registry, pages: &'static [(&'static str, &'static str)], examples: init::Examples) -> ExitCode {
     frontend::install(registry);
     let parsed = cli::parse();
     if parsed.as_ref().is_err_and(clap::Error::use_stderr) {
@@ -34,10 +35,8 @@ pub fn main(registry: Registry, pages: &'static [(&'static str, &'static str)]) 
             return ExitCode::from(if error.use_stderr() { exit::USAGE } else { 0 });
         }
     };
-    match cli.color {
-        Colour::Auto => {}
-        chosen => console::colour(chosen == Colour::Always),
-    }
+    let colour = (cli.color != Colour::Auto).then_some(cli.color == Colour::Always);
+    console::configure(colour, cli.verbose, cli.command.prints_prose());
     let result = match &cli.command {
         Command::Run(args) => run::run(args),
         Command::Hunt(args) => hunt::hunt(args),
@@ -57,7 +56,7 @@ pub fn main(registry: Registry, pages: &'static [(&'static str, &'static str)]) 
         Command::Convert(args) => convert::convert(args),
         Command::Generate(args) => generate::generate(args),
         Command::Clock(args) => clock::run(args),
-        Command::Init(args) => init::init(args),
+        Command::Init(args) => init::init(args, examples),
         Command::Up(args) => cluster::up::up(args),
         Command::Down(args) => cluster::down::down(args),
         Command::Ps(format) => cluster::ps::ps(format),

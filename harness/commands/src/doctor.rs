@@ -16,18 +16,19 @@ use crate::{backends, console};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
-  duress doctor              a table, on a terminal
-  duress doctor kv.yaml      does each part of this scenario work? nodes, client, roles, faults
-  duress doctor --world docker       do containers work, and each sort of fault in them?
-  duress doctor --client python3 client.py {address}      does this client keep to the protocol?
-  duress doctor --at 10.0.0.7 --client ./client {address}  and with the server that runs there?
-  duress doctor --json | jq '.checks[] | select(.state != \"ok\")'
+  # Check this machine
+  duress doctor
+  # Check a scenario's nodes, client, roles and faults
+  duress doctor kv.yaml
+  # Check a backend and each family of faults
+  duress doctor --backend docker
+  # Check that a client follows the protocol, against a running server
+  duress doctor --at 127.0.0.1 --client python3 client.py {address}
 
-Everything is tried, in namespaces and files that are gone afterwards, not guessed from settings.
-What is lacking keeps `duress run` from working; without what is optional only some faults, or
-some comforts, are missing.
+Each capability is tested in temporary namespaces and files. A failed check prevents `duress run`. A missing
+optional capability only disables some faults or features.
 
-Exit codes: 0 everything that `duress run` needs is there; 254 something is lacking.";
+Exit codes: 0 all required checks passed, 254 a required check failed.";
 
 #[derive(Debug, Args)]
 pub(crate) struct DoctorArgs {
@@ -40,7 +41,7 @@ pub(crate) struct DoctorArgs {
     #[arg(long, value_name = "ADDRESS", requires = "client")]
     pub(crate) at: Option<String>,
     /// The backend on which to start nodes and test each family of faults
-    #[arg(long, value_name = "WORLD", value_parser = backends::real(), conflicts_with = "client")]
+    #[arg(long = "backend", alias = "world", value_name = "NAME", value_parser = backends::real(), conflicts_with = "client")]
     pub(crate) world: Option<String>,
     /// Override a scenario key, such as target.nodes=3; may be repeated
     #[arg(long = "set", value_name = "KEY=VALUE", conflicts_with = "client")]
@@ -49,7 +50,7 @@ pub(crate) struct DoctorArgs {
     #[arg(long)]
     pub(crate) json: bool,
     /// Directory for stored runs; its disk's fsync latency is measured
-    #[arg(long, value_name = "DIR", default_value = "duress-runs")]
+    #[arg(long = "runs-dir", alias = "out", value_name = "DIR", default_value = "duress-runs")]
     pub(crate) out: PathBuf,
 }
 
@@ -61,15 +62,14 @@ pub(crate) fn doctor(args: &DoctorArgs) -> Result<ExitCode, Failure> {
         out: &args.out,
     };
     let (checks, headline) = match &args.scenario {
-        Some(file) => (scenario::diagnose(engine(), &options)?, format!("{} doesn't work yet", file.display())),
+        Some(file) => (scenario::diagnose(engine(), &options)?, format!("{} is not ready to run", file.display())),
         None if args.world.is_some() => {
-            (scenario::diagnose(engine(), &options)?, "clusters don't work there yet".to_string())
+            (scenario::diagnose(engine(), &options)?, "the backend cannot run clusters".to_string())
         }
-        None if !args.client.is_empty() => (
-            client::diagnose(&args.client, args.at.as_deref()),
-            "this client doesn't keep to the protocol yet".to_string(),
-        ),
-        None => (host::diagnose(&args.out), "this machine can't run clusters yet".to_string()),
+        None if !args.client.is_empty() => {
+            (client::diagnose(&args.client, args.at.as_deref()), "the client does not follow the protocol".to_string())
+        }
+        None => (host::diagnose(&args.out), "this machine cannot run clusters".to_string()),
     };
     let missing = checks.iter().filter(|check| check.state == State::Lacking).count();
     if args.json {
@@ -81,15 +81,15 @@ pub(crate) fn doctor(args: &DoctorArgs) -> Result<ExitCode, Failure> {
     }
     match missing {
         0 => Ok(ExitCode::SUCCESS),
-        1 => Err(Failure::Infrastructure(format!("{headline}: one thing is lacking"))),
-        n => Err(Failure::Infrastructure(format!("{headline}: {n} things are lacking"))),
+        1 => Err(Failure::Infrastructure(format!("{headline}: 1 check failed"))),
+        n => Err(Failure::Infrastructure(format!("{headline}: {n} checks failed"))),
     }
 }
 
 /// Formats the checks for a terminal.
 fn table(checks: &[Check]) -> String {
     let mut builder = Builder::default();
-    builder.push_record(["", "what", "needed for", "found, and what to do about it"]);
+    builder.push_record(["status", "check", "needed for", "result and fix"]);
     for check in checks {
         let fix = if check.fix.is_empty() { String::new() } else { format!("\n{}", check.fix) };
         let found = format!("{}{fix}", check.found);
@@ -133,11 +133,11 @@ mod tests {
         assert_eq!(
             plain(&checks),
             "ok       veth pairs: made one\n\
-             LACKING  namespaces: refused (needed for every run)\n         Run it as root.\n\
+             FAILED   namespaces: refused (needed for every run)\n         Run it as root.\n\
              optional tshark: not found (needed for reading captures)\n         apt install tshark.\n"
         );
         let table = table(&checks);
-        for word in ["LACKING", "optional", "Run it as root", "reading captures", "made one"] {
+        for word in ["FAILED", "optional", "Run it as root", "reading captures", "made one"] {
             assert!(table.contains(word), "no {word} in\n{table}");
         }
     }

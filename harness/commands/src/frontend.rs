@@ -49,10 +49,12 @@ impl Frontend for Terminal {
     fn run_started(&self, directory: &Path, run: Arc<dyn Interrupt>) -> Result<(), Failure> {
         let directory = shell_path(directory);
         signals::watch(move |_| match run.interrupt() {
-            Interruption::Stopping => eprintln!("\nstopping: healing and ending the cluster; once more to kill it"),
-            Interruption::Checking => {
-                exit_interrupted(format!("interrupted while it was judged; `duress check {directory}` does that again"))
+            Interruption::Stopping => {
+                eprintln!("\nHealing faults and stopping the cluster. Press Ctrl-C again to kill it.")
             }
+            Interruption::Checking => exit_interrupted(format!(
+                "interrupted during checking; run `duress check {directory}` to get the verdict"
+            )),
             Interruption::Killed | Interruption::Finished => {}
         })
     }

@@ -20,15 +20,14 @@ use crate::{console, convert};
 pub(crate) const EXAMPLES: &str = "\
 Examples:
   duress generate --model cas-register --ops 1000 --values 5 -o h.edn
-  duress generate --model queue --anomaly duplicate --seed 7 --format json | duress check -
-  duress generate --model kv --keys 10 --clients 50 --indeterminate 1% --format porcupine
-  duress generate --model list-append --level snapshot-isolation --ops 10000 -o txns.edn
+  duress generate --model kv --keys 10 --indeterminate 1% --format porcupine
+  duress generate --model list-append --level snapshot-isolation -o txns.edn
   duress generate --model rw-register --anomaly write-skew | duress check -
   duress generate --list-anomalies
 
-A history is a function of the seed and the options. It is valid by construction, or has the anomaly
-that was asked for; the label on standard error says what a checker must find. The file names its
-model, so `duress check` needs no --model.";
+The seed and the options determine the history. The history is valid by construction, or contains the
+requested anomaly. The expected verdict is printed to standard error. The file names its model, so
+`duress check` needs no --model.";
 
 #[derive(Debug, Args)]
 pub(crate) struct GenerateArgs {
@@ -93,14 +92,17 @@ fn values(text: &str) -> Result<ValueCount, String> {
         "unique" => Ok(ValueCount(None)),
         number => match number.parse() {
             Ok(n) if n > 0 => Ok(ValueCount(Some(n))),
-            _ => Err("it is a number above 0, or unique".to_string()),
+            _ => Err("expected a positive number or `unique`".to_string()),
         },
     }
 }
 
 /// An exponent from 0 to 10.
 fn skew(text: &str) -> Result<f64, String> {
-    text.parse().ok().filter(|skew| (0.0..=10.0).contains(skew)).ok_or_else(|| "it is from 0 to 10".to_string())
+    text.parse()
+        .ok()
+        .filter(|skew| (0.0..=10.0).contains(skew))
+        .ok_or_else(|| "expected a number from 0 to 10".to_string())
 }
 
 /// A share: `1%` or `0.01`.
@@ -111,7 +113,7 @@ fn share(text: &str) -> Result<f64, String> {
     };
     match number.trim().parse::<f64>() {
         Ok(number) if (0.0..=unit).contains(&number) => Ok(number / unit),
-        _ => Err("it is from 0% to 100%".to_string()),
+        _ => Err("expected a percentage from 0% to 100%".to_string()),
     }
 }
 
@@ -130,7 +132,7 @@ pub(crate) fn generate(args: &GenerateArgs) -> Result<ExitCode, Failure> {
     let seed = args.seed.unwrap_or_else(duress_engine::scenario::fresh_seed);
     let is_transactions = matches!(args.model.as_str(), "list-append" | "rw-register");
     if args.level.is_some() && !is_transactions {
-        return Err(Failure::Usage("--level is for the models list-append and rw-register".into()));
+        return Err(Failure::Usage("--level applies only to the models list-append and rw-register".into()));
     }
     let request = HistoryRequest {
         operations: args.ops,
@@ -147,7 +149,7 @@ pub(crate) fn generate(args: &GenerateArgs) -> Result<ExitCode, Failure> {
     let mut generated =
         duress_synth::imported(&args.model, Seed(seed), &request).map_err(|error| Failure::Usage(error.to_string()))?;
     declare_model(&mut generated.history, &args.model, to);
-    let failed = |e| Failure::infrastructure(&format!("can't write {}", path.display()), e);
+    let failed = |e| Failure::infrastructure(&format!("cannot write {}", path.display()), e);
     let mut file = convert::open(path)?;
     let lost = write(&generated.history, to, &mut file).map_err(failed)?;
     file.flush().map_err(failed)?;
@@ -167,7 +169,7 @@ pub(crate) fn generate(args: &GenerateArgs) -> Result<ExitCode, Failure> {
         return Ok(ExitCode::SUCCESS);
     }
     for loss in lost.iter().filter(|loss| loss.grave) {
-        eprintln!("duress: {} can't say {}: {}", to.name(), loss.what, loss.count);
+        eprintln!("warning: {} cannot represent {}: {}", to.name(), loss.what, loss.count);
     }
     eprintln!("{}, seed {seed}", label(&generated, to, args.anomaly.as_deref()));
     Ok(ExitCode::SUCCESS)
@@ -192,7 +194,7 @@ fn expected_verdict(label: Label) -> &'static str {
 fn label(generated: &duress_synth::Labelled, to: Format, anomaly: Option<&str>) -> String {
     let planted = match (anomaly, line(generated, to)) {
         (Some(anomaly), Some(line)) => format!(": {anomaly} at the operation of line {line}"),
-        (Some(anomaly), None) => format!(": there was no fit place for {anomaly}"),
+        (Some(anomaly), None) => format!(": no operation was suitable for planting {anomaly}"),
         (None, _) => String::new(),
     };
     format!("{}{planted}", expected_verdict(generated.label))

@@ -28,34 +28,34 @@ use crate::{console, options, reports};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
-  duress hunt examples/atc-split-brain.yaml            until the first finding, at most a minute
-  duress hunt examples/paxos-crashes.yaml --seeds 20000
-  duress hunt examples/quorum-r1w1.yaml --keep-going --time 10s
-  duress hunt --target paxos --set target.reads=lease --also clock-jump,clock-rate
-  duress hunt --bug off-by-one-majority --nodes 4      is a planted bug found?
+  # Stop at the first violation, or after a minute
+  duress hunt examples/atc-split-brain.yaml
+  duress hunt examples/paxos-crashes.yaml --runs 20000
+  duress hunt examples/quorum-r1w1.yaml --keep-going --time-limit 10s
+  duress hunt --set target.reads=lease --also clock-jump,clock-rate
+  # Confirm that a planted bug is detected
+  duress hunt --bug off-by-one-majority --nodes 4
 
-Each seed draws from the scenario which faults there are, how often and how long, how the network
-behaves, and how many clients and keys there are. A finding is made as small as possible and kept
-as a *.repro.yaml file, for duress replay. Ctrl-C ends a hunt, which then reports what it has.
+Each seed varies the faults, their timing, the network, and the numbers of clients and keys. A failing run
+is shrunk and saved as a *.repro.yaml file for `duress replay`. Ctrl-C stops the hunt and reports the results
+so far. Add -v for coverage tables.
 
-Exit codes: 0 nothing was found; 1 something was: a broken promise, a node that panics, or a cluster
-that doesn't serve again within the bound though everything is healed (\"unavailable\"); 2 no run
-says anything, or it was interrupted before anything was found; 254 the harness failed; 255 usage or
-configuration error.";
+Exit codes: 0 no violation; 1 a guarantee was violated, a node panicked, or the cluster did not recover;
+2 no run was conclusive, or the hunt was interrupted without a finding; 254 harness failure; 255 usage error.";
 
 fn seeds(text: &str) -> Result<u64, String> {
-    text.parse().ok().filter(|seeds| *seeds > 0).ok_or_else(|| "it takes a whole number, 1 or more".into())
+    text.parse().ok().filter(|seeds| *seeds > 0).ok_or_else(|| "expected a whole number, 1 or more".into())
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct HuntArgs {
     #[command(flatten)]
     pub(crate) scenario_args: ScenarioArgs,
-    /// Number of seeds to run
-    #[arg(long, value_name = "N", value_parser = seeds)]
+    /// Number of runs, each with its own seed
+    #[arg(long = "runs", alias = "seeds", value_name = "N", value_parser = seeds)]
     pub(crate) seeds: Option<u64>,
-    /// Time limit [default: 60s, without --seeds]
-    #[arg(long, value_name = "DURATION")]
+    /// Time limit for the search [default: 60s, or none with --runs]
+    #[arg(long = "time-limit", alias = "time", value_name = "DURATION")]
     pub(crate) time: Option<String>,
     /// Number of threads [default: one per core]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=512))]
@@ -81,7 +81,7 @@ impl HuntArgs {
     fn options(&self) -> Result<HuntOptions, Failure> {
         Ok(HuntOptions {
             seeds: self.seeds,
-            time: self.time.as_ref().map(|text| duration("--time", text)).transpose()?,
+            time: self.time.as_ref().map(|text| duration("--time-limit", text)).transpose()?,
             jobs: self.jobs.map(usize::from),
             keep_going: self.keep_going,
             also: self.also.clone(),
@@ -108,16 +108,15 @@ pub(crate) fn hunt(args: &HuntArgs) -> Result<ExitCode, Failure> {
         }
     };
     print_line(describe(&scenario));
-    let extras: Vec<&str> = search_options.extras.kinds.iter().map(|extra| extra.name()).collect();
+    let extras: Vec<&str> = search_options.extras.kinds.iter().map(|extra| extra.standard_name()).collect();
     if !extras.is_empty() {
-        print_line(format!("also: {}", extras.join(", ")));
+        print_line(format!("Additional faults: {}", extras.join(", ")));
     }
-    print_line(format!(
-        "seeds from {} on {} threads; kept in {}\n",
-        search_options.base,
-        search_options.jobs,
-        directory.path().display()
-    ));
+    if !scenario_args.json {
+        println!("First seed: {}, threads: {}", search_options.base, search_options.jobs);
+        console::print_path("Run directory", directory.path());
+        println!();
+    }
     let mut spinner = None;
     let report = hunt.run(&progress, &mut |event| {
         if !scenario_args.json {
@@ -143,39 +142,39 @@ pub(crate) fn hunt(args: &HuntArgs) -> Result<ExitCode, Failure> {
             directory.report().is_file().then(|| directory.report()).map(|file| file.to_string_lossy().into_owned());
         console::json(Some(&scenario), &results);
     } else {
-        print_line(coverage::table(&report.coverage));
-        print_line(facts(&report.stats));
+        if console::options().verbose {
+            print_line(coverage::table(&report.coverage));
+            print_line(facts(&report.stats));
+        } else {
+            print_line(coverage::summary(&report.coverage));
+        }
         assumption_note.into_iter().for_each(print_line);
         print_line(report.conclusion());
         if let Some(file) = &report.undecided {
-            print_line(format!(
-                "\nthe first run that says nothing: {} replay {} --trace",
-                program::name(),
-                shell_path(file)
-            ));
+            print_line(format!("\nFirst inconclusive run: {} replay {} --trace", program::name(), shell_path(file)));
         }
         if !args.reports.no_report {
-            print_line(format!("\nthe whole story: {}", directory.report().display()));
+            console::print_path("\nReport", &directory.report());
         }
     }
-    let ci_report = outcome.told(scenario_args.scenario.as_deref(), &directory);
+    let ci_report = outcome.ci_report(scenario_args.scenario.as_deref(), &directory);
     Ok(reports::publish_with_exit_code(&args.reports, &[ci_report], report.verdict, scenario_args.json))
 }
 
 fn show_event(event: HuntEvent<'_>, progress: &Arc<HuntProgress>, spinner: &mut Option<live::Spinner>) {
     match event {
-        HuntEvent::RegressionFailed(seed, file) => println!("seed {seed} of {} still finds something", file.display()),
+        HuntEvent::RegressionFailed(seed, file) => println!("Regression seed {seed} in {} still fails", file.display()),
         HuntEvent::RegressionsPassed(count, file) => {
-            println!("{count} seeds of {} find nothing any more", file.display())
+            println!("{count} regression seeds in {} passed", file.display())
         }
         HuntEvent::SearchStarted => {
             *spinner = std::io::stderr().is_terminal().then(|| live::Spinner::start(progress.clone()))
         }
         HuntEvent::SearchEnded => *spinner = None,
-        HuntEvent::RegressionAdded(file) => println!("the seed is kept in {}", file.display()),
+        HuntEvent::RegressionAdded(file) => println!("Saved the seed to {}", file.display()),
         HuntEvent::Totals(stats) => println!("{}", summary(stats)),
         HuntEvent::Found(finding, runs) => {
-            println!("\n{}\n  replay: {}", finding.describe(runs), finding.replay(engine()))
+            println!("\n{}\n  Replay: {}", finding.describe(runs), finding.replay(engine()))
         }
     }
 }
@@ -184,7 +183,8 @@ fn summary(stats: &HuntSummary) -> String {
     let elapsed = stats.elapsed.as_secs_f64().max(0.001);
     let [ok, fail, info] = stats.operations.map(statistics::grouped);
     format!(
-        "{} runs in {elapsed:.1} s ({:.0}/s), {:.0} s simulated ({:.0} x real time), {:.1} M events/s\noperations: {ok} ok, {fail} failed, {info} unknown",
+        "{} runs in {elapsed:.1} s ({:.0}/s)\n{:.0} s simulated ({:.0} x real time), {:.1} M \
+         events/s\nOperations: {ok} ok, {fail} fail, {info} info (indeterminate)",
         statistics::grouped(stats.runs),
         stats.runs as f64 / elapsed,
         stats.simulated.as_secs_f64(),
@@ -239,7 +239,7 @@ fn results(report: &HuntReport, assumption: Option<&str>) -> json::HuntOutput {
 fn facts(stats: &HuntSummary) -> String {
     let fact = |(name, count): (&smol_str::SmolStr, &u64)| format!("{name} {} times", statistics::grouped(*count));
     let facts: Vec<String> = stats.facts.iter().map(fact).collect();
-    if facts.is_empty() { String::new() } else { format!("nodes stated: {}\n", facts.join(", ")) }
+    if facts.is_empty() { String::new() } else { format!("Events reported by nodes: {}\n", facts.join(", ")) }
 }
 
 /// The target's clock assumption, and whether this hunt's faults respected it.
@@ -249,12 +249,13 @@ fn assumption(scenario: &Scenario, extras: &ExtraFaults) -> Option<String> {
     let clock_faults: Vec<&str> = extras.excessive_clock_faults().into_iter().map(Kind::name).collect();
     Some(match clock_faults.is_empty() {
         false => format!(
-            "{} went beyond what the target assumes ({}, {drift} ppm): what is found then may be the price of that",
+            "Note: {} exceeded the target's clock assumption ({}, {drift} ppm), which may explain a violation.",
             clock_faults.join(" and "),
             facts.assumes
         ),
         true => format!(
-            "clocks kept to what the target assumes ({}, {drift} ppm), as far as the hunt chose them; --also clock-jump,clock-rate goes beyond",
+            "Note: generated clock faults stayed within the target's assumption ({}, {drift} ppm). To exceed \
+             it, add --also clock-jump,clock-rate.",
             facts.assumes
         ),
     })

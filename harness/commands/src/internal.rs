@@ -53,7 +53,7 @@ pub(crate) fn node(args: &InternalArgs) -> Result<ExitCode, Failure> {
     log();
     let config: NodeConfig = config(args)?;
     let adapter = engine().target(&config.target).and_then(|adapter| adapter.machines());
-    let adapter = adapter.ok_or_else(|| Failure::Usage(format!("there is no machine {:?}", config.target)))?;
+    let adapter = adapter.ok_or_else(|| Failure::Usage(format!("unknown state machine {:?}", config.target)))?;
     adapter.run_node(config, control(args)?).map_err(|e| Failure::infrastructure("the node failed", e))?;
     Ok(ExitCode::SUCCESS)
 }
@@ -87,8 +87,8 @@ fn with_program_adapter(
     run: impl FnOnce(&dyn ProgramAdapter, serde_json::Value, UnixStream) -> Result<(), String>,
 ) -> Result<ExitCode, Failure> {
     let (adapter, config) = program_adapter(args)?;
-    let control = control(args)?.ok_or_else(|| Failure::Usage("it needs --control-fd".into()))?;
-    run(adapter, config, control).map_err(|e| Failure::infrastructure("can't go on", e))?;
+    let control = control(args)?.ok_or_else(|| Failure::Usage("--control-fd is required".into()))?;
+    run(adapter, config, control).map_err(|e| Failure::infrastructure("the target adapter failed", e))?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -96,7 +96,7 @@ fn with_program_adapter(
 fn program_adapter(args: &InternalArgs) -> Result<(&'static dyn ProgramAdapter, serde_json::Value), Failure> {
     let (target, config): (String, serde_json::Value) = config(args)?;
     let adapter = engine().target(&target).and_then(|adapter| adapter.programs());
-    Ok((adapter.ok_or_else(|| Failure::Usage(format!("there are no programs {target:?}")))?, config))
+    Ok((adapter.ok_or_else(|| Failure::Usage(format!("unknown external target {target:?}")))?, config))
 }
 
 /// Provides one host to a remote controller.
@@ -116,7 +116,7 @@ pub(crate) fn machine() -> Result<ExitCode, Failure> {
 }
 
 pub(crate) fn serve_time() -> Result<ExitCode, Failure> {
-    duress_doctor::host::serve_time().map_err(|e| Failure::infrastructure("can't tell the time", e))?;
+    duress_doctor::host::serve_time().map_err(|e| Failure::infrastructure("cannot report the time", e))?;
     Ok(ExitCode::SUCCESS)
 }
 

@@ -3,13 +3,13 @@
 use std::process::ExitCode;
 
 use clap::Args;
+use clap::builder::PossibleValue;
 use duress_core::plugin::{Bug, Opt, PluginCatalog, docs};
 use duress_deploy_api::FaultFamily;
 use duress_engine::{Failure, SIM};
+use duress_fault::{Grudge, Kind, Selector};
+use duress_report::terminal;
 use serde_json::Value;
-use tabled::builder::Builder;
-use tabled::settings::peaker::Priority;
-use tabled::settings::{Style, Width};
 
 use crate::console;
 use crate::frontend::engine;
@@ -19,7 +19,7 @@ use crate::json;
 const READ_BACK: (&str, &str) = ("read-back", "every written key was read again after the faults were healed");
 /// The checker of node logs, which are not part of a history.
 const LOG_PATTERNS: (&str, &str) =
-    ("log-patterns", "no node's log tells of a crash or of damage; a finding beside the verdict");
+    ("log-patterns", "no node's log reports a crash or corruption; matches are reported separately from the verdict");
 
 /// The name and one-line description of every checker.
 fn checkers() -> impl Iterator<Item = (&'static str, &'static str)> {
@@ -32,15 +32,21 @@ pub(crate) const SECTIONS: [&str; 9] =
 
 /// The section of targets grouped by family.
 const SYSTEMS: &str = "systems";
-/// The section of `--world` values.
+/// The section of `--backend` values.
+const BACKENDS: &str = "backends";
+/// The released name of [`BACKENDS`], which keeps its own JSON key.
 const WORLDS: &str = "worlds";
 /// The sections that are listed only on request.
-const EXTRA_SECTIONS: [&str; 2] = [SYSTEMS, WORLDS];
+const EXTRA_SECTIONS: [&str; 3] = [SYSTEMS, BACKENDS, WORLDS];
+
+fn section_names() -> Vec<PossibleValue> {
+    SECTIONS.into_iter().chain(EXTRA_SECTIONS).map(|name| PossibleValue::new(name).hide(name == WORLDS)).collect()
+}
 
 #[derive(Debug, Args)]
 pub(crate) struct ListArgs {
     /// Show only this section
-    #[arg(value_name = "WHAT", value_parser = SECTIONS.into_iter().chain(EXTRA_SECTIONS).collect::<Vec<_>>())]
+    #[arg(value_name = "SECTION", value_parser = section_names())]
     pub(crate) what: Option<String>,
     /// Print the lists as JSON
     #[arg(long)]
@@ -66,7 +72,7 @@ pub(crate) fn list(args: &ListArgs) -> Result<ExitCode, Failure> {
     for section_name in sections {
         println!("{}\n", section(section_name, &plugins).text());
         let options = |kind: &str, name: &str, definitions| {
-            println!("{}\n", options(&format!("{kind}: {name}"), definitions).text())
+            println!("{}\n", options(&format!("the {name} {kind}"), definitions).text())
         };
         match section_name {
             "targets" if is_single_section => {
@@ -83,28 +89,19 @@ pub(crate) fn list(args: &ListArgs) -> Result<ExitCode, Failure> {
 
 /// Prints the models that a history can be checked against.
 pub(crate) fn models() {
-    const WIDTH: usize = 80;
-    println!("Models of histories (duress check PATH --model)");
-    let widest = engine().checkers().iter().map(|model| model.name().len()).max().unwrap_or_default() + 3;
-    for model in engine().checkers() {
-        print!(" {:<width$}", model.name(), width = widest - 1);
-        let mut at = widest;
-        for word in model.about().split(' ') {
-            if at + word.len() >= WIDTH {
-                print!("\n{:widest$}", "");
-                at = widest;
-            }
-            print!("{}{word}", if at == widest { "" } else { " " });
-            at += word.len() + usize::from(at != widest);
-        }
-        println!();
-    }
-    println!();
+    let rows = engine().checkers().iter().map(|model| [model.name().to_owned(), model.about().to_owned()]);
+    print_wrapped(&List::new("Consistency models (duress check PATH --model)", &["name", "about"], rows));
 }
 
 /// Prints the anomalies that can be planted in a generated history.
 pub(crate) fn anomalies() {
-    println!("{}\n", section("anomalies", &engine().definitions()).text());
+    print_wrapped(&section("anomalies", &engine().definitions()));
+}
+
+/// Prints a list for a command that does not otherwise wrap its output in a pipe.
+fn print_wrapped(list: &List) {
+    let options = terminal::Options { width: console::options().width.or(Some(console::WIDTH)), ..console::options() };
+    println!("{}\n", terminal::fold(&list.text(), options));
 }
 
 /// The description of a fault, selector, grudge, checker or model.
@@ -112,7 +109,7 @@ pub(crate) fn description(name: &str) -> Option<String> {
     let plugins = engine().definitions();
     let find_in = |section_name: &&str| {
         let list = section(section_name, &plugins);
-        let row = list.rows.into_iter().find(|row| row[0] == name)?;
+        let row = list.rows.iter().find(|row| row[0] == name || list.name(row) == name)?;
         Some(format!("{}: {}.", list.title.split(" (").next().unwrap_or_default(), row[1]))
     };
     ["faults", "selectors", "grudges", "checkers", "models"].iter().find_map(find_in)
@@ -126,6 +123,8 @@ struct List {
     /// The number of leading columns in text output.
     text_columns: usize,
     rows: Vec<Vec<String>>,
+    /// Maps a row's released name, which JSON keeps, to the standard spelling for text.
+    standard_name: fn(&str) -> Option<&'static str>,
 }
 
 impl List {
@@ -134,7 +133,13 @@ impl List {
         columns: &'static [&'static str; N],
         rows: impl Iterator<Item = [String; N]>,
     ) -> List {
-        List { title: title.into(), columns, text_columns: N, rows: rows.map(Vec::from).collect() }
+        List {
+            title: title.into(),
+            columns,
+            text_columns: N,
+            rows: rows.map(Vec::from).collect(),
+            standard_name: |_| None,
+        }
     }
 
     /// A list whose columns after the name and description appear only in JSON.
@@ -146,19 +151,20 @@ impl List {
         List { text_columns: 2, ..List::new(title, columns, rows) }
     }
 
-    /// Renders the list as text, wrapped to the terminal's width.
+    /// The first column of a row in text output.
+    fn name<'a>(&self, row: &'a [String]) -> &'a str {
+        (self.standard_name)(&row[0]).unwrap_or(&row[0])
+    }
+
+    /// Renders two aligned columns, with any further column on a line of its own. The console wraps long lines.
     fn text(&self) -> String {
-        let mut builder = Builder::default();
-        self.rows.iter().for_each(|row| builder.push_record(&row[..self.text_columns]));
-        let mut table = builder.build();
-        table.with(Style::blank());
-        if let Some(width) = console::options().width {
-            table.with(Width::wrap(width).priority(Priority::max(true)).keep_words(true));
+        let width = self.rows.iter().map(|row| self.name(row).chars().count()).max().unwrap_or_default();
+        let mut lines = vec![self.title.clone()];
+        for row in &self.rows {
+            lines.push(format!("  {:<width$}  {}", self.name(row), row[1]));
+            lines.extend(row[2..self.text_columns].iter().map(|cell| format!("      {cell}")));
         }
-        // The last column is padded, too, which in a pipe makes every line as long as the longest.
-        let table = table.to_string();
-        let lines = std::iter::once(&*self.title).chain(table.lines().map(str::trim_end));
-        lines.collect::<Vec<_>>().join("\n")
+        lines.iter().map(|line| line.trim_end()).collect::<Vec<_>>().join("\n")
     }
 
     fn json(&self) -> Value {
@@ -183,17 +189,18 @@ fn section(section_name: &str, plugins: &PluginCatalog<'_>) -> List {
             // Order families by their first target.
             let first = |family: &str| plugins.targets.iter().position(|target| target.family() == family);
             all.sort_by_key(|[family, ..]| first(family));
-            let title = "Systems by family (duress explain NAME tells more)";
+            let title = "Targets by family (see `duress explain NAME`)";
             List::new(title, &["family", "name", "about"], all.into_iter().map(|row| row.map(str::to_owned)))
         }
-        WORLDS => {
+        BACKENDS | WORLDS => {
             let real = engine().backends().iter().map(|backend| {
                 let [links, frames, processes, clocks, disks] =
                     FaultFamily::ALL.map(|family| backend.takes(family).to_owned());
                 [backend.name().to_owned(), backend.about().to_owned(), links, frames, processes, clocks, disks]
             });
-            let sim = [SIM, "state machines in virtual time", "", "", "", "", ""].map(str::to_owned);
-            let title = "Worlds (--world; docs/worlds.md)";
+            let sim = [SIM, "the deterministic simulator: state machines in virtual time", "", "", "", "", ""]
+                .map(str::to_owned);
+            let title = "Backends (--backend; see `duress explain backends`)";
             let columns = &["name", "about", "links", "frames", "processes", "clocks", "disks"];
             List::with_json_columns(title, columns, real.chain([sim]))
         }
@@ -202,7 +209,7 @@ fn section(section_name: &str, plugins: &PluginCatalog<'_>) -> List {
             List::new("Workloads (--workload)", NAMED, all.map(row))
         }
         "faults" => {
-            let all = duress_fault::Kind::ALL.iter().map(|(kind, description)| {
+            let all = Kind::ALL.iter().map(|(kind, description)| {
                 let families = duress_run::families_of(*kind);
                 let named =
                     |expand: fn(FaultFamily) -> String| families.iter().map(|one| expand(*one)).collect::<Vec<_>>();
@@ -210,21 +217,30 @@ fn section(section_name: &str, plugins: &PluginCatalog<'_>) -> List {
                 let shown = named(|one| duress_run::evidence_description(one).to_owned()).join("; ");
                 [kind.name().to_owned(), (*description).to_owned(), takes, shown]
             });
-            let title = "Faults (--faults and hunt --also, or faults: in a scenario)";
-            List::with_json_columns(title, &["name", "about", "takes", "shown_by"], all)
+            let title = "Faults (--faults, hunt --also, or `faults` in a scenario)";
+            List {
+                standard_name: |name| Kind::named(name).map(Kind::standard_name),
+                ..List::with_json_columns(title, &["name", "about", "takes", "shown_by"], all)
+            }
         }
         "grudges" => {
-            let all = duress_fault::Grudge::ALL.iter().map(|(grudge, description)| (grudge.name(), *description));
-            List::new("Grudges (which links a fault of links hits)", NAMED, all.map(row))
+            let all = Grudge::ALL.iter().map(|(grudge, description)| (grudge.name(), *description));
+            List {
+                standard_name: |name| Grudge::named(name).map(|grudge| grudge.standard_name()),
+                ..List::new("Grudges (the links that a network fault affects)", NAMED, all.map(row))
+            }
         }
         "selectors" => {
-            let all = duress_fault::Selector::ALL.iter().map(|(selector, description)| (selector.name(), *description));
-            List::new("Selectors (which hosts a fault of hosts hits)", NAMED, all.map(row))
+            let all = Selector::ALL.iter().map(|(selector, description)| (selector.name(), *description));
+            List {
+                standard_name: |name| Selector::named(name).map(|selector| selector.standard_name()),
+                ..List::new("Selectors (the hosts that a fault affects)", NAMED, all.map(row))
+            }
         }
-        "checkers" => List::new("Checkers", NAMED, checkers().map(row)),
+        "checkers" => List::new("Checkers (--checkers)", NAMED, checkers().map(row)),
         "models" => {
             let all = duress_catalog::all().map(|model| (model.name(), model.about()));
-            List::new("Models of histories (duress check PATH --model)", NAMED, all.map(row))
+            List::new("Consistency models (duress check PATH --model)", NAMED, all.map(row))
         }
         "anomalies" => {
             let expand = |model: &'static str| {
@@ -247,7 +263,7 @@ fn options(owner: &str, options: &[Opt]) -> List {
         [ToString::to_string(&path), format!("{allowed}{empty} [{default}]"), option.doc.replace('`', "")]
     };
     List::new(
-        format!("Options of {owner} [default]"),
+        format!("Options of {owner} (defaults in brackets)"),
         &["name", "is", "about"],
         docs::all(options).into_iter().map(row),
     )
@@ -266,7 +282,7 @@ fn bugs(plugins: &PluginCatalog<'_>) -> List {
         }
     }
     let rows = all.iter().map(|(bug, targets)| [bug.name.to_string(), targets.join(", "), bug.about.to_string()]);
-    let title = "Bugs that can be planted (--bug), to test the tester with; never there by default";
+    let title = "Planted bugs (--bug; for testing Duress itself, off by default)";
     List::new(title, &["name", "targets", "about"], rows)
 }
 
@@ -294,9 +310,9 @@ mod tests {
                 let scenario = match Scenario::from_options(&options, &plugins) {
                     Ok(scenario) => scenario,
                     // Not every target supports every workload.
-                    Err(error) if error.to_string().contains("does not serve") => continue,
-                    Err(error) if error.to_string().contains("target adds to a set") => continue,
-                    Err(error) if error.to_string().contains("idle workload would check nothing") => continue,
+                    Err(error) if error.to_string().contains("target does not support") => continue,
+                    Err(error) if error.to_string().contains("workload needs a counter") => continue,
+                    Err(error) if error.to_string().contains("idle workload has nothing to check") => continue,
                     Err(error) => panic!("{error}"),
                 };
                 pairs += 1;

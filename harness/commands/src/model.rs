@@ -21,19 +21,21 @@ use crate::json;
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
-  duress model primary-backup --set target.failover=timeout     a split brain in three steps
-  duress model paxos --nodes 2 --crashes 1                      every state, in a second
-  duress model paxos --bug accept-without-checking-promise --in-flight 1
-  duress model quorum --client write,read --client write        two clients, one after the other
-  duress model paxos --nodes 3 --max-states 500000 --time 2m
-  duress model primary-backup --explore 3000                    look around in a browser
+  # Find a split brain
+  duress model primary-backup --set target.failover=timeout
+  # Explore every state of two nodes with one crash
+  duress model paxos --nodes 2 --crashes 1
+  duress model quorum --client write,read --client write
+  duress model paxos --nodes 3 --max-states 500000 --time-limit 2m
+  # Browse the state space at http://127.0.0.1:3000
+  duress model primary-backup --explore 3000
 
-The machines are those that run as processes; stateright explores them breadth first, so that a
-counterexample is the shortest there is (with --threads 1). What is said holds up to the bounds, which
-are printed: messages may always be lost or late, everything else happens as often as is asked for.
+The stateright model checker explores the same state machines that real runs use. The search is breadth-first,
+so --jobs 1 gives a shortest counterexample. The result holds only within the printed bounds. Messages can
+always be lost or delayed; the options limit all other events.
 
-Exit codes: 0 every state within the bounds was reached and all is well; 1 a counterexample;
-2 bounded: not all states were reached; 255 usage error.";
+Exit codes: 0 no violation in any state within the bounds, 1 counterexample found, 2 incomplete search,
+255 usage error.";
 
 #[derive(Debug, Args)]
 pub(crate) struct ModelArgs {
@@ -95,10 +97,10 @@ pub(crate) struct ModelArgs {
     #[arg(long, value_name = "N", default_value_t = 3_000_000, value_parser = clap::value_parser!(u64).range(1..))]
     max_states: u64,
     /// Time limit
-    #[arg(long, value_name = "DURATION", default_value = "60s")]
+    #[arg(long = "time-limit", alias = "time", value_name = "DURATION", default_value = "60s")]
     time: String,
     /// Number of threads [default: one per core]
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=512))]
+    #[arg(long = "jobs", alias = "threads", value_name = "N", value_parser = clap::value_parser!(u16).range(1..=512))]
     threads: Option<u16>,
     /// Serve stateright's explorer at this address, or at this port of the loopback interface
     #[arg(long, value_name = "ADDR", value_parser = address, conflicts_with = "json")]
@@ -114,7 +116,7 @@ pub(crate) struct ModelArgs {
 fn address(text: &str) -> Result<SocketAddr, String> {
     let on = |ip: Ipv4Addr, port| SocketAddr::new(IpAddr::V4(ip), port);
     let port = text.parse().map(|port| on(Ipv4Addr::LOCALHOST, port));
-    port.or_else(|_| text.parse()).map_err(|_| "write a port, or an address such as 127.0.0.1:3000".into())
+    port.or_else(|_| text.parse()).map_err(|_| "expected a port, or an address such as 127.0.0.1:3000".into())
 }
 
 impl ModelArgs {
@@ -133,7 +135,7 @@ impl ModelArgs {
             cold: self.cold,
             clients: self.clients.clone(),
             max_states: usize::try_from(self.max_states).unwrap_or(usize::MAX),
-            time: duration("--time", &self.time)?,
+            time: duration("--time-limit", &self.time)?,
             threads: self.threads.map(usize::from),
         })
     }
@@ -144,11 +146,13 @@ pub(crate) fn model(args: &ModelArgs) -> Result<ExitCode, Failure> {
     let model = ModelCheck::new(engine(), &scenario, &args.options()?)?;
     let bounds = model.bounds().to_string();
     if let Some(addr) = args.explore {
-        model.serve(addr, &|addr| println!("explorer at http://{addr}/ (until interrupted)\n{bounds}"))?;
+        model.serve(addr, &|addr| {
+            println!("Serving the explorer at http://{addr}/ (Ctrl-C to stop)\nBounds: {bounds}")
+        })?;
         return Ok(ExitCode::SUCCESS);
     }
     if !args.json {
-        println!("{}\nup to: {bounds}\n", describe_target(&scenario));
+        println!("{}\nBounds: {bounds}\n", describe_target(&scenario));
     }
     let report = run_with_progress(model);
     if args.json {
@@ -156,7 +160,8 @@ pub(crate) fn model(args: &ModelArgs) -> Result<ExitCode, Failure> {
     } else {
         println!("{report}");
         if let Some(counterexample) = report.outcome.counterexample.as_ref().filter(|_| args.chart) {
-            print!("\n{}", chart(&scenario, counterexample));
+            println!();
+            console::print_unwrapped(chart(&scenario, counterexample).trim_end());
         }
     }
     Ok(exit::code_for(report.verdict))
@@ -194,7 +199,9 @@ fn run_with_progress(model: ModelCheck) -> ModelCheckReport {
         true => ProgressBar::new_spinner(),
         false => ProgressBar::hidden(),
     };
-    bar.set_style(ProgressStyle::with_template("{spinner} {msg}").unwrap_or_else(|_| ProgressStyle::default_spinner()));
+    bar.set_style(
+        ProgressStyle::with_template("{spinner} {wide_msg}").unwrap_or_else(|_| ProgressStyle::default_spinner()),
+    );
     let report = model.run(&mut |progress| {
         let ExplorationProgress { elapsed, unique_states, depth, .. } = progress;
         let rate = (unique_states as f64 / elapsed.as_secs_f64().max(1e-6)) as u64;

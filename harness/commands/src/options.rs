@@ -7,7 +7,7 @@ use duress_scenario::Scenario;
 use crate::args::{RunArgs, ScenarioArgs};
 use crate::frontend::engine;
 
-/// The scenario that the arguments describe, with a seed. `time` is the value of `--time`.
+/// The scenario that the arguments describe, with a seed. `time` is the value of `--duration`.
 pub(crate) fn scenario(args: &ScenarioArgs, time: Option<&str>) -> Result<Scenario, Failure> {
     duress_engine::scenario::load(engine(), args.scenario.as_deref(), &args.options(time))
 }
@@ -27,11 +27,11 @@ pub(crate) fn rerun_command(scenario: &Scenario, args: &RunArgs) -> String {
         ("--workload", &args.workload),
         ("--faults", &faults),
         ("--checkers", &checkers),
-        ("--time", time),
+        ("--duration", time),
         ("--nodes", &args.nodes),
         ("--concurrency", &args.concurrency),
         ("--rate", &args.rate),
-        ("--world", &world),
+        ("--backend", &world),
     ] {
         arguments.extend(value.as_ref().map(|value| format!("{flag} {}", shell_word(value))));
     }

@@ -18,6 +18,13 @@ use crate::frontend::engine;
 use crate::json;
 use crate::{backends, console};
 
+pub(crate) const EXAMPLES: &str = "\
+Examples:
+  # Replay a hunt's finding exactly, with every message
+  duress replay duress-runs/quorum-r1w1-hunt/latest --trace
+  # Try to reproduce a violation on real processes
+  duress replay linearizable.repro.yaml --backend local --runs 5";
+
 #[derive(Debug, Args)]
 pub(crate) struct ReplayArgs {
     /// A *.repro.yaml file, the directory of the hunt that found it, or a bundle
@@ -27,13 +34,13 @@ pub(crate) struct ReplayArgs {
     pub(crate) trace: bool,
     /// Use sim for an exact replay, or a backend such as local to inject the faults on a real cluster [default: sim, or
     /// the default backend for a bundle of a real run]
-    #[arg(long, value_name = "WORLD", value_parser = backends::worlds())]
+    #[arg(long = "backend", alias = "world", value_name = "NAME", value_parser = backends::worlds())]
     pub(crate) world: Option<String>,
     /// Allow a bundle's scenario to run arbitrary programs
     #[arg(long)]
     pub(crate) allow_programs: bool,
     /// Number of repetitions
-    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=10_000))]
+    #[arg(long = "runs", alias = "times", value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     pub(crate) times: u32,
     /// Multiply the times of a repro's faults by this factor on a real cluster, where a minimized schedule
     /// is too tight [default: 3]
@@ -44,7 +51,7 @@ pub(crate) struct ReplayArgs {
     #[arg(long, value_name = "DURATION")]
     pub(crate) search: Option<String>,
     /// Directory for real runs and new repro files
-    #[arg(long, value_name = "DIR", default_value = "duress-runs")]
+    #[arg(long = "runs-dir", alias = "out", value_name = "DIR", default_value = "duress-runs")]
     pub(crate) out: PathBuf,
     /// Print the result as JSON
     #[arg(long)]
@@ -59,7 +66,9 @@ impl ReplayArgs {
         match self.stretch {
             None | Some(1) => Ok(()),
             Some(_) => Err(Failure::Usage(
-                "--stretch applies only to a repro on a real cluster, as with --world local; this replay keeps the stored times".into(),
+                "--stretch applies only to a repro on a real cluster, as with --backend local; this replay \
+                 keeps the stored times"
+                    .into(),
             )),
         }
     }
@@ -105,21 +114,23 @@ fn replay_bundled_run(
 ) -> Result<ExitCode, Failure> {
     let world = match args.world.as_deref() {
         Some(SIM) => {
-            return Err(Failure::Usage("this was a run of real processes: leave out --world sim".into()));
+            return Err(Failure::Usage(
+                "the bundle holds a run on real processes, which cannot be simulated; remove --backend sim".into(),
+            ));
         }
         Some(world) => world,
         None => backends::default(),
     };
     let scenario = duress_bundle::restore(engine(), &args.file, scenario, args.allow_programs, &args.out)?;
     if !args.json && version != env!("CARGO_PKG_VERSION") {
-        println!("written by Duress {version}; this is {}", program::version());
+        println!("The bundle was written by Duress {version}; this is {}", program::version());
     }
     args.require_stored_times()?;
     let property = Property::stored(failed_checkers.first().map_or("linearizable", String::as_str), &scenario);
     let backend = real::backend(engine(), world)?;
     if !args.json {
         println!(
-            "{}\non a real cluster: the same is asked for; what happens is up to the machine\n",
+            "{}\nReplaying the same schedule on a real cluster; the outcome depends on timing.\n",
             describe(&scenario)
         );
     }
@@ -138,16 +149,16 @@ fn replay_on_backend(
     if !args.json {
         println!("{}", describe(&scenario));
         let times = match stretch {
-            1 => "at the file's times".to_owned(),
-            factor => format!("with {factor} times the file's times"),
+            1 => "the recorded fault times".to_owned(),
+            factor => format!("fault times multiplied by {factor}"),
         };
-        println!("on a real cluster: faults {times}, as many operations as go (the file's few seldom hit the moment)");
+        println!("Replaying on a real cluster under full load, with {times}.");
         println!();
     }
     repeat_and_report(backend, &scenario, &repro.property, args)
 }
 
-/// Runs a scenario `--times` times, and reports how many runs violated the property.
+/// Runs a scenario `--runs` times, and reports how many runs violated the property.
 fn repeat_and_report(
     backend: &dyn Backend,
     scenario: &Scenario,
@@ -158,7 +169,7 @@ fn repeat_and_report(
         return Err(Failure::Usage("--trace needs the simulator, and this replay runs on a real cluster".into()));
     }
     if args.search.is_some() {
-        return Err(Failure::Usage("--search needs the simulator; on a real cluster, use --times".into()));
+        return Err(Failure::Usage("--search needs the simulator; on a real cluster, use --runs".into()));
     }
     let mut runs = Vec::new();
     let mut finished = |number: u32, directory: &RunDir, outcome: &str| {

@@ -19,7 +19,7 @@ use duress_scenario::Scenario;
 
 use crate::args::RunArgs;
 use crate::frontend::engine;
-use crate::{options, report_files, reports};
+use crate::{console, options, report_files, reports};
 
 pub(crate) fn run(args: &RunArgs) -> Result<ExitCode, Failure> {
     report_files::begin(&args.reports, args.perfetto.as_deref());
@@ -30,7 +30,8 @@ pub(crate) fn run(args: &RunArgs) -> Result<ExitCode, Failure> {
     let scenario = options::scenario(scenario_args, args.time.as_deref())?;
     if args.stop_on_violation && online_checker::for_scenario(&scenario).is_none() {
         return Err(Failure::Usage(format!(
-            "--stop-on-violation can't follow {}: use --workload register, list-append, rw-register or write-skew",
+            "--stop-on-violation does not support the {} workload; use --workload register, list-append, \
+             rw-register or write-skew",
             scenario.workload.kind()
         )));
     }
@@ -89,11 +90,11 @@ fn announce(backend: &dyn Backend, scenario: &Scenario, directory: &Path, args: 
         println!("{}", capabilities(backend, scenario));
     }
     println!("{}", describe(scenario));
-    println!("kept in {}", directory.display());
+    console::print_path("Run directory", directory);
     if args.pcap {
-        println!("frames: {}", directory.join(RunDir::CAPTURE).display());
+        console::print_path("Packet capture", &directory.join(RunDir::CAPTURE));
     }
-    println!("again:  {}", options::rerun_command(scenario, args));
+    println!("Rerun: {}", options::rerun_command(scenario, args));
     println!();
 }
 
@@ -102,14 +103,14 @@ fn announce(backend: &dyn Backend, scenario: &Scenario, directory: &Path, args: 
 fn capabilities(backend: &dyn Backend, scenario: &Scenario) -> String {
     let schedule = scenario.schedule(Seed(scenario.seed.unwrap_or_default()));
     let kinds: BTreeSet<Kind> = schedule.faults().iter().map(|timed| timed.fault.kind()).collect();
-    let mut line = format!("world {}: can do all of this scenario", backend.name());
+    let mut line = format!("Backend {}: supports all faults of this scenario", backend.name());
     if !kinds.is_empty() {
-        line += &format!(" ({})", kinds.iter().map(|kind| kind.name()).collect::<Vec<_>>().join(", "));
+        line += &format!(" ({})", kinds.iter().map(|kind| kind.standard_name()).collect::<Vec<_>>().join(", "));
     }
     for family in FaultFamily::ALL {
         let needed = kinds.iter().any(|kind| duress_run::families_of(*kind).contains(&family));
         if !needed && backend.lacks(family, &scenario.hosts).is_some() {
-            line += &format!("; no faults of {family}");
+            line += &format!("; cannot inject faults into {family}");
         }
     }
     line

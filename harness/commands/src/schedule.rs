@@ -19,18 +19,18 @@ use crate::{console, options};
 pub(crate) const EXAMPLES: &str = "\
 Examples:
   duress schedule examples/paxos-crashes.yaml --seed 7
-  duress schedule --target quorum --faults partition,pause --time 60s
+  duress schedule --target quorum --faults partition,pause --duration 60s
   duress schedule examples/takeover-cut.yaml --json
 
-The same seed gives the same timetable in every run, in both worlds. Whom a selector such as
-`primary` means is decided at the moment of injection, and so is when a trigger fires.";
+A seed gives the same schedule on every backend. Triggers, and selectors such as `leader`, are resolved
+during the run.";
 
 #[derive(Debug, Args)]
 pub(crate) struct ScheduleArgs {
     #[command(flatten)]
     scenario_args: ScenarioArgs,
     /// Duration of the workload [default: 30s]
-    #[arg(long, value_name = "DURATION")]
+    #[arg(long = "duration", alias = "time", value_name = "DURATION")]
     time: Option<String>,
 }
 
@@ -64,13 +64,13 @@ fn rows(schedule: &Schedule) -> Vec<(&TimedFault, Option<Duration>)> {
 
 fn table(rows: &[(&TimedFault, Option<Duration>)]) -> String {
     let mut builder = Builder::default();
-    builder.push_record(["no.", "begins", "lasts", "fault"]);
+    builder.push_record(["#", "start", "duration", "fault"]);
     for (timed, earliest) in rows {
         builder.push_record([
             timed.number.to_string(),
             describe_start(timed, *earliest),
             rounded(timed.lasts),
-            timed.fault.to_string(),
+            format!("{:#}", timed.fault),
         ]);
     }
     terminal::rendered(builder, console::options())
@@ -82,9 +82,9 @@ fn describe_start(timed: &TimedFault, earliest: Option<Duration>) -> String {
     let delay = if timed.at.is_zero() { String::new() } else { format!(" + {}", rounded(timed.at)) };
     match (trigger, earliest) {
         (Trigger::Faults { .. }, Some(earliest)) => {
-            format!("{trigger}{delay} ({} at the earliest)", rounded(earliest))
+            format!("{trigger:#}{delay} ({} at the earliest)", rounded(earliest))
         }
-        _ => format!("{trigger}{delay}"),
+        _ => format!("{trigger:#}{delay}"),
     }
 }
 
@@ -94,10 +94,11 @@ fn describe_recovery(scenario: &Scenario) -> String {
     let bound = format_duration(scenario.limits.recovery);
     match (scenario.limits.heal, scenario.target.quorum()) {
         (Some(Heal::Quorum), Some(quorum)) => format!(
-            "at {time} {quorum} of {} nodes are healed, and must serve within {bound}; then everything is healed",
+            "At {time}, {quorum} of {} nodes are healed and must recover within {bound}. Then all faults are \
+             healed.",
             scenario.target.nodes()
         ),
-        _ => format!("at {time} everything is healed, and every node must serve again within {bound}"),
+        _ => format!("At {time}, all faults are healed. Every node must recover within {bound}."),
     }
 }
 

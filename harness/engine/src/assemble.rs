@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use duress_adapter::TargetAdapter;
 use duress_checker_api::{Checker, FilteredChecker, Run};
-use duress_core::history::{Op, Operation};
+use duress_core::history::{Function, Op, Operation};
 use duress_core::seed::Seed;
 use duress_fault::Kind;
 use duress_health::crashes::UnexpectedExits;
@@ -13,6 +13,7 @@ use duress_scenario::{Faults, Limits, Scenario};
 use duress_target_api::client::RetryPolicy;
 use duress_workload_api::{ConfiguredWorkload, Generator, WorkloadSize};
 
+use crate::steps::{self, StepGenerator};
 use crate::{Engine, Failure};
 
 /// Refuses a scenario that cannot be simulated, such as one with external programs.
@@ -22,8 +23,8 @@ pub fn require_simulatable(engine: &Engine, scenario: &Scenario) -> Result<(), F
         return require_supported(engine, scenario, &fault_kinds(scenario));
     }
     Err(Failure::Usage(format!(
-        "the nodes of an {} target are real programs, which the simulator can't run; use `duress run`, and other seeds \
-         (--seed) for other faults",
+        "the {} target runs real programs, which the simulator cannot run; use `duress run`, and vary --seed \
+         for other fault schedules",
         scenario.target.kind()
     )))
 }
@@ -76,12 +77,28 @@ pub(crate) fn policy(scenario: &Scenario) -> RetryPolicy {
 /// The scenario's workload with its options.
 pub(crate) fn workload(engine: &Engine, scenario: &Scenario) -> ConfiguredWorkload {
     // The scenario was parsed with this engine's plugins.
-    let workload = engine.workload(scenario.workload.kind()).expect("a workload of this binary");
+    let workload = engine.workload(scenario.workload.kind()).expect("the workload is registered");
     ConfiguredWorkload { workload, options: scenario.workload.options.clone() }
 }
 
 /// The scenario's operations, every choice drawn from the run's seed.
 pub(crate) fn generator(engine: &Engine, scenario: &Scenario, seed: Seed) -> Box<dyn Generator> {
+    if scenario.steps.is_empty() {
+        return workload_generator(engine, scenario, seed);
+    }
+    Box::new(StepGenerator::new(unpaced_generator(engine, scenario, seed), scenario))
+}
+
+/// The workload's operations without its rate limit.
+pub(crate) fn unpaced_generator(engine: &Engine, scenario: &Scenario, seed: Seed) -> Box<dyn Generator> {
+    let mut scenario = scenario.clone();
+    // A workload that requires a rate keeps the highest one.
+    scenario.workload.set_rate(Some(f64::MAX));
+    scenario.workload.set_rate(None);
+    workload_generator(engine, &scenario, seed)
+}
+
+fn workload_generator(engine: &Engine, scenario: &Scenario, seed: Seed) -> Box<dyn Generator> {
     let size = WorkloadSize {
         nodes: scenario.target.facts().serving_nodes().into(),
         concurrency: scenario.workload.concurrency().into(),
@@ -120,12 +137,24 @@ fn manual_workloads(engine: &Engine, scenario: &Scenario) -> Vec<(ConfiguredWork
     std::iter::once((own, taken)).chain(others).collect()
 }
 
+/// Whether an operation deletes a key. Histories record a deletion as a write of nil.
+pub(crate) fn is_deletion(op: &Op) -> bool {
+    op.f == Function::Write && op.key.is_some() && op.value.is_nil()
+}
+
 /// Refuses a manual operation that the target does not serve, or whose result could not be checked.
 pub fn validate_manual_op(engine: &Engine, scenario: &Scenario, op: &Op) -> Result<(), String> {
     let (function, facts) = (op.f.name(), scenario.target.facts());
+    if is_deletion(op) && !facts.serves("delete") {
+        return Err(format!(
+            "this {} target cannot delete keys; that requires a bundled key-value target, or an HTTP, Redis or SQL \
+             client with a `delete` operation under `target.client`",
+            scenario.target.kind()
+        ));
+    }
     if !facts.open && !facts.serves(function) {
         return Err(format!(
-            "{} does not serve `{function}`, only: {}",
+            "{} does not serve `{function}`; supported operations: {}",
             scenario.target.kind(),
             facts.functions.join(", ")
         ));
@@ -137,18 +166,17 @@ pub fn validate_manual_op(engine: &Engine, scenario: &Scenario, op: &Op) -> Resu
         return Ok(());
     }
     Err(format!(
-        "this cluster is up for the workload {}, whose operations can't be told from a register's when they are judged; \
-         `load start` has it carried out, and `up --workload register` starts a cluster for registers",
+        "this cluster runs the {} workload, whose checkers would misread manual register operations; run the \
+         workload with `load start`, or start a cluster with `up --workload register`",
         scenario.workload.kind()
     ))
 }
 
-/// The checkers of a long-running cluster: those of each of its [`manual_workloads`] that has operations in the history.
-fn manual_checkers(engine: &Engine, scenario: &Scenario, run: &Run<'_>) -> Vec<Box<dyn Checker>> {
+/// The checkers of a long-running cluster: those of each of its [`manual_workloads`] whose functions are used.
+fn manual_checkers(engine: &Engine, scenario: &Scenario, is_used: impl Fn(&[&str]) -> bool) -> Vec<Box<dyn Checker>> {
     let mut all: Vec<Box<dyn Checker>> = Vec::new();
     for (one, functions) in manual_workloads(engine, scenario) {
-        let matches = |operation: &Operation| functions.contains(&operation.op.f.name()) && !operation.op.is_probe();
-        if run.operations.iter().any(matches) {
+        if is_used(&functions) {
             let own = one.checkers_for(scenario.target.facts()).into_iter();
             all.extend(own.map(|checker| {
                 Box::new(FilteredChecker { judge: checker, functions: functions.clone() }) as Box<dyn Checker>
@@ -162,13 +190,23 @@ fn manual_checkers(engine: &Engine, scenario: &Scenario, run: &Run<'_>) -> Vec<B
 pub fn checkers(engine: &Engine, scenario: &Scenario, manual_run: Option<&Run<'_>>) -> Vec<Box<dyn Checker>> {
     let own = match &scenario.checkers {
         None => match manual_run {
-            Some(run) => manual_checkers(engine, scenario, run),
+            Some(run) => manual_checkers(engine, scenario, |functions| {
+                let matches = |one: &Operation| functions.contains(&one.op.name()) && !one.op.is_probe();
+                run.operations.iter().any(matches)
+            }),
+            None if scenario.has_scripted_operations() && scenario.workload.kind() != "register" => {
+                let own = scenario.workload.plugin.functions(&scenario.workload.options);
+                manual_checkers(engine, scenario, |functions| {
+                    functions.contains(&"write") || steps::has_load(scenario) && functions.starts_with(&own)
+                })
+            }
             None => workload(engine, scenario).checkers_for(scenario.target.facts()),
         },
         // The scenario was parsed with this engine's plugins.
-        Some(chosen) => {
-            chosen.iter().map(|one| engine.checker(one.name(), &one.options).expect("a registered checker")).collect()
-        }
+        Some(chosen) => chosen
+            .iter()
+            .map(|one| engine.checker(one.name(), &one.options).expect("the checker is registered"))
+            .collect(),
     };
     let mut checkers = duress_catalog::for_run(own, scenario.target.has_leader(), scenario.limits.min_ok);
     let Limits { min_available, max_latency, max_messages, .. } = scenario.limits;

@@ -25,7 +25,15 @@ pub struct RunResults {
     pub interrupted: bool,
 }
 
+/// The number of timings that start the facts of every real run.
+const ROUTINE_FACTS: usize = 4;
+
 impl RunResults {
+    /// The facts other than routine timings, such as unplanned exits and early stops.
+    pub fn notable_facts(&self) -> &[(String, String)] {
+        self.facts.get(ROUTINE_FACTS..).unwrap_or_default()
+    }
+
     /// The history in the form that checkers take. `None` if it is malformed.
     pub fn run(&self) -> Option<Run<'_>> {
         Run::new(&self.stored.events, self.stored.truncated).ok()
@@ -84,7 +92,7 @@ pub fn recorded(directory: &RunDir) -> Result<Option<RunResults>, Failure> {
 pub fn store(engine: &Engine, directory: &RunDir, results: &Results) {
     let text = serde_json::to_string_pretty(results).map_err(std::io::Error::from);
     if let Err(e) = text.and_then(|text| std::fs::write(directory.results(), text + "\n")) {
-        engine.warn(&format!("duress: the results are not kept: {}: {e}", directory.results().display()));
+        engine.warn(&format!("warning: cannot store the results in {}: {e}", directory.results().display()));
     }
 }
 
@@ -101,30 +109,34 @@ fn facts(directory: &RunDir) -> Vec<(String, String)> {
     let Ok(ended) = serde_json::from_str::<duress_run::RealRunSummary>(&text) else { return Vec::new() };
     let seconds = |d: std::time::Duration| format!("{:.2} s", d.as_secs_f64());
     let cores = |d: std::time::Duration| d.as_secs_f64() / ended.main.as_secs_f64().max(0.001);
-    let mut facts = vec![
+    let routine: [_; ROUTINE_FACTS] = [
         ("deployed in".to_string(), seconds(ended.deployed)),
-        ("serving after".to_string(), seconds(ended.serving)),
+        ("ready after".to_string(), seconds(ended.serving)),
         (
             "harness CPU".to_string(),
             format!("{:.2} cores, and {:.2} for the clients", cores(ended.harness_cpu), cores(ended.clients_cpu)),
         ),
         (
-            "all nodes answered".to_string(),
+            "all nodes recovered".to_string(),
             match ended.recovery {
-                Some(recovery) => format!("{} after everything was healed", seconds(recovery)),
-                None if ended.interrupted => "not waited for: the run was interrupted".to_string(),
+                Some(recovery) => format!("{} after all faults were healed", seconds(recovery)),
+                None if ended.interrupted => "not measured: the run was interrupted".to_string(),
                 None if !ended.away.is_empty() => {
-                    format!("not within `recovery` without {}, though the others are a quorum", ended.away.join(", "))
+                    format!(
+                        "not within `limits.recovery` without {}, although the other nodes form a quorum",
+                        ended.away.join(", ")
+                    )
                 }
-                None => "not within `recovery`, though everything was healed".to_string(),
+                None => "not within `limits.recovery` after all faults were healed".to_string(),
             },
         ),
     ];
+    let mut facts = Vec::from(routine);
     if let Some((frames, missed)) = ended.captured {
-        let left_out = if missed > 0 { format!(", and {missed} left out") } else { String::new() };
+        let left_out = if missed > 0 { format!(", {missed} dropped") } else { String::new() };
         facts.push(("frames captured".to_string(), format!("{frames}{left_out}")));
     }
-    facts.extend(ended.mishaps.iter().map(|description| ("not asked for".to_string(), description.clone())));
+    facts.extend(ended.mishaps.iter().map(|description| ("unplanned event".to_string(), description.clone())));
     if ended.interrupted {
         facts.push(("interrupted after".to_string(), seconds(ended.main)));
     }

@@ -75,7 +75,7 @@ impl Engine {
     /// The target of a scenario.
     pub fn target_of(&self, scenario: &Scenario) -> Result<&'static dyn TargetAdapter, Failure> {
         let name = scenario.target.kind();
-        self.target(name).ok_or_else(|| Failure::Usage(format!("a {name} target can't be run by this program")))
+        self.target(name).ok_or_else(|| Failure::Usage(format!("this binary does not include the {name} target")))
     }
 
     /// All workloads.

@@ -34,6 +34,7 @@ pub mod script;
 #[cfg(feature = "run")]
 pub mod signals;
 pub mod simulation;
+mod steps;
 
 pub use check::RunResults;
 pub use engine::Engine;

@@ -1,11 +1,13 @@
 //! The layout of a stored run: `<out>/<scenario>/<time>/`, with a `latest` link next to it.
 
+use std::fs::File;
 use std::io;
 #[cfg(unix)]
 use std::os::unix::fs::symlink;
 #[cfg(windows)]
 use std::os::windows::fs::symlink_dir as symlink;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::SystemTime;
 
 use duress_scenario::Scenario;
@@ -17,7 +19,17 @@ const LATEST: &str = "latest";
 
 /// The directory of one run.
 #[derive(Clone, Debug)]
-pub struct RunDir(PathBuf);
+pub struct RunDir {
+    path: PathBuf,
+    /// The lock of [`lock_active`], held by the command that created the directory.
+    _active: Option<Arc<File>>,
+}
+
+/// Takes a shared lock on a run directory, which lets `duress serve` distinguish a running command from a killed one.
+/// Returns `None` if the file system does not support that.
+pub(crate) fn lock_active(path: &Path) -> Option<File> {
+    File::open(path).ok().filter(|directory| directory.try_lock_shared().is_ok())
+}
 
 impl RunDir {
     /// Creates a run directory, named after the current time in UTC.
@@ -36,7 +48,7 @@ impl RunDir {
 
     /// Like [`RunDir::create`], but `latest` keeps pointing at the previous run until [`RunDir::make_latest`].
     pub fn create_unlinked(engine: &Engine, out: &Path, scenario: &str) -> Result<RunDir, Failure> {
-        let failed = |e| Failure::infrastructure(&format!("can't make a run directory in {}", out.display()), e);
+        let failed = |e| Failure::infrastructure(&format!("cannot create a run directory in {}", out.display()), e);
         let directory = RunDir::create_unique(out, scenario).map_err(failed)?;
         engine.frontend().directory_created(directory.path());
         Ok(directory)
@@ -44,9 +56,9 @@ impl RunDir {
 
     /// Points `latest` at this run. Some file systems have no symbolic links, so a failure is only a warning.
     pub fn make_latest(&self, engine: &Engine) {
-        let (Some(parent), Some(name)) = (self.0.parent(), self.0.file_name()) else { return };
+        let (Some(parent), Some(name)) = (self.path.parent(), self.path.file_name()) else { return };
         if let Err(error) = link_latest(parent, name.as_ref()) {
-            engine.warn(&format!("warning: can't point {} at the new run: {error}", parent.join(LATEST).display()));
+            engine.warn(&format!("warning: cannot point {} at the new run: {error}", parent.join(LATEST).display()));
         }
     }
 
@@ -64,20 +76,21 @@ impl RunDir {
             let name = if attempt == 0 { stamp.clone() } else { format!("{stamp}-{attempt}") };
             let path = parent.join(&name);
             match std::fs::create_dir(&path) {
-                Ok(()) => return Ok(RunDir(path)),
+                Ok(()) => return Ok(RunDir { _active: lock_active(&path).map(Arc::new), path }),
                 Err(e) if e.kind() == io::ErrorKind::AlreadyExists => {}
                 Err(e) => return Err(e),
             }
         }
-        Err(io::Error::other(format!("{} holds a thousand runs of this second", parent.display())))
+        Err(io::Error::other(format!("{} already has 1,000 runs with this timestamp", parent.display())))
     }
 
     /// Deletes a run that produced no result, and restores `latest`.
     pub fn discard(&self) {
         // Best effort: the caller is already reporting an error.
-        let _ = std::fs::remove_dir_all(&self.0);
-        let Some(parent) = self.0.parent() else { return };
-        if std::fs::read_link(parent.join(LATEST)).is_ok_and(|latest| Some(latest.as_os_str()) == self.0.file_name()) {
+        let _ = std::fs::remove_dir_all(&self.path);
+        let Some(parent) = self.path.parent() else { return };
+        if std::fs::read_link(parent.join(LATEST)).is_ok_and(|latest| Some(latest.as_os_str()) == self.path.file_name())
+        {
             let _ = match newest(parent) {
                 Some(last) => link_latest(parent, last.as_ref()),
                 None => std::fs::remove_file(parent.join(LATEST)),
@@ -91,47 +104,47 @@ impl RunDir {
         if !path.is_dir() {
             return Err(io::Error::new(io::ErrorKind::NotADirectory, "not a run directory"));
         }
-        Ok(RunDir(path))
+        Ok(RunDir { path, _active: None })
     }
 
     /// The absolute path.
     pub fn path(&self) -> &Path {
-        &self.0
+        &self.path
     }
 
     /// The scenario as it was run, with every default.
     pub fn scenario(&self) -> PathBuf {
-        self.0.join("scenario.yaml")
+        self.path.join("scenario.yaml")
     }
 
     /// The conformance script, if the run has one.
     pub fn script(&self) -> PathBuf {
-        self.0.join("run.script")
+        self.path.join("run.script")
     }
 
     /// The history.
     pub fn history(&self) -> PathBuf {
-        self.0.join("history.jsonl")
+        self.path.join("history.jsonl")
     }
 
     /// The log of manual actions on a long-running cluster.
     pub fn manual_log(&self) -> PathBuf {
-        self.0.join("by-hand.jsonl")
+        self.path.join("by-hand.jsonl")
     }
 
     /// The summary of a real run's execution.
     pub fn run_summary(&self) -> PathBuf {
-        self.0.join("run.json")
+        self.path.join("run.json")
     }
 
     /// The verdict and its reasons.
     pub fn results(&self) -> PathBuf {
-        self.0.join("results.json")
+        self.path.join("results.json")
     }
 
     /// The HTML report.
     pub fn report(&self) -> PathBuf {
-        self.0.join("report.html")
+        self.path.join("report.html")
     }
 
     /// Whether the run was simulated. Simulated runs have no harness log.
@@ -144,12 +157,12 @@ impl RunDir {
 
     /// The packet capture.
     pub fn capture(&self) -> PathBuf {
-        self.0.join(RunDir::CAPTURE)
+        self.path.join(RunDir::CAPTURE)
     }
 
     /// The harness's log.
     pub fn log(&self) -> PathBuf {
-        self.0.join("duress.log")
+        self.path.join("duress.log")
     }
 }
 

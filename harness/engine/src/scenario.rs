@@ -33,7 +33,7 @@ pub fn resolve(engine: &Engine, file: Option<&Path>, options: &Options) -> Resul
             return usage(error);
         }
         let replay = engine.frontend().command_line("replay", file);
-        Failure::Usage(format!("{name} is a finding, not a scenario: repeat it with `{replay}`"))
+        Failure::Usage(format!("{name} is a repro file, not a scenario; use `{replay}`"))
     })
 }
 
@@ -82,7 +82,7 @@ pub fn describe(scenario: &Scenario) -> String {
     let faults = match &scenario.faults {
         Faults::None => "no faults".to_string(),
         Faults::Planned(plan) => {
-            let kinds: Vec<_> = plan.kinds.iter().map(|kind| kind.name()).collect();
+            let kinds: Vec<_> = plan.kinds.iter().map(|kind| kind.standard_name()).collect();
             format!("faults: {}", kinds.join(", "))
         }
         Faults::Scripted(faults) => match faults.len() {
@@ -97,7 +97,7 @@ pub fn describe(scenario: &Scenario) -> String {
 pub fn describe_with(scenario: &Scenario, faults: &str) -> String {
     let bug = scenario.target.bug().map(|bug| format!("planted bug: {}. {}\n", bug.name, bug.about));
     format!(
-        "{}{}: {} {} {}, {} workload by {} processes on {} client hosts, {}, {}, seed {}",
+        "{}{}: {} {} {}, {} workload, {} clients on {}, {}, {}, seed {}",
         bug.unwrap_or_default(),
         scenario.name,
         scenario.target.nodes(),
@@ -105,7 +105,7 @@ pub fn describe_with(scenario: &Scenario, faults: &str) -> String {
         if scenario.target.nodes() == 1 { "node" } else { "nodes" },
         scenario.workload.kind(),
         scenario.workload.concurrency(),
-        scenario.clients,
+        if scenario.clients == 1 { "1 host".to_owned() } else { format!("{} hosts", scenario.clients) },
         faults,
         duress_scenario::format_duration(scenario.time),
         scenario.seed.unwrap_or_default(),

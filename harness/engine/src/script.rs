@@ -161,7 +161,7 @@ impl Script {
     pub fn parse(engine: &Engine, bytes: &[u8], file: &str) -> Result<Script, ScriptError> {
         let text = std::str::from_utf8(bytes).map_err(|_| ScriptError(format!("{file}: not UTF-8")))?;
         let (head, body, first) = split_sections(text).ok_or_else(|| {
-            ScriptError(format!("{file}: a script is a scenario, a line ---, and a line for each operation"))
+            ScriptError(format!("{file}: expected a scenario, a `---` line, and one line per operation"))
         })?;
         let mut scenario = Scenario::parse_bytes(head.as_bytes(), file, &[], &engine.definitions())
             .map_err(|e| ScriptError(e.to_string()))?;
@@ -219,7 +219,7 @@ impl Script {
         let (client, node) = self.process(process)?;
         let slot = self.slot(client, node).ok_or_else(|| {
             format!(
-                "{process}: with {} client hosts and {} nodes no process asks that node",
+                "{process}: with {} client hosts and {} nodes, no client process connects to that node",
                 self.clients(),
                 self.nodes()
             )
@@ -254,7 +254,11 @@ impl Script {
             .split_once('.')
             .and_then(|(client, node)| Some((number(client, 'c', self.clients())?, number(node, 'n', self.nodes())?)));
         pair.ok_or_else(|| {
-            format!("`{text}` is no process: c1.n1 to c{}.n{}, by client host and node", self.clients(), self.nodes())
+            format!(
+                "invalid process `{text}`; expected CLIENT.NODE, from c1.n1 to c{}.n{}",
+                self.clients(),
+                self.nodes()
+            )
         })
     }
 
@@ -283,7 +287,7 @@ fn split_sections(text: &str) -> Option<(String, String, usize)> {
 
 fn span(text: &str) -> Result<Duration, String> {
     let parsed = duration::parse(text).filter(|time| *time <= Duration::from_secs(3600));
-    parsed.ok_or_else(|| format!("`{text}` is no time; write 500ms or 2s, at most 1h"))
+    parsed.ok_or_else(|| format!("invalid time `{text}`; expected a duration such as 500ms or 2s, at most 1h"))
 }
 
 fn millis(text: &str) -> Result<u64, String> {
@@ -305,14 +309,14 @@ fn operation(tokens: &[&str]) -> Result<OpTemplate, String> {
         ["cas", key, from, to] => plain(RegisterOp::Cas { from: value(from), to: value(to) }.on(*key)),
         ["add", element] => match element.parse::<i64>() {
             Ok(element) => plain(Op::new(Function::Add, element)),
-            Err(_) => Err(format!("`{element}` is no whole number")),
+            Err(_) => Err(format!("`{element}` is not an integer")),
         },
         ["elements"] => plain(Op::new(Function::Read, Value::Nil)),
         ["acquire", lock, lease] => plain(LockOp::Acquire { lease_ms: millis(lease)? }.on(*lock)),
         ["renew", lock, lease] => Ok(OpTemplate::Renew { lock: lock.to_smolstr(), lease_ms: millis(lease)? }),
         ["release", lock] => Ok(OpTemplate::Release { lock: lock.to_smolstr() }),
         ["access", lock, work] => Ok(OpTemplate::Access { lock: lock.to_smolstr(), work_ms: millis(work)? }),
-        _ => Err(format!("`{}` is no operation", tokens.join(" "))),
+        _ => Err(format!("unknown operation `{}`", tokens.join(" "))),
     }
 }
 
@@ -328,13 +332,15 @@ fn expected(text: &str) -> Result<Expected, String> {
     let (outcome, result) = match tokens[..] {
         [outcome] => (outcome, None),
         [outcome, result] => (outcome, Some(result.to_owned())),
-        _ => return Err(format!("`{}`: expected is `ok`, `fail` or `info`, and perhaps one word more", text.trim())),
+        _ => {
+            return Err(format!("`{}`: expected `ok`, `fail` or `info`, optionally followed by one word", text.trim()));
+        }
     };
     let outcome = match outcome {
         "ok" => Outcome::Ok,
         "fail" => Outcome::Fail,
         "info" => Outcome::Info,
-        other => return Err(format!("`{other}`: expected is `ok`, `fail` or `info`")),
+        other => return Err(format!("`{other}`: expected `ok`, `fail` or `info`")),
     };
     Ok(Expected { outcome, result, by })
 }

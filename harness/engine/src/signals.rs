@@ -50,7 +50,7 @@ fn hangup_is_ignored() -> bool {
 
 /// Spawns a thread that calls `on_signal` for each signal, with the number received so far.
 pub fn watch(mut on_signal: impl FnMut(u32) + Send + 'static) -> Result<(), Failure> {
-    let failure = |e| Failure::infrastructure("can't handle signals", e);
+    let failure = |e| Failure::infrastructure("cannot handle signals", e);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(failure)?;
     let mut signals = {
         let _inside = runtime.enter();

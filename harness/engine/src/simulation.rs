@@ -54,7 +54,7 @@ impl SimRunner {
                 .engine
                 .target(target.kind())
                 .and_then(TargetAdapter::machines)
-                .expect("a target that can be simulated");
+                .expect("the target supports simulation");
             adapter.simulated()
         });
         let nodes = machines.fleet(target.options(), case.seed().derive("target").0, clients);
@@ -72,7 +72,7 @@ impl SimRunner {
 /// The operations of a case.
 fn operations<'a>(engine: &Engine, case: &'a Case) -> FilteredGenerator<'a, Box<dyn Generator>> {
     let generator = assemble::generator(engine, &case.scenario, case.seed());
-    FilteredGenerator::new(generator, &case.operations, case.scenario.workload.concurrency().into())
+    FilteredGenerator::new(generator, &case.operations, case.scenario.slots())
 }
 
 /// Simulates a case with a custom generator.
@@ -101,8 +101,8 @@ fn step(nodes: &[Host], at: Time, event: SimEvent<'_>) -> TraceStep {
         SimEvent::Lost { from, to, messages } => TraceEvent::Lost { from: name(from), to: name(to), messages },
         SimEvent::Timer { node, timer } => local(node, format!("timer {timer:?}")),
         SimEvent::Synced { node, through } => local(node, format!("has synced up to {through}")),
-        SimEvent::Request { node, request } => local(node, format!("is asked {}", format_message(request))),
-        SimEvent::Answer { node, response } => local(node, format!("answers {}", format_message(response))),
+        SimEvent::Request { node, request } => local(node, format!("request {}", format_message(request))),
+        SimEvent::Answer { node, response } => local(node, format!("response {}", format_message(response))),
         SimEvent::Down { node } => local(node, "is down".into()),
     };
     TraceStep { at, event }
@@ -146,7 +146,7 @@ fn applies_in_hunts(checker: &dyn Checker) -> bool {
 pub(crate) fn write_history(path: &Path, events: &[Event]) -> Result<(), Failure> {
     let mut history = Vec::new();
     for event in events {
-        jsonl::write(event, &mut history).map_err(|e| Failure::infrastructure("can't write the history", e))?;
+        jsonl::write(event, &mut history).map_err(|e| Failure::infrastructure("cannot write the history", e))?;
     }
     write(path, &history)
 }
@@ -154,5 +154,5 @@ pub(crate) fn write_history(path: &Path, events: &[Event]) -> Result<(), Failure
 /// Writes a run's history and trace hash into its directory.
 pub fn store(run: &SimRun, directory: &RunDir) -> Result<(), Failure> {
     write_history(&directory.history(), &run.events)?;
-    trace::store(run, directory).map_err(|e| Failure::infrastructure("can't write the trace hash", e))
+    trace::store(run, directory).map_err(|e| Failure::infrastructure("cannot write the trace hash", e))
 }

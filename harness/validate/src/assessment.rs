@@ -79,11 +79,13 @@ pub fn assess(
     let safety = if by_rule.is_some() { SafetyVerdict::Unsafe } else { safety };
     let runs: u64 = completed.iter().map(|trial| trial.hunt_result.runs).sum();
     let summary = match (safety, completed.iter().flat_map(|trial| &trial.findings).next(), by_rule) {
-        (SafetyVerdict::Safe, ..) => format!("SAFE, as far as {} runs can tell.", statistics::grouped(runs)),
+        (SafetyVerdict::Safe, ..) => format!("SAFE: no violation in {} simulated runs.", statistics::grouped(runs)),
         (SafetyVerdict::Unknown, ..) if completed.iter().any(|trial| trial.hunt_result.interrupted) => {
-            format!("UNKNOWN: it was interrupted after {} runs.", statistics::grouped(runs))
+            format!("UNKNOWN: interrupted after {} runs.", statistics::grouped(runs))
         }
-        (SafetyVerdict::Unknown, ..) => "UNKNOWN: no run says anything.".into(),
+        (SafetyVerdict::Unknown, ..) => {
+            "UNKNOWN: a workload had no conclusive run, or an objective could not be measured.".into()
+        }
         (_, Some(found), _) => format!("{}: {}", safety.label().to_uppercase(), found.summary()),
         (.., None) if model_result.as_ref().is_some_and(|model_result| model_result.violated) => {
             format!(
@@ -95,7 +97,7 @@ pub fn assess(
             let level = levels.iter().find(|level| level.met == Some(false));
             format!(
                 "UNSAFE: {}",
-                level.map_or_else(String::new, |level| format!("{} is not kept: {}.", level.level, level.summary))
+                level.map_or_else(String::new, |level| format!("{} is not met: {}.", level.level, level.summary))
             )
         }
         (.., rule) => format!("UNSAFE: {}.", rule.unwrap_or_default()),

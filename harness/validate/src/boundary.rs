@@ -70,7 +70,9 @@ pub fn search(
 ) -> Result<Boundary, Failure> {
     let parts = spec.split_once('=').and_then(|(key, range)| Some((key, Range::parse(range)?)));
     let Some((key, range)) = parts.filter(|(_, range)| range.from < range.to) else {
-        return Err(Failure::Usage(format!("--minimize {spec}: say KEY=FROM..TO, such as target.lease=50ms..2s")));
+        return Err(Failure::Usage(format!(
+            "--minimize {spec}: expected KEY=FROM..TO with FROM below TO, such as target.lease=50ms..2s"
+        )));
     };
     let load_with = |value: i128| load(vec![format!("{key}={}", range.format_value(value))]);
     let mut tried: Vec<(i128, Trial)> = Vec::new();
@@ -80,9 +82,10 @@ pub fn search(
         on_trial(key, &range.format_value(value), safety);
         tried.push((value, trial));
         match safety {
-            SafetyVerdict::Unknown => {
-                Err(Failure::Interrupted(format!("{key}={} can't be told", range.format_value(value))))
-            }
+            SafetyVerdict::Unknown => Err(Failure::Interrupted(format!(
+                "the runs with {key}={} were inconclusive",
+                range.format_value(value)
+            ))),
             safety => Ok(safety == SafetyVerdict::Safe),
         }
     };
@@ -104,7 +107,7 @@ pub fn search(
         _ => {
             let side = if ends.0 { "largest" } else { "smallest" };
             let found = format!("The {side} safe {key} is {}", range.format_value(safe));
-            (SafetyVerdict::Safe, format!("{found}; at {} it breaks.", range.format_value(unsafe_value)))
+            (SafetyVerdict::Safe, format!("{found}; {} is unsafe.", range.format_value(unsafe_value)))
         }
     };
     let scenario = load_with(unsafe_value)?;

@@ -48,7 +48,8 @@ pub fn classify(engine: &Engine, file: Option<&Path>, options: &Options) -> Resu
     if !["read", "write"].iter().all(|function| target.facts().serves(function)) {
         let kind = target.kind();
         return Err(Failure::Usage(format!(
-            "{kind} serves neither reads nor writes, by which a target is classified; paxos, quorum and primary-backup do"
+            "cannot classify {kind}: the target must support reads and writes, as paxos, quorum and \
+             primary-backup do"
         )));
     }
     let seed = options.seed.clone().unwrap_or_else(|| scenario::fresh_seed().to_string());

@@ -41,8 +41,10 @@ type MetricRow = (&'static str, &'static str, fn(&RunMetrics) -> f64);
 type RunSample = (RunMetrics, bool);
 
 /// Simulates each scenario `runs` times. Both must support simulation and have the same seed.
-pub fn compare(engine: &Engine, a: &Scenario, b: &Scenario, runs: u16) -> Comparison {
-    let (a, b) = (sample_runs(engine, a, runs), sample_runs(engine, b, runs));
+///
+/// `on_run` is called from worker threads after each run.
+pub fn compare(engine: &Engine, a: &Scenario, b: &Scenario, runs: u16, on_run: &(dyn Fn() + Sync)) -> Comparison {
+    let (a, b) = (sample_runs(engine, a, runs, on_run), sample_runs(engine, b, runs, on_run));
     let rows: [MetricRow; 4] = [
         ("read, median", "ms", |run_metrics| run_metrics.read_ms),
         ("write, median", "ms", |run_metrics| run_metrics.write_ms),
@@ -63,7 +65,7 @@ pub fn compare(engine: &Engine, a: &Scenario, b: &Scenario, runs: u16) -> Compar
 }
 
 /// Simulates a scenario once for each seed.
-fn sample_runs(engine: &Engine, scenario: &Scenario, runs: u16) -> Vec<RunSample> {
+fn sample_runs(engine: &Engine, scenario: &Scenario, runs: u16, on_run: &(dyn Fn() + Sync)) -> Vec<RunSample> {
     let base = scenario.seed.unwrap_or_default();
     let simulate_one = |simulator: &mut Box<dyn duress_hunt::CaseRunner>, number: u16| {
         let scenario = Scenario { seed: Some(base.wrapping_add(number.into())), ..scenario.clone() };
@@ -71,6 +73,7 @@ fn sample_runs(engine: &Engine, scenario: &Scenario, runs: u16) -> Vec<RunSample
         let checked = check_run(&run, &simulator.checkers(&scenario), &BUDGET);
         let sample = (RunMetrics::from_run(&run), !checked.violations.is_empty());
         simulator.recycle(run);
+        on_run();
         sample
     };
     (0..runs).into_par_iter().map_init(|| simulator(engine), simulate_one).collect()

@@ -21,22 +21,24 @@ pub(crate) fn rules(scenario: &Scenario) -> Vec<Rule> {
         rule(
             unfenced,
             Rule::breaks(
-                "locks are not fenced, so whoever held one may still act when another has it",
-                "a client that stands still doesn't notice that its lease is over, and nobody else can tell",
+                "locks have no fencing tokens, so a former holder can still write after another client \
+                 acquires the lock",
+                "a paused client cannot notice that its lease has expired, and the resource cannot reject its \
+                 writes",
             ),
         ),
         rule(
             short_timeout,
             Rule::costs(
-                "a node is taken for dead after less than 200 ms of silence, so one lost packet can be enough",
-                "TCP repeats what was lost after 200 ms at the soonest",
+                "the failure timeout is below 200 ms, so one lost packet can trigger a failover",
+                "TCP's minimum retransmission timeout is 200 ms",
             ),
         ),
         rule(
             drifts,
             Rule::breaks(
-                "this machine's clock alone is further off than the bound on what clocks may differ",
-                "what rests on a bound holds while it does",
+                "this machine's clock drift exceeds the target's configured bound",
+                "leases are safe only while clock drift stays within the bound",
             ),
         ),
     ]

@@ -63,12 +63,12 @@ impl Cell {
 /// Parses the axes of a matrix, and refuses one with too many cells.
 pub fn parse(axes: &[String]) -> Result<Vec<Axis>, Failure> {
     let invalid = |text: &String| {
-        Failure::Usage(format!("--matrix {text}: say OPTION=FROM..TO or OPTION=ONE|OTHER, such as read_quorum=1..3"))
+        Failure::Usage(format!("--matrix {text}: expected OPTION=FROM..TO or OPTION=A|B, such as read_quorum=1..3"))
     };
     let axes = axes.iter().map(|text| Axis::parse(text).ok_or_else(|| invalid(text))).collect::<Result<Vec<_>, _>>()?;
     let count = cell_count(&axes);
     if count > MAX_CELLS {
-        return Err(Failure::Usage(format!("--matrix has {count} settings; at most {MAX_CELLS} are tried")));
+        return Err(Failure::Usage(format!("--matrix has {count} combinations; the limit is {MAX_CELLS}")));
     }
     Ok(axes)
 }

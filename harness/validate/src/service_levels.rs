@@ -45,7 +45,8 @@ pub struct LevelMeasurement {
 
 /// Parses a service level from the command line.
 pub fn level(text: &str) -> Result<ServiceLevelObjective, String> {
-    let invalid = || "say availability >= 99.9%, p99 < 300ms or recovery < 5s".to_owned();
+    let invalid =
+        || "expected an objective such as 'availability >= 99.9%', 'p99 < 300ms' or 'recovery < 5s'".to_owned();
     let at = text.find(['<', '>', '≥', '≤']).ok_or_else(invalid)?;
     let (name, bound) = (text[..at].trim(), text[at..].trim_start_matches(['<', '>', '=', '≥', '≤']).trim());
     let max = || duress_core::plugin::duration::read(bound).map_err(|e| format!("{bound}: {e}"));
@@ -69,7 +70,7 @@ pub fn level(text: &str) -> Result<ServiceLevelObjective, String> {
 pub fn share(text: &str) -> Result<f64, String> {
     let percent: Option<f64> = text.strip_suffix('%').and_then(|number| number.trim().parse().ok());
     let percent = percent.filter(|percent| *percent > 0.0 && *percent <= 100.0);
-    percent.map(|percent| percent / 100.0).ok_or_else(|| format!("{text}: say a share such as 99.9%"))
+    percent.map(|percent| percent / 100.0).ok_or_else(|| format!("{text}: expected a percentage such as 99.9%"))
 }
 
 /// The measurements from one run.
@@ -132,18 +133,15 @@ impl ServiceLevelObjective {
             Objective::Availability(min) => {
                 let known: Vec<f64> = samples.iter().filter_map(|run| run.availability).collect();
                 if known.is_empty() {
-                    return measurement(None, "no run tells how long it was available".into());
+                    return measurement(None, "no run measured availability".into());
                 }
                 let own = known.iter().sum::<f64>() / known.len() as f64;
                 let combined = needs.iter().fold(own, |share, other| share * other);
                 let with = match needs.len() {
                     0 => String::new(),
-                    n => format!(", and with the {n} that it needs {:.3} %", combined * 100.0),
+                    n => format!(", {:.3} % including dependencies ({n})", combined * 100.0),
                 };
-                measurement(
-                    Some(combined + 1e-9 >= min),
-                    format!("{:.3} % of the time under these faults{with}", own * 100.0),
-                )
+                measurement(Some(combined + 1e-9 >= min), format!("{:.3} % available{with}", own * 100.0))
             }
             Objective::Latency { percent, max } => {
                 let mut all: Vec<u64> = samples.iter().flat_map(|run| run.latencies.iter().copied()).collect();
@@ -151,7 +149,7 @@ impl ServiceLevelObjective {
                 // The percentile is meaningful only if at least one sample lies above it.
                 let beyond = (all.len() as f64 * (100.0 - percent) / 100.0 + 1e-6) as usize;
                 if beyond == 0 {
-                    return measurement(None, format!("{} operations are too few to tell", all.len()));
+                    return measurement(None, format!("{} operations are too few for this percentile", all.len()));
                 }
                 let latency = all[all.len() - 1 - beyond.min(all.len() - 1)];
                 measurement(
@@ -162,12 +160,12 @@ impl ServiceLevelObjective {
             Objective::Recovery(max) => {
                 let all: Vec<Option<u64>> = samples.iter().flat_map(|run| run.recoveries.iter().copied()).collect();
                 match all.iter().copied().collect::<Option<Vec<u64>>>().map(|all| all.into_iter().max()) {
-                    Some(None) => measurement(None, "nothing was healed".into()),
+                    Some(None) => measurement(None, "not measured: no fault was healed".into()),
                     Some(Some(worst)) => measurement(
                         Some(u128::from(worst) < max.as_nanos()),
-                        format!("{} at most, of {} heals", ms(worst), all.len()),
+                        format!("{} in the worst of {} recoveries", ms(worst), all.len()),
                     ),
-                    None => measurement(Some(false), "after some heal nothing succeeded any more".into()),
+                    None => measurement(Some(false), "no operation succeeded after a fault was healed".into()),
                 }
             }
         }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use duress_checker_api::Verdict;
 use duress_engine::hunt::Finding;
@@ -58,6 +58,8 @@ pub struct TrialRunner {
     pub time: Duration,
     /// The counters and the stop flag that all hunts share.
     pub progress: Arc<HuntProgress>,
+    /// The start of the validation.
+    pub started: Instant,
 }
 
 /// The result of one trial.
@@ -89,7 +91,7 @@ impl TrialRunner {
     /// Hunts a scenario. With `keep_going`, the hunt continues after its first finding.
     pub(crate) fn run(&self, scenario: &Scenario, name: &str, keep_going: bool) -> Result<Trial, Failure> {
         if self.progress.stop.load(Ordering::Relaxed) {
-            return Err(Failure::Interrupted("the validation was ended before it knew".into()));
+            return Err(Failure::Interrupted("the validation was interrupted before it had a verdict".into()));
         }
         // Reset the shared counter, which the hunt uses to decide when to stop.
         self.progress.findings.store(0, Ordering::Relaxed);
@@ -108,7 +110,7 @@ impl TrialRunner {
             )));
         }
         let folder = self.directory.path().join(name);
-        let failed = |e| Failure::infrastructure(&format!("can't make {}", folder.display()), e);
+        let failed = |e| Failure::infrastructure(&format!("cannot create {}", folder.display()), e);
         std::fs::create_dir_all(&folder).map_err(failed)?;
         let folder = RunDir::open(&folder).map_err(failed)?;
         let shrink = SHRINK_BUDGET.min(self.time);
@@ -148,12 +150,12 @@ impl Trial {
             let found = self.findings.iter().find(|finding| finding.property.name() == name);
             let summary = match found {
                 Some(finding) => finding.summary(),
-                None if checked == 0 => "no run says anything".into(),
+                None if checked == 0 => "no run was conclusive".into(),
                 None => statistics::describe(0, checked),
             };
             // This property is named after its failure, so a pass needs an explanation.
             let served = name == Property::Unavailable.name() && found.is_none() && checked > 0;
-            let summary = if served { format!("never: everybody served again; {summary}") } else { summary };
+            let summary = if served { format!("the cluster always recovered; {summary}") } else { summary };
             PropertyResult {
                 name,
                 held: if found.is_some() { Some(false) } else { (checked > 0).then_some(true) },

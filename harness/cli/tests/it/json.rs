@@ -205,14 +205,14 @@ fn bisect_finds_the_first_bad_commit() {
     let requested = ["suite", "suite.yaml", "--json", "--out", "runs", "--bisect", "HEAD~6", "HEAD"];
     let (code, json) = run_json(folder.path(), &[&requested[..], &build].concat());
     assert_matches_schema(&json);
-    assert_eq!((code, &json["first_bad"]["subject"]), (Some(2), &Value::Null), "change 2 might be it: {json:#}");
+    assert_eq!((code, &json["first_bad"]["subject"]), (Some(2), &Value::Null), "change 2 may be the first bad commit: {json:#}");
     write("builds", "yes");
     let anyway = ["--", "cp", "program.yaml", "made.yaml"];
     let (code, json) = run_json(folder.path(), &[&requested[..], &anyway].concat());
     assert_matches_schema(&json);
     assert_eq!((code, &json["first_bad"]["subject"]), (Some(0), &"change 3".into()), "{json:#}");
-    assert!(!folder.path().join("runs/suite-bisect/latest/tree").exists(), "the work tree is gone");
+    assert!(!folder.path().join("runs/suite-bisect/latest/tree").exists(), "the work tree must be removed");
     let (code, json) = run_json(folder.path(), &[&requested[..6], &["HEAD", "HEAD~6"], &anyway[..]].concat());
     assert_matches_schema(&json);
-    assert_eq!(code, Some(255), "the good one is bad: {json}");
+    assert_eq!(code, Some(255), "a failing good commit is a usage error: {json}");
 }

@@ -1,5 +1,7 @@
 //! Output handling: closed pipes, full disks, JSON, errors and the version.
 
+mod text;
+
 use std::ffi::OsStr;
 use std::fs::File;
 use std::os::unix::ffi::OsStrExt;
@@ -41,13 +43,13 @@ fn reports_write_errors() {
     let out = folder.path().to_str().unwrap();
     for args in [
         &["list"][..],
-        &["run", "--world", "sim", "--seed", "1", "--json", "--out", out],
-        &["run", "--world", "sim", "--seed", "1", "--out", out],
+        &["run", "--backend", "sim", "--seed", "1", "--json", "--runs-dir", out],
+        &["run", "--backend", "sim", "--seed", "1", "--runs-dir", out],
     ] {
         let output = to_full_disk(args);
         let text = lossy_text(&output.stderr);
         assert_eq!(output.status.code(), Some(254), "{args:?}: {text}");
-        assert!(text.contains("standard output can't be written"), "{args:?}: {text}");
+        assert!(text.contains("cannot write to standard output"), "{args:?}: {text}");
     }
 }
 
@@ -59,8 +61,8 @@ fn json_names_the_command_and_version() {
         (&["list", "--json"][..], false),
         (&["cleanup", "--dry-run", "--json"], false),
         (&["schedule", "--seed", "7", "--json"], true),
-        (&["run", "--world", "sim", "--seed", "7", "--json", "--out", out], true),
-        (&["hunt", "--seed", "7", "--seeds", "5", "--json", "--out", out], true),
+        (&["run", "--backend", "sim", "--seed", "7", "--json", "--runs-dir", out], true),
+        (&["hunt", "--seed", "7", "--runs", "5", "--json", "--runs-dir", out], true),
         (&["check", "examples/../checkers/tests/none.edn", "--json"], false),
     ] {
         let output = duress(args).output().unwrap();
@@ -100,12 +102,12 @@ fn usage_errors_follow_the_output_format() {
         "examples/quorum-r1w1.yaml",
         "--seed",
         "1",
-        "--seeds",
+        "--runs",
         "2000",
         "--shrink",
         "1s",
         "--json",
-        "--out",
+        "--runs-dir",
         out,
     ];
     let found: Value = serde_json::from_slice(&duress(&hunt).output().unwrap().stdout).unwrap();
@@ -170,13 +172,13 @@ fn commands_work_in_a_directory_whose_name_is_not_utf8() {
         ("check @/h.edn --html @/h.html --junit @/h.xml --sarif @/h.sarif --markdown @/h.md", 1),
         ("convert @/h.edn @/h.json --to json", 0),
         ("reduce @/h.edn -o @/small.edn", 1),
-        ("run @/s.yaml --world sim --out @/runs", 1),
+        ("run @/s.yaml --backend sim --runs-dir @/runs", 1),
         ("check @/runs/s/latest", 1),
         ("diagram @/runs/s/latest -o @/s.svg", 0),
         ("bundle @/runs/s/latest -o @/s.zip", 0),
         ("replay @/s.zip", 1),
-        ("hunt @/s.yaml --shrink 0s --out @/runs", 1),
-        ("suite @/suite.yaml --out @/runs", 1),
+        ("hunt @/s.yaml --shrink 0s --runs-dir @/runs", 1),
+        ("suite @/suite.yaml --runs-dir @/runs", 1),
         ("init exec --force --dir @/new", 0),
     ] {
         let output = run(&format!("{line} --json"));
@@ -185,7 +187,7 @@ fn commands_work_in_a_directory_whose_name_is_not_utf8() {
     }
 
     let printed = lossy_text(&run("bundle @/runs/s/latest -o @/s.zip").stdout);
-    let arguments = printed.lines().find_map(|line| line.strip_prefix("replay: duress ")).unwrap();
+    let arguments = printed.lines().find_map(|line| line.strip_prefix("Replay: duress ")).unwrap();
     let mut shell = Command::new("sh");
     shell.args(["-c", &format!("\"$0\" {arguments}"), BINARY]).current_dir(folder.path());
     assert_eq!(shell.output().unwrap().status.code(), Some(1), "{arguments}");

@@ -71,7 +71,7 @@ pub(crate) fn format(name: &str) -> Result<Named<Option<Format>>, String> {
         "awdit" => Ok(Named(Some(Format::Sessions))),
         _ => Format::from_name(name).map(|format| Named(Some(format))).ok_or_else(|| {
             let names: Vec<&str> = Format::ALL.into_iter().map(Format::name).collect();
-            format!("there are auto, {}, jepsen, maelstrom, knossos and elle", names.join(", "))
+            format!("expected one of auto, {}, jepsen, maelstrom, knossos, elle", names.join(", "))
         }),
     }
 }
@@ -80,7 +80,7 @@ fn nil_read(name: &str) -> Result<NilRead, String> {
     match name {
         "unset" => Ok(NilRead::Unset),
         "unknown" => Ok(NilRead::Unknown),
-        _ => Err("it is unset or unknown".to_string()),
+        _ => Err("expected unset or unknown".to_string()),
     }
 }
 
@@ -88,14 +88,15 @@ fn failed(name: &str) -> Result<FailureSemantics, String> {
     match name {
         "drop" => Ok(FailureSemantics::Drop),
         "assert" => Ok(FailureSemantics::Assert),
-        _ => Err("it is drop or assert".to_string()),
+        _ => Err("expected drop or assert".to_string()),
     }
 }
 
 fn column_mapping(text: &str) -> Result<(Field, String), String> {
-    let known = || format!("there are {}", Field::names().collect::<Vec<_>>().join(", "));
-    let (field, column) = text.split_once('=').ok_or_else(|| format!("{text} is no field=column; {}", known()))?;
-    let field = Field::named(field).ok_or_else(|| format!("{field} is no field; {}", known()))?;
+    let known = || format!("the fields are {}", Field::names().collect::<Vec<_>>().join(", "));
+    let (field, column) =
+        text.split_once('=').ok_or_else(|| format!("expected FIELD=COLUMN, found {text}; {}", known()))?;
+    let field = Field::named(field).ok_or_else(|| format!("unknown field {field}; {}", known()))?;
     Ok((field, column.to_string()))
 }
 
@@ -103,7 +104,7 @@ fn order(name: &str) -> Result<Order, String> {
     match name {
         "text" => Ok(Order::Text),
         "time" => Ok(Order::Time),
-        _ => Err("it is text or time".to_string()),
+        _ => Err("expected text or time".to_string()),
     }
 }
 
@@ -112,7 +113,7 @@ fn keys(name: &str) -> Result<Keys, String> {
         "auto" => Ok(Keys::Auto),
         "single" => Ok(Keys::Single),
         "independent" => Ok(Keys::Independent),
-        _ => Err("it is auto, single or independent".to_string()),
+        _ => Err("expected auto, single or independent".to_string()),
     }
 }
 
@@ -124,11 +125,11 @@ pub(crate) fn size(text: &str) -> Result<u64, String> {
         "k" | "kib" => 1 << 10,
         "m" | "mib" => 1 << 20,
         "g" | "gib" => 1 << 30,
-        _ => return Err("units are B, KiB, MiB and GiB".to_string()),
+        _ => return Err("unknown unit; use B, KiB, MiB or GiB".to_string()),
     };
     match digits.trim().parse::<f64>() {
         Ok(number) if number.is_finite() && number >= 0.0 => Ok((number * factor as f64) as u64),
-        _ => Err("that is no number of bytes".to_string()),
+        _ => Err("expected a size such as 512MiB".to_string()),
     }
 }
 

@@ -25,25 +25,25 @@ use crate::report_files;
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
-  duress check duress-runs/paxos-register/latest        check a stored run again
-  duress check history.edn                              the model is guessed from the operations
-  duress check store/etcd/latest --model cas-register   a Jepsen store: finds its history.edn
-  duress check kv.txt --model kv --explain              Porcupine's text, with the full counterexample
-  duress check h.json.gz --model mutex --html page.html
+  # Check a stored run again
+  duress check duress-runs/paxos-register/latest
+  # Infer the model from the operations
+  duress check history.edn
+  # A Jepsen store directory
+  duress check store/etcd/latest --model cas-register --html report.html
   zcat h.edn.gz | duress check - --model register,counter --json
-  duress check c1.json c2.json c3.json                  the logs of three clients, by their times
-  duress check part.edn --excerpt                       a window cut out of a longer history
-  duress check kv.edn --initial x=0,y=0                 registers that did not begin with nil
-  duress check txns.edn --model list-append --level snapshot-isolation
-  duress check txns.edn --level si --allow internal     waive one anomaly
-  duress check --list-models
+  # Merge the logs of three clients by timestamp
+  duress check c1.json c2.json c3.json
+  # Registers with initial values other than nil
+  duress check kv.edn --initial x=0,y=0
+  # Transactions, with one anomaly allowed
+  duress check txns.edn --level snapshot-isolation --allow internal
 
-Formats are told by the text: Jepsen's and Maelstrom's EDN, history.txt and log, operation maps in
-JSON (elle-cli's), Porcupine's key-value text, transactions as Plume, PolySI, AWDIT, DBCop and Cobra
-keep them, Duress's own; plain, gzip, zstd or xz. docs/checking.md says what each means.
+The format is detected from the content. Duress reads its own histories and those of Jepsen, Maelstrom, Elle,
+Porcupine, Plume, PolySI, AWDIT, DBCop and Cobra, optionally compressed with gzip, zstd or xz. See
+`duress explain checking`.
 
-Exit codes: 0 valid, 1 invalid, 2 unknown, 254 the harness failed, 255 the history can't be read or
-the command line is wrong.";
+Exit codes: 0 valid, 1 invalid, 2 unknown, 254 harness failure, 255 unreadable history or usage error.";
 
 #[derive(Debug, Args)]
 pub(crate) struct CheckArgs {
@@ -99,13 +99,13 @@ fn warn_if_uncertified(certify: bool, results: &Results) {
 pub(crate) fn level(name: &str) -> Result<Level, String> {
     Level::named(name).ok_or_else(|| {
         let names: Vec<&str> = Level::ALL.iter().map(|level| level.name()).collect();
-        format!("there are {}", names.join(", "))
+        format!("expected one of {}", names.join(", "))
     })
 }
 
 /// An isolation level, or any other consistency model of Elle.
 fn consistency_model(name: &str) -> Result<Levels, String> {
-    Levels::named(name).ok_or_else(|| format!("there are {}", model_names().collect::<Vec<_>>().join(", ")))
+    Levels::named(name).ok_or_else(|| format!("expected one of {}", model_names().collect::<Vec<_>>().join(", ")))
 }
 
 /// Looks up a model by name. The error lists the known models.

@@ -20,10 +20,10 @@ pub(super) struct Options {
     #[command(flatten)]
     reading: InputArgs,
     /// Time limit for checking [default: 60s, or the scenario's limit]
-    #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
+    #[arg(long = "time-limit", alias = "budget-time", value_name = "DURATION", value_parser = humantime::parse_duration)]
     budget_time: Option<Duration>,
     /// Memory limit for searches, such as 512MiB [default: 1GiB, or the scenario's limit]
-    #[arg(long, value_name = "SIZE", value_parser = input::size)]
+    #[arg(long = "memory-limit", alias = "budget-memory", value_name = "SIZE", value_parser = input::size)]
     budget_memory: Option<u64>,
     /// Confirm the results of linearizability and isolation checks with an independent verifier
     #[arg(long)]
@@ -53,13 +53,13 @@ struct Isolation {
     #[arg(long, value_name = "ANOMALY", value_delimiter = ',', value_parser = str::parse::<AnomalyName>)]
     allow: Vec<AnomalyName>,
     /// For rw-register: assume that a transaction's write of a key is later than the version it read
-    #[arg(long, conflicts_with = "certify")]
+    #[arg(long)]
     wfr_keys: bool,
     /// For rw-register: assume that each key is sequentially consistent
-    #[arg(long, conflicts_with = "certify")]
+    #[arg(long)]
     sequential_keys: bool,
     /// For rw-register: assume that each key is linearizable
-    #[arg(long, conflicts_with = "certify")]
+    #[arg(long)]
     linearizable_keys: bool,
 }
 

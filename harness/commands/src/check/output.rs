@@ -32,7 +32,7 @@ pub(super) struct Output {
     /// Print the results as JSON instead of a summary
     #[arg(long)]
     json: bool,
-    /// Also write the results as an HTML page
+    /// Also write the results as an HTML report
     #[arg(long, value_name = "FILE")]
     pub(super) html: Option<PathBuf>,
     #[command(flatten)]
@@ -68,7 +68,7 @@ impl Output {
         if self.json {
             console::json(None, &json::CheckOutput::from(&checked));
         } else {
-            print!("{}", checked.text(self.explain, console::options()));
+            print!("{}", checked.text(self.explain || console::options().verbose, console::options()));
         }
         let checking: Duration = checked.model_summaries.iter().map(|summary| summary.elapsed).sum();
         let ci_report = CiRun {
@@ -90,7 +90,7 @@ impl Output {
     /// scenario, and it adds the results and the page where the run lacks them.
     pub(super) fn run(&self, run: &CheckedRun, as_recorded: bool) -> ExitCode {
         let CheckedRun { directory, scenario, checked } = run;
-        let world = if directory.is_simulated() { " --world sim" } else { "" };
+        let world = if directory.is_simulated() { " --backend sim" } else { "" };
         let rerun_command = format!("{} run {}{world}", program::name(), shell_path(&directory.scenario()));
         let page = || {
             let diagram =
@@ -109,10 +109,7 @@ impl Output {
         // The stored page is of no use if it shows another verdict.
         let stored_page = stored_report(directory).filter(|_| agrees);
         let page = self.html.clone().filter(|_| written).or(stored_page);
-        if self.explain && !self.json {
-            print!("{}", reports::explanation(checked));
-        }
-        reports::show_with(checked, directory, scenario, &rerun_command, self.json, page.as_deref());
+        reports::show_with(checked, directory, scenario, &rerun_command, self.json, page.as_deref(), self.explain);
         let attachments = page.iter().map(|file| file.display().to_string()).collect();
         let ci_report = CiRun { attachments, ..ci::summarize(checked, directory, scenario, None, &rerun_command) };
         let written = reports::publish(&self.reports, &[ci_report], self.json) && written;

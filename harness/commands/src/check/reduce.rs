@@ -17,12 +17,13 @@ use crate::json;
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
-  duress reduce history.edn                            what to attach to an issue
-  duress reduce kv.json --model kv -o small.json
-  duress reduce duress-runs/atc/latest --model register -o small.jsonl --time 5m
+  duress reduce history.edn
+  duress reduce kv.json --model kv -o small.json --time-limit 5m
 
-The result is in the format of the input (JSON if that can only be read). Exit codes: 1 it is invalid, and was
-made small; 0 or 2 it is valid or unknown, and nothing was written; 255 it can't be read.";
+The output has the input's format, or JSON if Duress cannot write that format.
+
+Exit codes: 1 the history is invalid and was minimized; 0 (valid) or 2 (unknown) nothing was written;
+255 unreadable history or usage error.";
 
 #[derive(Debug, Args)]
 pub(crate) struct ReduceArgs {
@@ -35,7 +36,7 @@ pub(crate) struct ReduceArgs {
     #[arg(short, long, value_name = "FILE", default_value = "-")]
     output: PathBuf,
     /// Time limit
-    #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration, default_value = "60s")]
+    #[arg(long = "time-limit", alias = "time", value_name = "DURATION", value_parser = humantime::parse_duration, default_value = "60s")]
     time: Duration,
     /// Do not simplify values
     #[arg(long)]
@@ -73,7 +74,7 @@ pub(crate) fn reduce(args: &ReduceArgs) -> Result<ExitCode, Failure> {
         return Ok(exit::code_for(verdict));
     };
     let format = if small.format.is_writable() { small.format } else { Format::Json };
-    let failed = |e| Failure::infrastructure(&format!("can't write {}", args.output.display()), e);
+    let failed = |e| Failure::infrastructure(&format!("cannot write {}", args.output.display()), e);
     let mut bytes = Vec::new();
     let lost = write(&small, format, &mut bytes).map_err(failed)?;
     match args.output.as_os_str() == "-" {
@@ -94,11 +95,11 @@ pub(crate) fn reduce(args: &ReduceArgs) -> Result<ExitCode, Failure> {
         return Ok(exit::code_for(Verdict::Invalid));
     }
     for loss in lost.iter().filter(|loss| loss.grave) {
-        eprintln!("{} can't say {}: {}", format.name(), loss.what, loss.count);
+        eprintln!("warning: {} cannot represent {}: {}", format.name(), loss.what, loss.count);
     }
-    let end = if complete { "" } else { "; time was over, and it may get smaller" };
+    let end = if complete { "" } else { "; stopped at --time-limit, so it may not be minimal" };
     eprintln!(
-        "{} of {} operations are still invalid for {} ({} tries{end})",
+        "{} of {} operations are still invalid for {} ({} attempts{end})",
         small.operations.len(),
         read.history.operations.len(),
         model,

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use duress_fault::Kind;
 use duress_hunt::statistics;
 use duress_report::terminal;
 use duress_sim::Situation;
@@ -33,30 +34,38 @@ pub(super) fn matrices(counts: &BTreeMap<Situation, u64>) -> Vec<Vec<Vec<String>
     }
     let matrix = |rows: &Rows<'_>| {
         let columns: BTreeSet<&str> = rows.values().flat_map(|row| row.keys().copied()).collect();
-        let name = |column: &&str| if column.is_empty() { "times".to_owned() } else { (*column).to_owned() };
-        let headings = ["tested", "whom"].into_iter().map(str::to_owned).chain(columns.iter().map(name));
+        let name = |column: &&str| if column.is_empty() { "count".to_owned() } else { (*column).to_owned() };
+        let headings = ["fault", "role"].into_iter().map(str::to_owned).chain(columns.iter().map(name));
         let mut matrix = vec![headings.collect()];
         for ((fault, role), row) in rows {
             let cells = columns.iter().map(|column| row.get(column).map_or_else(|| "-".into(), |n| n.to_string()));
-            matrix.push([fault.to_string(), role.to_string()].into_iter().chain(cells).collect());
+            matrix.push([Kind::standardize(fault).to_owned(), role.to_string()].into_iter().chain(cells).collect());
         }
         matrix
     };
     groups.values().map(matrix).collect()
 }
 
+/// The coverage in one line.
+pub(super) fn summary(counts: &BTreeMap<Situation, u64>) -> String {
+    if counts.is_empty() {
+        return table(counts);
+    }
+    let tested = counts.values().filter(|count| **count > 0).count();
+    format!("\nCoverage: {tested} of {} fault situations tested (-v lists them)", counts.len())
+}
+
 /// The coverage tables as terminal text.
 pub(super) fn table(counts: &BTreeMap<Situation, u64>) -> String {
     if counts.is_empty() {
-        return "\nNothing was done to the cluster: there is no coverage.\n".into();
+        return "\nCoverage: no faults were injected.\n".into();
     }
     let table =
         |matrix: Vec<Vec<String>>| format!("\n{}\n", terminal::rendered(Builder::from(matrix), console::options()));
     let mut text: String = matrices(counts).into_iter().map(table).collect();
     let untested: Vec<&Situation> = counts.iter().filter(|(_, count)| **count == 0).map(|(one, _)| one).collect();
     if !untested.is_empty() {
-        let first: Vec<String> =
-            untested.iter().take(MAX_LISTED).map(|one| format!("{}: 0 times", describe(one))).collect();
+        let first: Vec<String> = untested.iter().take(MAX_LISTED).map(|one| describe(one)).collect();
         let more = if untested.len() > MAX_LISTED { ", ..." } else { "" };
         text.push_str(&format!(
             "{} of {} situations were never tested: {}{more}\n",
@@ -74,7 +83,7 @@ fn describe(situation: &Situation) -> String {
     match *fault {
         "isolated" => format!("{role} isolated {state}"),
         "restart" => format!("restart {state}"),
-        _ => format!("{fault} of {role} {state}"),
+        _ => format!("{} of {role} {state}", Kind::standardize(fault)),
     }
 }
 
@@ -102,10 +111,7 @@ mod tests {
             (situation("restart", "node", "with a torn last record"), 37),
         ]);
         let text = table(&counts);
-        assert!(
-            text.contains("1 of 3 situations were never tested: leader isolated during an election: 0 times"),
-            "{text}"
-        );
+        assert!(text.contains("1 of 3 situations were never tested: leader isolated during an election\n"), "{text}");
         assert!(text.contains("37") && text.contains("with a torn last record"), "{text}");
     }
 }

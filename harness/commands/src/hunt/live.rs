@@ -17,7 +17,7 @@ pub(crate) fn stop_on_signal(progress: Arc<HuntProgress>) -> Result<(), Failure>
     signals::watch(move |count| {
         progress.stop.store(true, Ordering::Relaxed);
         if count > 1 {
-            exit_interrupted("the hunt was ended at once: what it found is not kept".into());
+            exit_interrupted("the hunt was aborted, and its findings were not saved".into());
         }
     })
 }
@@ -59,7 +59,9 @@ impl Drop for Spinner {
 /// Redraws the progress line until `stopped` is set.
 fn show(progress: &HuntProgress, stopped: &AtomicBool) {
     let bar = ProgressBar::new_spinner();
-    bar.set_style(ProgressStyle::with_template("{spinner} {msg}").unwrap_or_else(|_| ProgressStyle::default_spinner()));
+    bar.set_style(
+        ProgressStyle::with_template("{spinner} {wide_msg}").unwrap_or_else(|_| ProgressStyle::default_spinner()),
+    );
     let began = Instant::now();
     while !stopped.load(Ordering::Relaxed) {
         bar.set_message(line(progress, began.elapsed()));
@@ -74,11 +76,9 @@ fn line(progress: &HuntProgress, elapsed: Duration) -> String {
     let get = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
     let simulated = get(&progress.simulated_us) as f64 / 1e6;
     format!(
-        "{} seeds, {:.0}/s | {simulated:.0} s simulated, {:.0} x real time | {:.1} M events/s | {} findings | {} situations covered",
+        "{} runs, {:.0}/s | {simulated:.0} s simulated | {} findings | {} situations",
         statistics::grouped(get(&progress.runs)),
         get(&progress.runs) as f64 / elapsed,
-        simulated / elapsed,
-        get(&progress.events) as f64 / 1e6 / elapsed,
         get(&progress.findings),
         get(&progress.situations),
     )
@@ -93,12 +93,11 @@ mod tests {
         let progress = HuntProgress::default();
         progress.runs.store(12_345, Ordering::Relaxed);
         progress.simulated_us.store(50_000_000, Ordering::Relaxed);
-        progress.events.store(3_000_000, Ordering::Relaxed);
         progress.findings.store(2, Ordering::Relaxed);
         progress.situations.store(17, Ordering::Relaxed);
         assert_eq!(
             line(&progress, Duration::from_secs(10)),
-            "12,345 seeds, 1234/s | 50 s simulated, 5 x real time | 0.3 M events/s | 2 findings | 17 situations covered"
+            "12,345 runs, 1234/s | 50 s simulated | 2 findings | 17 situations"
         );
     }
 }

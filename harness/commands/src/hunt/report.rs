@@ -35,7 +35,7 @@ impl HuntReporter<'_> {
         reports.push(self.coverage());
         let results = Results::from_reports(reports);
         let page = HtmlReport {
-            name: &format!("{}, hunted", scenario.name),
+            name: &format!("{} (hunt)", scenario.name),
             verdict: match findings.first() {
                 Some(first) => format!("Invalid: {}", first.shrunk.violation.summary),
                 None => self.report.conclusion().lines().next().unwrap_or_default().to_owned(),
@@ -46,11 +46,8 @@ impl HuntReporter<'_> {
                 statistics::grouped(stats.runs),
                 stats.elapsed.as_secs_f64()
             ),
-            guarantees: [facts.promises.to_string(), facts.assumes.to_string()]
-                .into_iter()
-                .filter(|one| !one.is_empty())
-                .collect(),
-            commands: vec![("hunts again", self.rerun_command(&directory.scenario()))],
+            guarantees: html::guarantees(facts),
+            commands: vec![("Rerun the hunt", self.rerun_command(&directory.scenario()))],
             findings: findings.iter().map(|one| html_finding(engine(), one, stats.runs)).collect(),
             curves: curves(stats),
             results: Some(&results),
@@ -64,7 +61,7 @@ impl HuntReporter<'_> {
 
     fn rerun_command(&self, file: &Path) -> String {
         let seed = self.scenario.seed.unwrap_or_default();
-        format!("{} hunt {} --seed {seed} --seeds {}", program::name(), shell_path(file), self.report.stats.runs)
+        format!("{} hunt {} --seed {seed} --runs {}", program::name(), shell_path(file), self.report.stats.runs)
     }
 
     /// The coverage tables as a report.
@@ -74,13 +71,13 @@ impl HuntReporter<'_> {
         let mut report = Report::valid("coverage", format!("{} of {all} situations were tested.", all - untested));
         for mut rows in matrices(&self.report.coverage) {
             let columns = rows.remove(0);
-            report.tables.push(Table { title: "How often what was tested".into(), columns, rows });
+            report.tables.push(Table { title: "Faults by role and cluster state".into(), columns, rows });
         }
         report
     }
 
     /// Describes the hunt for CI reports: one test case per finding, or a single one if there are none.
-    pub(super) fn told(&self, source: Option<&Path>, directory: &RunDir) -> CiRun {
+    pub(super) fn ci_report(&self, source: Option<&Path>, directory: &RunDir) -> CiRun {
         let stored = directory.scenario();
         let file = source.unwrap_or(&stored);
         let HuntReporter { scenario, report: HuntReport { stats, findings, verdict, .. } } = self;
@@ -125,7 +122,7 @@ fn curves(stats: &HuntSummary) -> Vec<Curve> {
     };
     vec![
         curve("runs", |moment| moment.runs as f64),
-        curve("runs that violated something", |moment| moment.failed as f64),
+        curve("runs with a violation", |moment| moment.failed as f64),
         curve("situations tested", |moment| moment.situations as f64),
     ]
 }

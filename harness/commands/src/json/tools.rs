@@ -131,6 +131,9 @@ pub(crate) struct ListOutput {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) systems: Option<Vec<ListRow>>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) backends: Option<Vec<ListRow>>,
+    /// The backends, if they were requested as `list worlds`.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) worlds: Option<Vec<ListRow>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) workloads: Option<Vec<ListRow>>,

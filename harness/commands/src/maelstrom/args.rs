@@ -67,7 +67,7 @@ pub(super) struct TestArgs {
     /// The topology that broadcast offers to nodes [default: grid]
     #[arg(long, value_name = "SPEC", value_parser = ["grid", "line", "total", "tree", "tree2", "tree3", "tree4"])]
     pub(super) topology: Option<String>,
-    /// Isolation levels that transactions must keep, separated by commas [default: strict-serializable]
+    /// Isolation levels that transactions must satisfy, separated by commas [default: strict-serializable]
     #[arg(long, value_name = "MODELS", value_delimiter = ',')]
     pub(super) consistency_models: Vec<String>,
     /// Fraction of requests that must succeed: total, or a number from 0 to 1
@@ -85,7 +85,7 @@ pub(super) struct TestArgs {
     /// Number of runs; stops at the first that is not valid
     #[arg(long, value_name = "N", default_value = "1", value_parser = clap::value_parser!(u32).range(1..))]
     pub(super) test_count: u32,
-    /// Print the nodes' standard error after the run; it is always kept in nodes/*/log
+    /// Print the nodes' standard error after the run; it is always stored in nodes/*/log
     #[arg(long)]
     pub(super) log_stderr: bool,
     /// Record the messages that nodes send in nodes/*/messages.log, and print them after the run
@@ -103,8 +103,8 @@ pub(super) struct TestArgs {
     /// Seed of the operations and the fault schedule
     #[arg(long, value_name = "N")]
     pub(super) seed: Option<u64>,
-    /// Directory for runs
-    #[arg(long, value_name = "DIR", default_value = "duress-runs")]
+    /// Directory for stored runs
+    #[arg(long = "runs-dir", alias = "out", value_name = "DIR", default_value = "duress-runs")]
     pub(super) out: PathBuf,
     /// Print the results as JSON instead of a summary
     #[arg(long)]

@@ -17,9 +17,10 @@ use crate::{options, report_files, run};
 pub(crate) const EXAMPLES: &str = "\
 Examples:
   duress maelstrom test -w echo --bin ./echo --node-count 1 --time-limit 10
-  duress maelstrom test -w broadcast --bin ./node --node-count 5 --rate 100 --latency 100 --nemesis partition
-  duress maelstrom test -w lin-kv --bin ./raft --concurrency 4n --nemesis partition,kill,clock-jump
-  duress maelstrom test -w txn-rw-register --bin ./txn --consistency-models read-committed --availability total
+  duress maelstrom test -w broadcast --bin ./node --rate 100 --latency 100
+  duress maelstrom test -w lin-kv --bin ./raft --nemesis partition,kill
+  duress maelstrom test -w txn-rw-register --bin ./txn \\
+    --consistency-models read-committed --availability total
   duress maelstrom test -w kafka --bin python3 -- log.py --verbose";
 
 #[derive(Debug, Args)]

@@ -59,9 +59,10 @@ fn search_json(search: &NearbyReport) -> json::SearchRow {
 
 fn show_trace(repro: &Repro, steps: &[TraceStep]) {
     for step in steps {
-        println!("{}", trace::line(step));
+        console::print_unwrapped(&trace::line(step));
     }
-    println!("\n{}", trace::chart(&repro.case.scenario.node_names(), &steps[..steps.len().min(MAX_CHARTED)]));
+    println!();
+    console::print_unwrapped(&trace::chart(&repro.case.scenario.node_names(), &steps[..steps.len().min(MAX_CHARTED)]));
     if steps.len() > MAX_CHARTED {
         println!("… {} more steps are in the log above", steps.len() - MAX_CHARTED);
     }

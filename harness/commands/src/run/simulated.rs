@@ -1,4 +1,4 @@
-//! `duress run --world sim`: one simulated run, stored and checked like a real one.
+//! `duress run --backend sim`: one simulated run, stored and checked like a real one.
 
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -14,15 +14,17 @@ use duress_sim::SimOutcome;
 
 use crate::args::RunArgs;
 use crate::frontend::{engine, exit_interrupted};
-use crate::{options, report_files, reports};
+use crate::{console, options, report_files, reports};
 
 pub(super) fn run(args: &RunArgs) -> Result<ExitCode, Failure> {
     if args.stop_on_violation {
-        return Err(Failure::Usage("--stop-on-violation is for real runs: a simulated one is over in no time".into()));
+        return Err(Failure::Usage("--stop-on-violation applies only to real runs; remove it or --backend sim".into()));
     }
     if args.pcap {
         return Err(Failure::Usage(
-            "--pcap is for real runs: a simulated one has no frames; see --trace of replay".into(),
+            "--pcap applies only to real runs, because the simulator has no packets; use `duress diagram` to \
+             see the messages"
+                .into(),
         ));
     }
     let scenario_args = &args.scenario_args;
@@ -30,7 +32,7 @@ pub(super) fn run(args: &RunArgs) -> Result<ExitCode, Failure> {
     assemble::require_simulatable(engine(), &scenario)?;
     let directory = RunDir::with_scenario(engine(), &scenario_args.out, &scenario.name, &scenario)?;
     if !scenario_args.json {
-        println!("{}\nsimulated", describe(&scenario));
+        println!("{}, simulated", describe(&scenario));
     }
     let case = Case { counts_bytes: true, ..Case::from_scenario(&scenario) };
     let simulated = Arc::new(AtomicBool::new(false));
@@ -39,14 +41,15 @@ pub(super) fn run(args: &RunArgs) -> Result<ExitCode, Failure> {
         // After the simulation, ignore signals: the remaining work is short and yields a verdict.
         if !finished.load(Ordering::SeqCst) {
             unfinished.discard();
-            exit_interrupted("the simulated run was interrupted: it has no verdict, and isn't kept".into());
+            exit_interrupted("the simulated run was interrupted before it had a verdict, and was not stored".into());
         }
     })?;
     let run = simulator(engine()).simulate(&case);
     simulated.store(true, Ordering::SeqCst);
     store(&run, &directory)?;
     if !scenario_args.json {
-        println!("kept in {}\n", directory.path().display());
+        console::print_path("Run directory", directory.path());
+        println!();
     }
     let checked = check::check_and_store(engine(), &directory, &scenario)?;
     let rerun_command = options::rerun_command(&scenario, args);
@@ -64,7 +67,7 @@ pub(super) fn run(args: &RunArgs) -> Result<ExitCode, Failure> {
     reports::show(&checked, &directory, &scenario, &rerun_command, scenario_args.json);
     if !scenario_args.json {
         let simulated = run.stats.simulated.as_secs_f64();
-        println!("simulated {simulated:.2} s in {} events; trace hash {:016x}", run.stats.events, run.trace_hash);
+        println!("Simulated {simulated:.2} s in {} events; trace hash {:016x}", run.stats.events, run.trace_hash);
     }
     match &run.ended {
         SimOutcome::Panicked { node: None, message } => {

@@ -55,5 +55,5 @@ pub(super) fn boundary(
         scenario: scenario.to_yaml(),
         ..HtmlReport::default()
     };
-    finish(args, &scenario, &trials.directory, safety, &summary, page, &[], result)
+    finish(args, &scenario, trials, safety, &summary, page, &[], result)
 }

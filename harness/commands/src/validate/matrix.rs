@@ -6,16 +6,16 @@ use std::process::ExitCode;
 use duress_artifacts::html::html_finding;
 use duress_engine::{Failure, files, scenario};
 use duress_report::html::{HtmlReport, ListedRun, escape};
-use duress_scenario::Scenario;
+use duress_report::terminal;
+use duress_scenario::{Scenario, format_duration};
 use duress_validate::matrix::{Axis, Cell, cell_count, explore, parse};
 use duress_validate::{SafetyVerdict, Trial, TrialRunner};
 use tabled::builder::Builder;
-use tabled::settings::Style;
 
 use super::ValidateArgs;
 use super::output::{finish, trial_json};
 use crate::frontend::engine;
-use crate::json;
+use crate::{console, json};
 
 pub(super) fn matrix(
     args: &ValidateArgs,
@@ -23,22 +23,30 @@ pub(super) fn matrix(
     axes: &[String],
     trials: &TrialRunner,
 ) -> Result<ExitCode, Failure> {
-    let axes = parse(axes)?;
+    let axes = parse(axes).inspect_err(|_| trials.directory.discard())?;
     let count = cell_count(&axes);
     if !args.scenario_args.json {
         println!(
-            "{}\n{count} settings, {:.0} s for each at most\n",
+            "{}\nTesting {count} combinations for up to {} each\n",
             scenario::describe(scenario),
-            trials.time.as_secs_f64()
+            format_duration(trials.time)
         );
     }
     let cells = explore(&axes, &|set| args.variant(scenario.seed, set), trials)?;
+    if let Some(first) = cells.first().filter(|_| cells.iter().all(|cell| cell.result.is_err())) {
+        trials.directory.discard();
+        return Err(Failure::Usage(format!(
+            "--matrix: every combination was rejected, so nothing was tested\n{}: {}",
+            cell_name(&axes, first),
+            first.summary()
+        )));
+    }
     let text = table(&axes, &cells);
     let drawn = svg(&axes, &cells);
     files::write(&trials.directory.path().join("matrix.svg"), drawn.as_bytes())?;
     let count = |word| cells.iter().filter(|cell| cell.label() == word).count();
     let summary = format!(
-        "{} safe, {} unsafe, {} unavailable, {} unknown, {} not possible",
+        "{} safe, {} unsafe, {} unavailable, {} unknown, {} rejected",
         count("safe"),
         count("unsafe"),
         count("unavailable"),
@@ -47,9 +55,11 @@ pub(super) fn matrix(
     );
     if !args.scenario_args.json {
         println!("{text}\n");
-        for cell in cells.iter().filter(|cell| cell.label() == "unsafe") {
-            if let Ok((trial, _)) = &cell.result {
-                println!("{}:\n{}", cell_name(&axes, cell), findings_text(trial));
+        for cell in &cells {
+            match &cell.result {
+                Err(reason) => println!("{}:\n  rejected: {reason}\n", cell_name(&axes, cell)),
+                Ok((trial, _)) if trial.findings.is_empty() => {}
+                Ok((trial, _)) => println!("{}:\n{}", cell_name(&axes, cell), findings_text(trial)),
             }
         }
     }
@@ -87,7 +97,7 @@ pub(super) fn matrix(
     finish(
         args,
         scenario,
-        &trials.directory,
+        trials,
         safety,
         &summary,
         page,
@@ -101,13 +111,15 @@ fn cell_name(axes: &[Axis], cell: &Cell) -> String {
     axes.iter().zip(&cell.settings).map(one).collect::<Vec<_>>().join(" ")
 }
 
-/// A trial's findings with their counterexamples.
+/// A trial's findings, with their counterexamples under `--verbose`.
 fn findings_text(trial: &Trial) -> String {
     let mut text = String::new();
     for one in &trial.findings {
         let _ = writeln!(text, "  {}: {}", one.property, one.summary());
-        one.counterexample().iter().for_each(|line| text.push_str(&format!("    {line}\n")));
-        let _ = writeln!(text, "    again: {}", one.replay(engine()));
+        if console::options().verbose {
+            one.counterexample().iter().for_each(|line| text.push_str(&format!("    {line}\n")));
+        }
+        let _ = writeln!(text, "    Replay: {}", one.replay(engine()));
     }
     text
 }
@@ -126,11 +138,11 @@ fn cell_json(axes: &[Axis], cell: &Cell) -> json::CellRow {
 fn table(axes: &[Axis], cells: &[Cell]) -> String {
     let mut builder = Builder::default();
     let names = axes.iter().map(|axis| axis.name.clone());
-    let more = ["", "read", "write", "longest outage", "tried in runs"].map(str::to_owned);
+    let more = ["result", "read", "write", "outage", "runs"].map(str::to_owned);
     builder.push_record(names.chain(more));
     for cell in cells {
         let more = match &cell.result {
-            Err(reason) => ["-".into(), String::new(), String::new(), String::new(), reason.chars().take(60).collect()],
+            Err(_) => ["rejected", "", "", "", ""].map(String::from),
             Ok((trial, costs)) => [
                 if trial.safety() == SafetyVerdict::Safe {
                     "safe".into()
@@ -145,7 +157,7 @@ fn table(axes: &[Axis], cells: &[Cell]) -> String {
         };
         builder.push_record(cell.settings.iter().cloned().chain(more));
     }
-    builder.build().with(Style::sharp()).to_string()
+    terminal::rendered(builder, console::options())
 }
 
 /// Draws the matrix as a grid, with the last axis as columns and the others as rows.

@@ -7,15 +7,15 @@ mod output;
 
 use std::process::ExitCode;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use clap::Args;
-use duress_artifacts::html::html_finding;
+use duress_artifacts::html::{guarantees, html_finding};
 use duress_core::plugin::Rule;
 use duress_engine::{Failure, RunDir, assemble, files, program, scenario};
 use duress_report::html::HtmlReport;
 use duress_report::text::shell_path;
-use duress_scenario::Scenario;
+use duress_scenario::{Scenario, format_duration};
 use duress_validate::assessment::{Assessment, Progress, assess};
 use duress_validate::service_levels::ServiceLevelObjective;
 use duress_validate::{SafetyVerdict, Trial, TrialRunner, service_levels};
@@ -28,31 +28,33 @@ use crate::{hunt, options};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
-  duress validate --target quorum --nodes 3 --set target.read_quorum=1 --set target.write_quorum=2
-  duress validate examples/atc-split-brain.yaml --set target.failover=vote
-  duress validate --target quorum --nodes 3 --matrix read_quorum=1..3,write_quorum=1..3
-  duress validate --target primary-backup --matrix 'failover=timeout|fenced|vote,replication=sync|async'
-  duress validate --target paxos --promise 'p99 < 300ms' --promise 'availability >= 95%'
-  duress validate examples/lease-clock-jump.yaml --minimize faults.1.clock-jump.by=100ms..2500ms
-  duress validate /etc/redis/redis.conf
+  duress validate --target quorum --nodes 3 --set target.read_quorum=1
+  # Test every combination of some options
+  duress validate --target quorum --matrix read_quorum=1..3,write_quorum=1..3
+  # Measure service-level objectives
+  duress validate --slo 'p99 < 300ms' --slo 'availability >= 95%'
+  # Find the largest safe value
+  duress validate examples/lease-clock-jump.yaml \\
+    --minimize faults.1.clock-jump.by=100ms..2500ms
+  # Check a database's configuration file
   duress validate postgresql.conf --guarantee durability --junit results.xml
 
-Every kind of fault that the scenario has, or partitions, crashes and pauses, is tried in thousands of
-simulated runs for each workload. What breaks is made small and told, with a command that repeats it.
+Each workload is simulated many times under the scenario's faults. A violation is reported with a minimal
+counterexample and a replay command.
 
 SCENARIO can also be a configuration file of PostgreSQL, Patroni, Redis, Valkey, Sentinel, etcd or
-ZooKeeper. Nothing is run then: the file is parsed, and rules decide which guarantees it provides.
+ZooKeeper. Such a file is checked against static rules, and nothing is run.
 
-Exit codes: 0 every promise was kept, in so many runs; 1 one is broken, by a rule or in a run; 2 it
-can't be told; 254 the harness failed; 255 usage or configuration error. With --matrix and --minimize it
-is 0 whatever they find: they were asked which settings are safe.";
+Exit codes: 0 safe, 1 unsafe, 2 unknown, 254 harness failure, 255 usage error. --matrix exits with 0 even if
+combinations are unsafe, and with 255 if the target rejects all of them. --minimize exits with 1 only if both
+ends of the range are unsafe.";
 
 #[derive(Debug, Args)]
 pub(crate) struct ValidateArgs {
     #[command(flatten)]
     pub(crate) scenario_args: ScenarioArgs,
-    /// Search time per workload [default: 10s; in a matrix 2s]
-    #[arg(long, value_name = "DURATION")]
+    /// Search time per workload [default: 10s, or 2s per step of --matrix and --minimize]
+    #[arg(long = "time-limit", alias = "time", value_name = "DURATION")]
     time: Option<String>,
     /// Test every combination of these target options: read_quorum=1..3,failover=timeout|vote
     #[arg(long, value_name = "OPTION=VALUES", value_delimiter = ',')]
@@ -60,11 +62,11 @@ pub(crate) struct ValidateArgs {
     /// Find the value of a key at which the configuration changes between safe and unsafe: KEY=FROM..TO
     #[arg(long, value_name = "KEY=FROM..TO", conflicts_with = "matrix")]
     minimize: Option<String>,
-    /// Measure a service level, too: 'availability >= 99.9%', 'p99 < 300ms', 'recovery < 5s'; may be repeated
-    #[arg(long, value_name = "LEVEL", value_parser = service_levels::level, conflicts_with_all = ["matrix", "minimize"])]
+    /// Also measure a service-level objective: 'availability >= 99.9%', 'p99 < 300ms', 'recovery < 5s'; may be repeated
+    #[arg(long = "slo", alias = "promise", value_name = "OBJECTIVE", value_parser = service_levels::level, conflicts_with_all = ["matrix", "minimize"])]
     promise: Vec<ServiceLevelObjective>,
-    /// Availability of a service that the target depends on; may be repeated
-    #[arg(long, value_name = "SHARE", value_parser = service_levels::share, requires = "promise")]
+    /// Availability of a service that the target depends on, such as 99.95%; may be repeated
+    #[arg(long = "dependency", alias = "needs", value_name = "PERCENT", value_parser = service_levels::share, requires = "promise")]
     needs: Vec<f64>,
     #[command(flatten)]
     file: config_file::FileArgs,
@@ -91,7 +93,7 @@ pub(crate) fn validate(args: &ValidateArgs) -> Result<ExitCode, Failure> {
     let scenario =
         options::scenario(&args.scenario_args, None).map_err(|failure| config_file::add_hint(args, failure))?;
     assemble::require_simulatable(engine(), &scenario)?;
-    let time = args.time.as_ref().map(|text| scenario::duration("--time", text)).transpose()?;
+    let time = args.time.as_ref().map(|text| scenario::duration("--time-limit", text)).transpose()?;
     let many = args.matrix.is_some() || args.minimize.is_some();
     let time = time.unwrap_or(if many { DEFAULT_TIMES.0 } else { DEFAULT_TIMES.1 });
     let progress = Arc::new(duress_hunt::HuntProgress::default());
@@ -99,7 +101,8 @@ pub(crate) fn validate(args: &ValidateArgs) -> Result<ExitCode, Failure> {
     hunt::live::show_one_panic();
     let directory = RunDir::create(engine(), &args.scenario_args.out, &format!("{}-validate", scenario.name))?;
     files::write(&directory.scenario(), scenario.to_yaml().as_bytes())?;
-    let trials = TrialRunner { engine: engine().clone(), directory: directory.clone(), time, progress };
+    let trials =
+        TrialRunner { engine: engine().clone(), directory: directory.clone(), time, progress, started: Instant::now() };
     if let Some(axes) = &args.matrix {
         return matrix::matrix(args, &scenario, axes, &trials);
     }
@@ -113,7 +116,7 @@ pub(crate) fn validate(args: &ValidateArgs) -> Result<ExitCode, Failure> {
             print!("{}", rules_text(rules));
         }
         Progress::TrialStarted(scenario) => {
-            println!("{} workload, {:.0} s:", scenario.workload.kind(), time.as_secs_f64());
+            println!("Simulating the {} workload for {}:", scenario.workload.kind(), format_duration(time));
         }
         Progress::TrialFinished(trial) => println!("{}", trial_text(trial)),
     };
@@ -121,18 +124,18 @@ pub(crate) fn validate(args: &ValidateArgs) -> Result<ExitCode, Failure> {
         assess(&scenario, &workloads(args, &scenario), &args.promise, &args.needs, &trials, &show)?;
     if !args.scenario_args.json {
         if let Some(model_summary) = &model_summary {
-            println!("every state of a tiny cluster:\n  {model_summary}\n");
+            println!("Model check of a small cluster:\n  {model_summary}\n");
         }
         if !levels.is_empty() {
             let levels: String = levels.iter().map(level_text).collect();
-            println!("service levels, under these faults:\n{levels}");
+            println!("Service-level objectives:\n{levels}");
         }
     }
     let page = page(&scenario, &directory, &summary, &completed, safety, &rules);
     finish(
         args,
         &scenario,
-        &directory,
+        &trials,
         safety,
         &summary,
         page,
@@ -162,13 +165,13 @@ fn workloads(args: &ValidateArgs, scenario: &Scenario) -> Vec<Scenario> {
 }
 
 fn rule_label(rule: &Rule) -> &'static str {
-    if rule.breaks { "breaks" } else { "costs" }
+    if rule.breaks { "unsafe" } else { "warning" }
 }
 
 fn rules_text(rules: &[Rule]) -> String {
-    let rule = |rule: &Rule| format!("{:<8} {}.\n         Why: {}.\n", rule_label(rule), rule.what, rule.why);
+    let rule = |rule: &Rule| format!("{:<8} {}.\n         Reason: {}.\n", rule_label(rule), rule.what, rule.why);
     let all: String = rules.iter().map(rule).collect();
-    if all.is_empty() { "By its settings alone nothing speaks against it.\n\n".into() } else { format!("{all}\n") }
+    if all.is_empty() { "Static rules: no problems found.\n\n".into() } else { format!("{all}\n") }
 }
 
 fn as_json(rule: &Rule) -> json::RuleRow {
@@ -184,7 +187,7 @@ fn page<'a>(
     rules: &[Rule],
 ) -> HtmlReport<'a> {
     let facts = scenario.target.facts();
-    let rule = |rule: &Rule| (rule_label(rule).to_owned(), format!("{}. Why: {}.", rule.what, rule.why));
+    let rule = |rule: &Rule| (rule_label(rule).to_owned(), format!("{}. Reason: {}.", rule.what, rule.why));
     let properties = completed.iter().flat_map(|trial| {
         trial
             .properties()
@@ -196,18 +199,15 @@ fn page<'a>(
         verdict: summary.to_owned(),
         outcome: Some(safety.verdict()),
         subject: scenario::describe(scenario),
-        guarantees: [facts.promises.to_string(), facts.assumes.to_string()]
-            .into_iter()
-            .filter(|one| !one.is_empty())
-            .collect(),
+        guarantees: guarantees(facts),
         findings: completed
             .iter()
             .flat_map(|trial| trial.findings.iter().map(|one| html_finding(engine(), one, trial.hunt_result.runs)))
             .collect(),
         facts: rules.iter().map(rule).chain(properties).collect(),
         commands: vec![(
-            "looks longer",
-            format!("{} hunt {} --time 10m", program::name(), shell_path(&directory.scenario())),
+            "Search longer",
+            format!("{} hunt {} --time-limit 10m", program::name(), shell_path(&directory.scenario())),
         )],
         scenario: scenario.to_yaml(),
         ..HtmlReport::default()

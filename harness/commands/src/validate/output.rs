@@ -6,12 +6,13 @@ use duress_artifacts::ci::{relative_path, target_line};
 use duress_artifacts::html;
 use duress_checker_api::Results;
 use duress_engine::hunt::Finding;
-use duress_engine::{Failure, RunDir, exit};
+use duress_engine::{Failure, exit, files};
+use duress_hunt::{Property, statistics};
 use duress_report::ci::{CiCheck, CiRun};
 use duress_report::html::HtmlReport;
 use duress_scenario::Scenario;
 use duress_validate::service_levels::LevelMeasurement;
-use duress_validate::{PropertyResult, SafetyVerdict, Trial};
+use duress_validate::{PropertyResult, SafetyVerdict, Trial, TrialRunner};
 
 use super::ValidateArgs;
 use crate::frontend::engine;
@@ -23,7 +24,7 @@ use crate::{console, reports};
 pub(super) fn finish(
     args: &ValidateArgs,
     scenario: &Scenario,
-    directory: &RunDir,
+    TrialRunner { directory, started, .. }: &TrialRunner,
     safety: SafetyVerdict,
     description: &str,
     page: HtmlReport<'_>,
@@ -47,7 +48,7 @@ pub(super) fn finish(
     } else {
         println!("{description}");
         if let Some(report) = &report {
-            println!("\nthe whole story: {}", report.display());
+            console::print_path("\nReport", report);
         }
     }
     let stored = directory.scenario();
@@ -72,23 +73,44 @@ pub(super) fn finish(
         attachments: report.iter().map(|file| file.display().to_string()).collect(),
         seconds: trials.iter().map(|trial| trial.hunt_result.elapsed.as_secs_f64()).sum(),
     };
+    // `duress serve` lists the validation from this file.
+    let findings: Vec<_> = found().map(json::FindingRow::from).collect();
+    let results = serde_json::json!({
+        "verdict": safety.verdict(),
+        "summary": description,
+        "elapsed_s": started.elapsed().as_secs_f64(),
+        "findings": findings,
+    });
+    files::write(&directory.path().join("validate.json"), format!("{results:#}\n").as_bytes())?;
     Ok(match reports::publish_with_exit_code(&args.reports, &[ci_report], safety.verdict(), args.scenario_args.json) {
         code if safety == SafetyVerdict::Safe => code,
         _ => exit::code_for(safety.verdict()),
     })
 }
 
+fn result_label(passed: Option<bool>) -> &'static str {
+    passed.map_or("unknown", |passed| if passed { "passed" } else { "FAILED" })
+}
+
 pub(super) fn trial_text(trial: &Trial) -> String {
     let mut text = String::new();
-    for PropertyResult { name, held, summary: description } in trial.properties() {
-        let label = held.map_or("unknown", |held| if held { "kept" } else { "BROKEN" });
-        text.push_str(&format!("  {label:<8} {name:<18} {description}\n"));
+    for PropertyResult { name, held, summary } in trial.properties() {
+        // This property is named after its failure, and "passed unavailable" would mislead.
+        let is_liveness = name == Property::Unavailable.name();
+        let summary = match held == Some(true) && !console::options().verbose {
+            true if is_liveness => "the cluster always recovered",
+            true => "no violation",
+            false => &summary,
+        };
+        let title = if is_liveness { "liveness" } else { &name };
+        text.push_str(&format!("  {:<7}  {title:<16}  {summary}\n", result_label(held)));
         for violation in trial.findings.iter().filter(|violation| violation.property.name() == name) {
-            violation.counterexample().iter().for_each(|line| text.push_str(&format!("             {line}\n")));
-            text.push_str(&format!("             again: {}\n", violation.replay(engine())));
+            violation.counterexample().iter().for_each(|line| text.push_str(&format!("    {line}\n")));
+            text.push_str(&format!("    Replay: {}\n", violation.replay(engine())));
         }
     }
-    text
+    let hunt = &trial.hunt_result;
+    text + &format!("  {}\n", statistics::describe(hunt.failed, hunt.failed + hunt.clean()))
 }
 
 pub(super) fn trial_json(trial: &Trial) -> json::TrialRow {
@@ -106,8 +128,7 @@ pub(super) fn trial_json(trial: &Trial) -> json::TrialRow {
 }
 
 pub(super) fn level_text(level: &LevelMeasurement) -> String {
-    let label = level.met.map_or("unknown", |held| if held { "kept" } else { "BROKEN" });
-    format!("  {label:<8} {:<18} {}\n", level.level, level.summary)
+    format!("  {:<7}  {:<21}  {}\n", result_label(level.met), level.level, level.summary)
 }
 
 pub(super) fn level_json(level: &LevelMeasurement) -> json::LevelRow {

@@ -41,5 +41,5 @@ pub fn find_run(path: &Path) -> Result<Option<RunDir>, Failure> {
 }
 
 fn open(path: &Path) -> Result<RunDir, Failure> {
-    RunDir::open(path).map_err(|e| Failure::Usage(format!("can't read {}: {e}", path.display())))
+    RunDir::open(path).map_err(|e| Failure::Usage(format!("cannot read {}: {e}", path.display())))
 }

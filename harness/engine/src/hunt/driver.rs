@@ -82,7 +82,7 @@ impl<'a> Hunt<'a> {
         self.add_regressions(&stats, notify);
         if let Some((seed, message)) = &stats.harness_failure {
             let message =
-                format!("the simulator failed in the run with seed {seed}, which is a fault of Duress: {message}");
+                format!("the simulator failed in the run with seed {seed}, which is a bug in Duress: {message}");
             return Err(Failure::Infrastructure(message));
         }
         notify(HuntEvent::Totals(&stats));
@@ -142,7 +142,9 @@ impl<'a> Hunt<'a> {
         match store.add(&failing) {
             Ok(true) => notify(HuntEvent::RegressionAdded(store.file())),
             Ok(false) => {}
-            Err(error) => self.engine.warn(&format!("the seed is not kept: {}: {error}", store.file().display())),
+            Err(error) => {
+                self.engine.warn(&format!("warning: cannot save the seed to {}: {error}", store.file().display()))
+            }
         }
     }
 
@@ -152,7 +154,7 @@ impl<'a> Hunt<'a> {
         let repro = Repro {
             version: program::version(),
             property: Property::from_name("undecided"),
-            summary: format!("The run with seed {seed} says nothing."),
+            summary: format!("The run with seed {seed} was inconclusive."),
             trace_hash: simulator(self.engine).simulate(&case).trace_hash,
             case,
         };
@@ -178,7 +180,7 @@ fn run_seeds(
     progress: &HuntProgress,
 ) -> Result<HuntSummary, Failure> {
     duress_hunt::hunt(scenario, options, &|| simulator(engine), progress)
-        .map_err(|e| Failure::infrastructure("can't start the threads", e))
+        .map_err(|e| Failure::infrastructure("cannot start the threads", e))
 }
 
 fn warn_of_nondeterminism(engine: &Engine, stats: &HuntSummary) {

@@ -143,7 +143,7 @@ impl Finding {
             format!("In {} of {} runs, first with seed {}.", self.count, statistics::grouped(runs), self.seed),
             match self.repeatable {
                 false => NOT_SHRUNK.to_owned(),
-                true => format!("Made smaller from {} to {}.", size(&shrunk.before), size(&shrunk.after)),
+                true => format!("Shrunk from {} to {}.", size(&shrunk.before), size(&shrunk.after)),
             },
         ];
         remarks.extend((!self.options.is_empty()).then(|| format!("With {}.", self.options.join(", "))));
@@ -158,10 +158,10 @@ impl Finding {
             format!("in {} of {} runs, first with seed {}", self.count, statistics::grouped(runs), self.seed),
         ];
         if self.repeatable {
-            let end = if *complete { "" } else { ", and time was over: it may get smaller with a longer --shrink" };
+            let end = if *complete { "" } else { "; a longer --shrink may reduce it further" };
             lines.push(format!("shrunk from {}", size(before)));
             lines.push(format!("       to   {}", size(after)));
-            lines.push(format!("in {:.1} s and {} tries{end}", elapsed.as_secs_f64(), statistics::grouped(*tried)));
+            lines.push(format!("in {:.1} s and {} attempts{end}", elapsed.as_secs_f64(), statistics::grouped(*tried)));
         } else {
             lines.push(NOT_SHRUNK.to_owned());
         }
@@ -171,7 +171,7 @@ impl Finding {
         if let RandomizedMessages::Only(links) = &case.chance
             && !links.is_empty()
         {
-            lines.push(format!("left to chance: {}", chance(links)));
+            lines.push(format!("randomized messages: {}", chance(links)));
         }
         lines.extend(self.counterexample());
         lines.extend(violation.explanation.iter().cloned());
@@ -220,13 +220,13 @@ fn size(size: &CaseSize) -> String {
         format!("{} {noun}{s}", statistics::grouped(number))
     };
     format!(
-        "{}, {}, {}, {}, {}, {} left to chance",
+        "{}, {}, {}, {}, {}, {}",
         count(size.faults as u64, "fault"),
         count(u64::from(size.nodes), "node"),
         count(u64::from(size.clients), "client host"),
         count(u64::from(size.keys), "key"),
         count(size.operations as u64, "operation"),
-        count(size.random_messages, "message"),
+        count(size.random_messages, "randomized message"),
     )
 }
 

@@ -61,14 +61,11 @@ impl HuntOptions {
         let extras = match &self.also {
             None => duress_hunt::implied(scenario),
             Some(names) => {
-                let known: Vec<&str> = Kind::ALL.iter().map(|(kind, _)| kind.name()).collect();
+                let known: Vec<&str> = Kind::ALL.iter().map(|(kind, _)| kind.standard_name()).collect();
                 let names = names.iter().filter(|name| *name != "none");
                 let extra = |name: &String| {
                     Kind::named(name).ok_or_else(|| {
-                        Failure::Usage(format!(
-                            "--also {name}: there is no such fault; choose from {}",
-                            known.join(", ")
-                        ))
+                        Failure::Usage(format!("--also {name}: unknown fault; choose from {}", known.join(", ")))
                     })
                 };
                 ExtraFaults { kinds: names.map(extra).collect::<Result<_, _>>()?, requested: true }

@@ -35,8 +35,10 @@ impl HuntReport {
         let mut text = statistics::describe(summary.failed, summary.failed + summary.clean());
         if let Some(seed) = summary.first_unknown {
             text.push_str(&match summary.unknown {
-                1 => format!("\n1 more run says nothing, with seed {seed}:"),
-                more => format!("\n{} more runs say nothing, the first with seed {seed}:", statistics::grouped(more)),
+                1 => format!("\n1 more run was inconclusive, with seed {seed}:"),
+                more => {
+                    format!("\n{} more runs were inconclusive, the first with seed {seed}:", statistics::grouped(more))
+                }
             });
             for (reason, count) in &summary.reasons {
                 text.push_str(&format!("\n  {count} x {reason}"));
@@ -45,8 +47,8 @@ impl HuntReport {
         let none_repeats = !self.findings.is_empty() && self.findings.iter().all(|finding| !finding.repeatable);
         let repeatable = if none_repeats { ", not repeatable" } else { "" };
         let suffix = match summary.interrupted {
-            true if verdict == Verdict::Unknown => ": interrupted, and nothing was found until then",
-            true => "; it was interrupted, and there may be more",
+            true if verdict == Verdict::Unknown => ": interrupted before any violation was found",
+            true => "; the hunt was interrupted, so there may be more violations",
             false => "",
         };
         let verdict = verdict.to_string().to_uppercase();

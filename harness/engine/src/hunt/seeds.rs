@@ -12,7 +12,7 @@ use crate::files;
 /// The maximum number of seeds that are read from a file.
 const MAX_SEEDS: usize = 10_000;
 
-const HEADER: &str = "# Seeds that have found something: `duress hunt` tries them first. A line each: seed, what was violated, version.\n";
+const HEADER: &str = "# Regression seeds, which `duress hunt` runs first. Columns: seed, violated property, version.\n";
 
 /// The seeds of one scenario.
 pub(super) struct SeedStore {

@@ -27,7 +27,7 @@ impl ModelCheck {
         let target = &scenario.target;
         let workload = small(engine, scenario)?;
         let Some(adapter) = engine.target_of(scenario)?.machines() else {
-            return Err(Failure::Usage(format!("a {} target has no machines to explore", target.kind())));
+            return Err(Failure::Usage(format!("the {} target does not support model checking", target.kind())));
         };
         let machines = adapter.try_explored(target.options(), target.facts(), scenario.seed.unwrap_or_default());
         let machines = machines.map_err(|error| Failure::Usage(error.to_string()))?;
@@ -46,7 +46,7 @@ impl ModelCheck {
     pub fn run(self, progress: &mut dyn FnMut(ExplorationProgress)) -> ModelCheckReport {
         let started = Instant::now();
         let outcome = duress_model_check::check(self.machines, self.workload, self.bounds, &self.search, progress);
-        let consensus = if self.has_leader { ", at most one node leads in a term, logs agree" } else { "" };
+        let consensus = if self.has_leader { ", at most one leader per term, logs agree" } else { "" };
         let properties = format!("{}{consensus}", self.workload.promise);
         ModelCheckReport { verdict: verdict(&outcome), outcome, elapsed: started.elapsed(), properties }
     }
@@ -54,7 +54,7 @@ impl ModelCheck {
     /// Serves stateright's explorer until the process ends. `listening` receives the bound address.
     pub fn serve(self, address: SocketAddr, listening: &dyn Fn(SocketAddr)) -> Result<(), Failure> {
         duress_model_check::explore(self.machines, self.workload, self.bounds, address, listening)
-            .map_err(|e| Failure::Usage(format!("can't serve at {address}: {e}")))
+            .map_err(|e| Failure::Usage(format!("cannot listen on {address}: {e}")))
     }
 }
 
@@ -65,14 +65,17 @@ fn small(engine: &Engine, scenario: &Scenario) -> Result<ModelWorkload, Failure>
         && let Some(other) = bug.workload.filter(|other| *other != name)
     {
         let message =
-            format!("{} shows with the {other} workload only: add --workload {other}, or hunt for it", bug.name);
+            format!("{} only affects the {other} workload; add --workload {other}, or use `duress hunt`", bug.name);
         return Err(Failure::Usage(message));
     }
     let small = engine.workload(name).and_then(|workload| workload.small());
     small.ok_or_else(|| {
         let supported = engine.workloads().iter().filter(|workload| workload.small().is_some());
         let supported: Vec<&str> = supported.map(|workload| workload.name()).collect();
-        Failure::Usage(format!("the {name} workload can't be explored; --workload takes {}", supported.join(", ")))
+        Failure::Usage(format!(
+            "the {name} workload does not support model checking; use --workload {}",
+            supported.join(", ")
+        ))
     })
 }
 
@@ -106,13 +109,14 @@ pub fn check_small_cluster(engine: &Engine, scenario: &Scenario, time: Duration)
         match verdict(&outcome) {
             Verdict::Valid => {
                 let description =
-                    format!("proved for {nodes} nodes, 2 operations: {}, in each of {states} states", small.promise);
+                    format!("passed for {nodes} nodes and 2 operations: {}, in all {states} states", small.promise);
                 return Some(SmallClusterResult { violated: false, description });
             }
             Verdict::Invalid => {
                 let counterexample =
                     outcome.counterexample.map(|counterexample| counterexample.to_string()).unwrap_or_default();
-                let description = format!("broken with {nodes} nodes, 2 operations:\n{}", counterexample.trim_end());
+                let description =
+                    format!("violation with {nodes} nodes and 2 operations:\n{}", counterexample.trim_end());
                 return Some(SmallClusterResult { violated: true, description });
             }
             Verdict::Unknown => {}

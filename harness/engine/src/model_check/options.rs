@@ -90,13 +90,15 @@ impl ModelCheckOptions {
         };
         let known = |word: &str| {
             let word = word.trim();
-            let name =
-                small.names.iter().copied().find(|name| *name == word).ok_or_else(|| {
-                    Failure::Usage(format!("--client: `{word}` is none of {}", small.names.join(", ")))
-                })?;
+            let name = small.names.iter().copied().find(|name| *name == word).ok_or_else(|| {
+                Failure::Usage(format!(
+                    "--client: unknown operation `{word}`; expected one of {}",
+                    small.names.join(", ")
+                ))
+            })?;
             match target.facts().serves(name) {
                 true => Ok(name),
-                false => Err(Failure::Usage(format!("--client: a {} target has no {name}", target.kind()))),
+                false => Err(Failure::Usage(format!("--client: the {} target does not support {name}", target.kind()))),
             }
         };
         if !self.clients.is_empty() {

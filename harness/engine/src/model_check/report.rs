@@ -34,9 +34,9 @@ impl ModelCheckReport {
     pub fn extent(&self) -> &'static str {
         match self.outcome.stopped {
             None => "complete: every state within the bounds was reached",
-            Some(StopReason::Found) => "ended by the counterexample",
+            Some(StopReason::Found) => "stopped at the first counterexample",
             Some(StopReason::States | StopReason::Steps) => "bounded: not all states were reached; raise --max-states",
-            Some(StopReason::Time) => "bounded: not all states were reached in time; raise --time",
+            Some(StopReason::Time) => "bounded: not all states were reached in time; raise --time-limit",
         }
     }
 
@@ -51,7 +51,7 @@ impl fmt::Display for ModelCheckReport {
         let outcome = &self.outcome;
         writeln!(
             f,
-            "{} states ({} steps tried, {} steps deep) in {:.2} s: {} states/s\n{}",
+            "{} states ({} transitions, depth {}) in {:.2} s: {} states/s\n{}",
             grouped(outcome.unique_states as u64),
             grouped(outcome.steps as u64),
             outcome.max_depth,
@@ -63,11 +63,11 @@ impl fmt::Display for ModelCheckReport {
             return write!(f, "\nINVALID\n{counterexample}");
         }
         for never in &outcome.never_seen {
-            writeln!(f, "never seen: {never}; nothing follows from the rest")?;
+            writeln!(f, "never reached: {never}; the safety properties may hold vacuously")?;
         }
         match self.verdict {
             Verdict::Valid => write!(f, "\nVALID: {}", self.properties),
-            _ => f.write_str("\nUNKNOWN: nothing was found broken"),
+            _ => f.write_str("\nUNKNOWN: no violation in the explored states"),
         }
     }
 }

@@ -19,7 +19,8 @@ pub(super) fn payload(message: &impl serde::Serialize) -> Vec<u8> {
 }
 
 pub(super) fn decode<T: serde::de::DeserializeOwned>(frame: &[u8]) -> Result<T, TargetError> {
-    postcard::from_bytes(frame).map_err(|e| TargetError(format!("a control frame of {} bytes: {e}", frame.len())))
+    postcard::from_bytes(frame)
+        .map_err(|e| TargetError(format!("malformed control frame of {} bytes: {e}", frame.len())))
 }
 
 /// The frame that makes a client host invoke an operation.

@@ -9,7 +9,7 @@ use tokio::sync::{mpsc, watch};
 
 use super::plan::{self, RunInputs};
 use super::{LaunchOptions, online_checker};
-use crate::{Engine, Failure, RunDir, scenario, script};
+use crate::{Engine, Failure, RunDir, assemble, scenario, script};
 
 /// A real run that is ready to start.
 pub struct Controller {
@@ -48,6 +48,11 @@ impl Controller {
         sender
     }
 
+    /// Removes `workload.rate` from the generator. An interactive run paces its load itself, and may exceed that rate.
+    pub fn remove_rate_limit(&mut self, engine: &Engine) {
+        self.assembled.generator = assemble::unpaced_generator(engine, &self.scenario, self.assembled.plan.config.seed);
+    }
+
     /// Executes the run and writes `run.json`. Setting `stop` ends the run early.
     pub async fn run(
         self,
@@ -64,6 +69,6 @@ impl Controller {
         })?;
         let text = serde_json::to_string_pretty(&ended).map_err(std::io::Error::from);
         text.and_then(|text| std::fs::write(self.directory.run_summary(), text + "\n"))
-            .map_err(|e| Failure::infrastructure("can't write run.json", e))
+            .map_err(|e| Failure::infrastructure("cannot write run.json", e))
     }
 }

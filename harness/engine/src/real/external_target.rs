@@ -4,7 +4,7 @@ use std::net::Ipv4Addr;
 use std::path::Path;
 
 use duress_adapter::{HostAddresses, MonitorNotice, MonitorReport, NodePlacement, Program, ProgramAdapter};
-use duress_core::history::{Host, Op, Process};
+use duress_core::history::{Function, Host, Op, Process};
 use duress_core::plugin::Opts;
 use duress_run::{ClientReport, GracefulStop, NodeMessage, ProcessPlan, Target, TargetError};
 use duress_runtime::control;
@@ -21,6 +21,8 @@ pub(super) struct ExternalTarget {
     /// The number of serving nodes, which come first.
     serving: usize,
     sticky: bool,
+    /// Whether the client has a `delete` operation.
+    deletes: bool,
     workload: &'static str,
 }
 
@@ -36,6 +38,7 @@ impl ExternalTarget {
             names: facts.names(),
             serving: facts.serving_nodes().into(),
             sticky: facts.sticky,
+            deletes: facts.serves("delete"),
             workload: scenario.workload.kind(),
         }
     }
@@ -75,7 +78,8 @@ impl Target for ExternalTarget {
     }
 
     fn node_message(&self, _node: usize, frame: &[u8]) -> Result<Option<NodeMessage>, TargetError> {
-        let text: String = control::decode(frame).map_err(|e| TargetError(format!("an attendant's frame: {e}")))?;
+        let text: String =
+            control::decode(frame).map_err(|e| TargetError(format!("malformed frame from a node monitor: {e}")))?;
         if let Ok(notice) = serde_json::from_str(&text) {
             return Ok(match notice {
                 MonitorNotice::SetupStarted(within) => Some(NodeMessage::SetupStarted(within)),
@@ -85,8 +89,8 @@ impl Target for ExternalTarget {
                 _ => None,
             });
         }
-        let message =
-            serde_json::from_str(&text).map_err(|e| TargetError(format!("an attendant said {text:?}: {e}")))?;
+        let message = serde_json::from_str(&text)
+            .map_err(|e| TargetError(format!("malformed message from a node monitor, {text:?}: {e}")))?;
         Ok(Some(match message {
             MonitorReport::Ready => NodeMessage::Ready,
             MonitorReport::Report(report) => NodeMessage::Report(report),
@@ -101,6 +105,9 @@ impl Target for ExternalTarget {
     }
 
     fn invoke(&self, call: u64, process: Process, sequence: u64, op: &Op, first: usize) -> Vec<u8> {
+        if self.deletes && crate::assemble::is_deletion(op) {
+            return invoke(call, process, sequence, &Op { f: Function::other("delete"), ..op.clone() }, first);
+        }
         invoke(call, process, sequence, op, first)
     }
 

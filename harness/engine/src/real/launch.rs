@@ -42,11 +42,14 @@ pub fn execute(
     options: LaunchOptions<'_>,
     show: impl FnOnce(&RunResults),
 ) -> Result<RunResults, Failure> {
+    // The daemon of a long-running cluster did not create its directory, so it holds no lock yet.
+    let _active = crate::run_dir::lock_active(directory.path());
+    crate::files::write(&directory.path().join("backend.txt"), format!("{}\n", backend.name()).as_bytes())?;
     let (status, stops) = run_controller(engine, backend, directory.path(), options)?;
     if status.code() == Some(exit::USAGE.into()) {
         stops.finished();
         let log = directory.log();
-        return Err(Failure::Usage(format!("the scenario is misconfigured; the reason is in {}", log.display())));
+        return Err(Failure::Usage(format!("the scenario is misconfigured; see {}", log.display())));
     }
     // Check a failed run too, to help with diagnosis.
     let mut checked = check::check_and_store(engine, directory, scenario);
@@ -63,19 +66,16 @@ pub fn execute(
     }
     // A controller that the user killed is not an infrastructure failure.
     if !status.success() && interrupted {
-        return checked
-            .map_err(|e| Failure::Interrupted(format!("the run was interrupted, and nothing is known: {e}")));
+        return checked.map_err(|e| Failure::Interrupted(format!("the run was interrupted and has no verdict: {e}")));
     }
     if !status.success() {
         // On a full disk the log is empty, and the controller has printed the error itself.
         let log = directory.log();
         let hint = match std::fs::metadata(&log).is_ok_and(|log| log.len() > 0) {
-            true => format!("its log is {}", log.display()),
-            false => "it has said why above".into(),
+            true => format!("see {}", log.display()),
+            false => "see the error above".into(),
         };
-        return Err(Failure::Infrastructure(format!(
-            "the run could not be carried out (the harness ended with {status}); {hint}"
-        )));
+        return Err(Failure::Infrastructure(format!("the run failed (the controller ended with {status}); {hint}")));
     }
     checked
 }
@@ -104,7 +104,7 @@ fn run_controller(
     let controller = backend.enter(&args).map_err(|e| Failure::Infrastructure(e.to_string()))?;
     let stops = Arc::new(StopRequests { controller, count: 0.into(), checking: false.into(), finished: false.into() });
     engine.frontend().run_started(directory, stops.clone())?;
-    let status = stops.controller.wait().map_err(|e| Failure::infrastructure("can't wait for the harness", e))?;
+    let status = stops.controller.wait().map_err(|e| Failure::infrastructure("cannot wait for the controller", e))?;
     stops.checking.store(true, Ordering::SeqCst);
     Ok((status, stops))
 }

@@ -43,7 +43,8 @@ impl MachineTarget {
     ) -> Result<MachineTarget, Failure> {
         let target = &scenario.target;
         let machines = engine.target_of(scenario)?.machines();
-        let machines = machines.ok_or_else(|| Failure::Usage(format!("a {} target has no machines", target.kind())))?;
+        let machines =
+            machines.ok_or_else(|| Failure::Usage(format!("the {} target has no state machines", target.kind())))?;
         Ok(MachineTarget {
             target: target.kind().into(),
             config: machines.config(target.options(), seed.0),
@@ -76,7 +77,7 @@ fn socket_addresses(addresses: &[Ipv4Addr], port: u16) -> Vec<SocketAddr> {
 
 /// A process of this same program with a JSON configuration and a control channel at descriptor 3.
 fn process(command: &str, config: &impl serde::Serialize) -> Result<ProcessPlan, TargetError> {
-    let config = serde_json::to_string(config).map_err(|e| TargetError(format!("can't configure {command}: {e}")))?;
+    let config = serde_json::to_string(config).map_err(|e| TargetError(format!("cannot configure {command}: {e}")))?;
     Ok(ProcessPlan::this_program(arguments(command, config)))
 }
 

@@ -8,9 +8,11 @@ use duress_scenario::Scenario;
 use super::plan;
 use crate::{Engine, Failure, assemble};
 
-/// The backend that `--world` names.
+/// The backend that `--backend` names.
 pub fn backend(engine: &Engine, world: &str) -> Result<&'static dyn Backend, Failure> {
-    engine.backend(world).ok_or_else(|| Failure::Usage(format!("{world} is no world of real processes")))
+    engine.backend(world).ok_or_else(|| {
+        Failure::Usage(format!("{world} is not a backend for real processes; see `duress list backends`"))
+    })
 }
 
 /// The maximum size of a real cluster. All pairs of hosts are probed at start-up, and at about forty hosts probes get
@@ -22,8 +24,8 @@ pub fn check(engine: &Engine, backend: &dyn Backend, scenario: &Scenario) -> Res
     let nodes = scenario.target.nodes();
     if nodes > MAX_NODES {
         return Err(Failure::Usage(format!(
-            "{nodes} nodes are more than real networks have here, which is {MAX_NODES}; simulate them: \
-             `--world sim`, or `duress hunt`"
+            "{nodes} nodes exceed the limit of {MAX_NODES} for real clusters; use `--backend sim` or `duress \
+             hunt`"
         )));
     }
     assemble::require_supported(engine, scenario, &assemble::fault_kinds(scenario))?;
@@ -31,13 +33,13 @@ pub fn check(engine: &Engine, backend: &dyn Backend, scenario: &Scenario) -> Res
     let heal_first = scenario.heal_first().is_some();
     let schedule = scenario.schedule(Seed(seed));
     let impossible = schedule.faults().iter().find_map(|timed| match timed.fault.kind() {
-        kind @ Kind::NewAddress => Some((kind, "are told each other's addresses when they are started")),
-        kind @ (Kind::Byzantine | Kind::Adversary) => Some((kind, "say to each other what nobody here understands")),
+        kind @ Kind::NewAddress => Some((kind, "receive their peers' addresses only at startup")),
+        kind @ (Kind::Byzantine | Kind::Adversary) => Some((kind, "exchange messages that Duress cannot decode")),
         _ => None,
     });
     if let (Some((kind, reason)), Some(_)) = (impossible, engine.target_of(scenario)?.programs()) {
         return Err(Failure::Usage(format!(
-            "{kind} can't be had here: somebody else's programs {reason}; leave it out of `faults`"
+            "cannot inject {kind}: external programs {reason}; remove it from `faults`"
         )));
     }
     let placement = plan::placement(engine, scenario)?;

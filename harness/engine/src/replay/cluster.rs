@@ -56,7 +56,7 @@ pub fn repeat(
             // One failed run does not invalidate the others.
             Err(Failure::Infrastructure(reason)) if times > 1 => {
                 tally.failed += 1;
-                format!("not carried out: {reason}")
+                format!("failed to run: {reason}")
             }
             Err(other) => return Err(other),
         };
@@ -73,7 +73,7 @@ impl ReplayTally {
     pub fn verdict(&self, times: u32) -> Result<Verdict, Failure> {
         match self {
             ReplayTally { failed, .. } if *failed == times => {
-                Err(Failure::Infrastructure("no run could be carried out".into()))
+                Err(Failure::Infrastructure("every run failed before it had a verdict".into()))
             }
             ReplayTally { reproduced: 0, other: 0, unknown: 0, failed: 0, .. } if !self.interrupted => {
                 Ok(Verdict::Valid)
@@ -93,21 +93,21 @@ impl ReplayTally {
             .collect();
         let violated = match property {
             Property::Checker(name) => invalid.contains(&name.as_str()),
-            // In a real run a cluster that doesn't serve makes the verdict unknown.
+            // In a real run a cluster that does not serve makes the verdict unknown.
             _ => results.class == Some(Class::Unavailable),
         };
         match (violated, results.verdict) {
             (true, _) => {
                 self.reproduced += 1;
-                "it shows".into()
+                "reproduced".into()
             }
             (false, Verdict::Valid) => {
                 self.valid += 1;
-                "it doesn't show (valid)".into()
+                "not reproduced (valid)".into()
             }
             (false, Verdict::Invalid) => {
                 self.other += 1;
-                format!("it doesn't show, but {} is violated", invalid.join(", "))
+                format!("not reproduced, but {} is violated", invalid.join(", "))
             }
             (false, Verdict::Unknown) => {
                 self.unknown += 1;
@@ -119,12 +119,12 @@ impl ReplayTally {
 
     /// The counts in one line.
     pub fn description(&self, property: &Property, times: u32) -> String {
-        let mut text = format!("{property} shows in {} of {times} real runs", self.reproduced);
+        let mut text = format!("{property} violation reproduced in {} of {times} real runs", self.reproduced);
         for (count, description) in [
             (self.valid, "valid"),
             (self.other, "with another violation"),
             (self.unknown, "unknown"),
-            (self.failed, "not carried out"),
+            (self.failed, "failed to run"),
         ] {
             if count > 0 {
                 text += &format!("; {count} {description}");
@@ -158,6 +158,8 @@ pub fn stretched(engine: &Engine, repro: &Repro, source: ReproSource, stretch: u
         }
     }
     let end = faults.iter().map(TimedFault::end).max().unwrap_or_default();
+    scenario.steps.iter_mut().for_each(|step| step.at *= stretch);
+    let end = scenario.steps.last().map_or(end, |step| step.at.max(end));
     scenario.time = scenario.time.max(end + Duration::from_secs(1));
     scenario.faults = if faults.is_empty() { Faults::None } else { Faults::Scripted(faults) };
     let workload = &mut scenario.workload;

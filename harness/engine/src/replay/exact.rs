@@ -94,7 +94,9 @@ fn simulate(
     for _ in 1..options.times {
         let rerun = simulator.simulate(&repro.case);
         if rerun.trace_hash != run.trace_hash {
-            return Err(Failure::Infrastructure("two runs of the same file differ: a fault of the simulator".into()));
+            return Err(Failure::Infrastructure(
+                "two simulations of the same file differ, which is a bug in the simulator".into(),
+            ));
         }
         simulator.recycle(std::mem::replace(&mut run, rerun));
     }
@@ -119,8 +121,8 @@ fn without_the_violation(repro: &Repro, checked: &RunCheck, same: bool) -> (Verd
     }
     match &checked.unknown {
         Some(reason) => (Verdict::Unknown, reason.clone()),
-        None if same => (Verdict::Valid, format!("{property} is not violated any more")),
-        None => (Verdict::Unknown, format!("{property} is not violated, in a run that is not the one that was found")),
+        None if same => (Verdict::Valid, format!("{property} is no longer violated")),
+        None => (Verdict::Unknown, format!("{property} is not violated, but the run differs from the recorded one")),
     }
 }
 
@@ -130,10 +132,11 @@ fn explain_difference(repro: &Repro, source: ReproSource) -> String {
         ReproSource::StoredRun => "The bundle has no repro file, so the stored scenario was simulated again.".into(),
         ReproSource::File { edited: Some(true) } => "The file was edited after it was written.".into(),
         _ if *then == now => format!(
-            "The file is as it was written, by this version of Duress, {now}: its code was changed without a commit."
+            "The file is unmodified and was written by this version of Duress, {now}, so the code has \
+             uncommitted changes."
         ),
         _ => format!(
-            "The code of the cluster or of the simulator has changed: the file was written by Duress {then}, this is {now}."
+            "The target or the simulator has changed: the file was written by Duress {then}, and this is {now}."
         ),
     }
 }
@@ -143,7 +146,7 @@ fn search(engine: &Engine, simulator: &mut dyn CaseRunner, repro: &Repro, option
     let nearby =
         search_nearby(&repro.case, &repro.property, simulator, |runs| runs == 0 || started.elapsed() < options.search);
     let elapsed = started.elapsed();
-    let warn = |failure: &Failure| engine.warn(&format!("warning: the new repro is not kept: {failure}"));
+    let warn = |failure: &Failure| engine.warn(&format!("warning: cannot save the new repro: {failure}"));
     let to_save = nearby.found.as_ref().zip(options.out.as_deref());
     let file = to_save.and_then(|(found, out)| save(engine, found, out).inspect_err(warn).ok());
     NearbyReport { nearby, elapsed, file }

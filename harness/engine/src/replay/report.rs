@@ -49,11 +49,8 @@ impl fmt::Display for ReplayReport {
             let times = if *times > 1 { format!(", {times} of {times} times") } else { String::new() };
             return write!(f, "repeated exactly{times}: trace hash {trace_hash:016x}");
         };
-        let stored = self.stored_hash.map(|hash| format!(", and the file's is {hash:016x}")).unwrap_or_default();
-        write!(
-            f,
-            "\nTHE RUN DIFFERS from the one that was found: its trace hash is {trace_hash:016x}{stored}.\n{reason}"
-        )?;
+        let stored = self.stored_hash.map(|hash| format!(", expected {hash:016x}")).unwrap_or_default();
+        write!(f, "\nTHE RUN DIFFERS from the recorded run.\nTrace hash: {trace_hash:016x}{stored}.\n{reason}")?;
         match &self.search {
             Some(search) => write!(f, "\n{}", search.text()),
             None if self.still_occurs => f.write_str("\nThe violation still occurs, with the stored seed."),

@@ -23,16 +23,16 @@ pub enum ReproSource {
 /// The finding of a hunt's directory, if there is one and no other.
 pub fn finding_in(directory: &Path) -> Result<PathBuf, Failure> {
     let entries = std::fs::read_dir(directory);
-    let entries = entries.map_err(|e| Failure::Usage(format!("can't look into {}: {e}", directory.display())))?;
+    let entries = entries.map_err(|e| Failure::Usage(format!("cannot list {}: {e}", directory.display())))?;
     let is_finding = |path: &PathBuf| path.to_string_lossy().ends_with(".repro.yaml");
     let mut found: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).filter(is_finding).collect();
     found.sort();
     match (found.len(), found.pop()) {
         (1, Some(one)) => Ok(one),
-        (0, _) | (_, None) => Err(Failure::Usage(format!("{} has no *.repro.yaml in it", directory.display()))),
+        (0, _) | (_, None) => Err(Failure::Usage(format!("{} contains no *.repro.yaml file", directory.display()))),
         (_, Some(last)) => {
             let all: Vec<String> = found.iter().chain([&last]).map(|path| path.display().to_string()).collect();
-            Err(Failure::Usage(format!("which of these?\n  {}", all.join("\n  "))))
+            Err(Failure::Usage(format!("the directory has several repro files; specify one:\n  {}", all.join("\n  "))))
         }
     }
 }
@@ -45,7 +45,7 @@ pub fn parse(engine: &Engine, bytes: &[u8], name: &str, path: &Path) -> Result<(
             return Failure::Usage(error.to_string());
         }
         let [run, hunt] = ["run", "hunt"].map(|subcommand| engine.frontend().command_line(subcommand, path));
-        Failure::Usage(format!("{name} is a scenario, not a finding: run it with `{run}` or `{hunt}`"))
+        Failure::Usage(format!("{name} is a scenario, not a repro file; use `{run}` or `{hunt}`"))
     })?;
     Ok((repro, ReproSource::File { edited: Repro::is_edited(&String::from_utf8_lossy(bytes)) }))
 }
@@ -56,12 +56,12 @@ pub fn stored_simulation(engine: &Engine, scenario: &[u8], violated: &[String]) 
     let scenario = Scenario::parse_stored(&String::from_utf8_lossy(scenario), name, &engine.definitions());
     let scenario = scenario.map_err(|error| Failure::Usage(error.to_string()))?;
     let case =
-        trace::case(engine, &scenario).ok_or_else(|| Failure::Usage(format!("this version can't simulate {name}")))?;
+        trace::case(engine, &scenario).ok_or_else(|| Failure::Usage(format!("this version cannot simulate {name}")))?;
     let checkers = simulator(engine).checkers(&scenario);
     let is_checked = |property: &Property| checkers.iter().any(|checker| checker.name() == property.name());
     let Some(property) = violated.iter().map(|name| Property::stored(name, &scenario)).find(is_checked) else {
         return Err(Failure::Usage(format!(
-            "this simulated run has no violation to replay; run its scenario.yaml with `{} run --world sim`",
+            "this simulated run has no violation to replay; run its scenario.yaml with `{} run --backend sim`",
             program::name()
         )));
     };

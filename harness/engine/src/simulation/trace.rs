@@ -76,7 +76,8 @@ pub fn same_history(run: &SimRun, stored: &[Event]) -> bool {
 pub fn repro_mismatch(repro: &Repro, run: &SimRun) -> Option<String> {
     (run.trace_hash != repro.trace_hash).then(|| {
         format!(
-            "the run differs from the one that was found: Duress {} stored the trace hash {:016x}, and Duress {} gives {}",
+            "the run differs from the recorded run: Duress {} stored the trace hash {:016x}, and Duress {} \
+             gives {}",
             repro.version,
             repro.trace_hash,
             program::version(),

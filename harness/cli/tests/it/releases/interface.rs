@@ -15,19 +15,26 @@ fn entries<'a>(list: &'a str, separator: &'a str) -> impl Iterator<Item = (&'a s
 }
 
 #[test]
-fn commands_keep_their_flags() {
+fn commands_accept_their_released_flags() {
     let sample = Sample::of(RELEASES[0]);
     for (command, flags) in entries(include_str!("../../releases/interface/flags.txt"), ":") {
-        let help = sample.expect(0, &format!("{command} --help")).stdout;
-        // Only where an option is declared, not where a description or an example mentions it.
-        let declarations = help.lines().filter(|line| line.starts_with("  -") || line.starts_with("      --"));
-        let declared: Vec<_> = declarations
-            .flat_map(|line| {
-                line.split([' ', ',', '[']).filter(|word| !word.is_empty()).take_while(|word| word.starts_with('-'))
-            })
-            .collect();
-        let missing: Vec<_> = flags.iter().filter(|flag| !declared.contains(flag)).collect();
-        assert!(missing.is_empty(), "`{command}` has lost {missing:?}");
+        sample.expect(0, &format!("{command} --help"));
+        // Parsing ends at `--help`, so nothing runs. A known flag leads to the help, or to an error about its value.
+        let accepts = |flag: &str| {
+            let ran = sample.run(&format!("{command} {flag} --help --help"));
+            match ran.code {
+                Some(0) => ran.stdout.contains("Usage:"),
+                _ => ["a value is required for '-", "invalid value '--help' for '-"]
+                    .iter()
+                    .any(|text| ran.stderr.contains(text)),
+            }
+        };
+        assert!(!accepts("--no-such-flag") && !accepts("-Z"), "`{command}` accepts unknown flags");
+        // `--client` consumes the rest of the line, so it is probed without a value.
+        let lacks_value = |flag: &str| sample.run(&format!("{command} {flag}")).stderr.contains("a value is required");
+        let is_known = |flag: &str| if flag == "--client" { lacks_value(flag) } else { accepts(flag) };
+        let missing: Vec<_> = flags.iter().filter(|flag| !is_known(flag)).collect();
+        assert!(missing.is_empty(), "`{command}` no longer accepts {missing:?}");
     }
 }
 

@@ -118,12 +118,12 @@ fn refuse_scenario_options(args: &ValidateArgs, path: &Path, product: Product) -
         ("--concurrency", concurrency.is_some()),
         ("--rate", rate.is_some()),
         ("--seed", seed.is_some()),
-        ("--out", out != Path::new("duress-runs")),
-        ("--time", time.is_some()),
+        ("--runs-dir", out != Path::new("duress-runs")),
+        ("--time-limit", time.is_some()),
         ("--matrix", matrix.is_some()),
         ("--minimize", minimize.is_some()),
-        ("--promise", !promise.is_empty()),
-        ("--needs", !needs.is_empty()),
+        ("--slo", !promise.is_empty()),
+        ("--dependency", !needs.is_empty()),
     ];
     let given: Vec<&str> = options.into_iter().filter_map(|(name, given)| given.then_some(name)).collect();
     if given.is_empty() {

@@ -74,7 +74,7 @@ impl<'a> ConfigAssessment<'a> {
     fn location_text(&self, finding: &Finding) -> String {
         match &finding.location {
             Some(location) => location.to_string(),
-            None => format!("{} doesn't set {}", self.path.display(), finding.setting),
+            None => format!("{} does not set {}", self.path.display(), finding.setting),
         }
     }
 
