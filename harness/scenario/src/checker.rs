@@ -39,14 +39,14 @@ impl CheckerConfig {
             _ => vec![field.clone()],
         };
         if items.is_empty() {
-            let problem = field.problem("checkers is empty, so nobody would look at the answers");
-            return Err(problem.suggest("name one, or leave `checkers` out for those of the workload"));
+            let problem = field.problem("checkers is empty");
+            return Err(problem.suggest("list at least one checker, or omit `checkers` to use the workload's defaults"));
         }
         let mut checkers: Vec<CheckerConfig> = Vec::new();
         for item in &items {
             let checker = CheckerConfig::read(item, plugins, origin)?;
             if checkers.iter().any(|other| other.name() == checker.name()) {
-                return Err(item.problem(format!("{}: {} is named twice", item.path, checker.name())));
+                return Err(item.problem(format!("{}: {} is listed twice", item.path, checker.name())));
             }
             checkers.push(checker);
         }
@@ -59,8 +59,8 @@ impl CheckerConfig {
             && !entries.iter().any(|entry| entry.key == "kind")
         {
             return Err(field
-                .problem(format!("{} names no checker", field.path))
-                .suggest("write it like {kind: semaphore, permits: 3}; `duress check --list-models` names all"));
+                .problem(format!("{} has no `kind`", field.path))
+                .suggest("for example {kind: semaphore, permits: 3}; see `duress check --list-models`"));
         }
         let known: Vec<(&str, CheckerDescriptor)> =
             plugins.judges.iter().map(|checker| (checker.name, *checker)).collect();

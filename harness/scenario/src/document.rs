@@ -6,9 +6,11 @@
 
 use std::sync::Arc;
 
+use duress_core::plugin::PluginCatalog;
 use duress_yaml::{Event, EventError, Exceeded, Limits, MAX_DEPTH, ScalarStyle, Span};
 
 use crate::error::{Problem, SourceLocation, excerpt};
+use crate::spelling::Scope;
 
 /// The maximum size of a scenario file, in bytes.
 pub(crate) const MAX_BYTES: usize = 1 << 20;
@@ -49,9 +51,9 @@ impl Located {
     /// Describes the value for error messages.
     pub(crate) fn describe(&self) -> String {
         match &self.value {
-            _ if self.is_null() => "nothing".into(),
+            _ if self.is_null() => "null".into(),
             Value::Scalar { text, plain: true } => format!("`{}`", excerpt(text)),
-            Value::Scalar { text, plain: false } => format!("the text \"{}\"", excerpt(text)),
+            Value::Scalar { text, plain: false } => format!("the string \"{}\"", excerpt(text)),
             Value::List(_) => "a list".into(),
             Value::Map(_) => "a map".into(),
         }
@@ -105,17 +107,17 @@ pub(crate) fn parse(text: &str, option: Option<&Arc<str>>) -> Result<Located, Pr
             }
         })?;
         let location = location_of(span);
-        let refuse = |feature: &str| Problem::new(&location, format!("{feature} can't be used in a scenario"));
+        let refuse = |feature: &str| Problem::new(&location, format!("{feature} cannot be used in a scenario"));
         let done = match event {
             Event::DocumentStart(_) if root.is_some() => return Err(refuse("a second document")),
-            Event::Alias(_) => return Err(refuse("aliases (`*name`)").suggest("write the value out")),
+            Event::Alias(_) => return Err(refuse("aliases (`*name`)").suggest("repeat the value instead")),
             Event::Scalar(_, _, anchor, _) | Event::SequenceStart(anchor, _) | Event::MappingStart(anchor, _)
                 if anchor > 0 =>
             {
-                return Err(refuse("anchors (`&name`)").suggest("leave the anchor out"));
+                return Err(refuse("anchors (`&name`)").suggest("remove the anchor"));
             }
             Event::Scalar(_, _, _, Some(_)) | Event::SequenceStart(_, Some(_)) | Event::MappingStart(_, Some(_)) => {
-                return Err(refuse("tags (`!name`)").suggest("leave the tag out"));
+                return Err(refuse("tags (`!name`)").suggest("remove the tag"));
             }
             Event::Scalar(text, style, ..) => {
                 let plain = style == ScalarStyle::Plain;
@@ -153,19 +155,19 @@ pub(crate) fn parse(text: &str, option: Option<&Arc<str>>) -> Result<Located, Pr
 fn explain(info: &str) -> (String, &'static str) {
     let has = |part: &str| info.contains(part);
     let (message, suggestion) = if has("simple key expect") {
-        ("a key without its `:`", "is the file cut off here, or the `:` missing?")
+        ("missing `:` after a key", "add the `:`, or check whether the file is truncated")
     } else if has("quoted scalar") && has("end of stream") {
-        ("this text has no closing quotation mark", "is the file cut off, or the mark missing?")
+        ("unterminated string", "add the closing quote, or check whether the file is truncated")
     } else if has("flow mapping") || has("flow sequence") {
-        ("a `,` or the closing bracket is missing", "is the file cut off, or a bracket not closed?")
+        ("missing `,` or closing bracket", "check the brackets, and whether the file is truncated")
     } else if has("tabs disallowed") {
-        ("a tab stands where only spaces may", "indent with spaces")
+        ("tabs are not allowed here", "indent with spaces")
     } else if has("block mapping") || has("block collection") {
-        ("this line is not in line with those above", "check its indentation")
+        ("inconsistent indentation", "align this line with the entries above")
     } else {
         (info, "check the brackets, quotation marks and indentation up to here")
     };
-    (format!("this is not YAML: {message}"), suggestion)
+    (format!("invalid YAML: {message}"), suggestion)
 }
 
 /// Puts a value into the list or map that it belongs to.
@@ -180,10 +182,10 @@ fn add(parent: &mut OpenCollection, value: Located) -> Result<(), Problem> {
                 };
                 if let Some(earlier) = entries.iter().find(|entry| entry.key == text) {
                     let line = match earlier.location {
-                        SourceLocation::Text { line, .. } => format!(" on line {line}"),
+                        SourceLocation::Text { line, .. } => format!(", first defined on line {line}"),
                         _ => String::new(),
                     };
-                    let message = format!("the key `{}` is given twice; it stands{line} already", excerpt(&text));
+                    let message = format!("duplicate key `{}`{line}", excerpt(&text));
                     return Err(Problem::new(&value.location, message));
                 }
                 *key = Some((text, value.location));
@@ -198,19 +200,28 @@ fn location(span: Span) -> SourceLocation {
     SourceLocation::Text { line: span.start.line(), column: span.start.col() + 1, width }
 }
 
+fn plugin_kind(entries: &[Entry]) -> Option<&str> {
+    match &entries.iter().find(|entry| entry.key == "kind")?.value.value {
+        Value::Scalar { text, .. } => Some(text),
+        _ => None,
+    }
+}
+
 /// Sets the value at a dotted path, creating missing maps. A name in place of a map (`target: paxos`) becomes that
-/// map's `kind`. Numeric segments index lists.
-pub(crate) fn set(root: &mut Located, path: &str, value: Located) -> Result<(), Problem> {
+/// map's `kind`. Numeric segments index lists. A segment also matches its key's other spelling.
+pub(crate) fn set(root: &mut Located, path: &str, value: Located, plugins: &PluginCatalog<'_>) -> Result<(), Problem> {
     let location = value.location.clone();
     let bad = |message: String| Problem::new(&location, message);
     if root.is_null() {
         *root = Located::empty_map(location.clone());
     }
     let mut at = root;
+    let mut scope = Scope::Root;
     let mut walked = String::new();
     let segments: Vec<&str> = path.split('.').collect();
     if segments.len() > MAX_DEPTH || segments.iter().any(|segment| segment.is_empty()) {
-        return Err(bad(format!("`{}` is not a path", excerpt(path))).suggest("write it like target.nodes"));
+        return Err(bad(format!("`{}` is not a valid key path", excerpt(path)))
+            .suggest("use a dotted path such as target.nodes"));
     }
     for segment in segments {
         if !at.is_null()
@@ -224,6 +235,13 @@ pub(crate) fn set(root: &mut Located, path: &str, value: Located) -> Result<(), 
         }
         at = match &mut at.value {
             Value::Map(entries) => {
+                scope = scope.with_plugin(plugin_kind(entries), plugins);
+                if entries.iter().all(|entry| entry.key != segment)
+                    && let Some(entry) = entries.iter_mut().find(|entry| entry.key == scope.other_spelling(segment))
+                {
+                    // Adopt the override's spelling, so that errors name the key as it was typed.
+                    (entry.key, entry.location) = (segment.to_owned(), location.clone());
+                }
                 let index = entries.iter().position(|entry| entry.key == segment).unwrap_or_else(|| {
                     let value = Located::empty_map(location.clone());
                     entries.push(Entry { key: segment.to_string(), location: location.clone(), value });
@@ -237,17 +255,18 @@ pub(crate) fn set(root: &mut Located, path: &str, value: Located) -> Result<(), 
                 item.ok_or_else(|| {
                     bad(format!("`{}` has no item `{}`", walked, excerpt(segment))).suggest(
                         match count.checked_sub(1) {
-                            None => "it is empty".to_owned(),
-                            Some(0) => "its one item is number 0".to_owned(),
-                            Some(last) => format!("its items are numbered from 0 to {last}"),
+                            None => "the list is empty".to_owned(),
+                            Some(0) => "the only valid index is 0".to_owned(),
+                            Some(last) => format!("valid indexes are 0 to {last}"),
                         },
                     )
                 })?
             }
             Value::Scalar { .. } => {
-                return Err(bad(format!("`{}` is a single value, so `{}` can't be set in it", walked, excerpt(path))));
+                return Err(bad(format!("`{}` is not a map or a list, so `{}` cannot be set", walked, excerpt(path))));
             }
         };
+        scope = scope.enter(segment);
         if !walked.is_empty() {
             walked.push('.');
         }

@@ -165,8 +165,8 @@ const MAX_LISTED_NAMES: usize = 16;
 pub(crate) fn did_you_mean(name: &str, known: &[&str], label: &str) -> String {
     /// Synonyms from other tools and from our own command line.
     const SYNONYMS: [(&str, &str); 6] = [
-        ("for", "lasts"),
-        ("duration", "lasts"),
+        ("for", "duration"),
+        ("nemesis", "faults"),
         ("start", "at"),
         ("cmd", "command"),
         ("args", "command"),

@@ -7,6 +7,7 @@ use duress_core::plugin::duration;
 
 use crate::document::{Entry, Located, Value};
 use crate::error::{Problem, SourceLocation, did_you_mean, excerpt};
+use crate::spelling::{Alias, Scope};
 
 /// A value and the path that leads to it.
 #[derive(Clone)]
@@ -42,7 +43,7 @@ impl<'a> Field<'a> {
 
     /// A whole number within bounds.
     pub(crate) fn integer(&self, bounds: RangeInclusive<u64>) -> Result<u64, Problem> {
-        let expected = format!("a whole number from {} to {}", bounds.start(), bounds.end());
+        let expected = format!("an integer from {} to {}", bounds.start(), bounds.end());
         let text = self.plain(&expected)?;
         match text.parse() {
             Ok(number) if bounds.contains(&number) && !text.starts_with('+') => Ok(number),
@@ -63,7 +64,7 @@ impl<'a> Field<'a> {
 
     /// A number from 0 to 100, with or without `%`.
     pub(crate) fn percent(&self) -> Result<f64, Problem> {
-        let expected = "a share from 0% to 100%";
+        let expected = "a percentage from 0% to 100%";
         let text = self.plain(expected)?;
         let number = text.strip_suffix('%').unwrap_or(text).trim_end().parse().ok();
         number.filter(|number| (0.0..=100.0).contains(number)).ok_or_else(|| self.mismatch(expected))
@@ -91,9 +92,9 @@ impl<'a> Field<'a> {
                 let all = ["s", "ms"].map(|unit| format!("{text}{unit}")).into_iter();
                 let fit: Vec<String> = all.filter(fits).map(|whole| format!("`{whole}`")).collect();
                 let fit = if fit.is_empty() { "`30s`".into() } else { fit.join(" or ") };
-                Err(self.mismatch(&expected).suggest(format!("give it a unit, as in {fit}")))
+                Err(self.mismatch(&expected).suggest(format!("add a unit, as in {fit}")))
             }
-            None => Err(self.mismatch(&expected).suggest("write it like 30s, 500ms or 2m")),
+            None => Err(self.mismatch(&expected).suggest("for example 30s, 500ms or 2m")),
         }
     }
 
@@ -105,7 +106,7 @@ impl<'a> Field<'a> {
         match choices.iter().find(|(name, _)| *name == text) {
             Some((_, choice)) => Ok(choice.clone()),
             None => {
-                let problem = self.problem(format!("{} can't be `{}`", self.path, excerpt(text)));
+                let problem = self.problem(format!("{} cannot be `{}`", self.path, excerpt(text)));
                 Err(problem.suggest(did_you_mean(text, &names, "choices")))
             }
         }
@@ -116,6 +117,13 @@ impl<'a> Field<'a> {
         match &self.node.value {
             Value::Scalar { text, .. } if !self.node.is_null() => Ok(text),
             Value::Scalar { .. } => Err(self.problem(format!("{} has no value; it must be {expected}", self.path))),
+            // YAML reads an unquoted `{address}` as a map with one empty entry.
+            Value::Map(entries)
+                if self.path.starts_with("target.") && matches!(&entries[..], [only] if only.value.is_null()) =>
+            {
+                let name = excerpt(&entries[0].key);
+                Err(self.mismatch(expected).suggest(format!("quote placeholders, as in \"{{{name}}}\"")))
+            }
             _ => Err(self.mismatch(expected)),
         }
     }
@@ -137,9 +145,13 @@ impl<'a> Field<'a> {
     /// A map.
     pub(crate) fn fields(&self, expected: &str) -> Result<Fields<'a>, Problem> {
         match &self.node.value {
-            Value::Map(entries) => {
-                Ok(Fields { entries, location: &self.node.location, path: self.path.clone(), known: Vec::new() })
-            }
+            Value::Map(entries) => Ok(Fields {
+                entries,
+                location: &self.node.location,
+                path: self.path.clone(),
+                known: Vec::new(),
+                aliases: Vec::new(),
+            }),
             _ => Err(self.mismatch(expected)),
         }
     }
@@ -151,12 +163,19 @@ pub(crate) struct Fields<'a> {
     location: &'a SourceLocation,
     path: String,
     known: Vec<&'static str>,
+    aliases: Vec<Alias>,
 }
 
 impl<'a> Fields<'a> {
     /// An empty map, in place of an absent one.
     pub(crate) fn none(path: &str) -> Fields<'static> {
-        Fields { entries: &[], location: &SourceLocation::Whole, path: path.into(), known: Vec::new() }
+        Fields {
+            entries: &[],
+            location: &SourceLocation::Whole,
+            path: path.into(),
+            known: Vec::new(),
+            aliases: Vec::new(),
+        }
     }
 
     /// Every key with its value, whatever the keys are.
@@ -167,31 +186,66 @@ impl<'a> Fields<'a> {
             .map(move |entry| (entry, Field { node: &entry.value, path: format!("{path}.{}", excerpt(&entry.key)) }))
     }
 
+    /// Makes lookups of a standard key find its released spelling too. Fails if the map has both.
+    pub(crate) fn alias(&mut self, (standard, released): Alias) -> Result<(), Problem> {
+        if let Some(second) = self.entries.iter().filter(|entry| entry.key == standard || entry.key == released).nth(1)
+        {
+            let message = format!("duplicate key: `{released}` is an alias of `{standard}`");
+            return Err(Problem::new(&second.location, message).suggest(format!("keep only `{standard}`")));
+        }
+        if standard != released && !self.aliases.contains(&(standard, released)) {
+            self.aliases.push((standard, released));
+        }
+        Ok(())
+    }
+
+    /// The value of a key in either spelling.
+    pub(crate) fn get_aliased(&mut self, alias: Alias) -> Result<Option<Field<'a>>, Problem> {
+        self.alias(alias)?;
+        Ok(self.get(alias.0))
+    }
+
+    fn standard<'k>(&self, key: &'k str) -> &'k str {
+        self.aliases.iter().find(|(_, released)| *released == key).map_or(key, |(standard, _)| standard)
+    }
+
+    fn entry(&self, key: &str) -> Option<&'a Entry> {
+        self.entries.iter().find(|entry| self.standard(&entry.key) == key)
+    }
+
+    /// The keys that were requested but are absent.
+    pub(crate) fn absent(&self) -> Vec<&'static str> {
+        self.known.iter().copied().filter(|key| !self.has(key)).collect()
+    }
+
     /// The value of a key, if it is there.
     pub(crate) fn get(&mut self, key: &'static str) -> Option<Field<'a>> {
         if !self.known.contains(&key) {
             self.known.push(key);
         }
-        let entry = self.entries.iter().find(|entry| entry.key == key)?;
+        let entry = self.entry(key)?;
+        let key = entry.key.as_str();
         let path = if self.path.is_empty() { key.to_string() } else { format!("{}.{key}", self.path) };
         Some(Field { node: &entry.value, path })
     }
 
     /// The location of a key's value, or of the map if the key is absent.
     pub(crate) fn location(&self, key: &str) -> &'a SourceLocation {
-        self.entries.iter().find(|entry| entry.key == key).map_or(self.location, |entry| &entry.value.location)
+        self.entry(key).map_or(self.location, |entry| &entry.value.location)
     }
 
     /// Whether a key is there.
     pub(crate) fn has(&self, key: &str) -> bool {
-        self.entries.iter().any(|entry| entry.key == key)
+        self.entry(key).is_some()
     }
 
     /// Follows a path such as `mix.cas` or `setup.0.run`. Returns the deepest value reached and whether the whole path
     /// exists.
-    fn walk(&self, path: &str) -> (Option<&'a Located>, bool) {
+    fn walk(&self, path: &str, mut scope: Scope) -> (Option<&'a Located>, bool) {
         let mut found: Option<&'a Located> = None;
         for key in path.split('.') {
+            let other = scope.other_spelling(key);
+            scope = scope.enter(key);
             let entries = match found.map(|located| &located.value) {
                 None => self.entries,
                 Some(Value::Map(entries)) => entries,
@@ -204,7 +258,7 @@ impl<'a> Fields<'a> {
                 }
                 Some(Value::Scalar { .. }) => return (found, false),
             };
-            match entries.iter().find(|entry| entry.key == key) {
+            match entries.iter().find(|entry| entry.key == key || entry.key == other) {
                 None => return (found, false),
                 Some(entry) => found = Some(&entry.value),
             }
@@ -213,13 +267,13 @@ impl<'a> Fields<'a> {
     }
 
     /// Whether a path such as `mix.cas` exists.
-    pub(crate) fn has_path(&self, path: &str) -> bool {
-        self.walk(path).1
+    pub(crate) fn has_path(&self, path: &str, scope: Scope) -> bool {
+        self.walk(path, scope).1
     }
 
     /// The location of the deepest existing value on a path, or of the map.
-    pub(crate) fn location_of_path(&self, path: &str) -> &'a SourceLocation {
-        self.walk(path).0.map_or(self.location, |located| &located.location)
+    pub(crate) fn location_of_path(&self, path: &str, scope: Scope) -> &'a SourceLocation {
+        self.walk(path, scope).0.map_or(self.location, |located| &located.location)
     }
 
     /// A problem with a key's value, or with its absence.
@@ -229,7 +283,7 @@ impl<'a> Fields<'a> {
 
     /// Rejects keys that were never requested. `label` names the map, as in "target (paxos)".
     pub(crate) fn finish(&self, label: &str) -> Result<(), Problem> {
-        match self.entries.iter().find(|entry| !self.known.contains(&entry.key.as_str())) {
+        match self.entries.iter().find(|entry| !self.known.contains(&self.standard(&entry.key))) {
             None => Ok(()),
             Some(Entry { key, location, .. }) => {
                 let problem = Problem::new(location, format!("unknown key `{}` in {label}", excerpt(key)));

@@ -40,8 +40,8 @@ pub(crate) fn read_placement(field: &Field<'_>, base: &Path) -> Result<Placement
     fields.finish("hosts")?;
     let memory_mb = memory.map(|field| field.integer(64..=1 << 20)).transpose()?;
     let cpu_millis = cpus.map(|field| field.number(0.05..=512.0)).transpose()?.map(|cpus| (cpus * 1e3).round() as u64);
-    let image = image.map(|field| argument(&field, "an image's name")).transpose()?;
-    let disk = disk.map(|field| Ok::<_, Problem>(base.join(field.text("a disk's file")?))).transpose()?;
+    let image = image.map(|field| argument(&field, "an image name")).transpose()?;
+    let disk = disk.map(|field| Ok::<_, Problem>(base.join(field.text("the path of a disk image")?))).transpose()?;
     let disk = disk.map(|path| std::path::absolute(&path).unwrap_or(path));
     let ssh = ssh.map_or(Ok(Vec::new()), |field| {
         let each = field.list("a list of destinations such as user@host", MAX_DESTINATIONS)?;

@@ -40,41 +40,58 @@ pub struct Limits {
 
 /// The declarations from which limits are read and documented.
 pub(crate) static LIMITS: &[Opt] = &[
-    Opt::integer("min_ok", 0..=MAX_EVENTS, 10, "With fewer operations that succeeded, the verdict is unknown."),
+    Opt::integer(
+        "min_ok",
+        0..=MAX_EVENTS,
+        10,
+        "The minimum number of successful operations. With fewer, the verdict is unknown.",
+    ),
     Opt::percent(
         "min_available",
         0.0,
-        "For how much of the main phase the target must serve, in percent: below that the run is invalid. Nothing is asked for if empty.",
+        "The minimum availability during the main phase. A run below it is invalid. Not checked by default.",
     )
     .unset(),
     Opt::millis(
         "max_latency",
         1..=3_600_000,
         1_000,
-        "The longest that an operation of the main phase may take that succeeds: with a longer one the run is invalid. Nothing is asked for if empty.",
+        "The maximum latency of a successful operation in the main phase. A run above it is invalid. Not \
+         checked by default.",
     )
     .unset(),
     Opt::number(
         "max_messages",
         0.0..=1e9,
         30.0,
-        "How many messages nodes may send for each operation, on average: above that the run is invalid. Nothing is asked for if empty.",
+        "The maximum average number of messages that nodes send per operation. A run above it is invalid. Not \
+         checked by default.",
     )
     .unset(),
-    Opt::millis("recovery", 1_000..=3_600_000, 20_000, "How long the target may take to answer again when everything is healed."),
+    Opt::millis(
+        "recovery",
+        1_000..=3_600_000,
+        20_000,
+        "The time within which the target must respond after all faults are healed.",
+    ),
     Opt::choice(
         "heal",
-        &[("all", "everything at once"), ("quorum", "first so many nodes as promise to serve alone, which must do so")],
-        "What is healed first when the main phase is over. If empty, a run heals all, and a hunt does either.",
+        &[("all", "heal all nodes at once"), ("quorum", "heal one quorum first, which must serve on its own")],
+        "The order of healing after the main phase. By default a run uses `all` and a hunt tries both.",
     )
     .unset(),
-    Opt::millis("check_time", 1_000..=86_400_000, 60_000, "How long judging may take; then the verdict is unknown."),
-    Opt::integer("check_memory_mb", 16..=1 << 20, 2_048, "How much memory judging may take, in MiB."),
+    Opt::millis(
+        "check_time",
+        1_000..=86_400_000,
+        60_000,
+        "The time limit for checking. If it is reached, the verdict is unknown.",
+    ),
+    Opt::integer("check_memory_mb", 16..=1 << 20, 2_048, "The memory limit for checking, in MiB."),
     Opt::integer(
         "history_events",
         1_000..=MAX_EVENTS,
         MAX_EVENTS,
-        "How many events a history may have; the main phase ends when it has as many.",
+        "The maximum number of history events. Reaching it ends the main phase.",
     ),
 ];
 
@@ -139,8 +156,10 @@ fn read_heal(field: &Field<'_>, target: &Target, plugins: &PluginCatalog<'_>) ->
     let heal = field.choice(Heal::ALL)?;
     if heal == Heal::Quorum && target.quorum().is_none() {
         let (kind, nodes) = (target.kind(), target.nodes());
-        let message =
-            format!("{}: this {kind} target of {nodes} nodes promises nothing while some are away", field.path);
+        let message = format!(
+            "{}: this {kind} target of {nodes} nodes does not guarantee availability with nodes down",
+            field.path
+        );
         let default_facts =
             |plugin: &&&'static dyn duress_core::plugin::Target| plugin.facts(&Opts::defaults(plugin.options()));
         let with_quorum =
@@ -148,7 +167,7 @@ fn read_heal(field: &Field<'_>, target: &Target, plugins: &PluginCatalog<'_>) ->
         let example = with_quorum.map_or_else(String::new, |plugin| format!(", such as {}", plugin.name()));
         return Err(field
             .problem(message)
-            .suggest(format!("leave `heal` out, or choose a target with a quorum{example}")));
+            .suggest(format!("remove `heal`, or choose a target with a quorum{example}")));
     }
     Ok(heal)
 }

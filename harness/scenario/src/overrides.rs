@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use duress_core::plugin::PluginCatalog;
+
 use crate::Error;
 use crate::document::{self, Located};
 use crate::error::{Problem, SourceLocation, excerpt};
@@ -9,7 +11,7 @@ use crate::error::{Problem, SourceLocation, excerpt};
 /// A value for a dotted path of the scenario, from the command line.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Override {
-    /// A dotted path such as `target.failover`. Numbers index lists: `faults.0.lasts`.
+    /// A dotted path such as `target.failover`. Numbers index lists: `faults.0.duration`.
     path: String,
     /// The value, as YAML.
     value: String,
@@ -28,8 +30,8 @@ impl Override {
             Some((path, value)) if !path.trim().is_empty() => {
                 Ok(Override { path: path.trim().into(), value: value.trim().into(), typed })
             }
-            _ => Err(Problem::new(&SourceLocation::Option(typed), "this sets nothing")
-                .suggest("write --set key=value, as in --set target.nodes=3")
+            _ => Err(Problem::new(&SourceLocation::Option(typed), "expected KEY=VALUE")
+                .suggest("for example --set target.nodes=3")
                 .locate("", "")),
         }
     }
@@ -40,9 +42,9 @@ impl Override {
     }
 
     /// Sets the value in a document.
-    pub(crate) fn apply(&self, root: &mut Located) -> Result<(), Problem> {
+    pub(crate) fn apply(&self, root: &mut Located, plugins: &PluginCatalog<'_>) -> Result<(), Problem> {
         let value = document::parse(&self.value, Some(&self.typed))?;
-        document::set(root, &self.path, value)
+        document::set(root, &self.path, value, plugins)
     }
 }
 
@@ -59,7 +61,7 @@ pub struct Options {
     pub faults: Option<String>,
     /// `--checkers`: names with commas between them.
     pub checkers: Option<String>,
-    /// `--time`
+    /// `--duration`
     pub time: Option<String>,
     /// `--nodes`
     pub nodes: Option<String>,
@@ -90,7 +92,7 @@ impl Options {
             ("--workload", "workload.kind", &self.workload),
             ("--faults", "faults", &faults),
             ("--checkers", "checkers", &checkers),
-            ("--time", "time", &self.time),
+            ("--duration", "duration", &self.time),
             ("--nodes", "target.nodes", &self.nodes),
             ("--concurrency", "workload.concurrency", &self.concurrency),
             ("--rate", "workload.rate", &self.rate),

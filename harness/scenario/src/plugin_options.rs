@@ -8,6 +8,7 @@ use crate::document::{self, Located};
 use crate::error::{Problem, SourceLocation, excerpt};
 use crate::fields::{Field, Fields};
 use crate::origin::Origin;
+use crate::spelling::{self, Scope};
 use crate::yaml::{list, map, map_of, time};
 
 /// Reads a plugin selection: a bare name, or a map with `kind` and options. `expected` describes this for errors. The
@@ -27,7 +28,7 @@ pub(crate) fn named<'a, P: Copy, R>(
     let mut fields = field.fields(expected)?;
     let plugin = match (fields.get("kind"), known) {
         (None, [(_, defaults), ..]) => *defaults,
-        (None, []) => return Err(field.problem(format!("there is no {} at all", field.path))),
+        (None, []) => return Err(field.problem(format!("no {} plugin is registered", field.path))),
         (Some(kind), _) => kind.choice(known)?,
     };
     read(plugin, fields)
@@ -56,7 +57,7 @@ impl OptionReader<'_> {
     pub(crate) fn read(&self, fields: &mut Fields<'_>) -> Result<Opts, Problem> {
         let mut draft = Draft::new(self.options, self.facts);
         for option in self.options {
-            let Some(field) = fields.get(option.name) else { continue };
+            let Some(field) = fields.get_aliased(spelling::of_option(option, self.options))? else { continue };
             let value = match option.optional {
                 _ if matches!(
                     (&option.kind, &field.node.location),
@@ -91,10 +92,8 @@ impl OptionReader<'_> {
                     return Err(field.mismatch(expected));
                 }
                 if let Some(reserved) = option.reserved(text).filter(|_| self.origin == Origin::User) {
-                    let problem = field.problem(format!("{} can't be `{}`", field.path, excerpt(text)));
-                    return Err(
-                        problem.suggest(format!("what begins with `{reserved}` is Duress's own; choose another"))
-                    );
+                    let problem = field.problem(format!("{} cannot be `{}`", field.path, excerpt(text)));
+                    return Err(problem.suggest(format!("the prefix `{reserved}` is reserved; choose another value")));
                 }
                 Value::Text(text.into())
             }
@@ -102,12 +101,15 @@ impl OptionReader<'_> {
             OptionKind::Weights { .. } => self.weights(option, field, &[])?,
             OptionKind::Bug => self.bug(field)?,
             OptionKind::Words => {
-                let expected = "a list of texts, such as [program, --option]";
+                let expected = "a list of strings, such as [program, --option]";
                 let strings = field.list(expected, MAX_ITEMS)?;
-                Value::Words(strings.iter().map(|word| word.text("a text").map(Into::into)).collect::<Result<_, _>>()?)
+                Value::Words(
+                    strings.iter().map(|word| word.text("a string").map(Into::into)).collect::<Result<_, _>>()?,
+                )
             }
             OptionKind::Pairs => {
-                let pairs = self.named(field, "a map from names to texts", |field| Ok(field.text("a text")?.into()))?;
+                let pairs =
+                    self.named(field, "a map from names to strings", |field| Ok(field.text("a string")?.into()))?;
                 Value::Pairs(pairs)
             }
             OptionKind::Folder => Value::Text(field.text("a directory")?.into()),
@@ -170,7 +172,7 @@ impl OptionReader<'_> {
             Ok(bug) => return Ok(Value::Name(bug)),
             Err(problem) => problem,
         };
-        let Ok(name) = field.text("a bug's name") else { return Err(refused) };
+        let Ok(name) = field.text("a bug name") else { return Err(refused) };
         let has = |target: &&&'static dyn duress_core::plugin::Target| target.bugs().iter().any(|bug| bug.name == name);
         let elsewhere: Vec<&str> = self.plugins.targets.iter().filter(has).map(|target| target.name()).collect();
         if elsewhere.is_empty() {
@@ -182,10 +184,15 @@ impl OptionReader<'_> {
 }
 
 /// Attaches a plugin's validation error to the location of the offending option.
-pub(crate) fn located(problem: duress_core::plugin::OptionError, fields: &Fields<'_>) -> Problem {
+pub(crate) fn located(
+    problem: duress_core::plugin::OptionError,
+    fields: &Fields<'_>,
+    declared: &'static [Opt],
+) -> Problem {
+    let scope = Scope::Options(declared);
     let duress_core::plugin::OptionError { options, message, suggestion } = problem;
-    let given = options.iter().find(|path| fields.has_path(path)).or(options.last());
-    let found = Problem::new(fields.location_of_path(given.map_or("", |path| path)), message);
+    let given = options.iter().find(|path| fields.has_path(path, scope)).or(options.last());
+    let found = Problem::new(fields.location_of_path(given.map_or("", |path| path), scope), message);
     match suggestion {
         Some(suggestion) => found.suggest(suggestion),
         None => found,

@@ -2,119 +2,200 @@
 
 use std::fmt::Write;
 
-use duress_core::plugin::docs;
-use duress_fault::{Kind, On};
+use duress_core::plugin::{docs, spelling};
+use duress_fault::{Effect, HostFault, Kind, On, RENAMED};
 
+use crate::document;
+use crate::error::Problem;
 use crate::faults::effects;
+use crate::fields::Field;
 use crate::limits::LIMITS;
+use crate::spelling::{FAULT_DURATION, FAULT_HOSTS, RUN_DURATION};
 
 /// A key's name, allowed values, default and description.
 type Key = (&'static str, &'static str, &'static str, &'static str);
 
 /// The keys of a scenario.
 const SCENARIO: &[Key] = &[
-    ("name", "letters, digits, `-`, `_` and `.`", "the file's name", "Names the directory that runs are kept in."),
+    (
+        "name",
+        "letters, digits, `-`, `_` and `.`",
+        "the file name",
+        "The name of the directory that stores this scenario's runs.",
+    ),
     (
         "target",
-        "a target's name, or a map with its `kind` and its options",
+        "a target name, or a map with `kind` and options",
         "",
-        "What is put under duress. The one key that a file must have.",
+        "The system under test. This is the only required key.",
     ),
-    ("workload", "a workload's name, or a map with its `kind` and its options", "`register`", "What clients do."),
+    (
+        "workload",
+        "a workload name, or a map with `kind` and options",
+        "`register`",
+        "The operations that clients perform.",
+    ),
     (
         "clients",
         "1 to 16",
         "2, or 1 with `hosts: {network: host}`",
-        "How many client hosts there are: `c1`, `c2`, …. Clients are spread over them.",
+        "The number of client hosts (`c1`, `c2`, …). Clients are distributed across them.",
     ),
-    ("time", "1s to 24h", "30s", "How long the main phase lasts, in which clients work and faults come."),
     (
-        "hosts",
-        "a map with `image` (a container image), `disk` (a file with a disk for virtual machines), `ssh` (a list of destinations), `network` (`overlay` or `host`: the real one of the hosts behind SSH), `keep_agent` (whether this program stays on them for the next run), `clocks` (`process` or `machine`: those of a virtual machine's kernel), `memory_mb` or `cpus` (how much each node's container or machine has)",
-        "",
-        "Where nodes run, for `--world docker`, `vm` and `ssh`: see [worlds](worlds.md).",
+        "duration",
+        "1s to 24h",
+        "30s",
+        "The length of the main phase, in which the workload runs and faults are injected.",
     ),
+    ("hosts", "a map", "", "Node placement for the `docker`, `vm` and `ssh` [backends](backends.md)."),
     (
         "faults",
-        "`none`, kinds, a plan, or a list of timed faults",
-        "partitions, crashes and pauses",
-        "What is done to the target.",
+        "`none`, a list of kinds, a plan, or a list of scripted faults",
+        "`[partition, kill, pause]`",
+        "The [faults](faults/README.md) to inject.",
+    ),
+    (
+        "steps",
+        "a list of timed operations and load changes",
+        "",
+        "Written by `duress record`: see [steps](operators.md#steps).",
     ),
     (
         "checkers",
         "a list of checkers, by name or as a map with options",
-        "the workload's own",
-        "What the run is judged by.",
+        "the workload's checkers",
+        "The checkers that determine the verdict.",
     ),
     (
         "log_patterns",
         "a map with `add` and `ignore`, each a regular expression or a list of them",
         "",
-        "Log lines that make a run invalid besides the built-in crash messages, and lines that never do: see [checkers](checkers.md).",
+        "Additional log lines that make a run invalid, and lines to ignore. See [checkers](checkers.md).",
     ),
-    ("limits", "a map", "", "What a run may cost, and what it must achieve."),
-    ("seed", "a whole number", "a new one each time", "Fixes every choice."),
+    ("limits", "a map", "", "Resource limits and service requirements."),
+    ("seed", "an integer", "random", "The seed of all random decisions."),
+];
+
+/// The keys of `hosts`.
+const HOSTS: &[Key] = &[
+    ("image", "an image name", "", "The container image."),
+    ("disk", "a file", "", "The disk image of virtual machines."),
+    ("ssh", "a list of destinations", "", "The SSH hosts, such as `user@host`."),
+    ("network", "`overlay` or `host`", "`overlay`", "With `host`, nodes use the real network of the SSH hosts."),
+    ("keep_agent", "`true` or `false`", "`false`", "Whether the agent binary stays on SSH hosts for later runs."),
+    ("clocks", "`process` or `machine`", "`process`", "With `machine`, clock faults change a VM's kernel clock."),
+    ("memory_mb", "64 to 1048576", "", "The memory of each container or VM, in MiB."),
+    ("cpus", "0.05 to 512", "", "The number of CPUs of each container or VM."),
 ];
 
 /// The keys of `faults` where they are planned.
 const PLAN: &[Key] = &[
     (
         "kinds",
-        "a list of kinds, or a map of kinds with how often each is used",
-        "partition, crash, pause",
-        "Which faults there are.",
+        "a list of kinds, or a map from kinds to weights",
+        "`[partition, kill, pause]`",
+        "The fault kinds to draw from.",
     ),
-    ("interval", "100ms to 24h", "5s", "From one fault to the next."),
-    ("duration", "10ms to 24h", "2.5s, at most half the interval", "How long a fault lasts, give or take a quarter."),
-    ("overlap", "1 to 10", "1", "How many faults may be in force at a time."),
+    ("interval", "100ms to 24h", "5s", "The time between the starts of consecutive faults."),
+    ("duration", "10ms to 24h", "2.5s, at most half the interval", "The length of each fault, varied by up to 25%."),
+    ("overlap", "1 to 10", "1", "The maximum number of active faults."),
     (
         "keep_majority",
         "`true` or `false`",
         "`false`",
         "Whether every fault leaves a majority of the nodes alive and connected.",
     ),
-    ("grudges", "a list of grudges", "those that fit the target", "What faults of links are drawn from."),
-    ("clients", "`stay` or `split`", "`stay`", "Whether client hosts are put on a side, too."),
-    ("crash", "a list of selectors or hosts", "those that fit the target", "What crashes are drawn from."),
-    ("pause", "a list of selectors or hosts", "those that fit the target", "What pauses are drawn from."),
+    ("grudges", "a list of grudges", "depends on the target", "The grudges that link faults draw from."),
+    ("clients", "`stay` or `split`", "`stay`", "Whether client hosts are partitioned too."),
+    ("kill", "a list of selectors or hosts", "depends on the target", "The selectors that `kill` draws from."),
+    ("pause", "a list of selectors or hosts", "depends on the target", "The selectors that `pause` draws from."),
     (
-        "who",
+        "hosts",
         "a list of selectors or hosts",
-        "those that fit the target",
-        "What all other faults of hosts are drawn from.",
+        "depends on the target",
+        "The selectors that all other host faults draw from.",
     ),
 ];
 
-/// The keys of a timed fault, besides its kind.
-const TIMED: &[Key] = &[
-    ("at", "a time", "", "When it begins, from the start of the main phase."),
-    ("when", "a trigger", "", "What it waits for, instead of a time: see [schedules](schedules.md)."),
-    ("after", "a time", "0s", "How long after that, or after the step before it."),
-    ("lasts", "a time", "", "How long it is in force."),
-    ("name", "a short text", "", "By which others can wait for it."),
-    ("times", "a number", "1", "How often it comes."),
-    ("every", "a time", "", "From one time to the next."),
-    ("sequence", "a list of such faults", "", "One after the other."),
-    ("parallel", "a list of such faults", "", "All at the same time."),
+/// The keys of a scripted fault, besides its kind.
+const SCRIPTED: &[Key] = &[
+    ("at", "a duration", "", "The start time, relative to the main phase."),
+    ("when", "a trigger", "", "A [trigger](schedules.md#triggers) that starts the fault, instead of `at`."),
+    ("after", "a duration", "0s", "The delay after the trigger or the previous step."),
+    ("duration", "a duration", "", "The time from injection to healing."),
+    ("name", "a string", "", "A name for triggers to refer to."),
+    ("times", "1 to 1000", "1", "The number of repetitions."),
+    ("every", "a duration", "", "The interval between repetitions."),
+    ("sequence", "a list of steps", "", "Steps that run one after another."),
+    ("parallel", "a list of steps", "", "Steps that start together."),
 ];
 
 /// The reference of all keys that no target and no workload declares.
 pub fn reference() -> String {
-    let mut text = format!("## Scenario\n\n{}\n### limits\n\n{}", table(SCENARIO), docs::table(LIMITS));
-    let _ = write!(text, "\n### faults, planned\n\n{}", table(PLAN));
-    text += "\nA kind's own name is a key, too, for what its faults do, as in the last table: `delay: {by: 30ms}`.\n";
-    let _ = write!(text, "\n### faults, timed\n\n{}\n", table(TIMED));
-    text += "And one of these kinds, with whom it hits and what it does:\n\n| kind | for example | |\n|---|---|---|\n";
-    for (kind, description) in Kind::ALL {
-        let targets = if kind.on() == On::Links { "grudge: halves" } else { "who: one" };
-        let example = effects::example(*kind).map_or_else(String::new, |example| format!(", {example}"));
-        let _ = writeln!(text, "| `{kind}` | `{kind}: {{{targets}{example}}}` | {description} |");
+    let sections = [
+        ("## Scenario", table(SCENARIO)),
+        ("### hosts", table(HOSTS)),
+        ("### limits", docs::table(LIMITS)),
+        ("### faults, planned", table(PLAN) + "\nA kind's name as a key sets its parameters: `delay: {by: 30ms}`.\n"),
+        (
+            "### faults, scripted",
+            table(SCRIPTED) + "\nEach entry has one block or one [fault kind](faults/README.md).\n",
+        ),
+        ("### Aliases", aliases()),
+    ];
+    sections.map(|(heading, body)| format!("{heading}\n\n{body}")).join("\n")
+}
+
+fn aliases() -> String {
+    let mut text = String::from("| name | alias | where |\n|---|---|---|\n");
+    let faults = [FAULT_DURATION, FAULT_HOSTS].into_iter().chain(RENAMED.iter().copied());
+    let rows = std::iter::once((RUN_DURATION, "top level"))
+        .chain(faults.map(|alias| (alias, "faults")))
+        .chain(spelling::renamed().map(|alias| (alias, "target or workload option")));
+    for ((standard, released), place) in rows {
+        let _ = writeln!(text, "| `{standard}` | `{released}` | {place} |");
     }
     text
 }
 
+/// The Markdown table of all fault kinds, for `docs/faults/README.md`.
+pub fn fault_table() -> String {
+    let mut text = String::from("| kind | effect | example value | optional keys |\n|---|---|---|---|\n");
+    let mut kinds = Kind::ALL.to_vec();
+    kinds.sort_by_key(|(kind, _)| page(*kind));
+    for (kind, description) in kinds {
+        let (key, value) = if kind.on() == On::Links { ("grudge", "halves") } else { ("hosts", "one") };
+        let example = effects::example(kind).map_or(value.to_owned(), |keys| format!("{{{key}: {value}, {keys}}}"));
+        let keys = optional_keys(kind).expect("every example is valid");
+        let keys: Vec<String> = keys.iter().map(|key| format!("`{key}`")).collect();
+        let (_, page) = page(kind);
+        let _ = writeln!(text, "| [`{kind:#}`]({page}.md) | {description} | `{example}` | {} |", keys.join(", "));
+    }
+    text
+}
+
+/// The position and name of the page that describes a kind.
+fn page(kind: Kind) -> (u8, &'static str) {
+    match kind.default_effects().first() {
+        Some(Effect::Links(_)) => (0, "network"),
+        Some(Effect::Hosts(HostFault::Clock { .. } | HostFault::Suspend)) => (2, "clocks"),
+        Some(Effect::Hosts(HostFault::Disk(_) | HostFault::PowerLoss { .. })) => (3, "disks"),
+        Some(Effect::Hosts(HostFault::Lie(_) | HostFault::Stall(_))) => (4, "messages"),
+        _ => (1, "processes"),
+    }
+}
+
+/// The keys that the parser looks for in addition to those of the kind's example.
+fn optional_keys(kind: Kind) -> Result<Vec<&'static str>, Problem> {
+    let example = document::parse(&format!("{{{}}}", effects::example(kind).unwrap_or_default()), None)?;
+    let field = Field { node: &example, path: String::new() };
+    let mut fields = field.fields("a map")?;
+    effects::read(kind, &mut fields, &field)?;
+    Ok(fields.absent())
+}
+
 fn table(keys: &[Key]) -> String {
-    let mut text = String::from("| key | is | default | |\n|---|---|---|---|\n");
+    let mut text = String::from("| key | values | default | description |\n|---|---|---|---|\n");
     for (name, values, default, description) in keys {
         let _ = writeln!(text, "| `{name}` | {values} | {default} | {description} |");
     }

@@ -15,6 +15,8 @@ use crate::faults::FaultContext;
 use crate::fields::Field;
 use crate::hosts::{read_placement, write_placement};
 use crate::origin::Origin;
+use crate::spelling::RUN_DURATION;
+use crate::steps::{self, Step, StepAction, StepContext};
 use crate::yaml::{map_of, optional, time};
 use crate::{CheckerConfig, Faults, Heal, Limits, LogPatterns, Options, Override, Target, Workload};
 
@@ -35,6 +37,8 @@ pub struct Scenario {
     pub hosts: Placement,
     /// The faults to inject.
     pub faults: Faults,
+    /// Scripted operations and load changes, in order of time.
+    pub steps: Vec<Step>,
     /// The checkers; `None` selects the workload's own. Fault verification, the minimum of successful operations and
     /// single leadership are always checked as well.
     pub checkers: Option<Vec<CheckerConfig>>,
@@ -95,7 +99,7 @@ impl Scenario {
             }
             // A root that is not a map gets its own error below.
             if let document::Value::Map(_) = root.value {
-                overrides.iter().try_for_each(|one| one.apply(&mut root))?;
+                overrides.iter().try_for_each(|one| one.apply(&mut root, plugins))?;
             }
             let base = Path::new(file).parent().unwrap_or(Path::new(""));
             let scenario = Scenario::read(&root, &name_from(&stem), plugins, base, origin)?;
@@ -126,8 +130,9 @@ impl Scenario {
                 let good = String::from_utf8_lossy(&bytes[..error.valid_up_to()]).into_owned();
                 let line = good.matches('\n').count() + 1;
                 let column = good.rsplit('\n').next().unwrap_or_default().chars().count() + 1;
-                let problem = Problem::new(&SourceLocation::Text { line, column, width: 1 }, "this is not UTF-8 text");
-                Err(problem.suggest("is it a scenario file?").locate(file, &good))
+                let problem =
+                    Problem::new(&SourceLocation::Text { line, column, width: 1 }, "the file is not valid UTF-8");
+                Err(problem.suggest("check that it is a scenario file").locate(file, &good))
             }
         }
     }
@@ -181,7 +186,7 @@ impl Scenario {
         let read = || {
             let mut root = Located { location: SourceLocation::Whole, value: document::Value::Map(Vec::new()) };
             for one in overrides {
-                one.apply(&mut root)?;
+                one.apply(&mut root, plugins)?;
             }
             Scenario::read(&root, "", plugins, Path::new(""), Origin::User)
         };
@@ -223,6 +228,28 @@ impl Scenario {
         (1..=self.clients).map(|i| smol_str::format_smolstr!("c{i}")).collect()
     }
 
+    /// Whether any step invokes an operation.
+    pub fn has_scripted_operations(&self) -> bool {
+        self.steps.iter().any(|step| matches!(step.action, StepAction::Invoke { .. }))
+    }
+
+    /// The number of client slots: those of the workload, followed by one for scripted operations if there are any.
+    pub fn slots(&self) -> usize {
+        usize::from(self.workload.concurrency()) + usize::from(self.has_scripted_operations())
+    }
+
+    /// The indices of a client host and of a serving node. Each defaults to the first.
+    ///
+    /// # Errors
+    /// If there is no such host.
+    pub fn route(
+        &self,
+        client_host: Option<&duress_fault::Host>,
+        node: Option<&duress_fault::Host>,
+    ) -> Result<(usize, usize), String> {
+        steps::route(&self.target, self.clients, client_host, node)
+    }
+
     /// The names of all hosts: the nodes, then the clients.
     pub fn host_names(&self) -> Vec<duress_fault::Host> {
         [self.node_names(), self.client_names()].concat()
@@ -249,16 +276,17 @@ impl Scenario {
             _ => {
                 let problem =
                     Problem::new(&root.location, format!("a scenario must be a map, not {}", root.describe()));
-                return Err(problem.suggest(minimal_example(plugins).replace("write at least", "write it like")));
+                return Err(problem.suggest(minimal_example(plugins).replace("write at least", "for example")));
             }
         };
         let given_name = fields.get("name");
         let target = fields.get("target");
         let workload = fields.get("workload");
         let clients = fields.get("clients");
-        let time = fields.get("time");
+        let time = fields.get_aliased(RUN_DURATION)?;
         let hosts = fields.get("hosts").and_then(Field::non_null);
         let faults = fields.get("faults");
+        let steps = fields.get("steps").and_then(Field::non_null);
         let checkers = fields.get("checkers").and_then(Field::non_null);
         let log_patterns = fields.get("log_patterns").and_then(Field::non_null);
         let limits = fields.get("limits");
@@ -280,6 +308,8 @@ impl Scenario {
         let lock_workload = plugins.workloads.iter().find(|workload| workload.holds()).map(|workload| workload.name());
         let context = FaultContext { target: &target, workload: &workload, lock_workload, clients, time, origin };
         let faults = Faults::read(faults.as_ref(), &context)?;
+        let context = StepContext { target: &target, workload: &workload, clients, time, origin };
+        let steps = steps.map(|field| context.read_all(&field)).transpose()?.unwrap_or_default();
         let checkers = checkers.map(|field| CheckerConfig::read_all(&field, plugins, origin)).transpose()?;
         let log_patterns = log_patterns.map(|field| LogPatterns::read(&field)).transpose()?.unwrap_or_default();
         let limits = match limits {
@@ -287,7 +317,20 @@ impl Scenario {
             None => Limits::default(),
         };
         let seed = seed.and_then(Field::non_null).map(|field| field.integer(0..=u64::MAX)).transpose()?;
-        Ok(Scenario { name, target, workload, clients, time, hosts, faults, checkers, log_patterns, limits, seed })
+        Ok(Scenario {
+            name,
+            target,
+            workload,
+            clients,
+            time,
+            hosts,
+            faults,
+            steps,
+            checkers,
+            log_patterns,
+            limits,
+            seed,
+        })
     }
 
     /// The scenario as a file, with every default spelled out. Reading it gives this scenario.
@@ -302,13 +345,15 @@ impl Scenario {
             ("time", time(self.time)),
             ("hosts", optional(hosts)),
             ("faults", self.faults.write()),
+            ("steps", steps::write(&self.steps)),
             ("checkers", optional(checkers)),
             ("log_patterns", self.log_patterns.write()),
             ("limits", self.limits.write()),
             ("seed", optional(self.seed)),
         ];
-        // Most scenarios set neither of these keys.
-        let is_omitted = |key: &str, value: &Value| matches!(key, "hosts" | "log_patterns") && value.is_null();
+        // Most scenarios set none of these keys.
+        let is_omitted =
+            |key: &str, value: &Value| matches!(key, "hosts" | "steps" | "log_patterns") && value.is_null();
         let value = map_of(entries.into_iter().filter(|(key, value)| !is_omitted(key, value)));
         // YAML can represent any strings, numbers, lists and maps with string keys.
         serde_yaml::to_string(&value).expect("a scenario can be written as YAML")
@@ -338,9 +383,9 @@ fn read_name(field: &Field<'_>) -> Result<String, Problem> {
     let text = field.text(expected)?;
     if text.is_empty() || text.len() > MAX_NAME_LEN || text.starts_with('.') || !text.chars().all(is_name_char) {
         let problem = field.problem(format!("name must be {expected}, not {}", field.node.describe()));
-        return Err(
-            problem.suggest(format!("it names a directory: at most {MAX_NAME_LEN} characters, no `.` in front"))
-        );
+        return Err(problem.suggest(format!(
+            "the name is used as a directory: at most {MAX_NAME_LEN} characters and no leading `.`"
+        )));
     }
     Ok(text.to_string())
 }

@@ -162,7 +162,7 @@ impl Target {
     pub(crate) fn default_for(plugins: &PluginCatalog<'_>, base: &Path) -> Result<Target, Problem> {
         match plugins.targets.first() {
             Some(plugin) => Target::from_fields(*plugin, Fields::none("target"), plugins, base, Origin::User),
-            None => Err(Fields::none("target").problem("", "there is no target at all")),
+            None => Err(Fields::none("target").problem("", "no target plugin is registered")),
         }
     }
 
@@ -186,7 +186,7 @@ impl Target {
                 facts.map(|facts| Target { plugin, options, facts })
             }
         };
-        resolved.map_err(|problem| plugin_options::located(problem, &fields))
+        resolved.map_err(|problem| plugin_options::located(problem, &fields, plugin.options()))
     }
 
     pub(crate) fn write(&self) -> serde_yaml::Value {

@@ -45,11 +45,12 @@ impl Workload {
         self.options.has(RATE).then(|| self.options.maybe_number(RATE)).flatten()
     }
 
-    /// Sets the rate, if the workload has one.
+    /// Sets the rate, clamped to its bounds, if the workload has one.
     pub fn set_rate(&mut self, rate: Option<f64>) {
-        if self.options.has(RATE) {
-            // A rate that is out of bounds is ignored.
-            let _ = self.options.set(RATE, rate.map_or(Value::Nothing, Value::Number));
+        let kind = self.options.iter().find(|(option, _)| option.name == RATE).map(|(option, _)| option.kind);
+        if let Some(OptionKind::Number { least: min, most: max }) = kind {
+            // This fails only if the workload requires a rate and gets `None`. It then keeps its rate.
+            let _ = self.options.set(RATE, rate.map_or(Value::Nothing, |rate| Value::Number(rate.clamp(min, max))));
         }
     }
 
@@ -119,7 +120,7 @@ impl Workload {
                     plugins.workloads.iter().find_map(|plugin| from_fields(*plugin, Fields::none("workload")).ok());
                 served.map_or_else(|| from_fields(*first, Fields::none("workload")), Ok)
             }
-            (None, None) => Err(Fields::none("workload").problem("", "there is no workload at all")),
+            (None, None) => Err(Fields::none("workload").problem("", "no workload plugin is registered")),
         }
     }
 
@@ -145,15 +146,15 @@ impl Workload {
         }
         plugin
             .check(&options, target.kind(), target.facts())
-            .map_err(|problem| plugin_options::located(problem, &fields))?;
+            .map_err(|problem| plugin_options::located(problem, &fields, plugin.options()))?;
         let is_unsupported = |function: &&str| !target.facts().open && !target.facts().serves(function);
         if let Some(function) = plugin.functions(&options).into_iter().find(is_unsupported) {
             let kind = target.kind();
             let problem = fields.problem(
                 "kind",
-                format!("the {name} workload asks for `{function}`, which a {kind} target does not serve"),
+                format!("the {name} workload requires `{function}`, which the {kind} target does not support"),
             );
-            return Err(problem.suggest(format!("it serves {}", target.facts().functions.join(", "))));
+            return Err(problem.suggest(format!("supported operations: {}", target.facts().functions.join(", "))));
         }
         Ok(Workload { plugin, options })
     }

@@ -70,6 +70,11 @@ impl ActiveRun<'_> {
                 self.at(until.max(self.s.now + nanos(MIN_SLOT_WAIT)), Event::Slot { slot });
             }
             Next::Op(op) => {
+                if let Some((client, node)) = self.generator.route(caller) {
+                    let session = &mut self.s.slots[slot as usize].session;
+                    session.client = client;
+                    session.assign(node);
+                }
                 self.s.busy_slots += 1;
                 self.perform_op(slot, op);
             }
@@ -267,7 +272,7 @@ impl ActiveRun<'_> {
             Action::Done(outcome) => {
                 let outcome = match outcome {
                     client::Outcome::Ok { node, .. } => {
-                        let answer = answer.take().expect("a call succeeds by an answer");
+                        let answer = answer.take().expect("a successful call has a response");
                         client::Outcome::Ok { answer, node }
                     }
                     client::Outcome::Failed { answer: last } => {

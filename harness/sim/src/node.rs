@@ -71,7 +71,7 @@ impl ActiveRun<'_> {
             match self.s.nodes[index].disk.is_flipped() {
                 // The node can start once the bit flip is healed.
                 true => self.s.nodes[index].halted = true,
-                false => self.exit_unexpectedly(node, "can't start: its log is damaged"),
+                false => self.exit_unexpectedly(node, "cannot start: its log is corrupt"),
             }
             self.node_settled(node, false);
             return;

@@ -201,11 +201,11 @@ mod tests {
             sent.iter().map(|(link, now)| replayed.next(*link, *now)).collect()
         };
         assert_eq!(again(&sent), numbers);
-        assert_eq!(again(&[(1, 5), (1, 9)]), [1, 4], "by the time, whatever was sent between");
+        assert_eq!(again(&[(1, 5), (1, 9)]), [1, 4], "numbers are looked up by send time");
         assert_eq!(
             again(&[(1, 4), (1, 6), (1, 8), (1, 8), (3, 8)]),
             [FRESH_BASE + 1, 2, 3, 3, FRESH_BASE + 1],
-            "the last before, if any"
+            "falls back to the previous number"
         );
     }
 

@@ -257,17 +257,17 @@ impl ActiveRun<'_> {
                 continue;
             }
             let state = match self.status(slot.session.node) {
-                None => "it is down".to_owned(),
+                None => "not running".to_owned(),
                 Some(status) => {
                     let leader = status.leader.and_then(|leader| self.plan.config.nodes.get(usize::from(leader.0)));
-                    let leader = leader.map_or_else(|| "nobody".to_owned(), ToString::to_string);
+                    let leader = leader.map_or_else(|| "no leader".to_owned(), ToString::to_string);
                     format!("{} in term {}, follows {leader}", role_name(status.role), status.term)
                 }
             };
             let last_probe = match (&slot.pending, slot.last_error.as_str()) {
-                (Some(_), "") => "asked, no answer".to_owned(),
-                (_, "") => "not asked".to_owned(),
-                (_, error) => format!("last asked: {error}"),
+                (Some(_), "") => "no response to the probe".to_owned(),
+                (_, "") => "not probed".to_owned(),
+                (_, error) => format!("last probe: {error}"),
             };
             stuck.push((self.plan.config.nodes[slot.session.node].clone(), format!("{state}; {last_probe}")));
         }

@@ -71,10 +71,10 @@ impl Simulator {
         assert!((1..=MAX_NODES).contains(&plan.config.nodes.len()), "a simulated cluster has 1 to {MAX_NODES} nodes");
         assert!(
             (1..=plan.config.nodes.len()).contains(&plan.config.serving_nodes),
-            "at least one node, and at most all, must serve clients"
+            "the number of serving nodes must be between 1 and the cluster size"
         );
         assert!((1..=256).contains(&plan.config.clients.len()), "a simulated cluster has 1 to 256 client hosts");
-        assert!(plan.config.concurrency <= 4096, "at most 4096 simulated processes work at a time");
+        assert!(plan.config.concurrency <= 4096, "the simulator supports at most 4096 concurrent client processes");
         self.state.reset(plan);
         machines.reset(plan.config.nodes.len());
         // Shorten the trait object's lifetime to match the other borrows.

@@ -7,19 +7,19 @@ use thiserror::Error;
 #[derive(Debug, Error)]
 pub enum ClockError {
     /// There is no such process, or it ended meanwhile.
-    #[error("there is no process {0}, or it is gone")]
+    #[error("process {0} does not exist")]
     Gone(i32),
     /// The kernel does not permit tracing the process.
     #[error(
-        "not allowed to trace process {0}: it must be a child of ours, or ours and \
-         /proc/sys/kernel/yama/ptrace_scope be 0, or we be root"
+        "permission denied to trace process {0}; run as root, or as the process's owner with \
+         /proc/sys/kernel/yama/ptrace_scope set to 0"
     )]
     NotAllowed(i32),
     /// The process already has a tracer, such as a debugger or strace.
     #[error("process {0} is being traced by another program, such as a debugger, strace or a Duress run")]
     Traced(i32),
     /// The process's vDSO cannot be patched.
-    #[error("the vDSO of process {pid} can't be patched: {reason}")]
+    #[error("the vDSO of process {pid} cannot be patched: {reason}")]
     Vdso {
         /// The process.
         pid: i32,
@@ -27,10 +27,10 @@ pub enum ClockError {
         reason: String,
     },
     /// A thread did not leave the code to be patched.
-    #[error("a thread of process {0} would not leave the clock functions")]
+    #[error("timed out waiting for a thread of process {0} to leave the vDSO clock functions")]
     Busy(i32),
     /// The change would make a monotonic clock run backwards.
-    #[error("{0} must never run backwards: {1} would make it")]
+    #[error("{0} must never run backwards, so {1} is not allowed")]
     Backwards(crate::Clock, &'static str),
     /// A parameter is out of range.
     #[error("{0}")]
@@ -39,7 +39,7 @@ pub enum ClockError {
     #[error("{0}")]
     Supervisor(String),
     /// The kernel refused a step.
-    #[error("can't {step} of process {pid}: {source}")]
+    #[error("cannot {step} of process {pid}: {source}")]
     Kernel {
         /// The operation that failed.
         step: &'static str,

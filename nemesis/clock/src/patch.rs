@@ -60,7 +60,7 @@ pub fn skew(pid: i32, changes: &[(Clock, Change)]) -> Result<ClockState, ClockEr
     };
     let mut page = pages
         .data(|address, length| stopped.read(address, length))
-        .ok_or_else(|| ClockError::Vdso { pid, reason: "it was patched by another version of this program".into() })?;
+        .ok_or_else(|| ClockError::Vdso { pid, reason: "already patched by another version of Duress".into() })?;
     let mut settings = if layout.replaced { page.settings() } else { Default::default() };
     for (clock, change) in changes {
         settings[*clock as usize] = apply_change(settings[*clock as usize], *clock, *change, data::now(*clock));
@@ -76,7 +76,7 @@ pub fn skew(pid: i32, changes: &[(Clock, Change)]) -> Result<ClockState, ClockEr
     let is_skewed = settings.iter().any(|setting| setting.active);
     for (function, saved) in page.saved().iter().enumerate() {
         if !vdso.contains(saved.address) {
-            return Err(ClockError::Vdso { pid, reason: "it is not where it was".into() });
+            return Err(ClockError::Vdso { pid, reason: "the vDSO has moved".into() });
         }
         let entry = entries.iter().position(|entry| *entry == Some(saved.address)).unwrap_or(function);
         let to = pages.code + stub::entries()[entry];
@@ -132,12 +132,12 @@ pub fn process_tree(pid: i32) -> Vec<i32> {
 pub(crate) fn validate(clock: Clock, change: &Change) -> Result<(), ClockError> {
     let ascends = clock.is_monotonic();
     match *change {
-        Change::Jump(by) if ascends && by < 0 => Err(ClockError::Backwards(clock, "a jump back")),
+        Change::Jump(by) if ascends && by < 0 => Err(ClockError::Backwards(clock, "a backward jump")),
         Change::Jump(by) if by.abs_diff(0) > MAX_OFFSET as u64 => {
-            Err(ClockError::Range("a jump may be 30 years at most".into()))
+            Err(ClockError::Range("a jump must not exceed 30 years".into()))
         }
         Change::Rate(ppm) if !(-1e6..=MAX_PPM).contains(&ppm) => {
-            Err(ClockError::Range(format!("a rate of {ppm} ppm: it must be between -1000000 and {MAX_PPM}")))
+            Err(ClockError::Range(format!("the rate must be between -1000000 and {MAX_PPM} ppm, not {ppm}")))
         }
         Change::Strobe { .. } if ascends => Err(ClockError::Backwards(clock, "a strobe")),
         Change::Strobe { by, every }
@@ -219,7 +219,7 @@ impl VdsoLayout {
     ) -> Result<VdsoLayout, ClockError> {
         let maps = maps::read(pid)?;
         let vdso_error = |reason: String| ClockError::Vdso { pid, reason };
-        let vdso = maps.iter().find(|m| m.is_vdso).ok_or_else(|| vdso_error("there is none".into()))?;
+        let vdso = maps.iter().find(|m| m.is_vdso).ok_or_else(|| vdso_error("the process has no vDSO".into()))?;
         let vdso = Range { start: vdso.start, end: vdso.end };
         let length = (vdso.end - vdso.start).min(1 << 20) as usize;
         let image = read(vdso.start, length)?;
@@ -244,7 +244,7 @@ impl VdsoLayout {
 /// Maps and fills the stub's pages, without redirecting the vDSO yet.
 fn map(stopped: &mut StoppedProcess, pid: i32, layout: &VdsoLayout) -> Result<StubPages, ClockError> {
     let vdso_error = |reason: &str| ClockError::Vdso { pid, reason: reason.into() };
-    let call = system_call_instruction(&layout.image).ok_or_else(|| vdso_error("it makes no system calls"))?;
+    let call = system_call_instruction(&layout.image).ok_or_else(|| vdso_error("no system call instruction found"))?;
     let call = layout.vdso.start + call as u64;
     let granule = page_size().max(stub::PAGE);
     let mut refused = 0;
@@ -268,7 +268,7 @@ fn map(stopped: &mut StoppedProcess, pid: i32, layout: &VdsoLayout) -> Result<St
             let bytes = stopped.read(*entry, 8)?;
             saved.push(SavedEntry {
                 address: *entry,
-                bytes: bytes.try_into().map_err(|_| vdso_error("it ends too early"))?,
+                bytes: bytes.try_into().map_err(|_| vdso_error("the image is truncated"))?,
             });
         }
         stopped.write(pages.code, stub::code())?;
@@ -290,7 +290,7 @@ fn map(stopped: &mut StoppedProcess, pid: i32, layout: &VdsoLayout) -> Result<St
         return Ok(pages);
     }
     match refused {
-        0 => Err(vdso_error("there is no free memory near it")),
+        0 => Err(vdso_error("no free address range near the vDSO")),
         result => Err(ClockError::kernel("map memory", pid, nix::errno::Errno::from_raw(-result as i32))),
     }
 }

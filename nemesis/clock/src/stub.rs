@@ -1,12 +1,12 @@
 //! The stub that is injected into processes, and the jumps to it. `stub/` has its source for each architecture.
-#![expect(unsafe_code, reason = "the stub's bytes are named by symbols of the assembler")]
+#![expect(unsafe_code, reason = "the stub's code is reachable only through assembler symbols")]
 
 #[cfg(target_arch = "x86_64")]
 std::arch::global_asm!(include_str!("stub/x86_64.s"));
 #[cfg(target_arch = "aarch64")]
 std::arch::global_asm!(include_str!("stub/aarch64.s"));
 #[cfg(not(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64"))))]
-compile_error!("clocks can be skewed on Linux on x86-64 and AArch64");
+compile_error!("clock faults require Linux on x86-64 or AArch64");
 
 unsafe extern "C" {
     static duress_stub_start: u8;

@@ -19,30 +19,30 @@ const MAX_SYMBOLS: usize = 256;
 ///
 /// Symbols are found through the dynamic segment, as a loader finds them: section headers need not be mapped.
 pub(crate) fn functions(image: &[u8]) -> Result<[Option<u64>; 3], String> {
-    let header = FileHeader64::<LE>::parse(image).map_err(|_| "it is no 64-bit ELF image")?;
-    let segments = header.program_headers(LE, image).map_err(|_| "its program headers are out of place")?;
+    let header = FileHeader64::<LE>::parse(image).map_err(|_| "not a 64-bit ELF image")?;
+    let segments = header.program_headers(LE, image).map_err(|_| "the program headers are out of bounds")?;
     let load = segments.iter().find(|segment| segment.p_type(LE) == elf::PT_LOAD);
     let dynamic = segments.iter().find_map(|segment| segment.dynamic(LE, image).transpose());
-    let (load, dynamic) = load.zip(dynamic).ok_or("it has no dynamic section")?;
-    let dynamic = dynamic.map_err(|_| "its dynamic section is out of place")?;
+    let (load, dynamic) = load.zip(dynamic).ok_or("no dynamic section")?;
+    let dynamic = dynamic.map_err(|_| "the dynamic section is out of bounds")?;
     let base = load.p_vaddr(LE).wrapping_sub(load.p_offset(LE));
     let table = |tag| {
         let mut entries = dynamic.iter().take_while(|entry| entry.d_tag(LE) != elf::DT_NULL);
         entries.find(|entry| entry.d_tag(LE) == tag).map(|entry| entry.d_val(LE).wrapping_sub(base))
     };
 
-    let (strings, symbols) = table(elf::DT_STRTAB).zip(table(elf::DT_SYMTAB)).ok_or("it has no symbols")?;
+    let (strings, symbols) = table(elf::DT_STRTAB).zip(table(elf::DT_SYMTAB)).ok_or("no symbol table")?;
     // Only the hash table records the number of symbols. Without one, the symbol table ends at the string table,
     // which linkers place after it.
     let count = match table(elf::DT_HASH) {
         Some(hash) => {
-            image.read_at::<HashHeader<LE>>(hash).map_err(|()| "it ends too early")?.chain_count.get(LE) as usize
+            image.read_at::<HashHeader<LE>>(hash).map_err(|()| "the image is truncated")?.chain_count.get(LE) as usize
         }
         None if strings > symbols => (strings - symbols) as usize / size_of::<Sym64<LE>>(),
-        None => return Err("the length of its symbol table is not known".into()),
+        None => return Err("the symbol table has an unknown length".into()),
     };
     let symbols: &[Sym64<LE>] =
-        image.read_slice_at(symbols, count.min(MAX_SYMBOLS)).map_err(|()| "its symbols are out of place")?;
+        image.read_slice_at(symbols, count.min(MAX_SYMBOLS)).map_err(|()| "the symbol table is out of bounds")?;
     let strings: StringTable<'_> = StringTable::new(image.get(strings as usize..).unwrap_or_default());
 
     let found = FUNCTIONS.map(|wanted| {
@@ -54,7 +54,7 @@ pub(crate) fn functions(image: &[u8]) -> Result<[Option<u64>; 3], String> {
             .find(|offset| *offset < image.len() as u64)
     });
     if found[0].is_none() {
-        return Err(format!("it has no {}", FUNCTIONS[0]));
+        return Err(format!("missing symbol {}", FUNCTIONS[0]));
     }
     Ok(found)
 }

@@ -13,19 +13,19 @@ use nix::sched::{CloneFlags, unshare};
 
 fn main() {
     let (uid, gid) = (nix::unistd::getuid(), nix::unistd::getgid());
-    unshare(CloneFlags::CLONE_NEWUSER | CloneFlags::CLONE_NEWNS).expect("user and mount namespaces can be made");
+    unshare(CloneFlags::CLONE_NEWUSER | CloneFlags::CLONE_NEWNS).expect("create user and mount namespaces");
     for (path, text) in
         [("setgroups", "deny".to_owned()), ("uid_map", format!("0 {uid} 1")), ("gid_map", format!("0 {gid} 1"))]
     {
-        fs::write(Path::new("/proc/self").join(path), text).expect("our own users can be mapped");
+        fs::write(Path::new("/proc/self").join(path), text).expect("write the ID maps");
     }
     mount(None::<&str>, "/", None::<&str>, MsFlags::MS_REC | MsFlags::MS_PRIVATE, None::<&str>)
-        .expect("mounts of our own namespace can be made private");
-    let plain = tempfile::tempdir_in(".").expect("there is room");
-    let memory = tempfile::tempdir_in("/dev/shm").expect("there is shared memory");
-    let below = tempfile::tempdir_in(".").expect("there is room");
+        .expect("make mounts private");
+    let plain = tempfile::tempdir_in(".").expect("the file system has free space");
+    let memory = tempfile::tempdir_in("/dev/shm").expect("shared memory is available");
+    let below = tempfile::tempdir_in(".").expect("the file system has free space");
     let mount_point = below.path().join("data");
-    fs::create_dir(&mount_point).expect("a fresh directory takes a name");
+    fs::create_dir(&mount_point).expect("create a directory");
     let disk = FuseDisk::mount(&mount_point).expect("a disk can be mounted");
     let mut criterion = Criterion::default().configure_from_args();
     for (name, directory) in [("plain", plain.path()), ("memory", memory.path()), ("ours", disk.directory())] {
@@ -40,14 +40,16 @@ fn main() {
 fn appends(criterion: &mut Criterion, name: &str, directory: &Path) {
     const FILE_BYTES: u64 = 8 << 20;
     let path = directory.join("log");
-    let mut file = OpenOptions::new().write(true).create_new(true).open(&path).expect("the name is free");
-    file.write_all(&vec![0; FILE_BYTES as usize]).and_then(|()| file.sync_all()).expect("there is room");
+    let mut file = OpenOptions::new().write(true).create_new(true).open(&path).expect("create the file");
+    file.write_all(&vec![0; FILE_BYTES as usize])
+        .and_then(|()| file.sync_all())
+        .expect("the file system has free space");
     let mut at = 0;
     criterion.bench_function(&format!("write and sync/{name}"), |bencher| {
         bencher.iter(|| {
             file.write_all_at(&[1; 200], at % (FILE_BYTES - 200))
                 .and_then(|()| file.sync_data())
-                .expect("the disk works");
+                .expect("disk I/O succeeds");
             at += 200;
         });
     });
@@ -58,5 +60,5 @@ fn reads(criterion: &mut Criterion, name: &str, directory: &Path) {
     let path = directory.join("log");
     let mut group = criterion.benchmark_group("read");
     group.throughput(Throughput::Bytes(8 << 20));
-    group.bench_function(name, |bencher| bencher.iter(|| fs::read(&path).expect("the disk works").len()));
+    group.bench_function(name, |bencher| bencher.iter(|| fs::read(&path).expect("disk I/O succeeds").len()));
 }

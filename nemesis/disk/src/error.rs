@@ -7,7 +7,7 @@ use std::path::PathBuf;
 #[derive(Debug, thiserror::Error)]
 pub enum DiskError {
     /// The FUSE device cannot be opened.
-    #[error("can't use {}: {source}. {}", crate::DEVICE, advice(.source))]
+    #[error("cannot use {}: {source}. {}", crate::DEVICE, advice(.source))]
     Device {
         /// The OS error.
         source: io::Error,
@@ -38,8 +38,8 @@ fn advice(error: &io::Error) -> &'static str {
             "Load the driver with `sudo modprobe fuse`; in a container, start it with `--device /dev/fuse`"
         }
         io::ErrorKind::PermissionDenied => {
-            "It must be writable for the user who runs this: `sudo chmod 666 /dev/fuse`, or run as root; in a container, \
-             start it with `--device /dev/fuse`"
+            "The current user needs write access: run `sudo chmod 666 /dev/fuse`, or start the container with \
+             `--device /dev/fuse`"
         }
         _ => "The kernel needs the driver (CONFIG_FUSE_FS): `sudo modprobe fuse`",
     }

@@ -172,7 +172,7 @@ impl FuseDisk {
     /// # Errors
     /// If the backing directory fails.
     pub fn durable(&self, path: &Path) -> Result<Option<Vec<u8>>, DiskError> {
-        Ok(self.with_volume("look at what is durable of", |volume| volume.durable(path))?.flatten())
+        Ok(self.with_volume("read the durable state of", |volume| volume.durable(path))?.flatten())
     }
 
     /// Simulates a power loss: unsynced changes are discarded, and open files fail with `EIO`. A seed selects sectors
@@ -194,7 +194,7 @@ impl FuseDisk {
             let report = volume.power_loss(cut)?;
             Ok((report, volume.tree.inodes.keys().copied().collect::<Vec<_>>()))
         };
-        let (report, inodes) = self.with_volume("lose power on", lose)?.unwrap_or_default();
+        let (report, inodes) = self.with_volume("simulate a power loss on", lose)?.unwrap_or_default();
         inodes.into_iter().for_each(|inode| self.invalidate(inode));
         Ok(report)
     }
@@ -214,7 +214,8 @@ impl FuseDisk {
     /// # Errors
     /// If the backing directory fails.
     pub fn restore_bit(&self, flip: &FlippedBit) -> Result<bool, DiskError> {
-        let restored = self.with_volume("mend a bit of", |volume| volume.restore_bit(flip))?.unwrap_or_default();
+        let restored =
+            self.with_volume("restore a flipped bit of", |volume| volume.restore_bit(flip))?.unwrap_or_default();
         self.invalidate_flipped(Some(flip));
         Ok(restored)
     }

@@ -69,14 +69,14 @@ impl Volume {
             user: metadata.uid(),
             group: metadata.gid(),
         };
-        let metadata = fs::metadata(directory).map_err(DiskError::io("look at", directory))?;
+        let metadata = fs::metadata(directory).map_err(DiskError::io("inspect", directory))?;
         let mut tree = InodeTree::new(Backing::open(directory)?, owner(&metadata));
         let mut stack = vec![(ROOT, PathBuf::new())];
         while let Some((parent, relative)) = stack.pop() {
             let path = directory.join(&relative);
             for entry in fs::read_dir(&path).map_err(DiskError::io("read", &path))? {
                 let entry = entry.map_err(DiskError::io("read", &path))?;
-                let metadata = entry.metadata().map_err(DiskError::io("look at", entry.path()))?;
+                let metadata = entry.metadata().map_err(DiskError::io("inspect", entry.path()))?;
                 let relative = relative.join(entry.file_name());
                 let kind = if metadata.is_file() {
                     InodeKind::File(FileContent::durable(metadata.len()))

@@ -357,9 +357,9 @@ impl fmt::Display for LinkFault {
             }
             LinkFault::Loss(share) | LinkFault::Duplicate(share) => write!(f, "{kind} of {share}"),
             LinkFault::Reorder { share, by } => write!(f, "reorder of {share} by {by:?}"),
-            LinkFault::Corrupt { share, checksum: Checksum::Wrong } => write!(f, "corrupt of {share}"),
+            LinkFault::Corrupt { share, checksum: Checksum::Wrong } => write!(f, "corruption of {share}"),
             LinkFault::Corrupt { share, checksum: Checksum::Right } => {
-                write!(f, "corrupt of {share}, unnoticed by checksums")
+                write!(f, "corruption of {share} with valid checksums")
             }
             LinkFault::Bandwidth { rate } => write!(f, "bandwidth of {rate} bit/s"),
             LinkFault::BlackHole { above } => write!(f, "black-hole for packets above {above} bytes"),
@@ -374,12 +374,12 @@ impl fmt::Display for HostFault {
         let kind = self.kind();
         match self {
             HostFault::Kill | HostFault::Shutdown | HostFault::Stop | HostFault::Suspend | HostFault::NewAddress => {
-                write!(f, "{kind}")
+                kind.fmt(f)
             }
             HostFault::Slow(share) => write!(f, "slow to {share}"),
             HostFault::CrashLoop { every } => write!(f, "crash-loop every {every:?}"),
-            HostFault::Memory { headroom } => write!(f, "memory for {headroom} bytes more"),
-            HostFault::Descriptors { spare } => write!(f, "descriptors for {spare} more"),
+            HostFault::Memory { headroom } => write!(f, "memory limited to {headroom} more bytes"),
+            HostFault::Descriptors { spare } => write!(f, "descriptors limited to {spare} more"),
             HostFault::Clock { clocks, change } => {
                 match change {
                     ClockChange::Jump(by) => write!(f, "{kind} of {}", signed(*by))?,

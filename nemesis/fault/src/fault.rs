@@ -84,12 +84,19 @@ impl Fault {
 }
 
 impl fmt::Display for Fault {
-    /// Describes the unresolved fault, as in "crash: primary".
+    /// Describes the unresolved fault, as in "crash: primary". `{:#}` gives the standard spellings: "kill: leader".
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Fault::Links { grudge, clients: Sides::Stay, effect } => write!(f, "{effect}: {grudge}"),
-            Fault::Links { grudge, clients: Sides::Split, effect } => write!(f, "{effect}: {grudge}, clients split"),
-            Fault::Hosts { selector, effect } => write!(f, "{effect}: {selector}"),
+            Fault::Links { grudge, clients, effect } => {
+                write!(f, "{effect}: ")?;
+                grudge.fmt(f)?;
+                f.write_str(if *clients == Sides::Split { ", clients split" } else { "" })
+            }
+            Fault::Hosts { selector, effect } => {
+                effect.fmt(f)?;
+                f.write_str(": ")?;
+                selector.fmt(f)
+            }
         }
     }
 }

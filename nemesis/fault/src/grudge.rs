@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::{Host, Selector};
+use crate::{Host, Selector, spelling};
 
 /// The links that a partition cuts. Unless a variant says otherwise, only links between nodes are cut, in both
 /// directions.
@@ -56,18 +56,18 @@ pub enum Grudge {
 impl Grudge {
     /// Every grudge without parameters, with a one-line description.
     pub const ALL: &'static [(Grudge, &'static str)] = &[
-        (Grudge::IsolateOne, "one node loses all others"),
-        (Grudge::Halves, "two halves that don't see each other"),
-        (Grudge::MajorityMinority, "a minority is split from the rest"),
-        (Grudge::BareMajority, "as few nodes as are a majority are split from all others"),
-        (Grudge::Bridge, "two halves, and one node between them that sees both"),
-        (Grudge::MajoritiesRing, "every node sees a majority, no two nodes the same one"),
-        (Grudge::PrimaryAlone, "the node that leads loses all others"),
-        (Grudge::PrimaryMinority, "the node that leads is in a minority, with as many others as there can be"),
-        (Grudge::RandomAsymmetric, "links are cut at random, some in just one direction"),
-        (Grudge::SingleLink, "one link between two nodes is cut"),
-        (Grudge::HalfOpen, "one direction of one link between two nodes is cut"),
-        (Grudge::ClientFromNode, "one client host loses one node"),
+        (Grudge::IsolateOne, "isolates one node from all others"),
+        (Grudge::Halves, "splits the nodes into two halves"),
+        (Grudge::MajorityMinority, "splits a minority from the rest"),
+        (Grudge::BareMajority, "splits the smallest possible majority from the rest"),
+        (Grudge::Bridge, "two halves connected only through one node"),
+        (Grudge::MajoritiesRing, "every node reaches a different majority"),
+        (Grudge::PrimaryAlone, "isolates the leader from all other nodes"),
+        (Grudge::PrimaryMinority, "puts the leader in the largest possible minority"),
+        (Grudge::RandomAsymmetric, "cuts random links, some in one direction only"),
+        (Grudge::SingleLink, "cuts one link between two nodes"),
+        (Grudge::HalfOpen, "cuts one direction of one link between two nodes"),
+        (Grudge::ClientFromNode, "cuts the link between one client host and one node"),
     ];
 
     /// The short name: `isolate-one`, `halves`, ….
@@ -95,8 +95,14 @@ impl Grudge {
         self.has_sides() || matches!(self, Grudge::SingleLink | Grudge::ClientFromNode)
     }
 
-    /// Looks up a grudge without parameters by name.
+    /// The name used in documentation and messages, and by `{:#}`. Stored files use [`name`](Self::name).
+    pub fn standard_name(&self) -> &'static str {
+        spelling::standard(self.name())
+    }
+
+    /// Looks up a grudge without parameters by name, in either spelling.
     pub fn named(name: &str) -> Option<Grudge> {
+        let name = spelling::released(name);
         Grudge::ALL.iter().map(|(grudge, _)| grudge).find(|grudge| grudge.name() == name).cloned()
     }
 
@@ -173,11 +179,14 @@ impl fmt::Display for Grudge {
             Grudge::Links { links, one_way } => {
                 links.iter().map(|(from, to)| format!("{from} {} {to}", arrow(*one_way))).collect()
             }
+            Grudge::Between { groups, one_way } if f.alternate() => {
+                groups.iter().map(|(from, to)| format!("{from:#} {} {to:#}", arrow(*one_way))).collect()
+            }
             Grudge::Between { groups, one_way } => {
                 groups.iter().map(|(from, to)| format!("{from} {} {to}", arrow(*one_way))).collect()
             }
-            Grudge::OneWay(inner) => return write!(f, "{inner}, one way"),
-            named => return f.write_str(named.name()),
+            Grudge::OneWay(inner) => return inner.fmt(f).and_then(|()| f.write_str(", one way")),
+            named => return f.write_str(spelling::for_formatter(named.name(), f)),
         };
         f.write_str(&links.join(", "))
     }

@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use crate::spelling;
+
 /// The resource that a fault kind affects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum On {
@@ -42,50 +44,60 @@ macro_rules! kinds {
 
 // The order affects the schedules drawn from a seed, so append new kinds at the end.
 kinds! {
-    Partition, Links, "partition", "cuts links between hosts; what is sent on them is lost";
-    Crash, Hosts, "crash", "kills nodes without warning and starts them again from their disks";
-    Pause, Hosts, "pause", "stops hosts in their tracks and resumes them, without their noticing";
-    Delay, Links, "delay", "makes links slow, evenly or not; everything arrives, but late";
-    Loss, Links, "loss", "loses a share of the frames on links";
-    Reorder, Links, "reorder", "lets frames on links overtake others";
-    Duplicate, Links, "duplicate", "delivers a share of the frames on links twice";
-    Corrupt, Links, "corrupt", "flips bits in a share of the frames on links";
-    Bandwidth, Links, "bandwidth", "lets only so many bits a second pass";
-    BlackHole, Links, "black-hole", "swallows large packets; small ones pass";
-    Reset, Links, "reset", "resets the TCP connections on links, at both ends";
-    Flap, Links, "flap", "cuts links and opens them again, in turn";
-    Slow, Hosts, "slow", "leaves nodes a share of the processor's time";
-    CrashLoop, Hosts, "crash-loop", "kills nodes again and again, soon after each start";
-    Memory, Hosts, "memory", "leaves nodes little more memory than they use";
-    Descriptors, Hosts, "descriptors", "leaves nodes hardly any file descriptors";
-    NewAddress, Hosts, "new-address", "kills nodes, which come back under another address";
-    ClockJump, Hosts, "clock-jump", "sets the clocks of hosts ahead or back";
-    ClockRate, Hosts, "clock-rate", "lets the clocks of hosts run fast or slow";
-    ClockStrobe, Hosts, "clock-strobe", "lets the clocks of hosts flip ahead and back, again and again";
-    ClockFreeze, Hosts, "clock-freeze", "lets the clocks of hosts stand still";
-    PowerLoss, Hosts, "power-loss", "kills nodes, whose disks lose what was not synced";
-    SlowDisk, Hosts, "slow-disk", "lets the disks of nodes take longer";
-    FullDisk, Hosts, "full-disk", "leaves no room on the disks of nodes";
-    ReadOnlyDisk, Hosts, "read-only-disk", "lets the disks of nodes refuse every change";
-    SyncFails, Hosts, "sync-fails", "lets syncs of nodes fail";
-    SyncLies, Hosts, "sync-lies", "lets syncs of nodes succeed that make nothing durable";
-    BitFlip, Hosts, "bit-flip", "flips a bit of what nodes had made durable";
-    ReadError, Hosts, "read-error", "lets reads from the disks of nodes fail";
-    Shutdown, Hosts, "shutdown", "asks nodes to end, as an operator does, and starts them again";
-    Byzantine, Hosts, "byzantine", "lets nodes lie: a share of what they send each other is forged";
-    Adversary, Hosts, "adversary", "shows nodes messages in the worst order: what would bring them closer to a decision comes last";
-    Suspend, Hosts, "suspend", "stops hosts and their clocks, as moving a virtual machine does; they fall behind";
+    Partition, Links, "partition", "drops all traffic on the selected links";
+    Crash, Hosts, "crash", "kills nodes with SIGKILL, then restarts them with their data";
+    Pause, Hosts, "pause", "pauses hosts with SIGSTOP, then resumes them";
+    Delay, Links, "delay", "adds latency and optional jitter to links";
+    Loss, Links, "loss", "drops a fraction of frames";
+    Reorder, Links, "reorder", "reorders a fraction of frames";
+    Duplicate, Links, "duplicate", "delivers a fraction of frames twice";
+    Corrupt, Links, "corrupt", "flips bits in a fraction of frames";
+    Bandwidth, Links, "bandwidth", "limits the bandwidth of links";
+    BlackHole, Links, "black-hole", "drops packets above a size (MTU black hole)";
+    Reset, Links, "reset", "resets TCP connections at both ends";
+    Flap, Links, "flap", "repeatedly cuts and restores links";
+    Slow, Hosts, "slow", "limits nodes to a fraction of CPU time";
+    CrashLoop, Hosts, "crash-loop", "repeatedly kills nodes shortly after they start";
+    Memory, Hosts, "memory", "limits memory to current usage plus a headroom";
+    Descriptors, Hosts, "descriptors", "limits the number of open file descriptors";
+    NewAddress, Hosts, "new-address", "kills nodes and restarts them with a new IP address";
+    ClockJump, Hosts, "clock-jump", "steps clocks forward or backward";
+    ClockRate, Hosts, "clock-rate", "makes clocks drift fast or slow";
+    ClockStrobe, Hosts, "clock-strobe", "repeatedly steps clocks forward and back";
+    ClockFreeze, Hosts, "clock-freeze", "freezes clocks";
+    PowerLoss, Hosts, "power-loss", "kills nodes and discards their unsynced writes";
+    SlowDisk, Hosts, "slow-disk", "adds latency to disk I/O";
+    FullDisk, Hosts, "full-disk", "fails writes that need space with ENOSPC";
+    ReadOnlyDisk, Hosts, "read-only-disk", "fails all disk changes with EROFS";
+    SyncFails, Hosts, "sync-fails", "fails fsync with EIO";
+    SyncLies, Hosts, "sync-lies", "makes fsync succeed without persisting data";
+    BitFlip, Hosts, "bit-flip", "flips one bit of durable data";
+    ReadError, Hosts, "read-error", "fails disk reads with EIO";
+    Shutdown, Hosts, "shutdown", "stops nodes gracefully, then restarts them";
+    Byzantine, Hosts, "byzantine", "forges a fraction of the messages that nodes send";
+    Adversary, Hosts, "adversary", "delays the messages that would let nodes decide";
+    Suspend, Hosts, "suspend", "pauses hosts and their clocks, like a suspended VM";
 }
 
 impl Kind {
-    /// The kind with this name.
+    /// The name used in documentation and messages, and by `{:#}`. Stored files use [`name`](Self::name).
+    pub fn standard_name(self) -> &'static str {
+        spelling::standard(self.name())
+    }
+
+    /// The standard spelling of a kind's name from a history. Other names are returned unchanged.
+    pub fn standardize(name: &str) -> &str {
+        Kind::named(name).map_or(name, |kind| kind.standard_name())
+    }
+
+    /// The kind with this name, in either spelling.
     pub fn named(name: &str) -> Option<Kind> {
-        Kind::ALL.iter().map(|(kind, _)| *kind).find(|kind| kind.name() == name)
+        Kind::ALL.iter().map(|(kind, _)| *kind).find(|kind| kind.name() == spelling::released(name))
     }
 }
 
 impl fmt::Display for Kind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
+        f.write_str(spelling::for_formatter(self.name(), f))
     }
 }

@@ -1,6 +1,6 @@
 //! Faults, their targets and their schedules, as pure data.
 //!
-//! A [`Fault`] is abstract ("isolate the primary"). At injection time, [`Fault::resolve`] uses a [`ClusterView`] of the
+//! A [`Fault`] is abstract ("isolate the leader"). At injection time, [`Fault::resolve`] uses a [`ClusterView`] of the
 //! cluster to produce a [`ResolvedFault`] fault with concrete hosts and directed links. A [`Schedule`] is a timed list of
 //! faults, either scripted or drawn from a seed by a [`Plan`]. Every choice is a function of the seed and the fault's
 //! number, so removing one fault leaves the others unchanged.
@@ -16,6 +16,7 @@ mod plan;
 mod resolve;
 mod schedule;
 mod selector;
+mod spelling;
 mod trigger;
 
 pub use duress_core::seed::DelayDistribution;
@@ -29,6 +30,7 @@ pub use plan::Plan;
 pub use resolve::{ClusterView, ResolvedFault, Unresolvable};
 pub use schedule::{Leeway, Schedule, TimedFault};
 pub use selector::Selector;
+pub use spelling::{RENAMED, standard_description};
 pub use trigger::{FaultTransition, Trigger, TriggerRole, TriggerWatcher};
 
 /// The name of a host: a node (`n1`) or a client host (`c1`).

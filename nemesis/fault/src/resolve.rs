@@ -41,16 +41,16 @@ pub struct ResolvedFault {
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum Unresolvable {
     /// No node is known to lead, or the one that does is held down.
-    #[error("no node is known to lead")]
+    #[error("no leader is known")]
     NoPrimary,
     /// No client host holds a lock.
     #[error("no client host holds a lock")]
     NoHolder,
     /// Every host that could be chosen is held down by another fault.
-    #[error("every host that it could hit is already down")]
+    #[error("all eligible hosts are already down")]
     AllDown,
     /// The target is too small.
-    #[error("it needs at least {needed} nodes, and there are {found}")]
+    #[error("the fault needs at least {needed} nodes, but the cluster has {found}")]
     TooFewNodes {
         /// The required number of nodes.
         needed: usize,
@@ -61,10 +61,10 @@ pub enum Unresolvable {
     #[error("there are no client hosts")]
     NoClients,
     /// A name that no host has.
-    #[error("there is no host named {0}")]
+    #[error("unknown host {0}")]
     UnknownHost(Host),
     /// A link from a host to itself, or no links or hosts at all.
-    #[error("it hits nothing")]
+    #[error("the fault selects no hosts or links")]
     Nothing,
 }
 
@@ -351,7 +351,8 @@ impl Resolver<'_> {
                 }
             }
         }
-        let text = format!("each of {} sees only its {reach} nearest on either side ({name})", order.join(" "));
+        let text =
+            format!("each of {} reaches only its {reach} nearest neighbors on either side ({name})", order.join(" "));
         (links, text)
     }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use crate::Host;
+use crate::{Host, spelling};
 
 /// Selects the hosts that a fault affects. Hosts that another fault keeps down are skipped, except by
 /// [`Selector::Names`].
@@ -36,16 +36,16 @@ pub enum Selector {
 impl Selector {
     /// Every selector without parameters, with a one-line description.
     pub const ALL: &'static [(Selector, &'static str)] = &[
-        (Selector::One, "any one node"),
-        (Selector::Minority, "as many nodes as are less than half"),
-        (Selector::Majority, "as few nodes as are more than half"),
+        (Selector::One, "one random node"),
+        (Selector::Minority, "the largest possible minority of nodes"),
+        (Selector::Majority, "the smallest possible majority of nodes"),
         (Selector::All, "every node"),
-        (Selector::Primary, "the node that leads at that moment"),
-        (Selector::Backup, "any one node that doesn't lead at that moment"),
-        (Selector::Backups, "every node that doesn't lead at that moment"),
-        (Selector::PrimaryAndBackup, "the node that leads at that moment and one that doesn't"),
-        (Selector::Holder, "the client host that holds a lock at that moment"),
-        (Selector::Client, "any one client host"),
+        (Selector::Primary, "the current leader"),
+        (Selector::Backup, "one random follower"),
+        (Selector::Backups, "every follower"),
+        (Selector::PrimaryAndBackup, "the current leader and one random follower"),
+        (Selector::Holder, "the client host that currently holds a lock"),
+        (Selector::Client, "one random client host"),
     ];
 
     /// The short name: `one`, `minority`, ….
@@ -65,8 +65,14 @@ impl Selector {
         }
     }
 
-    /// Looks up a selector without parameters by name.
+    /// The name used in documentation and messages, and by `{:#}`. Stored files use [`name`](Self::name).
+    pub fn standard_name(&self) -> &'static str {
+        spelling::standard(self.name())
+    }
+
+    /// Looks up a selector without parameters by name, in either spelling.
     pub fn named(name: &str) -> Option<Selector> {
+        let name = spelling::released(name);
         Selector::ALL.iter().map(|(selector, _)| selector).find(|selector| selector.name() == name).cloned()
     }
 
@@ -109,7 +115,7 @@ impl fmt::Display for Selector {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Selector::Names(names) => f.write_str(&names.join(" ")),
-            other => f.write_str(other.name()),
+            other => f.write_str(spelling::for_formatter(other.name(), f)),
         }
     }
 }

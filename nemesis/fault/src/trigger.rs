@@ -5,7 +5,7 @@ use std::fmt;
 
 use smol_str::SmolStr;
 
-use crate::Host;
+use crate::{Host, spelling};
 
 /// An event that a fault waits for. Only changes after the start of the main phase count, not states that already held.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -59,12 +59,12 @@ pub enum TriggerRole {
 impl TriggerRole {
     /// Every role, with a one-line description.
     pub const ALL: &'static [(TriggerRole, &'static str)] = &[
-        (TriggerRole::Primary, "the node that leads; `leader` is the same"),
-        (TriggerRole::Backup, "a node that follows; `follower` is the same"),
-        (TriggerRole::Candidate, "a node that tries to become the one that leads"),
-        (TriggerRole::Recovering, "a node that has started and doesn't take part yet"),
-        (TriggerRole::Replica, "a node at work where nobody leads"),
-        (TriggerRole::Down, "a node without a process"),
+        (TriggerRole::Primary, "the leader"),
+        (TriggerRole::Backup, "a follower"),
+        (TriggerRole::Candidate, "a candidate in an election"),
+        (TriggerRole::Recovering, "a node that has started but does not participate yet"),
+        (TriggerRole::Replica, "a member of a leaderless system"),
+        (TriggerRole::Down, "a node that is not running"),
     ];
 
     /// The short name: `primary`, `backup`, ….
@@ -79,13 +79,15 @@ impl TriggerRole {
         }
     }
 
-    /// Looks up a role by name. `leader` and `follower` are accepted as aliases.
+    /// The name used in documentation and messages. Stored files use [`name`](Self::name).
+    pub fn standard_name(self) -> &'static str {
+        spelling::standard(self.name())
+    }
+
+    /// Looks up a role by name, in either spelling.
     pub fn named(name: &str) -> Option<TriggerRole> {
-        match name {
-            "leader" => Some(TriggerRole::Primary),
-            "follower" => Some(TriggerRole::Backup),
-            name => TriggerRole::ALL.iter().map(|(role, _)| *role).find(|role| role.name() == name),
-        }
+        let name = spelling::released(name);
+        TriggerRole::ALL.iter().map(|(role, _)| *role).find(|role| role.name() == name)
     }
 
     /// Whether the role exists in a target with a leader (`leads`) or without one.
@@ -107,7 +109,8 @@ impl fmt::Display for Trigger {
         match self {
             Trigger::Becomes { node, role, nth } => {
                 let node = node.as_deref().unwrap_or("any node");
-                write!(f, "when {node} becomes {}", role.name())?;
+                let role = spelling::for_formatter(role.name(), f);
+                write!(f, "when {node} becomes {role}")?;
                 match nth {
                     0 | 1 => Ok(()),
                     nth => write!(f, " for the {}", ordinal(*nth)),

@@ -32,7 +32,7 @@ fn main() {
         return;
     }
     if let Err(reason) = network::enter_namespaces() {
-        eprintln!("SKIPPED: the benchmark needs namespaces of its own: {reason}");
+        eprintln!("SKIPPED: the benchmark cannot create namespaces: {reason}");
         return;
     }
     let over_bridge = hosts("bridged", 2);
@@ -45,7 +45,7 @@ fn main() {
     // Warm up, and wait until the bridge forwards.
     for both in [&over_bridge, &over_fabric] {
         let ready = prober(both).matrix(TIMEOUT).compare(&|_, _| false);
-        assert_eq!(ready, [], "the hosts don't reach each other");
+        assert_eq!(ready, [], "the hosts cannot reach each other");
     }
 
     // Interleave the measurements, so that background load affects both equally.
@@ -164,7 +164,7 @@ fn forwarding_thread() -> PathBuf {
 
 fn echo_until(socket: &UdpSocket, done: &AtomicBool) {
     let mut buffer = [0; 2048];
-    socket.set_read_timeout(Some(Duration::from_millis(20))).expect("a timeout above zero is fine");
+    socket.set_read_timeout(Some(Duration::from_millis(20))).expect("a nonzero timeout is valid");
     while !done.load(Ordering::Relaxed) {
         if let Ok((length, from)) = socket.recv_from(&mut buffer) {
             // Lost answers show as missing round trips.
@@ -182,8 +182,8 @@ fn round_trips(hosts: &[Host], count: usize) -> Vec<Duration> {
         let mut trips = Vec::with_capacity(count);
         for _ in 0..count {
             let started = Instant::now();
-            client.send_to(&buffer, (hosts[1].address, 5000)).expect("the route is there");
-            client.recv(&mut buffer).expect("nothing is lost");
+            client.send_to(&buffer, (hosts[1].address, 5000)).expect("the route exists");
+            client.recv(&mut buffer).expect("no datagram is lost");
             trips.push(started.elapsed());
         }
         done.store(true, Ordering::Relaxed);
@@ -227,8 +227,8 @@ fn concurrent_pings(hosts: &[Host]) -> f64 {
             scope.spawn(move || {
                 let mut buffer = [0; 64];
                 while started.elapsed() < CONCURRENT_DURATION {
-                    client.send_to(&buffer, (hosts[1].address, port)).expect("the route is there");
-                    client.recv(&mut buffer).expect("nothing is lost");
+                    client.send_to(&buffer, (hosts[1].address, port)).expect("the route exists");
+                    client.recv(&mut buffer).expect("no datagram is lost");
                     trips.fetch_add(1, Ordering::Relaxed);
                 }
                 done.store(true, Ordering::Relaxed);

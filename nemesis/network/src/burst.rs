@@ -67,7 +67,7 @@ impl Prober {
                 burst.sent_at.push(since_epoch());
                 let address = self.hosts[burst.to].address();
                 if let Err(error) = self.hosts[burst.from].socket.send_to(&datagram, address) {
-                    tracing::debug!(from = self.hosts()[burst.from], %error, "can't send a datagram of a volley");
+                    tracing::debug!(from = self.hosts()[burst.from], %error, "cannot send a datagram of a probe burst");
                 }
                 unread += 1;
                 if unread >= BATCH_SIZE {
@@ -99,7 +99,7 @@ impl Prober {
                 Ok(0) if left.is_zero() => return,
                 Ok(_) | Err(Errno::EINTR) => {}
                 Err(error) => {
-                    tracing::error!(%error, "can't wait for a volley");
+                    tracing::error!(%error, "cannot wait for a probe burst");
                     return;
                 }
             }

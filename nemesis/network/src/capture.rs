@@ -108,7 +108,7 @@ impl CaptureWriter {
         let tap = Tap { queue: queue.clone(), counters: Arc::clone(&counters) };
         let thread = std::thread::Builder::new().name("capture".to_owned()).spawn(move || {
             if let Err(error) = write(file, &entries, &counters) {
-                tracing::error!(%error, "the capture can't be written and ends");
+                tracing::error!(%error, "packet capture stopped after a write error");
             }
         })?;
         Ok((CaptureWriter { queue, thread }, tap))
@@ -119,7 +119,7 @@ impl CaptureWriter {
         // Sending fails if the thread has already exited.
         let _ = self.queue.send(Entry::End);
         if self.thread.join().is_err() {
-            tracing::error!("the capture's thread had panicked");
+            tracing::error!("the capture thread panicked");
         }
     }
 }
@@ -148,10 +148,10 @@ fn write(
             Some(Entry::Note { at, text }) => file.note(at, shorten(&text))?,
             Some(Entry::End) | None => {
                 let CaptureStats { frames, missed } = counters.captured();
-                let text = format!("end of the capture: {frames} frames, and {missed} more that are not in it");
+                let text = format!("end of capture: {frames} frames captured, {missed} missed");
                 file.note(now(), &text)?;
                 if missed > 0 {
-                    tracing::warn!(frames, missed, "not every frame is in the capture");
+                    tracing::warn!(frames, missed, "the packet capture is incomplete");
                 }
                 return file.flush();
             }
@@ -194,7 +194,10 @@ mod tests {
         let file = std::fs::read(&path).unwrap();
         assert!(file.len() as u64 > frames * SNAP_LENGTH as u64 && (file.len() as u64) < frames * 1700 + 10_000);
         let end = String::from_utf8_lossy(&file[file.len() - 600..]).into_owned();
-        assert!(end.contains("the last word") && end.contains(&format!("{frames} frames, and {missed} more")), "{end}");
+        assert!(
+            end.contains("the last word") && end.contains(&format!("{frames} frames captured, {missed} missed")),
+            "{end}"
+        );
         tap.note("ignored after finish");
     }
 

@@ -132,7 +132,7 @@ impl Forwarder {
     /// Forwards frames until stopped.
     pub(crate) fn run(mut self) {
         if let Err(error) = request_short_time_slice() {
-            tracing::debug!(%error, "the fabric takes its turns like any other thread");
+            tracing::debug!(%error, "cannot request a short time slice for the fabric thread");
         }
         let mut buffers = Buffers {
             batch: ReceiveBatch::new(BATCH),
@@ -146,7 +146,7 @@ impl Forwarder {
                 Ok(ready) => ready,
                 Err(Errno::EINTR) => continue,
                 Err(error) => {
-                    tracing::error!(%error, "the fabric can't wait for frames and stops");
+                    tracing::error!(%error, "the fabric stopped: cannot poll for frames");
                     return;
                 }
             };
@@ -228,7 +228,7 @@ impl Forwarder {
             let at = TimeSpec::from_duration(Duration::from_nanos(next_due));
             match self.wakeups.timer.set(Expiration::OneShot(at), TimerSetTimeFlags::TFD_TIMER_ABSTIME) {
                 Ok(()) => self.armed = Some(next_due),
-                Err(error) => tracing::error!(%error, "the fabric can't set its timer: delayed frames will be late"),
+                Err(error) => tracing::error!(%error, "the fabric cannot set its timer: delayed frames will be late"),
             }
         }
     }
@@ -257,9 +257,9 @@ impl Forwarder {
         tracing::debug!(port, %error, "reading from a port of the fabric failed");
         self.ports[port].failures += 1;
         if self.ports[port].failures == MAX_READ_FAILURES {
-            tracing::warn!(port, %error, "a port of the fabric keeps failing and is given up");
+            tracing::warn!(port, %error, "disabling a fabric port after repeated errors");
             if let Err(error) = self.wakeups.epoll.delete(&self.sockets[port]) {
-                tracing::error!(port, %error, "can't stop listening to a port of the fabric");
+                tracing::error!(port, %error, "cannot deregister a fabric port");
             }
         }
     }

@@ -90,7 +90,7 @@ impl ActiveRule {
 
 /// Nanoseconds on the clock that frames are timed by.
 pub(crate) fn monotonic() -> u64 {
-    let now = nix::time::clock_gettime(nix::time::ClockId::CLOCK_MONOTONIC).expect("every Linux has a monotonic clock");
+    let now = nix::time::clock_gettime(nix::time::ClockId::CLOCK_MONOTONIC).expect("Linux has a monotonic clock");
     now.tv_sec() as u64 * 1_000_000_000 + now.tv_nsec() as u64
 }
 
@@ -112,7 +112,7 @@ impl Shared {
         let ports = self.names.len();
         assert!(
             link.from.index() < ports && link.to.index() < ports,
-            "link {link:?} is not of this fabric of {ports} ports"
+            "link {link:?} is out of range for a fabric with {ports} ports"
         );
         link.from.index() * ports + link.to.index()
     }
@@ -311,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    #[should_panic(expected = "not of this fabric")]
+    #[should_panic(expected = "out of range for a fabric")]
     fn a_foreign_port_is_refused() {
         links(2).rule(PortId::new(0), PortId::new(2));
     }

@@ -29,8 +29,7 @@ pub struct LinkMismatch {
 
 impl std::fmt::Display for LinkMismatch {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let found =
-            if self.expected_cut { "passes probes but was to be cut" } else { "passes no probe but was to be open" };
+        let found = if self.expected_cut { "should be blocked but is open" } else { "should be open but is blocked" };
         write!(f, "the link from {} to {} {found}", self.from, self.to)
     }
 }
@@ -127,9 +126,9 @@ mod tests {
         assert_eq!(
             found,
             [
-                "the link from a to b passes probes but was to be cut",
-                "the link from b to a passes no probe but was to be open",
-                "the link from b to c passes no probe but was to be open",
+                "the link from a to b should be blocked but is open",
+                "the link from b to a should be open but is blocked",
+                "the link from b to c should be open but is blocked",
             ]
         );
     }

@@ -130,7 +130,7 @@ impl Prober {
         let datagram = Datagram { round: round.number, from, to, attempt };
         round.sent(&datagram, since_epoch());
         if let Err(error) = self.hosts[from].socket.send_to(&datagram.encode(), self.hosts[to].address()) {
-            tracing::debug!(from = self.names[from], to = self.names[to], %error, "can't send a probe");
+            tracing::debug!(from = self.names[from], to = self.names[to], %error, "cannot send a probe");
         }
     }
 
@@ -145,7 +145,7 @@ impl Prober {
                 Ok(0) if left.is_zero() => return false,
                 Ok(_) | Err(Errno::EINTR) => {}
                 Err(error) => {
-                    tracing::error!(%error, "can't wait for probes");
+                    tracing::error!(%error, "cannot wait for probes");
                     return false;
                 }
             }
@@ -168,7 +168,7 @@ impl Prober {
                 Ok(message) => (message.bytes, arrival(message.cmsgs())),
                 Err(error) => {
                     if error != Errno::EAGAIN {
-                        tracing::debug!(host = self.names[host], %error, "can't read probes");
+                        tracing::debug!(host = self.names[host], %error, "cannot read probes");
                     }
                     return;
                 }

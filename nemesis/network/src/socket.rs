@@ -27,7 +27,7 @@ impl PacketSocket {
         // SAFETY: plain arguments, no memory involved.
         let fd = unsafe { libc::socket(libc::AF_PACKET, kind, 0) };
         if fd < 0 {
-            return Err(("make a packet socket, which needs CAP_NET_RAW and AF_PACKET", io::Error::last_os_error()));
+            return Err(("create a packet socket, which needs CAP_NET_RAW and AF_PACKET", io::Error::last_os_error()));
         }
         // SAFETY: the call above succeeded, so the descriptor is open and has no other owner.
         let socket = PacketSocket { fd: unsafe { OwnedFd::from_raw_fd(fd) } };

@@ -31,10 +31,10 @@ pub struct PortSpec {
 #[non_exhaustive]
 pub enum FabricError {
     /// Two ports share a name, an interface or an address, or there are too many of them.
-    #[error("the ports of the fabric can't be told apart: {0}")]
+    #[error("invalid fabric ports: {0}")]
     Ports(String),
     /// An interface could not be opened as a port.
-    #[error("can't open interface {interface} as a port of the fabric ({step}): {source}")]
+    #[error("cannot open interface {interface} as a port of the fabric ({step}): {source}")]
     Interface {
         /// The interface.
         interface: String,
@@ -44,7 +44,7 @@ pub enum FabricError {
         source: std::io::Error,
     },
     /// The file for the capture could not be made.
-    #[error("can't write the capture {}: {source}", path.display())]
+    #[error("cannot write the capture {}: {source}", path.display())]
     Capture {
         /// The file.
         path: PathBuf,
@@ -52,7 +52,7 @@ pub enum FabricError {
         source: std::io::Error,
     },
     /// The forwarding thread could not be set up.
-    #[error("can't start the fabric's forwarding thread ({step}): {source}")]
+    #[error("cannot start the fabric's forwarding thread ({step}): {source}")]
     Thread {
         /// The step that failed.
         step: &'static str,
@@ -89,7 +89,7 @@ impl Fabric {
     pub fn start_with(ports: Vec<PortSpec>, seed: Seed, options: &FabricOptions) -> Result<Fabric, FabricError> {
         check(&ports)?;
         let mac_table = MacTable::new(ports.iter().map(|port| port.mac))
-            .map_err(|mac| FabricError::Ports(format!("two have the Ethernet address {mac:02x?}")))?;
+            .map_err(|mac| FabricError::Ports(format!("duplicate Ethernet address {mac:02x?}")))?;
         let sockets = ports
             .iter()
             .map(|port| {
@@ -103,9 +103,9 @@ impl Fabric {
 
         let failed = |step| move |errno: nix::Error| FabricError::Thread { step, source: errno.into() };
         let stop = EventFd::from_flags(EfdFlags::EFD_CLOEXEC | EfdFlags::EFD_NONBLOCK)
-            .map_err(failed("make its stop signal"))?;
+            .map_err(failed("create the stop signal"))?;
         let stop = Arc::new(stop);
-        let wakeups = Wakeups::new(&sockets, Arc::clone(&stop)).map_err(failed("make what it waits on"))?;
+        let wakeups = Wakeups::new(&sockets, Arc::clone(&stop)).map_err(failed("create the poller"))?;
         let names: Vec<String> = ports.into_iter().map(|port| port.name).collect();
         let capture = options.capture.as_ref().map(|path| {
             let failed = |source| FabricError::Capture { path: path.clone(), source };
@@ -140,11 +140,11 @@ impl Fabric {
         let Some(thread) = self.thread.take() else { return };
         if let Err(error) = self.stop.write(1) {
             // A single write to an eventfd cannot fail. If it did, joining would hang.
-            tracing::error!(%error, "the fabric's thread can't be told to stop");
+            tracing::error!(%error, "cannot signal the fabric thread to stop");
             return;
         }
         if thread.join().is_err() {
-            tracing::error!("the fabric's forwarding thread had panicked");
+            tracing::error!("the fabric's forwarding thread panicked");
         }
         if let Some(capture) = self.capture.take() {
             capture.finish();
@@ -160,16 +160,16 @@ impl Drop for Fabric {
 
 fn check(ports: &[PortSpec]) -> Result<(), FabricError> {
     if ports.len() >= usize::from(u16::MAX) {
-        return Err(FabricError::Ports(format!("{} are too many", ports.len())));
+        return Err(FabricError::Ports(format!("too many ports ({})", ports.len())));
     }
     let mut names = BTreeSet::new();
     let mut interfaces = BTreeSet::new();
     for port in ports {
         if !names.insert(&port.name) {
-            return Err(FabricError::Ports(format!("two are named {}", port.name)));
+            return Err(FabricError::Ports(format!("duplicate name {}", port.name)));
         }
         if !interfaces.insert(&port.interface) {
-            return Err(FabricError::Ports(format!("two are of the interface {}", port.interface)));
+            return Err(FabricError::Ports(format!("duplicate interface {}", port.interface)));
         }
     }
     Ok(())
@@ -186,9 +186,9 @@ mod tests {
     #[test]
     fn ports_must_differ() {
         for (twin, complaint) in [
-            (port("a", "if1", 1), "two are named a"),
-            (port("b", "if0", 1), "two are of the interface if0"),
-            (port("b", "if1", 0), "two have the Ethernet address [02, 00, 00, 00, 00, 00]"),
+            (port("a", "if1", 1), "duplicate name a"),
+            (port("b", "if0", 1), "duplicate interface if0"),
+            (port("b", "if1", 0), "duplicate Ethernet address [02, 00, 00, 00, 00, 00]"),
         ] {
             let error = Fabric::start(vec![port("a", "if0", 0), twin], Seed(1)).unwrap_err();
             assert!(error.to_string().ends_with(complaint), "{error}");

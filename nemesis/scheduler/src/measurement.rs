@@ -34,7 +34,7 @@ impl FaultFindings {
     /// Describes the problems or, if there are none, the confirmations.
     pub fn description(&self) -> String {
         match (&self.problems[..], &self.confirmed[..]) {
-            ([], []) => "the fault hit nothing".into(),
+            ([], []) => "the fault affected no hosts or links".into(),
             ([], confirmed) => confirmed.join(", "),
             (problems, _) => problems.join(", "),
         }

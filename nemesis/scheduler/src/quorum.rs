@@ -43,7 +43,7 @@ impl QuorumSplit {
                 healed.iter().chain(clients).flat_map(|a| unavailable.iter().map(move |b| (a.clone(), b.clone())));
             let links: BTreeSet<(Host, Host)> = pairs.flat_map(|(a, b)| [(a.clone(), b.clone()), (b, a)]).collect();
             let hosts: BTreeSet<Host> = links.iter().map(|(from, _)| from.clone()).collect();
-            let description = format!("partition: cut off from everybody: {summary}");
+            let description = format!("partition: isolating {summary}");
             ResolvedFault {
                 kind: "partition",
                 effect: Effect::Links(LinkFault::Cut),

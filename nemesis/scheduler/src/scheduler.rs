@@ -327,7 +327,7 @@ impl FaultScheduler {
         *state = ScheduleState::Abandoned;
         let (fault, kind) = (timed.number, timed.fault.kind().name());
         let description =
-            format!("{kind}: not injected: it was due at {:?}, but the main phase ended earlier", timed.at);
+            format!("{kind}: not injected: scheduled for {:?}, but the main phase ended earlier", timed.at);
         let evidence =
             Evidence { fault, stage: Stage::Start, proven: false, what: description, measured: Default::default() };
         [FaultCommand::Evidence(evidence), FaultCommand::Abandoned { kind }]
@@ -360,9 +360,8 @@ impl FaultScheduler {
             (if stage == Stage::Start { Step::Applied } else { Step::Measuring }, findings.description());
         let Some(active) = self.at(number, step) else { return Vec::new() };
         let (verified, description) = match (stage, &active.before[..]) {
-            (Stage::End, _) => (findings.is_verified(), summary),
-            (Stage::Start, []) => (findings.is_verified(), format!("before: as it should be; {summary}")),
-            (Stage::Start, before) => (false, format!("before: {}; {summary}", before.join(", "))),
+            (Stage::End, _) | (Stage::Start, []) => (findings.is_verified(), summary),
+            (Stage::Start, before) => (false, format!("before injection: {}; {summary}", before.join(", "))),
         };
         let evidence =
             Evidence { fault: number, stage, proven: verified, what: description, measured: findings.metrics };
@@ -481,13 +480,13 @@ impl FaultScheduler {
         for index in 0..self.planned.len() {
             let ScheduledFault { timed, state, last_error } = &self.planned[index];
             let why = match (state, &timed.when, last_error) {
-                (ScheduleState::Waiting, Some(trigger), _) => format!("it waited in vain for its trigger ({trigger})"),
+                (ScheduleState::Waiting, Some(trigger), _) => format!("the trigger never fired ({trigger:#})"),
                 (ScheduleState::Due { .. }, ..) if self.is_optional(&self.planned[index]) => continue,
                 (ScheduleState::Due { .. }, _, Some(why)) => why.to_string(),
                 (ScheduleState::Due { at, .. }, ..) if *at < now => {
-                    "the nemesis was busy until the main phase was over".into()
+                    "the nemesis was busy until the main phase ended".into()
                 }
-                (ScheduleState::Due { .. }, Some(_), _) => "the main phase was over before its time came".into(),
+                (ScheduleState::Due { .. }, Some(_), _) => "the main phase ended before the fault was due".into(),
                 (ScheduleState::Due { .. }, None, None) => {
                     commands.extend(self.never_due(index));
                     continue;

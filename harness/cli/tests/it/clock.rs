@@ -24,7 +24,7 @@ impl Sleeper {
     fn skewed(&self) -> bool {
         let output = finished(&["clock", &self.pid(), "--json"]);
         let state: serde_json::Value = serde_json::from_slice(&output.stdout).expect("JSON");
-        state["replaced"].as_bool().expect("whether its clocks are replaced")
+        state["replaced"].as_bool().expect("read the patch state")
     }
 }
 
@@ -45,7 +45,7 @@ fn held(sleeper: &Sleeper) -> (Child, Pid) {
     let holding = holding.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("duress clock");
     wait_until("the clock is skewed", || sleeper.skewed());
     let children = format!("/proc/{0}/task/{0}/children", holding.id());
-    let watchdog = std::fs::read_to_string(children).expect("its children");
+    let watchdog = std::fs::read_to_string(children).expect("list the child processes");
     (holding, Pid::from_raw(watchdog.trim().parse().expect("one child")))
 }
 
@@ -90,9 +90,9 @@ fn a_skew_ends_when_its_controller_is_killed() {
     let sleeper = Sleeper::start();
     let (mut holding, watchdog) = held(&sleeper);
     holding.kill().expect("SIGKILL");
-    holding.wait().expect("it is gone");
+    holding.wait().expect("the process exits");
     wait_until("the clock is true again", || !sleeper.skewed());
-    wait_until("the process that held it is gone", || kill(watchdog, None).is_err());
+    wait_until("the watchdog exits", || kill(watchdog, None).is_err());
 }
 
 #[requires("ptrace")]
@@ -101,7 +101,7 @@ fn a_skew_ends_when_its_watchdog_is_killed() {
     let sleeper = Sleeper::start();
     let (mut holding, watchdog) = held(&sleeper);
     kill(watchdog, Signal::SIGKILL).expect("SIGKILL");
-    let status = holding.wait().expect("it ends");
+    let status = holding.wait().expect("the process exits");
     assert_eq!(status.code(), Some(254));
     assert!(!sleeper.skewed());
 }

@@ -2,28 +2,34 @@
 
 use crate::support::duress;
 
-fn said(args: &[&str]) -> String {
-    let output = duress(args).output().unwrap();
+fn stdout(args: &[&str]) -> String {
+    let output = duress(args).arg("-v").output().unwrap();
     assert_eq!(output.status.code(), Some(0), "{}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8(output.stdout).expect("text")
 }
 
 #[test]
 fn lists_triggers() {
-    let output = said(&["schedule", "examples/takeover-cut.yaml", "--seed", "7"]);
-    for tokens in
-        ["2s", "1500ms", "crash: primary", "when any node becomes primary + 200ms", "partition: primary-alone"]
-    {
+    let output = stdout(&["schedule", "examples/takeover-cut.yaml", "--seed", "7"]);
+    for tokens in ["2s", "1500ms", "kill: leader", "when any node becomes leader + 200ms", "partition: leader-alone"] {
         assert!(output.contains(tokens), "{tokens:?} is missing in:\n{output}");
     }
-    assert!(output.contains("at 9s everything is healed"), "{output}");
+    assert!(output.contains("At 9s, all faults are healed"), "{output}");
+}
+
+#[test]
+fn json_keeps_the_released_spellings() {
+    let json = |faults| stdout(&["schedule", "--target", "paxos", "--seed", "1", "--json", "--set", faults]);
+    let standard = json("faults=[{when: {becomes: leader}, duration: 1s, kill: leader}]");
+    assert_eq!(standard, json("faults=[{when: {becomes: primary}, lasts: 1s, crash: primary}]"));
+    assert!(standard.contains("crash: primary") && !standard.contains("leader"), "{standard}");
 }
 
 #[test]
 fn a_seed_has_one_timetable() {
     let plan = ["schedule", "--target", "quorum", "--faults", "partition,pause", "--time", "40s", "--json", "--seed"];
     let of = |seed: &str| -> serde_json::Value {
-        serde_json::from_str(&said(&[&plan[..], &[seed]].concat())).expect("JSON")
+        serde_json::from_str(&stdout(&[&plan[..], &[seed]].concat())).expect("JSON")
     };
     assert_eq!(of("3"), of("3"));
     assert_ne!(of("3"), of("4"));
@@ -38,9 +44,13 @@ fn a_seed_has_one_timetable() {
 #[test]
 fn dependent_faults_show_their_earliest_time() {
     let steps = "faults=[{at: 2s, sequence: [{lasts: 3s, crash: n1}, {after: 500ms, lasts: 1s, pause: n2}]}]";
-    let output = said(&["schedule", "--target", "paxos", "--seed", "1", "--set", steps, "--set", "limits.heal=quorum"]);
+    let output =
+        stdout(&["schedule", "--target", "paxos", "--seed", "1", "--set", steps, "--set", "limits.heal=quorum"]);
     assert!(output.contains("when fault 1 ends + 500ms (5500ms at the earliest)"), "{output}");
-    assert!(output.contains("at 30s 3 of 5 nodes are healed, and must serve within 20s; then everything"), "{output}");
+    assert!(
+        output.contains("At 30s, 3 of 5 nodes are healed and must recover within 20s. Then all faults"),
+        "{output}"
+    );
 }
 
 #[test]
@@ -49,5 +59,5 @@ fn rejects_an_invalid_scenario() {
         duress(&["schedule", "--set", "faults=[{when: {ends: nothing}, lasts: 1s, crash: one}]"]).output().unwrap();
     assert_eq!(output.status.code(), Some(255));
     let text = String::from_utf8_lossy(&output.stderr);
-    assert!(text.contains("there is no fault named `nothing`"), "{text}");
+    assert!(text.contains("unknown fault name `nothing`"), "{text}");
 }

@@ -1,6 +1,6 @@
 //! Reads and writes fault parameters: the keys other than those that select hosts or links.
 //!
-//! The same keys appear in a scripted fault, next to `links` or `who`, and in a plan, where they apply to all faults of
+//! The same keys appear in a scripted fault, next to `links` or `hosts`, and in a plan, where they apply to all faults of
 //! that kind.
 
 use std::time::Duration;
@@ -150,14 +150,14 @@ impl<'f> ParameterReader<'_, 'f> {
             let _ = self.fields.get("clocks");
         }
         self.fields.get(key).ok_or_else(|| {
-            let problem = self.owner.problem(format!("{} doesn't say `{key}`", self.owner.path));
+            let problem = self.owner.problem(format!("{} is missing `{key}`", self.owner.path));
             problem.suggest(format!("write `{}`", example(self.kind).unwrap_or(key)))
         })
     }
 
     fn share(&mut self) -> Result<Share, Problem> {
         let field = self.required("share")?;
-        let expected = "a share such as 5% or 0.05";
+        let expected = "a fraction such as 5% or 0.05";
         let text = field.text(expected)?;
         let number = match text.strip_suffix('%') {
             Some(percent) => percent.trim_end().parse::<f64>().map(|percent| percent / 100.0),
@@ -182,12 +182,14 @@ impl<'f> ParameterReader<'_, 'f> {
                 let shape = shape.map_or(Ok(DelayDistribution::Uniform), |field| field.choice(SHAPES))?;
                 let time = jitter.duration(Duration::ZERO..=MAX_DELAY)?;
                 if (shape == DelayDistribution::Constant) != time.is_zero() {
-                    let problem = jitter.problem(format!("{} and a constant shape don't go together", jitter.path));
-                    return Err(problem.suggest("leave both out, or choose uniform, normal or pareto"));
+                    let problem = jitter.problem(format!("{} does not match `shape`", jitter.path));
+                    return Err(
+                        problem.suggest("use a positive jitter with uniform, normal or pareto, or omit both keys")
+                    );
                 }
                 if shape == DelayDistribution::Uniform && time > by {
-                    let problem = jitter.problem(format!("{} must not be more than `by`", jitter.path));
-                    return Err(problem.suggest("no frame arrives before it was sent"));
+                    let problem = jitter.problem(format!("{} must not exceed `by`", jitter.path));
+                    return Err(problem.suggest("a larger uniform jitter would make delays negative"));
                 }
                 Ok(LinkFault::Delay { by, jitter: time, shape })
             }
@@ -212,7 +214,7 @@ impl<'f> ParameterReader<'_, 'f> {
         match field {
             Some(field) if back && clocks != Clocks::Wall => {
                 let problem = field.problem("monotonic clocks never run backwards");
-                Err(problem.suggest("let them jump ahead, or say `clocks: wall`"))
+                Err(problem.suggest("jump forward, or use `clocks: wall`"))
             }
             _ => Ok(Effect::Hosts(HostFault::Clock { clocks, change })),
         }
@@ -221,7 +223,7 @@ impl<'f> ParameterReader<'_, 'f> {
 
 /// A time with a sign, in nanoseconds.
 fn signed(field: &Field<'_>) -> Result<Nanos, Problem> {
-    let expected = "a time such as 500ms or -2s, within ten years";
+    let expected = "an offset such as 500ms or -2s, up to ten years";
     let text = field.text(expected)?;
     let (sign, rest) = match text.strip_prefix('-') {
         Some(rest) => (-1, rest),
@@ -258,7 +260,7 @@ const BYTES: &[(&str, u64)] = &[("GB", 1 << 30), ("MB", 1 << 20), ("KB", 1 << 10
 
 /// Bits per second.
 fn bits(field: &Field<'_>) -> Result<u64, Problem> {
-    let expected = "a rate a second such as 1mbit or 64kbit, from 8kbit to 100gbit";
+    let expected = "a bit rate such as 1mbit or 64kbit, from 8kbit to 100gbit";
     let rate = with_unit(field.text(expected)?, BITS).filter(|rate| (8_000..=100_000_000_000).contains(rate));
     rate.ok_or_else(|| field.mismatch(expected))
 }
@@ -278,7 +280,7 @@ pub(crate) fn read_planned(kind: Kind, field: &Field<'_>) -> Result<Effect, Prob
     let expected = format!("a map such as {{{}}}", example(kind).unwrap_or(""));
     let mut fields = field.fields(&expected)?;
     let effect = read(kind, &mut fields, field)?;
-    fields.finish(&format!("a {kind}"))?;
+    fields.finish(&format!("the {kind:#} fault"))?;
     Ok(effect)
 }
 

@@ -17,7 +17,7 @@ use crate::fields::Field;
 use planned::kinds;
 pub(crate) use single::FaultContext;
 pub use single::fault_to_yaml;
-use single::{KINDS, kind};
+use single::{kind, kind_names};
 
 /// The faults of a scenario.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,11 +47,11 @@ impl Faults {
             let none = context.target.facts().synchronous;
             return Ok(if none { Faults::None } else { Faults::Planned(context.fit(Plan::default())) });
         };
-        let expected = "`none`, a list of kinds, a list of timed faults, or a map";
+        let expected = "`none`, a list of fault kinds, a list of scripted faults, or a map";
         match &field.node.value {
             document::Value::Scalar { text, .. } if text == "none" => Ok(Faults::None),
             document::Value::Scalar { .. } if !field.node.is_null() => {
-                let known: Vec<&str> = std::iter::once("none").chain(KINDS.iter().copied()).collect();
+                let known: Vec<&str> = std::iter::once("none").chain(kind_names()).collect();
                 context.planned(vec![kind(field, &known)?])
             }
             document::Value::Scalar { .. } => {

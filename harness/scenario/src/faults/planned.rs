@@ -6,12 +6,13 @@ use std::time::Duration;
 use duress_fault::{Effect, Kind, On, Plan, Selector, Sides};
 use serde_yaml::Value;
 
-use super::single::{FaultContext, KINDS, MAX_NAMES, SIDES, kind, sides, write_selector};
+use super::single::{FaultContext, MAX_NAMES, SIDES, kind, kind_entries, kind_names, sides, write_selector};
 use super::{Faults, effects};
 use crate::document;
 use crate::error::Problem;
 use crate::fields::{Field, Fields};
 use crate::origin::Origin;
+use crate::spelling::{FAULT_HOSTS, KILL};
 use crate::yaml::{list, map_of, time};
 
 /// The maximum relative weight of a fault kind.
@@ -38,16 +39,14 @@ pub(super) fn kinds(field: &Field<'_>) -> Result<Vec<Kind>, Problem> {
     let mut found = Vec::new();
     if let document::Value::Map(_) = &field.node.value {
         let mut fields = field.fields("a map of kinds")?;
-        for name in KINDS {
-            if let (Some(kind), Some(weight)) = (Kind::named(name), fields.get(name)) {
-                found.extend(std::iter::repeat_n(kind, weight.integer(0..=MAX_WEIGHT)? as usize));
-            }
+        for (kind, weight) in kind_entries(&mut fields)? {
+            found.extend(std::iter::repeat_n(kind, weight.integer(0..=MAX_WEIGHT)? as usize));
         }
         fields.finish("faults.kinds")?;
         return Ok(found);
     }
-    for item in field.list("a list of kinds of faults", MAX_NAMES)? {
-        let kind = kind(&item, KINDS)?;
+    for item in field.list("a list of fault kinds", MAX_NAMES)? {
+        let kind = kind(&item, &kind_names())?;
         if !found.contains(&kind) {
             found.push(kind);
         }
@@ -91,8 +90,9 @@ impl FaultContext<'_> {
         let kinds = fields.get("kinds").map_or(Ok(default.kinds), |field| kinds(&field))?;
         let parameters = self.parameters(&mut fields)?;
         if let Some(kind) = parameters.keys().find(|kind| !kinds.contains(kind)) {
-            let problem = fields.problem(kind.name(), format!("faults.{kind} is of no use: no {kind} is planned"));
-            return Err(problem.suggest(format!("add {kind} to faults.kinds, or leave it out")));
+            let problem =
+                fields.problem(kind.name(), format!("faults.{kind} has no effect: {kind} is not in faults.kinds"));
+            return Err(problem.suggest(format!("add {kind} to faults.kinds, or remove this key")));
         }
         let plan = Plan {
             effects: with_default_effects(&kinds, parameters),
@@ -109,9 +109,9 @@ impl FaultContext<'_> {
                 }
             },
             clients: fields.get("clients").map_or(Ok(Sides::Stay), |field| field.choice(SIDES))?,
-            crash: self.selectors(fields.get("crash"), default.crash, Kind::Crash)?,
+            crash: self.selectors(fields.get_aliased(KILL)?, default.crash, Kind::Crash)?,
             pause: self.selectors(fields.get("pause"), default.pause, Kind::Pause)?,
-            selectors: self.selectors(fields.get("who"), default.selectors, Kind::Slow)?,
+            selectors: self.selectors(fields.get_aliased(FAULT_HOSTS)?, default.selectors, Kind::Slow)?,
         };
         fields.finish("faults")?;
         if self.origin == Origin::Stored {
@@ -130,7 +130,7 @@ impl FaultContext<'_> {
             let blamed = if fields.has("duration") { "duration" } else { "interval" };
             return Err(fields
                 .problem(blamed, message)
-                .suggest("make faults shorter or rarer, or raise faults.overlap"));
+                .suggest("lower faults.duration, or raise faults.interval or faults.overlap"));
         }
         if keep_majority {
             self.check_majority(&plan, &fields)?;
@@ -138,17 +138,19 @@ impl FaultContext<'_> {
         for (kind, _) in Kind::ALL {
             let (key, empty) = match (kind, kind.on()) {
                 (_, On::Links) => ("grudges", plan.grudges.is_empty()),
-                (Kind::Crash, _) => ("crash", plan.crash.is_empty()),
+                (Kind::Crash, _) => ("kill", plan.crash.is_empty()),
                 (Kind::Pause, _) => ("pause", plan.pause.is_empty()),
-                _ => ("who", plan.selectors.is_empty()),
+                _ => ("hosts", plan.selectors.is_empty()),
             };
             if empty && plan.kinds.contains(kind) && keep_majority && !fields.has(key) {
-                let message = format!("no {kind} of this plan leaves a majority of {} nodes", self.nodes());
-                return Err(fields.problem("keep_majority", message).suggest("use more nodes, or other kinds"));
+                let message = format!("no {kind:#} fault leaves a majority of {} nodes available", self.nodes());
+                return Err(fields.problem("keep_majority", message).suggest("use more nodes or other fault kinds"));
             }
             if empty && plan.kinds.contains(kind) {
-                let message = format!("faults.kinds asks for {kind}, but faults.{key} is an empty list");
-                return Err(fields.problem(key, message).suggest(format!("give at least one, or leave out `{key}`")));
+                let message = format!("faults.kinds includes {kind:#}, but faults.{key} is empty");
+                return Err(fields
+                    .problem(key, message)
+                    .suggest(format!("add an entry, or omit `{key}` to use the default")));
             }
         }
         Ok(if plan.kinds.is_empty() { Faults::None } else { Faults::Planned(plan) })
@@ -157,23 +159,25 @@ impl FaultContext<'_> {
     /// Whether every fault that the plan names leaves a majority.
     fn check_majority(&self, plan: &Plan, fields: &Fields<'_>) -> Result<(), Problem> {
         if plan.overlap > 1 {
-            let problem = fields.problem("overlap", "faults that overlap may together leave no majority");
-            return Err(problem.suggest("leave `overlap` or `keep_majority` out"));
+            let problem =
+                fields.problem("overlap", "overlapping faults cannot guarantee that a majority stays available");
+            return Err(problem.suggest("remove `overlap` or `keep_majority`"));
         }
         let nodes = self.nodes();
         let grudge = plan.grudges.iter().find(|grudge| !grudge.leaves_majority(nodes));
-        let first_violation =
-            |selectors: &[Selector]| selectors.iter().find(|one| !one.leaves_majority(nodes)).map(ToString::to_string);
+        let first_violation = |selectors: &[Selector]| {
+            selectors.iter().find(|one| !one.leaves_majority(nodes)).map(|one| format!("{one:#}"))
+        };
         let found = [
-            ("grudges", grudge.map(ToString::to_string)),
-            ("crash", first_violation(&plan.crash)),
+            ("grudges", grudge.map(|one| format!("{one:#}"))),
+            ("kill", first_violation(&plan.crash)),
             ("pause", first_violation(&plan.pause)),
-            ("who", first_violation(&plan.selectors)),
+            ("hosts", first_violation(&plan.selectors)),
         ];
         for (key, name) in found {
             if let Some(name) = name {
                 let message = format!("faults.{key} has `{name}`, which leaves no majority of {nodes} nodes");
-                return Err(fields.problem(key, message).suggest("leave it out, or `keep_majority`"));
+                return Err(fields.problem(key, message).suggest("remove that entry or `keep_majority`"));
             }
         }
         Ok(())
@@ -186,7 +190,7 @@ impl FaultContext<'_> {
         kind: Kind,
     ) -> Result<Vec<Selector>, Problem> {
         let Some(field) = field else { return Ok(default) };
-        let items = field.list("a list of whom to hit", MAX_NAMES)?;
+        let items = field.list("a list of selectors or hosts", MAX_NAMES)?;
         items.iter().map(|item| self.selector(item, kind)).collect()
     }
 
@@ -197,14 +201,14 @@ impl FaultContext<'_> {
             let Some(field) = fields.get(kind.name()) else { continue };
             let effects = match &field.node.value {
                 document::Value::List(_) => {
-                    let items = field.list("a list of what such faults do", MAX_NAMES)?;
+                    let items = field.list("a list of fault parameters", MAX_NAMES)?;
                     items.iter().map(|item| effects::read_planned(*kind, item)).collect::<Result<Vec<_>, _>>()?
                 }
                 _ => vec![effects::read_planned(*kind, &field)?],
             };
             if effects.is_empty() {
                 let problem = field.problem(format!("{} is empty", field.path));
-                return Err(problem.suggest("leave it out for what is typical"));
+                return Err(problem.suggest("omit the key to use the default parameters"));
             }
             effects::check_one_model(effects.iter().filter_map(|effect| match effect {
                 Effect::Hosts(fault) => Some((*fault, &field)),

@@ -6,25 +6,26 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use duress_fault::{FaultTransition, Kind, Schedule, TimedFault, Trigger, TriggerRole};
+use duress_fault::{FaultTransition, Schedule, TimedFault, Trigger, TriggerRole};
 use serde_yaml::Value;
 
-use super::single::{FaultContext, KINDS, MAX_FAULTS, write_fault};
+use super::single::{FaultContext, MAX_FAULTS, kind_entries, write_fault};
 use crate::document;
 use crate::error::{Problem, did_you_mean, excerpt};
 use crate::fields::{Field, Fields};
 use crate::origin::Origin;
+use crate::spelling::FAULT_DURATION;
 use crate::yaml::{list, map_of, time};
 
 /// The maximum duration or delay.
 const MAX_DURATION: Duration = Duration::from_secs(24 * 3600);
 /// The expected form of an entry, for error messages.
-const ENTRY: &str = "a map with `at`, `lasts` and a fault, such as {at: 5s, lasts: 2s, crash: one}";
+const ENTRY: &str = "a map with `at`, `duration` and a fault, such as {at: 5s, duration: 2s, kill: one}";
 
 /// Reads a list of scripted faults.
 pub(crate) fn read(field: &Field<'_>, context: &FaultContext<'_>) -> Result<Vec<TimedFault>, Problem> {
     let mut script = Script { context, faults: Vec::new(), names: BTreeMap::new(), waits: Vec::new() };
-    for item in field.list("a list of timed faults", MAX_FAULTS)? {
+    for item in field.list("a list of scripted faults", MAX_FAULTS)? {
         script.entry(&item)?;
     }
     super::effects::check_one_model(script.faults.iter().filter_map(|(timed, field)| match timed.fault {
@@ -83,14 +84,14 @@ impl<'a> Script<'a, '_> {
             }
             (Some(_), Some(when)) => {
                 let problem = when.problem(format!("{} has both `at` and `when`", field.path));
-                return Err(problem.suggest("leave one out; a delay after `when` is `after`"));
+                return Err(problem.suggest("remove one; use `after` to delay a triggered fault"));
             }
             (None, None) => {
                 // An unknown key is a more likely cause than a missing one.
                 self.known(&mut fields)?;
                 let problem = field.problem(format!("{} has no `at`", field.path));
                 return Err(problem.suggest(
-                    "say when it begins, as in `at: 5s`, or what it waits for, as in `when: {node: n2, becomes: down}`",
+                    "add a start time such as `at: 5s`, or a trigger such as `when: {node: n2, becomes: down}`",
                 ));
             }
         };
@@ -99,22 +100,21 @@ impl<'a> Script<'a, '_> {
 
     /// A step of a block. Returns the faults that the block's next step waits for.
     fn step(&mut self, field: &Field<'a>, start: &Start<'a>) -> Result<BTreeSet<u64>, Problem> {
-        let fields = field.fields("a map with `lasts` and a fault, such as {lasts: 2s, crash: one}")?;
+        let fields = field.fields("a map with `duration` and a fault, such as {duration: 2s, kill: one}")?;
         if let Some(key) = ["at", "when"].into_iter().find(|key| fields.has(key)) {
-            let problem = fields.problem(key, format!("{} stands in a block and can't have `{key}`", field.path));
-            return Err(problem.suggest("the block says when its steps begin; a delay is `after`"));
+            let problem = fields.problem(key, format!("{} is a step of a block and cannot have `{key}`", field.path));
+            return Err(problem.suggest("the block starts its steps; use `after` to delay a step"));
         }
         self.expand(field, fields, EntryLevel::Step, start)
     }
 
     /// Rejects keys that an entry can't have, so that misspellings are reported.
     fn known(&self, fields: &mut Fields<'a>) -> Result<(), Problem> {
-        for key in ["name", "at", "when", "after", "lasts", "times", "every", "sequence", "parallel"] {
+        fields.alias(FAULT_DURATION)?;
+        for key in ["name", "at", "when", "after", "duration", "times", "every", "sequence", "parallel"] {
             fields.get(key);
         }
-        for kind in KINDS {
-            fields.get(kind);
-        }
+        kind_entries(fields)?;
         fields.finish("a fault")
     }
 
@@ -131,8 +131,8 @@ impl<'a> Script<'a, '_> {
         let mut start = start.clone();
         if let Some(after) = fields.get("after") {
             if level == EntryLevel::Top && start.when.is_none() {
-                let problem = after.problem("`after` is a delay after `when`, or after a block's earlier step");
-                return Err(problem.suggest("leave it out and raise `at`"));
+                let problem = after.problem("`after` requires `when` or an enclosing block");
+                return Err(problem.suggest("remove `after` and increase `at`"));
             }
             start.at = start.at.saturating_add(after.duration(Duration::ZERO..=MAX_DURATION)?);
         }
@@ -155,7 +155,7 @@ impl<'a> Script<'a, '_> {
     }
 
     fn name(&self, field: &Field<'a>) -> Result<&'a str, Problem> {
-        let expected = "letters, digits, `-`, `_` and `.`, at most 64 of them";
+        let expected = "1 to 64 letters, digits, `-`, `_` or `.`";
         let text = field.text(expected)?;
         let fits = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
         if text.is_empty() || text.len() > 64 || !text.chars().all(fits) {
@@ -163,7 +163,7 @@ impl<'a> Script<'a, '_> {
         }
         if self.names.contains_key(text) {
             let problem = field.problem(format!("two faults are named `{text}`"));
-            return Err(problem.suggest("give each a name of its own"));
+            return Err(problem.suggest("fault names must be unique"));
         }
         Ok(text)
     }
@@ -176,13 +176,13 @@ impl<'a> Script<'a, '_> {
             if let Some(times) = times
                 && !matches!(start.when, Some(Trigger::Becomes { .. }))
             {
-                let problem = times.problem("`times` doesn't say at which distance");
-                return Err(problem.suggest("write `every: 5s`; only what a node becomes can be waited for again"));
+                let problem = times.problem("`times` requires `every` or a `becomes` trigger");
+                return Err(problem.suggest("add an interval such as `every: 5s`"));
             }
             return Ok(Repeat { times: count, every: None });
         };
         if times.is_none() {
-            return Err(every.problem("`every` has no bound").suggest("say how often, as in `times: 4`"));
+            return Err(every.problem("`every` requires `times`").suggest("add a count such as `times: 4`"));
         }
         Ok(Repeat { times: count, every: Some(every.duration(Duration::from_millis(1)..=MAX_DURATION)?) })
     }
@@ -190,37 +190,37 @@ impl<'a> Script<'a, '_> {
     /// Reads the body of an entry: a fault or a block of steps.
     fn body(&mut self, field: &Field<'a>, fields: &mut Fields<'a>, start: Start<'a>) -> Result<BTreeSet<u64>, Problem> {
         let path = &field.path;
-        let lasts = fields.get("lasts");
-        let faults: Vec<(Kind, Field<'_>)> =
-            KINDS.iter().filter_map(|name| Some((Kind::named(name)?, fields.get(name)?))).collect();
+        let lasts = fields.get("duration");
+        let faults = kind_entries(fields)?;
         let blocks: Vec<_> =
             ["sequence", "parallel"].into_iter().filter_map(|key| Some((key, fields.get(key)?))).collect();
         match (&faults[..], &blocks[..]) {
             ([(kind, spec)], []) => {
                 let lasts = lasts.ok_or_else(|| {
-                    let problem = field.problem(format!("{path} has no `lasts`"));
-                    problem.suggest("say how long it lasts, as in `lasts: 2s`")
+                    let problem = field.problem(format!("{path} has no `duration`"));
+                    problem.suggest("add one such as `duration: 2s`")
                 })?;
                 let fault = self.context.fault(*kind, spec)?;
                 self.push(field, &lasts, start, fault)
             }
             ([], [(key, steps)]) => {
                 if let Some(lasts) = lasts {
-                    let problem = lasts.problem(format!("a {key} lasts as long as its steps"));
-                    return Err(problem.suggest("give each step its `lasts`"));
+                    let problem = lasts.problem(format!("a {key} block cannot have a duration"));
+                    return Err(problem.suggest("set `duration` on each step"));
                 }
                 let steps = steps.list("a list of steps", MAX_FAULTS)?;
                 if steps.is_empty() {
-                    return Err(field.problem(format!("{path} has no steps")).suggest("give at least one"));
+                    return Err(field.problem(format!("{path} has no steps")).suggest("add at least one step"));
                 }
                 self.block(*key == "sequence", &steps, start)
             }
             _ => {
                 let message = match faults.len() + blocks.len() {
-                    0 => format!("{path} names no fault"),
-                    count => format!("{path} names {count} faults"),
+                    0 => format!("{path} has no fault kind"),
+                    count => format!("{path} has {count} fault kinds or blocks"),
                 };
-                let suggestion = "give exactly one kind of fault, such as crash or loss, or one of sequence, parallel; faults may overlap in time";
+                let suggestion = "each entry needs exactly one fault kind (such as kill or loss), sequence or parallel; entries \
+                 may overlap in time";
                 Err(field.problem(message).suggest(suggestion))
             }
         }
@@ -249,7 +249,7 @@ impl<'a> Script<'a, '_> {
         fault: duress_fault::Fault,
     ) -> Result<BTreeSet<u64>, Problem> {
         if self.faults.len() >= MAX_FAULTS {
-            return Err(field.problem(format!("with its repetitions this makes more than {MAX_FAULTS} faults")));
+            return Err(field.problem(format!("the schedule expands to more than {MAX_FAULTS} faults")));
         }
         let number = self.faults.len() as u64 + 1;
         let duration = lasts.duration(Duration::from_millis(1)..=MAX_DURATION)?;
@@ -263,14 +263,14 @@ impl<'a> Script<'a, '_> {
 
     /// Reads a trigger and the fault names that it references.
     fn trigger(&self, field: &Field<'a>) -> Result<(Trigger, Vec<Field<'a>>), Problem> {
-        let mut fields = field.fields("a map such as {node: n2, becomes: primary} or {ends: cut}")?;
+        let mut fields = field.fields("a map such as {node: n2, becomes: leader} or {ends: cut}")?;
         let [node, becomes, nth] = ["node", "becomes", "nth"].map(|key| fields.get(key));
         let [starts, ends, operations] = ["starts", "ends", "operations"].map(|key| fields.get(key));
         fields.finish("a trigger")?;
         let conditions = [becomes.is_some(), starts.is_some(), ends.is_some(), operations.is_some()];
         if conditions.into_iter().filter(|given| *given).count() != 1 {
-            let problem = field.problem(format!("{} must say one thing to wait for", field.path));
-            return Err(problem.suggest("give exactly one of becomes, starts, ends, operations"));
+            let problem = field.problem(format!("{} must have exactly one condition", field.path));
+            return Err(problem.suggest("use one of becomes, starts, ends, operations"));
         }
         if let Some(becomes) = &becomes {
             let node = match &node {
@@ -282,7 +282,7 @@ impl<'a> Script<'a, '_> {
         }
         for (key, given) in [("node", &node), ("nth", &nth)] {
             if let Some(given) = given {
-                return Err(given.problem(format!("`{key}` goes with `becomes` only")).suggest("leave it out"));
+                return Err(given.problem(format!("`{key}` requires `becomes`")).suggest("remove the key"));
             }
         }
         if let Some(operations) = operations {
@@ -293,7 +293,7 @@ impl<'a> Script<'a, '_> {
             (None, ends) => (ends.unwrap_or_else(|| field.clone()), FaultTransition::Ends),
         };
         let names = match &named.node.value {
-            document::Value::List(_) => named.list("the names of faults", MAX_FAULTS)?,
+            document::Value::List(_) => named.list("a list of fault names", MAX_FAULTS)?,
             _ => vec![named.clone()],
         };
         if names.is_empty() {
@@ -309,27 +309,30 @@ impl<'a> Script<'a, '_> {
         }
         let host = self.context.host(field)?;
         if !self.context.is_node(&host) {
-            let problem = field.problem(format!("{host} is a client host, and only nodes say what they are"));
-            return Err(problem.suggest("name a node, or any"));
+            let problem = field.problem(format!("{host} is a client host, and only nodes have roles"));
+            return Err(problem.suggest("use a node name or `any`"));
         }
         Ok(Some(host))
     }
 
     fn role(&self, field: &Field<'a>) -> Result<TriggerRole, Problem> {
-        let text = field.text("what a node becomes, such as primary or down")?;
+        let text = field.text("a role such as leader or down")?;
         let leads = self.context.target.has_leader();
-        let known: Vec<&str> =
-            TriggerRole::ALL.iter().filter(|(role, _)| role.fits(leads)).map(|(p, _)| p.name()).collect();
+        let known: Vec<&str> = TriggerRole::ALL
+            .iter()
+            .filter(|(role, _)| role.fits(leads))
+            .map(|(role, _)| role.standard_name())
+            .collect();
         match TriggerRole::named(text) {
             Some(role) if role.fits(leads) => Ok(role),
             Some(_) => {
                 let kind = self.context.target.kind();
-                let problem = field.problem(format!("no node of a {kind} target becomes `{}`", excerpt(text)));
+                let problem = field.problem(format!("the {kind} target has no role `{}`", excerpt(text)));
                 Err(problem.suggest(format!("choose from {}", known.join(", "))))
             }
             None => {
-                let problem = field.problem(format!("no node becomes `{}`", excerpt(text)));
-                Err(problem.suggest(did_you_mean(text, &known, "parts")))
+                let problem = field.problem(format!("unknown role `{}`", excerpt(text)));
+                Err(problem.suggest(did_you_mean(text, &known, "roles")))
             }
         }
     }
@@ -342,7 +345,7 @@ impl<'a> Script<'a, '_> {
             for name in names {
                 let text = name.text("the name of a fault")?;
                 let Some(numbers) = self.names.get(text) else {
-                    let problem = name.problem(format!("there is no fault named `{}`", excerpt(text)));
+                    let problem = name.problem(format!("unknown fault name `{}`", excerpt(text)));
                     return Err(match known.is_empty() {
                         true => problem.suggest("give the other fault a `name`"),
                         false => problem.suggest(did_you_mean(text, &known, "names")),
@@ -360,17 +363,19 @@ impl<'a> Script<'a, '_> {
             // The path of the entry, without the key.
             let path = lasts.path.rsplit_once('.').map_or(lasts.path.as_str(), |(path, _)| path);
             let Some(begins) = earliest.get(&timed.number) else {
-                let problem = lasts.problem(format!("{path} can never begin: it waits for itself"));
-                return Err(problem.suggest("let one of the faults that wait for each other begin at a time"));
+                let problem = lasts.problem(format!("{path} can never start: its triggers form a cycle"));
+                return Err(problem.suggest("start one fault of the cycle with `at`"));
             };
             let end = begins.saturating_add(timed.lasts);
             let all = self.context.time;
             if end > all && self.context.origin == Origin::User {
                 let message = match timed.when {
-                    None => format!("{path} ends at {end:?}, after the scenario's time of {all:?}"),
-                    Some(_) => format!("{path} ends at {end:?} at the earliest, after the scenario's time of {all:?}"),
+                    None => format!("{path} ends at {end:?}, but the scenario's duration is {all:?}"),
+                    Some(_) => {
+                        format!("{path} ends at {end:?} at the earliest, but the scenario's duration is {all:?}")
+                    }
                 };
-                let suggestion = "let it begin earlier or last shorter, or raise `time`";
+                let suggestion = "start the fault earlier, shorten it, or increase the top-level `duration`";
                 return Err(lasts.problem(message).suggest(suggestion));
             }
         }

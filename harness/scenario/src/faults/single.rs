@@ -10,6 +10,7 @@ use crate::document;
 use crate::error::{Problem, did_you_mean, excerpt};
 use crate::fields::{Field, Fields};
 use crate::origin::Origin;
+use crate::spelling::{FAULT_HOSTS, KILL};
 use crate::yaml::{list, map_of};
 use crate::{Target, Workload};
 
@@ -30,21 +31,22 @@ pub(crate) const MAX_FAULTS: usize = 1_000;
 pub(super) const MAX_NAMES: usize = 100;
 
 pub(super) const SIDES: &[(&str, Sides)] = &[("stay", Sides::Stay), ("split", Sides::Split)];
-/// The names of all kinds of faults.
-pub(crate) const KINDS: &[&str] = &{
-    let mut names = [""; Kind::ALL.len()];
-    let mut at = 0;
-    while at < names.len() {
-        names[at] = Kind::ALL[at].0.name();
-        at += 1;
-    }
-    names
-};
+
+/// The standard names of all fault kinds.
+pub(super) fn kind_names() -> Vec<&'static str> {
+    Kind::ALL.iter().map(|(kind, _)| kind.standard_name()).collect()
+}
+
+/// The entries of a map whose keys are fault kinds.
+pub(super) fn kind_entries<'a>(fields: &mut Fields<'a>) -> Result<Vec<(Kind, Field<'a>)>, Problem> {
+    fields.alias(KILL)?;
+    Ok(Kind::ALL.iter().filter_map(|(kind, _)| Some((*kind, fields.get(kind.standard_name())?))).collect())
+}
 
 pub(super) fn kind(field: &Field<'_>, known: &[&str]) -> Result<Kind, Problem> {
-    let text = field.text("a kind of fault")?;
+    let text = field.text("a fault kind")?;
     Kind::named(text).ok_or_else(|| {
-        let problem = field.problem(format!("there is no kind of fault named `{}`", excerpt(text)));
+        let problem = field.problem(format!("unknown fault kind `{}`", excerpt(text)));
         problem.suggest(did_you_mean(text, known, "kinds"))
     })
 }
@@ -56,13 +58,12 @@ impl FaultContext<'_> {
 
     /// Reads a map from exactly one fault kind to its specification.
     pub(crate) fn single_fault(&self, field: &Field<'_>) -> Result<Fault, Problem> {
-        let mut fields = field.fields("a fault such as {crash: one}")?;
-        let found: Vec<(Kind, Field<'_>)> =
-            Kind::ALL.iter().filter_map(|(kind, _)| Some((*kind, fields.get(kind.name())?))).collect();
+        let mut fields = field.fields("a fault such as {kill: one}")?;
+        let found = kind_entries(&mut fields)?;
         fields.finish("a fault")?;
         match &found[..] {
             [(kind, spec)] => self.fault(*kind, spec),
-            _ => Err(field.problem(format!("{} must have exactly one kind of fault", field.path))),
+            _ => Err(field.problem(format!("{} must have exactly one fault kind", field.path))),
         }
     }
 
@@ -77,7 +78,7 @@ impl FaultContext<'_> {
     fn link_fault(&self, kind: Kind, field: &Field<'_>) -> Result<Fault, Problem> {
         if let (None, document::Value::Scalar { .. }) = (effects::example(kind), &field.node.value) {
             let Effect::Links(action) = effects::read(kind, &mut Fields::none(&field.path), field)? else {
-                return Err(field.problem(format!("a {kind} is no fault of links")));
+                return Err(field.problem(format!("{kind:#} is not a link fault")));
             };
             return Ok(Fault::links(self.grudge(field)?, action));
         }
@@ -89,42 +90,43 @@ impl FaultContext<'_> {
         let grudge = self.links(kind, &mut fields, field)?;
         let clients = fields.get("clients");
         let effect = effects::read(kind, &mut fields, field)?;
-        fields.finish(&format!("a {kind}"))?;
+        fields.finish(&format!("the {kind:#} fault"))?;
         let sides = clients.as_ref().map_or(Ok(Sides::Stay), |clients| clients.choice(SIDES))?;
         match (clients, effect) {
             (Some(clients), _) if sides == Sides::Split && !grudge.has_sides() => {
-                let message = format!("a {} {kind} has no sides to put client hosts on", grudge.name());
-                Err(clients.problem(message).suggest("leave `clients` out"))
+                let message =
+                    format!("`clients: split` requires two sides, which a {} {kind} does not have", grudge.name());
+                Err(clients.problem(message).suggest("remove `clients`"))
             }
             (_, Effect::Links(action)) => Ok(Fault::Links { grudge, clients: sides, effect: action }),
-            (_, Effect::Hosts(_)) => Err(field.problem(format!("a {kind} is no fault of links"))),
+            (_, Effect::Hosts(_)) => Err(field.problem(format!("{kind:#} is not a link fault"))),
         }
     }
 
     fn host_fault(&self, kind: Kind, field: &Field<'_>) -> Result<Fault, Problem> {
         let (targets, effect) = match (&field.node.value, effects::example(kind)) {
             (document::Value::Map(_), _) => {
-                let mut fields = field.fields("whom to hit, or a map")?;
-                let targets = fields.get("who");
+                let mut fields = field.fields("a selector, hosts or a map")?;
+                let targets = fields.get_aliased(FAULT_HOSTS)?;
                 let effect = effects::read(kind, &mut fields, field);
                 // An unknown key is a more likely cause than a missing one.
-                fields.finish(&format!("a {kind}"))?;
+                fields.finish(&format!("the {kind:#} fault"))?;
                 let targets = targets.ok_or_else(|| {
-                    let problem = field.problem(format!("{} doesn't say whom it hits", field.path));
-                    problem.suggest("write `who: one` or `who: [n1, n2]`")
+                    let problem = field.problem(format!("{} is missing `hosts`", field.path));
+                    problem.suggest("write `hosts: one` or `hosts: [n1, n2]`")
                 })?;
                 (targets, effect?)
             }
             (_, Some(example)) => {
-                let problem = field.problem(format!("{} doesn't say how much", field.path));
-                return Err(problem.suggest(format!("write a map such as {{who: n1, {example}}}")));
+                let problem = field.problem(format!("{} requires parameters", field.path));
+                return Err(problem.suggest(format!("write a map such as {{hosts: n1, {example}}}")));
             }
             (_, None) => (field.clone(), effects::read(kind, &mut Fields::none(&field.path), field)?),
         };
         let targets = self.selector(&targets, kind)?;
         match effect {
             Effect::Hosts(action) => Ok(Fault::Hosts { selector: targets, effect: action }),
-            Effect::Links(_) => Err(field.problem(format!("a {kind} is no fault of hosts"))),
+            Effect::Links(_) => Err(field.problem(format!("{kind:#} is not a host fault"))),
         }
     }
 
@@ -134,15 +136,15 @@ impl FaultContext<'_> {
         let path = &owner.path;
         match (named, links) {
             (Some(_), Some(links)) => {
-                Err(links.problem(format!("{path} has both `grudge` and `links`")).suggest("leave one out"))
+                Err(links.problem(format!("{path} has both `grudge` and `links`")).suggest("remove one of them"))
             }
             (None, None) => {
                 // An unknown key is a more likely cause than a missing one.
                 fields.get("clients");
                 let _ = effects::read(kind, fields, owner);
-                fields.finish(&format!("a {kind}"))?;
+                fields.finish(&format!("the {kind:#} fault"))?;
                 Err(owner
-                    .problem(format!("{path} doesn't say which links"))
+                    .problem(format!("{path} is missing `grudge` or `links`"))
                     .suggest("write `grudge: halves` or `links: [[n1, n2]]`"))
             }
             (Some(named), None) => {
@@ -152,12 +154,12 @@ impl FaultContext<'_> {
                     false => Ok(grudge),
                     true if grudge.has_directions() => Ok(Grudge::OneWay(Box::new(grudge))),
                     true => Err(one_way
-                        .problem(format!("of the links of {} there is no first direction", grudge.name()))
-                        .suggest("leave `one_way` out, or say which with `links: [{from: primary, to: all}]`")),
+                        .problem(format!("the grudge {} has no one-way form", grudge.name()))
+                        .suggest("remove `one_way`, or give the direction with `links: [{from: leader, to: all}]`")),
                 }
             }
             (None, Some(field)) => {
-                let expected = "a list of pairs of hosts, such as [[n1, n2], [c1, n1]], or [{from: primary, to: all}]";
+                let expected = "a list of host pairs, such as [[n1, n2], [c1, n1]] or [{from: leader, to: all}]";
                 let mut links = Vec::new();
                 let pairs = field.list(expected, MAX_NAMES)?;
                 if pairs.iter().any(|pair| matches!(pair.node.value, document::Value::Map(_))) {
@@ -168,12 +170,12 @@ impl FaultContext<'_> {
                 for pair in pairs {
                     let ends = pair.list("a pair of hosts, such as [n1, n2]", MAX_NAMES)?;
                     let [from, to] = &ends[..] else {
-                        let message = format!("{} must be a pair of hosts, and has {} of them", pair.path, ends.len());
+                        let message = format!("{} must list 2 hosts, not {}", pair.path, ends.len());
                         return Err(pair.problem(message).suggest("write a link like [n1, n2]"));
                     };
                     let link = (self.host(from)?, self.host(to)?);
                     if link.0 == link.1 {
-                        return Err(pair.problem(format!("{} leads from {} to itself", pair.path, link.0)));
+                        return Err(pair.problem(format!("{} links {} to itself", pair.path, link.0)));
                     }
                     links.push(link);
                 }
@@ -194,20 +196,20 @@ impl FaultContext<'_> {
                 return Ok((Selector::Names(vec![self.host(from)?]), Selector::Names(vec![self.host(to)?])));
             }
         }
-        let mut fields = pair.fields("a map such as {from: primary, to: all}")?;
+        let mut fields = pair.fields("a map such as {from: leader, to: all}")?;
         let mut end = |key: &'static str| match fields.get(key) {
             // Validate as a pause, which also accepts both nodes and client hosts.
             Some(field) => self.selector(&field, Kind::Pause),
             None => {
-                let problem = pair.problem(format!("{} doesn't say `{key}`", pair.path));
-                Err(problem.suggest("write a map such as {from: primary, to: all}"))
+                let problem = pair.problem(format!("{} is missing `{key}`", pair.path));
+                Err(problem.suggest("write a map such as {from: leader, to: all}"))
             }
         };
         let (from, to) = (end("from")?, end("to")?);
         fields.finish("a group of links")?;
         match (&from, &to) {
             (Selector::Names(a), Selector::Names(b)) if a.iter().all(|host| b.iter().all(|other| host == other)) => {
-                Err(pair.problem(format!("{} leads from {from} to itself", pair.path)))
+                Err(pair.problem(format!("{} links {from} to itself", pair.path)))
             }
             _ if self.nodes() < 2 && from.selects_only_nodes() && to.selects_only_nodes() => {
                 Err(pair.problem(format!("{} has no links: target.nodes is 1", pair.path)))
@@ -219,10 +221,10 @@ impl FaultContext<'_> {
     pub(super) fn grudge(&self, field: &Field<'_>) -> Result<Grudge, Problem> {
         let text = field.text("a grudge")?;
         let Some(grudge) = Grudge::named(text) else {
-            let known: Vec<&str> = Grudge::ALL.iter().map(|(grudge, _)| grudge.name()).collect();
-            let problem = field.problem(format!("there is no grudge named `{}`", excerpt(text)));
+            let known: Vec<&str> = Grudge::ALL.iter().map(|(grudge, _)| grudge.standard_name()).collect();
+            let problem = field.problem(format!("unknown grudge `{}`", excerpt(text)));
             if text.contains(['|', ',']) {
-                return Err(problem.suggest("links between hosts are named like `{links: [[n1, n2], [n1, n3]]}`"));
+                return Err(problem.suggest("to list links, write `{links: [[n1, n2], [n1, n3]]}`"));
             }
             return Err(problem.suggest(did_you_mean(text, &known, "grudges")));
         };
@@ -240,7 +242,7 @@ impl FaultContext<'_> {
         if self.nodes() < grudge.min_nodes() {
             let (min, nodes) = (grudge.min_nodes(), self.nodes());
             return Err(field
-                .problem(format!("the grudge {text} needs at least {min} nodes, and target.nodes is {nodes}"))
+                .problem(format!("the grudge {text} needs at least {min} nodes, but target.nodes is {nodes}"))
                 .suggest("choose another grudge or raise target.nodes"));
         }
         Ok(grudge)
@@ -248,20 +250,21 @@ impl FaultContext<'_> {
 
     fn leaderless_error(&self, field: &Field<'_>, spec: &str) -> Problem {
         let kind = self.target.kind();
-        let problem = field.problem(format!("`{spec}` needs a node that leads, and in a {kind} target nobody does"));
-        problem.suggest("choose nodes by name or number, such as one or minority")
+        let problem = field.problem(format!("`{spec}` requires a leader, but this {kind} target reports none"));
+        problem.suggest("use node names, or a selector or grudge that does not depend on roles")
     }
 
     /// Reads the targets of a host fault: a selector, a host or a list of hosts.
     pub(super) fn selector(&self, field: &Field<'_>, kind: Kind) -> Result<Selector, Problem> {
         let hosts = match &field.node.value {
-            document::Value::List(_) => field.list("whom to hit", MAX_NAMES)?,
+            document::Value::List(_) => field.list("a list of hosts", MAX_NAMES)?,
             _ => {
-                let text = field.text("whom to hit: a selector such as one or primary, a host, or a list of hosts")?;
-                if let Some(selector) = Selector::named(text) {
+                let text = field.text("a selector such as one or leader, a host, or a list of hosts")?;
+                let group = self.target.facts().groups.iter().find(|group| group.name == text && group.count > 0);
+                // Existing scenarios may have a group named `leader` or `followers`, which keeps its meaning.
+                if let Some(selector) = Selector::named(text).filter(|one| group.is_none() || one.name() == text) {
                     return self.check_selector(selector, field, kind);
                 }
-                let group = self.target.facts().groups.iter().find(|group| group.name == text && group.count > 0);
                 if let Some(group) = group {
                     return Ok(Selector::Names(group.names().collect()));
                 }
@@ -289,16 +292,16 @@ impl FaultContext<'_> {
             return Ok(if selector == Selector::Minority && self.nodes() < 3 { Selector::One } else { selector });
         }
         if selector.needs_primary() && !self.target.has_leader() {
-            return Err(self.leaderless_error(field, selector.name()));
+            return Err(self.leaderless_error(field, selector.standard_name()));
         }
         if self.nodes() < selector.min_nodes() {
-            let (name, min, nodes) = (selector.name(), selector.min_nodes(), self.nodes());
-            let message = format!("`{name}` needs at least {min} nodes, and target.nodes is {nodes}");
+            let (name, min, nodes) = (selector.standard_name(), selector.min_nodes(), self.nodes());
+            let message = format!("`{name}` needs at least {min} nodes, but target.nodes is {nodes}");
             return Err(field.problem(message));
         }
         if selector == Selector::Holder && !self.workload.plugin.holds() {
             let message = format!(
-                "`holder` is a client host that holds a lock, and the {} workload takes none",
+                "`holder` selects the client host that holds a lock, but the {} workload uses no locks",
                 self.workload.kind()
             );
             return Err(field.problem(message).suggest(match self.lock_workload {
@@ -330,10 +333,10 @@ impl FaultContext<'_> {
         let groups = self.target.facts().groups.iter().filter(|group| group.count > 0);
         let nodes: Vec<String> = groups.map(|group| span(&group.prefix, group.count)).collect();
         let (nodes, clients) = (nodes.join(" and "), span("c", self.clients));
-        let problem = field.problem(format!("there is no host named `{}`", excerpt(text)));
+        let problem = field.problem(format!("unknown host `{}`", excerpt(text)));
         let hosts = format!("nodes are {nodes}, client hosts are {clients}");
         Err(match Selector::named(text) {
-            Some(_) => problem.suggest(format!("a selector stands alone, not in a list; {hosts}")),
+            Some(_) => problem.suggest(format!("a list of hosts cannot contain a selector; {hosts}")),
             None => problem.suggest(hosts),
         })
     }
@@ -356,8 +359,8 @@ fn nodes_only(kind: Kind) -> bool {
 }
 
 fn nodes_only_error(kind: Kind, field: &Field<'_>) -> Problem {
-    let problem = field.problem(format!("a {kind} hits nodes only, not client hosts"));
-    problem.suggest("client hosts can be paused, and their clocks skewed")
+    let problem = field.problem(format!("{kind:#} applies only to nodes, not to client hosts"));
+    problem.suggest("client hosts support pause and clock faults")
 }
 
 pub(crate) fn write_fault(fault: &Fault) -> Value {

@@ -3,4 +3,5 @@
 mod malformed;
 mod nested_options;
 mod reference;
+mod spellings;
 mod valid;

@@ -10,7 +10,7 @@ use duress_scenario::Scenario;
 fn malformed_files_are_refused_with_clear_errors() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/malformed");
     let mut names: Vec<String> = std::fs::read_dir(&folder)
-        .expect("the folder of malformed scenarios is there")
+        .expect("the directory of malformed scenarios exists")
         .map(|entry| entry.expect("a readable folder").file_name().to_string_lossy().into_owned())
         .collect();
     names.sort();

@@ -35,7 +35,7 @@ impl Target for Program {
 
     fn facts(&self, options: &Opts) -> Result<TargetFacts, OptionError> {
         if let Some(at) = options.list("setup").iter().position(|step| step.words("run").is_empty()) {
-            return Err(OptionError::at(format!("setup.{at}"), "it runs nothing"));
+            return Err(OptionError::at(format!("setup.{at}"), "the command is empty"));
         }
         Ok(TargetFacts { groups: vec![Group::servers(1)], open: true, ..TargetFacts::default() })
     }
@@ -85,12 +85,13 @@ fn nested_options_are_read_overridden_and_written() {
 #[test]
 fn nested_option_errors_have_locations() {
     for (from, to, location, message) in [
-        ("port: 7", "port: 70", ":5:", "target.ready.port must be a whole number from 1 to 9"),
+        ("port: 7", "port: 70", ":5:", "target.ready.port must be an integer from 1 to 9"),
         ("port: 7", "prot: 7", ":5:", "unknown key `prot` in target.ready"),
         ("{run: [r]}", "{rnu: [r]}", ":7:", "unknown key `rnu` in target.requests.read"),
-        ("{run: [two]}", "{again: true}", ":10:", "it runs nothing"),
-        ("[a, \"b c\", '3']", "a b", ":3:", "target.command must be a list of texts"),
-        ("[a, \"b c\", '3']", "[a, [b]]", ":3:", "target.command.1 must be a text"),
+        ("{run: [two]}", "{again: true}", ":10:", "the command is empty"),
+        ("[a, \"b c\", '3']", "a b", ":3:", "target.command must be a list of strings"),
+        ("[a, \"b c\", '3']", "[a, [b]]", ":3:", "target.command.1 must be a string"),
+        ("'3']", "{address}]", ":3:", "quote placeholders, as in \"{address}\""),
         ("again: true}", "again: 1}", ":9:", "target.setup.0.again must be true or false"),
     ] {
         let error = parse(&TEXT.replacen(from, to, 1), &[]).unwrap_err();

@@ -44,7 +44,7 @@ fn from_options(options: &Options) -> Result<Scenario, Error> {
 
 fn examples() -> Vec<(String, String)> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples");
-    let files = std::fs::read_dir(folder).expect("the examples are there");
+    let files = std::fs::read_dir(folder).expect("the examples exist");
     let paths = files.map(|file| file.expect("a readable folder").path());
     let paths = paths.filter(|path| path.extension().is_some_and(|extension| extension == "yaml"));
     let read = |path: std::path::PathBuf| {
@@ -59,7 +59,7 @@ fn set(assignments: &[&str]) -> Vec<Override> {
 }
 
 fn example(name: &str, assignments: &[&str]) -> Scenario {
-    let (_, text) = examples().into_iter().find(|(file, _)| file == name).expect("the example is there");
+    let (_, text) = examples().into_iter().find(|(file, _)| file == name).expect("the example exists");
     parse(&text, name, &set(assignments)).unwrap_or_else(|error| panic!("{error}"))
 }
 
@@ -161,7 +161,7 @@ fn setting_one_weight_leaves_the_others_alone() {
         scenario.workload.options.weights("mix").to_vec()
     };
     assert_eq!(mix("target: paxos\n", "workload.mix.read=0"), [0, 30, 20]);
-    assert_eq!(mix("target: quorum\n", "workload.mix.read=0"), [0, 30, 0], "it has no cas");
+    assert_eq!(mix("target: quorum\n", "workload.mix.read=0"), [0, 30, 0], "the target does not support cas");
     let file = "target: paxos\nworkload: {mix: {read: 90, write: 10}}\n";
     assert_eq!(mix(file, "workload.mix.write=5"), [90, 5, 0]);
     // An explicit map replaces all weights.
@@ -205,13 +205,13 @@ fn bugs_are_accepted_only_by_their_targets() {
 fn errors_name_the_invalid_option() {
     let text = "target: paxos\nfaults:\n  - {at: 1s, lasts: 1s, crash: one}\n";
     for (assignment, expected) in [
-        ("target.nodes=many", "--set target.nodes=many: target.nodes must be a whole number from 1 to 9, not `many`"),
+        ("target.nodes=many", "--set target.nodes=many: target.nodes must be an integer from 1 to 9, not `many`"),
         ("target.fallover=vote", "--set target.fallover=vote: unknown key `fallover` in target (paxos)"),
         ("taget.nodes=3", "--set taget.nodes=3: unknown key `taget` in the scenario; did you mean `target`?"),
-        ("faults.1.lasts=3s", "--set faults.1.lasts=3s: `faults` has no item `1`; its one item is number 0"),
-        ("faults.0.lasts.x=3s", "--set faults.0.lasts.x=3s: `faults.0.lasts` is a single value"),
-        ("target..nodes=3", "--set target..nodes=3: `target..nodes` is not a path"),
-        ("target.nodes=[3", "--set target.nodes=[3: this is not YAML"),
+        ("faults.1.lasts=3s", "--set faults.1.lasts=3s: `faults` has no item `1`; the only valid index is 0"),
+        ("faults.0.lasts.x=3s", "--set faults.0.lasts.x=3s: `faults.0.lasts` is not a map or a list"),
+        ("target..nodes=3", "--set target..nodes=3: `target..nodes` is not a valid key path"),
+        ("target.nodes=[3", "--set target.nodes=[3: invalid YAML"),
     ] {
         let found = refused(text, &[assignment]);
         assert!(found.starts_with(expected), "{found}");
@@ -314,18 +314,18 @@ fn every_fault_kind_round_trips() {
         assert_eq!(fault(text), expected, "{text}");
     }
     for (text, complaint) in [
-        ("loss: {grudge: halves}", "doesn't say `share`"),
+        ("loss: {grudge: halves}", "is missing `share`"),
         ("loss: {grudge: halves, share: 120%}", "from 0.0001% to 100%"),
         ("loss: halves", "must be a map such as"),
-        ("slow: n1", "doesn't say how much"),
+        ("slow: n1", "requires parameters"),
         ("slow: {who: n1, shares: 5%}", "unknown key `shares`"),
         ("clock-jump: {who: n1, by: -1s, clocks: all}", "never run backwards"),
         ("clock-rate: {who: n1, by: 5}", "a rate such as"),
-        ("delay: {grudge: halves, by: 5ms, jitter: 9ms}", "must not be more than `by`"),
+        ("delay: {grudge: halves, by: 5ms, jitter: 9ms}", "must not exceed `by`"),
         ("delay: {grudge: halves, by: 5ms, shape: normal}", "needs `jitter`"),
-        ("full-disk: c1", "hits nodes only"),
-        ("bandwidth: {grudge: halves, rate: 1}", "a rate a second"),
-        ("{crash: n1, pause: n1}", "exactly one kind"),
+        ("full-disk: c1", "applies only to nodes"),
+        ("bandwidth: {grudge: halves, rate: 1}", "a bit rate"),
+        ("{crash: n1, pause: n1}", "exactly one fault kind"),
     ] {
         let error = paxos.fault(text, "test").expect_err(text).to_string();
         assert!(error.contains(complaint), "{text}: {error}");
@@ -469,7 +469,7 @@ fn targets_report_their_quorum() {
     };
     assert_eq!(quorum("{kind: paxos, nodes: 5}"), Some(3));
     assert_eq!(quorum("{kind: paxos, nodes: 4}"), Some(3));
-    assert_eq!(quorum("{kind: paxos, nodes: 2}"), None, "two of two are all");
+    assert_eq!(quorum("{kind: paxos, nodes: 2}"), None, "a quorum of two nodes tolerates no failure");
     assert_eq!(quorum("{kind: quorum, nodes: 5, replicas: 5, read_quorum: 2, write_quorum: 4}"), Some(4));
     assert_eq!(quorum("{kind: quorum, nodes: 5, replicas: 3, read_quorum: 2, write_quorum: 2}"), None);
     assert_eq!(quorum("{kind: primary-backup, failover: vote, nodes: 3}"), Some(2));
@@ -523,7 +523,7 @@ fn checkers_are_chosen_by_name() {
     let permits = chosen("target: paxos\ncheckers: [{kind: semaphore, permits: 3}]\n", &[]).unwrap();
     assert_eq!(permits[0].options.maybe_integer("permits"), Some(3));
     let error = from_options(&Options { checkers: Some("sesion".into()), ..Options::default() }).unwrap_err();
-    assert!(error.to_string().contains("checkers.0 can't be `sesion`; did you mean `session`"));
+    assert!(error.to_string().contains("checkers.0 cannot be `sesion`; did you mean `session`"));
 }
 
 #[test]
@@ -556,12 +556,9 @@ fn host_network_defaults_to_one_client_host() {
 #[test]
 fn the_names_of_probes_are_refused() {
     let error = refused("target: paxos\nworkload: {prefix: probe-}\n", &[]);
-    assert!(
-        error.starts_with("test.yaml:2:20: workload.prefix can't be `probe-`; what begins with `probe-`"),
-        "{error}"
-    );
+    assert!(error.starts_with("test.yaml:2:20: workload.prefix cannot be `probe-`; the prefix `probe-`"), "{error}");
     let error = refused("target: paxos\nworkload: {prefix: probe-x}\n", &[]);
-    assert!(error.contains("can't be `probe-x`"), "{error}");
+    assert!(error.contains("cannot be `probe-x`"), "{error}");
     assert!(parse("target: paxos\nworkload: {prefix: probe}\n", "test.yaml", &[]).is_ok());
 }
 
@@ -579,7 +576,7 @@ fn shrinking_nodes_lowers_dependent_options() {
     let quorum = read("target: {kind: quorum, nodes: 5, read_quorum: 2, write_quorum: 2}\n");
     let fewer = quorum.target.with_nodes(3).unwrap();
     assert_eq!((fewer.nodes(), fewer.options().integer("replicas")), (3, 3));
-    assert!(quorum.target.with_nodes(1).is_none(), "two of one replica can't answer");
+    assert!(quorum.target.with_nodes(1).is_none(), "a quorum cannot exceed the replica count");
     assert!(read("target: {kind: primary-backup, failover: vote}\n").target.with_nodes(2).is_none());
     assert!(read("target: primary-backup\n").can_be_written());
 }

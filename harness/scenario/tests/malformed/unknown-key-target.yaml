@@ -1,4 +1,4 @@
-# the story with a typo
+# a scenario with a typo
 target:
   kind: primary-backup
   fallover: vote

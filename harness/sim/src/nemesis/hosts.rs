@@ -154,7 +154,7 @@ impl ActiveRun<'_> {
                 let (description, ok) = self.measure_process(active, HostFault::Stop, host, name, stage);
                 if clock.suspended() {
                     let by_another = self.faults_on(name).any(|(_, other)| other == effect);
-                    return (format!("{description}, and its clocks stand"), ok && (start || by_another));
+                    return (format!("{description}, and its clocks are frozen"), ok && (start || by_another));
                 }
                 let behind = clock.missed() as f64 / 1e6;
                 metrics.insert(format!("behind_ms_{name}").into(), behind);
@@ -162,7 +162,7 @@ impl ActiveRun<'_> {
             }
             HostFault::Slow(share) if host < nodes => {
                 let actual = min_share(&self.s.nodes[host].slow);
-                (format!("{name} runs for {actual} of the time"), !start || actual <= share)
+                (format!("{name} gets {actual} of CPU time"), !start || actual <= share)
             }
             HostFault::Disk(effect) if start => self.measure_disk(effect, host, name),
             _ => match self.measure_process_fault(active, effect, host, stage, metrics) {
@@ -179,15 +179,15 @@ impl ActiveRun<'_> {
         };
         let description = match effect {
             DiskFault::Slow(by) => {
-                return (format!("a sync of {name} takes {:?} longer", disk.sync_delay()), disk.sync_delay() >= by);
+                return (format!("syncs on {name} take {:?} longer", disk.sync_delay()), disk.sync_delay() >= by);
             }
-            DiskFault::BitFlip if !disk.is_flipped() => return (format!("no bit of {name} is flipped"), false),
-            DiskFault::BitFlip => format!("a bit of the log of {name} is flipped"),
+            DiskFault::BitFlip if !disk.is_flipped() => return (format!("no bit is flipped on {name}"), false),
+            DiskFault::BitFlip => format!("one bit is flipped in the log of {name}"),
             DiskFault::Full => format!("the disk of {name} is full"),
             DiskFault::ReadOnly => format!("the disk of {name} is read-only"),
-            DiskFault::SyncFails => format!("syncs of {name} fail"),
-            DiskFault::SyncLies => format!("syncs of {name} lie"),
-            DiskFault::ReadError => format!("the disk of {name} can't be read"),
+            DiskFault::SyncFails => format!("syncs fail on {name}"),
+            DiskFault::SyncLies => format!("syncs on {name} succeed without persisting data"),
+            DiskFault::ReadError => format!("disk reads fail on {name}"),
         };
         (description, disk.has_fault(effect))
     }
@@ -210,19 +210,19 @@ impl ActiveRun<'_> {
         if restarted && node.up() {
             let took = Duration::from_nanos(self.s.now - active.healed_at);
             let address = match effect {
-                HostFault::NewAddress => format!(" at its address no. {}", node.moves + 1),
+                HostFault::NewAddress => format!(" at address #{}", node.moves + 1),
                 _ => String::new(),
             };
-            return (format!("{name} answers again after {} ms{address}", took.as_millis()), true);
+            return (format!("{name} responded after {} ms{address}", took.as_millis()), true);
         }
         let state = match (node.up(), node.stopped) {
-            (false, _) => "gone",
+            (false, _) => "not running",
             (true, true) => "stopped",
             (true, false) => "running",
         };
         let expected =
             match (node.crashed_by > 0 || self.is_shut_off(host) || node.halted || node.starting, node.paused_by > 0) {
-                (true, _) => "gone",
+                (true, _) => "not running",
                 (false, true) => "stopped",
                 (false, false) => "running",
             };

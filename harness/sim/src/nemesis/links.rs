@@ -95,7 +95,7 @@ impl ActiveRun<'_> {
             !flaps && self.s.links.open(*from, *to) == self.cut_by_another(*from, *to)
         };
         let found = self.links_of(resolved).into_iter().filter(is_wrong);
-        found.map(|(from, to)| format!("link {from} -> {to} is not as it should be")).collect()
+        found.map(|(from, to)| format!("link {from} -> {to} is in an unexpected state")).collect()
     }
 
     /// Sends probes along each of the fault's links.
@@ -111,13 +111,13 @@ impl ActiveRun<'_> {
             let delayed = self.s.links.delay_of(link);
             let flaps = self.s.links.faults.flaps(link);
             if reached == cut && !flaps {
-                let claim = if reached { "carries frames though it is cut" } else { "is silent though it is open" };
+                let claim = if reached { "should be blocked but is open" } else { "should be open but is blocked" };
                 problems.push(format!("link {from} -> {to} {claim}"));
             } else if let (LinkFault::Delay { by, shape: DelayDistribution::Constant, .. }, Stage::Start) =
                 (fault, stage)
                 && delayed < nanos(by)
             {
-                problems.push(format!("link {from} -> {to} is delayed by {:?} only", Duration::from_nanos(delayed)));
+                problems.push(format!("link {from} -> {to} is delayed by only {:?}", Duration::from_nanos(delayed)));
             }
         }
         let affected =
@@ -143,14 +143,14 @@ impl ActiveRun<'_> {
                 totals.sent.saturating_sub(totals.lost + totals.damaged) as f64,
             );
             if !good {
-                problems.push(format!("{description}, which doesn't fit a {fault}"));
+                problems.push(format!("{description}, which is inconsistent with {fault}"));
             }
             seen = format!(", {description}");
         }
-        let verb = if fault == LinkFault::Cut { "dropped" } else { "harmed" };
+        let verb = if fault == LinkFault::Cut { "dropped" } else { "affected" };
         let summary = match stage {
-            Stage::Start => format!("probes: {silent} links silent, {arrived} open, all as claimed{seen}"),
-            Stage::End => format!("probes: the links carry frames again; {affected} frames were {verb}"),
+            Stage::Start => format!("{silent} of {} links blocked{seen}", links.len()),
+            Stage::End => format!("links restored; {affected} frames were {verb}"),
         };
         FaultFindings { problems, confirmed: vec![summary], metrics }
     }
@@ -207,13 +207,13 @@ fn check_probes(fault: LinkFault, totals: &ProbeTotals, links: u64, silent: bool
         LinkFault::Cut => (silent, "the links were cut".to_owned()),
         LinkFault::Loss(expected) => share(totals.lost, expected, "were lost"),
         LinkFault::Corrupt { share: expected, checksum: Checksum::Wrong } => {
-            share(totals.lost, expected, "didn't arrive whole")
+            share(totals.lost, expected, "were lost or corrupted")
         }
         LinkFault::Corrupt { share: expected, checksum: Checksum::Right } => {
-            share(totals.damaged, expected, "arrived damaged")
+            share(totals.damaged, expected, "arrived corrupted")
         }
         LinkFault::Duplicate(expected) => share(totals.duplicated, expected, "arrived twice"),
-        LinkFault::Reorder { share: expected, .. } => share(totals.reordered, expected, "were overtaken"),
+        LinkFault::Reorder { share: expected, .. } => share(totals.reordered, expected, "were reordered"),
         LinkFault::Delay { jitter, .. } => {
             let (min, max) = totals.delay_range.unwrap_or_default();
             let [min, max] = [min, max].map(Duration::from_nanos);
@@ -226,12 +226,10 @@ fn check_probes(fault: LinkFault, totals: &ProbeTotals, links: u64, silent: bool
         }
         LinkFault::BlackHole { .. } => {
             let description =
-                format!("on {} of {links} links small datagrams arrived and large ones didn't", totals.black_holes);
+                format!("{} of {links} links passed small datagrams and dropped large ones", totals.black_holes);
             (totals.black_holes > 0, description)
         }
-        LinkFault::Reset => {
-            (totals.reset == sent, format!("{} of {sent} segments were answered by resets", totals.reset))
-        }
-        LinkFault::Flap { .. } => (silent, "the links were cut at first".to_owned()),
+        LinkFault::Reset => (totals.reset == sent, format!("{} of {sent} segments triggered a reset", totals.reset)),
+        LinkFault::Flap { .. } => (silent, "the links were initially blocked".to_owned()),
     }
 }

@@ -136,7 +136,7 @@ impl ActiveRun<'_> {
                 let state = &self.s.nodes[node];
                 // A node that another fault keeps down is not a problem.
                 if !state.up() && state.crashed_by == 0 && !state.starting && !state.halted {
-                    problems.push(format!("the process of {} is gone", self.plan.config.nodes[node]));
+                    problems.push(format!("the process of {} is not running", self.plan.config.nodes[node]));
                 }
             }
         }

@@ -163,7 +163,7 @@ impl ActiveRun<'_> {
                 (format!("{name} was killed {} times", faults.crash_loop_kills), back && faults.crash_loop_kills >= 2)
             }
             (HostFault::Memory { headroom }, Stage::Start) => {
-                let claim = format!("{name} may use {headroom} bytes of memory more");
+                let claim = format!("{name} is limited to {headroom} more bytes of memory");
                 (claim, faults.memory_faults.contains(&active.number))
             }
             (HostFault::Memory { .. }, Stage::End) => {
@@ -172,17 +172,17 @@ impl ActiveRun<'_> {
             }
             (HostFault::Descriptors { .. }, Stage::Start) => {
                 let min = faults.spare.iter().map(|(_, spare)| *spare).min();
-                let text = min.map_or("any number of".into(), |min| min.to_string());
-                (format!("{name} can make {text} new connections"), min.is_some())
+                let text = min.map_or("unlimited".into(), |min| min.to_string());
+                (format!("{name} can open {text} new connections"), min.is_some())
             }
             (HostFault::Lie(_) | HostFault::Stall(_), Stage::Start) => {
-                (format!("{name} has its messages harmed"), faults.tampered.contains(&effect))
+                (format!("messages of {name} are intercepted"), faults.tampered.contains(&effect))
             }
             (HostFault::Lie(_) | HostFault::Stall(_), Stage::End) => {
                 let (forged, stalled) = self.machines.tampered(NodeId(host as u16));
                 let (metric, count, text) = match effect {
                     HostFault::Lie(_) => ("forged", forged, "were forged"),
-                    _ => ("stalled", stalled, "had to wait"),
+                    _ => ("stalled", stalled, "were delayed"),
                 };
                 metrics.insert(format_smolstr!("{metric}_{name}"), count as f64);
                 (format!("{count} messages of {name} {text}"), true)
@@ -200,7 +200,7 @@ impl ActiveRun<'_> {
         let HostFault::Slow(share) = effect else { return None };
         let client = host - self.plan.config.nodes.len();
         let actual = self.s.hosts[client].share();
-        let claim = format!("{} runs for {actual} of the time", self.plan.config.clients[client]);
+        let claim = format!("{} gets {actual} of CPU time", self.plan.config.clients[client]);
         Some((claim, stage == Stage::End || actual <= share))
     }
 }

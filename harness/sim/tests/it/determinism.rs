@@ -63,9 +63,9 @@ fn other_processes_and_threads_see_the_same() {
         found.reverse();
         found
     });
-    assert_eq!(here, there, "another thread saw something else");
+    assert_eq!(here, there, "the trace differs on another thread");
 
-    let this = std::env::current_exe().expect("a test has a program");
+    let this = std::env::current_exe().expect("the test executable has a path");
     let output = Command::new(this)
         .args(["determinism::other_processes_and_threads_see_the_same", "--exact", "--nocapture"])
         .env(OTHER_PROCESS, "1")
@@ -73,7 +73,7 @@ fn other_processes_and_threads_see_the_same() {
         .expect("the test can run itself");
     let stdout = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success(), "{stdout}");
-    assert!(stdout.contains(&text), "another process saw something else: {stdout}");
+    assert!(stdout.contains(&text), "the trace differs in another process: {stdout}");
 }
 
 #[test]

@@ -69,7 +69,7 @@ fn lying_disks_lose_acknowledged_writes_on_power_loss() {
             assert_eq!(results.verdict, Verdict::Valid, "{}", explain(seed, &run, &results));
         }
     }
-    assert!(lost >= 9, "something was lost in {lost} of 10 runs only");
+    assert!(lost >= 9, "only {lost} of 10 runs lost data");
 }
 
 #[test]
@@ -86,12 +86,12 @@ fn corrupted_node_stays_down_until_healed() {
         assert_eq!(results.verdict, Verdict::Valid, "{}", explain(seed, &run, &results));
         let restarted = run.events.iter().find_map(|event| match &event.kind {
             EventKind::Evidence(evidence) if evidence.fault == 2 && evidence.stage == Stage::End => {
-                Some(evidence.what.contains("answers again"))
+                Some(evidence.what.contains("responded after"))
             }
             _ => None,
         });
         stayed_down += u32::from(restarted == Some(false));
     }
     // A flip in the last record looks like a torn write and is truncated.
-    assert!(stayed_down >= 15, "it started in spite of its damage in {} of 20 runs", 20 - stayed_down);
+    assert!(stayed_down >= 15, "the node started with a corrupt log in {} of 20 runs", 20 - stayed_down);
 }

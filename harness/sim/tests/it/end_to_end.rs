@@ -41,7 +41,7 @@ fn must_hold(seeds: u64, mut run: impl FnMut(u64) -> (SimRun, Results)) {
             last_doubt = explain(seed, &run, &results);
         }
     }
-    assert!(valid * 10 >= seeds * 9, "{valid} of {seeds} valid; the last doubt: {last_doubt}");
+    assert!(valid * 10 >= seeds * 9, "{valid} of {seeds} valid; last unknown verdict: {last_doubt}");
 }
 
 /// Some run must be invalid by the named checker. Returns the first seed.

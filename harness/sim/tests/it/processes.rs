@@ -70,7 +70,7 @@ fn a_crash_in_a_crash_loop_keeps_the_node_down() {
     let kill = TimedFault::new(2, 600 * MS, 200 * MS, kill);
     let run = run(1, vec![on(n1(), effect, 500 * MS, 400 * MS), kill]);
     let kills = evidence(&run, 1, Stage::End).measured["lives_n1"];
-    assert!((15.0..=25.0).contains(&kills), "half of the time it was down: {kills}");
+    assert!((15.0..=25.0).contains(&kills), "the node is down half of the time: {kills}");
 }
 
 #[test]
@@ -82,7 +82,7 @@ fn memory_limit_kills_in_some_runs() {
         let end = evidence(&run, 1, Stage::End);
         let died: f64 = end.measured.values().sum();
         deaths[died as usize] += 1;
-        assert!(end.what.contains("answers again"), "{}", end.what);
+        assert!(end.what.contains("responded after"), "{}", end.what);
     }
     assert!(deaths[0] >= 2 && deaths[1] >= 20, "{deaths:?}");
 }
@@ -102,8 +102,8 @@ fn descriptor_limit_blocks_only_new_connections() {
     let both = run(vec![none, cut.clone()]);
     let healed = from + cut.lasts + 200 * MS;
     assert_eq!(succeeded(&both, healed, to), 0, "no node can reconnect");
-    assert!(succeeded(&both, to + 300 * MS, 4000 * MS) > 100, "with descriptors they can");
-    assert!(succeeded(&run(vec![cut]), healed, to) > 100, "it wasn't the partition");
+    assert!(succeeded(&both, to + 300 * MS, 4000 * MS) > 100, "nodes reconnect when descriptors are available");
+    assert!(succeeded(&run(vec![cut]), healed, to) > 100, "the partition alone does not cause the outage");
 }
 
 #[test]

@@ -65,12 +65,12 @@ fn triggered_fault_starts_on_time() {
         let run = paxos_run(&plan);
         let main = main_began(&run);
         let leads = |event: &&Event| matches!(&event.kind, EventKind::Observation(report) if report.leads);
-        let crash = time_of(&run, 1, Stage::Start).expect("the primary is crashed");
+        let crash = time_of(&run, 1, Stage::Start).expect("the leader is killed");
         let led = run.events[main..].iter().filter(leads).find(|event| event.time.0 > crash);
-        let led = led.expect("another one leads").time.0;
-        let cut = time_of(&run, 2, Stage::Start).expect("the next one is cut off");
+        let led = led.expect("a new leader is elected").time.0;
+        let cut = time_of(&run, 2, Stage::Start).expect("the new leader is isolated");
         assert_eq!(cut, led + 30_000_000, "seed {seed}");
-        let healed = time_of(&run, 2, Stage::End).expect("and healed");
+        let healed = time_of(&run, 2, Stage::End).expect("the partition is healed");
         assert_eq!(healed, cut + 500_000_000);
         assert_eq!(time_of(&run, 3, Stage::Start), Some(healed), "the pause follows at once");
     }
@@ -81,7 +81,7 @@ fn operations_are_counted_from_the_beginning_of_the_main_phase() {
     let mut plan = plan(3, 3);
     plan.config.schedule = vec![timed(1, 0, 300, Fault::crash(Selector::One), Some(Trigger::Operations(40)))];
     let run = paxos_run(&plan);
-    let start = time_of(&run, 1, Stage::Start).expect("it is injected");
+    let start = time_of(&run, 1, Stage::Start).expect("the fault is injected");
     let ended = |event: &&Event| matches!(event.kind, EventKind::Complete(_)) && event.time.0 <= start;
     assert_eq!(run.events[main_began(&run)..].iter().filter(ended).count(), 40);
 }
@@ -112,14 +112,14 @@ fn unfired_trigger_leaves_fault_unverified() {
     assert_eq!(
         unverified,
         [
-            (2, "crash: not injected: it waited in vain for its trigger (when any node becomes down)"),
-            (3, "crash: not injected: the main phase was over before its time came"),
+            (2, "crash: not injected: the trigger never fired (when any node becomes down)"),
+            (3, "crash: not injected: the main phase ended before the fault was due"),
         ]
     );
     let results = check_run(&run, &register_options(), true);
-    let report = results.reports.iter().find(|report| report.checker == "faults-proven").expect("it is checked");
+    let report = results.reports.iter().find(|report| report.checker == "faults-proven").expect("the checker ran");
     assert_eq!(report.verdict, Verdict::Unknown);
-    assert!(report.summary.contains("waited in vain"), "{}", report.summary);
+    assert!(report.summary.contains("never fired"), "{}", report.summary);
 }
 
 #[test]
@@ -132,7 +132,7 @@ fn a_fault_that_the_run_never_reaches_makes_it_unknown() {
     let run = paxos_run(&plan);
     assert_eq!(run.trace_hash, without.trace_hash);
     let results = check_run(&run, &register_options(), true);
-    let report = results.reports.iter().find(|report| report.checker == "faults-proven").expect("it is checked");
+    let report = results.reports.iter().find(|report| report.checker == "faults-proven").expect("the checker ran");
     assert_eq!(report.verdict, Verdict::Unknown);
     assert_eq!(report.coverage()[0].to_string(), "1 of 2 faults injected");
 }
@@ -161,7 +161,7 @@ fn held_back(run: &SimRun, nodes: usize) -> (String, usize) {
         EventKind::Fault(fault) if fault.what.contains("must serve") => Some(fault),
         _ => None,
     });
-    let fault = event.expect("some are held back");
+    let fault = event.expect("some nodes stay unavailable");
     let hosts: BTreeSet<_> = fault.hosts.iter().filter(|host| host.starts_with('n')).collect();
     // All nodes are at one end of a cut link or the other.
     (fault.kind.to_string(), if fault.kind == "crash" { hosts.len() } else { nodes - 3 })
@@ -202,12 +202,12 @@ fn a_vote_serves_with_two_of_three_and_a_fixed_primary_does_not() {
         assert!(matches!(voted.ended, SimOutcome::Complete { .. }), "seed {seed}: {:?}", voted.ended);
         let fixed = run(seed, Failover::None);
         if let SimOutcome::Unavailable { away, stuck: nodes } = &fixed.ended {
-            assert_eq!(away.as_slice(), ["n1"], "only the primary is missed");
+            assert_eq!(away.as_slice(), ["n1"], "only losing the primary blocks service");
             assert!(!nodes.is_empty());
             stuck += 1;
         }
     }
-    assert!((3..15).contains(&stuck), "n1 is away in a third of the runs, not in {stuck} of 20");
+    assert!((3..15).contains(&stuck), "n1 should be down in a third of the runs, not in {stuck} of 20");
 }
 
 #[test]
@@ -229,7 +229,7 @@ fn duelling_proposers_are_unavailable() {
             _ => {}
         }
     }
-    assert!(unavailable > 0, "proposers that duel never get anywhere in some run");
+    assert!(unavailable > 0, "dueling proposers livelock in some run");
 }
 
 /// `examples/takeover-cut.yaml`: a primary that is cut off just after it took over.

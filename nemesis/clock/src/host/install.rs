@@ -28,7 +28,7 @@ impl Install {
         let layout = find(pid)?;
         let candidates: Vec<u64> = layout.gaps(Segment::length()).into_iter().take(MAX_ATTEMPTS).rev().collect();
         if candidates.is_empty() {
-            return Err(ClockError::Vdso { pid, reason: "there is no free memory near it".into() });
+            return Err(ClockError::Vdso { pid, reason: "no free address range near the vDSO".into() });
         }
         Ok(Install { entries: layout.entries, candidates })
     }

@@ -52,7 +52,7 @@ impl HostClock {
     /// # Errors
     /// If the supervisor does not start, or the kernel lacks seccomp or System V shared memory.
     pub fn start(mut command: Command) -> Result<HostClock, ClockError> {
-        let failed = |e| ClockError::Supervisor(format!("can't start the clock supervisor: {e}"));
+        let failed = |e| ClockError::Supervisor(format!("cannot start the clock supervisor: {e}"));
         let (channel, theirs): (Channel, OwnedFd) = Channel::pair().map_err(failed)?;
         command.stdin(theirs).stdout(Stdio::null());
         // The supervisor reads SIGCHLD from a signalfd, so all of its threads must block it.
@@ -175,7 +175,7 @@ impl HostClock {
         match lock(&self.channel).call(request) {
             Ok(Reply::Error(message)) => Err(ClockError::Supervisor(message)),
             Ok(reply) => Ok(reply),
-            Err(e) => Err(ClockError::Supervisor(format!("the clock supervisor does not answer: {e}"))),
+            Err(e) => Err(ClockError::Supervisor(format!("the clock supervisor is not responding: {e}"))),
         }
     }
 }

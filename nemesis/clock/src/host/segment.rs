@@ -29,7 +29,7 @@ impl Segment {
     }
 
     pub(super) fn create() -> Result<Segment, String> {
-        let failed = |e: Errno| format!("can't create System V shared memory for a host's clock: {e}");
+        let failed = |e: Errno| format!("cannot create System V shared memory for a host's clock: {e}");
         // Processes of the host may run as any user. The sandbox has its own IPC namespace.
         let flags = libc::IPC_CREAT | 0o777;
         // SAFETY: a system call without pointers.

@@ -221,5 +221,8 @@ fn syscall_stop(id: i32, thread: &mut Thread, process: &mut Process, segment: &S
 
 fn unreachable_program(pid: i32, error: &ClockError) -> Program {
     let name = fs::read(format!("/proc/{pid}/comm")).unwrap_or_default();
-    Program::Unreachable(format!("{:?} keeps the true time: {error}", String::from_utf8_lossy(&name).trim_end()))
+    Program::Unreachable(format!(
+        "the clock of {:?} cannot be skewed: {error}",
+        String::from_utf8_lossy(&name).trim_end()
+    ))
 }

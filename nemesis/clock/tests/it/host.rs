@@ -88,7 +88,7 @@ impl Host {
         between(self);
         assert_eq!(self.request(""), "waiting");
         let stat = format!("/proc/{}/stat", self.pid());
-        eventually("the program blocks", || std::fs::read_to_string(&stat).expect("it runs").contains(") S "));
+        eventually("the program blocks", || std::fs::read_to_string(&stat).expect("the program runs").contains(") S "));
     }
 
     /// Waits for the end of a wait. Returns how far the clock was past the deadline by then.
@@ -134,7 +134,8 @@ pub(crate) fn timed_waits_work(command: Command) {
     ];
     for (clocks, change, speed) in steps {
         host.skew(clocks, change);
-        let reads = |host: &Host| host.clock.read(host.pid()).expect("it runs").clocks.map(|clock| clock.reads);
+        let reads =
+            |host: &Host| host.clock.read(host.pid()).expect("the program runs").clocks.map(|clock| clock.reads);
         let (before, began) = (reads(&host), Instant::now());
         host.request(&WAIT_MS.to_string());
         // Some runtimes round each wait down by a millisecond.
@@ -235,7 +236,7 @@ fn a_stopped_process_stays_stopped_and_then_follows_the_clock() {
         host.begin(call, 1, 600_000, |_| {});
         assert!(!host.clock.is_stopped(pid));
         kill(Pid::from_raw(pid), Signal::SIGSTOP).expect("SIGSTOP");
-        eventually("it stops", || host.clock.is_stopped(pid));
+        eventually("the process stops", || host.clock.is_stopped(pid));
         host.skew(&Clock::ALL, Change::Jump(HOUR));
         assert!(host.lines.recv_timeout(Duration::from_millis(20)).is_err() && host.clock.is_stopped(pid));
         kill(Pid::from_raw(pid), Signal::SIGCONT).expect("SIGCONT");
@@ -248,7 +249,7 @@ fn direct_system_calls_are_skewed_and_counted() {
     let (mut host, _folder) = Host::waits();
     host.skew(&[Clock::Realtime], Change::Jump(-HOUR));
     host.assert_ahead("", SECOND, 4, -HOUR);
-    assert!(host.clock.read(host.pid()).expect("it runs").reading(Clock::Realtime).reads >= 2);
+    assert!(host.clock.read(host.pid()).expect("the program runs").reading(Clock::Realtime).reads >= 2);
     host.skew(&[Clock::Realtime], Change::Reset);
     host.assert_ahead("", SECOND, 4, 0);
 }
@@ -267,7 +268,7 @@ fn programs_that_start_during_a_fault_are_skewed_and_healed() {
     host.assert_ahead("", 1, 1, HOUR);
     host.skew(&[Clock::Realtime], Change::Reset);
     host.assert_ahead("", 1, 1, 0);
-    eventually("only the daemon is left", || host.clock.verify().expect("it is patched") == 1);
+    eventually("only the daemon is left", || host.clock.verify().expect("the process is patched") == 1);
 }
 
 #[test]

@@ -106,14 +106,18 @@ fn check_all_changes(name: &str, pid: i32, resolution: i64, mut wall: impl FnMut
     thread::sleep(Duration::from_millis(30));
     assert_eq!(wall().0, frozen, "{name}: a frozen clock runs");
 
-    let state = read(pid).expect("its state");
+    let state = read(pid).expect("read the process state");
     assert!(state.replaced && state.reading(Clock::Realtime).reads > 0, "{name}: {state:?}");
     let healed = skew(pid, &[(Clock::Realtime, Change::Reset)]).expect("reset");
     assert!(!healed.replaced, "{name}: {healed:?}");
     close("after the heal", ahead(wall()), 0);
-    let reads = read(pid).expect("its state").reading(Clock::Realtime).reads;
+    let reads = read(pid).expect("read the process state").reading(Clock::Realtime).reads;
     wall();
-    assert_eq!(read(pid).expect("its state").reading(Clock::Realtime).reads, reads, "{name}: still replaced");
+    assert_eq!(
+        read(pid).expect("read the process state").reading(Clock::Realtime).reads,
+        reads,
+        "{name}: still replaced"
+    );
 }
 
 fn source(name: &str) -> PathBuf {
@@ -282,7 +286,7 @@ fn patching_never_crashes_a_busy_process() {
     }
     let (reading, at) = program.wall();
     assert!((reading - at).abs() < 50 * MS, "{}", reading - at);
-    assert!(program.child.try_wait().expect("its state").is_none(), "it is gone");
+    assert!(program.child.try_wait().expect("read the process state").is_none(), "the process exited");
 }
 
 #[test]
@@ -292,7 +296,7 @@ fn a_stopped_process_stays_stopped() {
     let pid = nix::unistd::Pid::from_raw(program.pid());
     nix::sys::signal::kill(pid, nix::sys::signal::Signal::SIGSTOP).expect("stop");
     let state = || {
-        let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).expect("it is there");
+        let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).expect("the process exists");
         stat.rsplit(')').next().and_then(|rest| rest.trim().chars().next()).expect("a state")
     };
     let stopped = || {
@@ -389,7 +393,7 @@ fn a_process_with_threads_is_killed_while_it_is_skewed() {
             sender.send((error, held))
         });
         thread::sleep(Duration::from_micros(500 + 97 * round));
-        program.child.kill().expect("it is killed");
+        program.child.kill().expect("the process is killed");
         let Ok((error, held)) = ended.recv_timeout(Duration::from_secs(30)) else {
             // Dropping the program would wait for it and hang too.
             std::mem::forget(program);

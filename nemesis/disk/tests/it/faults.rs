@@ -259,7 +259,7 @@ pub(crate) fn one_bit_of_real_data_flips_even_under_a_mapping() {
         }
         drop(file);
         mounted.disk.power_loss(None).unwrap();
-        assert_eq!(fs::read(&path).unwrap(), data, "it is durable");
+        assert_eq!(fs::read(&path).unwrap(), data, "the data is durable");
         assert_eq!(mounted.disk.counters().bits_flipped, 1);
         assert!(mounted.disk.is_damaged());
         // The bit is restored unless it has been overwritten.

@@ -122,7 +122,7 @@ proptest! {
         let resolved = cut(Grudge::MajoritiesRing, &view, seed, 1);
         let seen: BTreeSet<_> = view.nodes.iter().map(|node| sees(&view, &resolved, node)).collect();
         prop_assert!(seen.iter().all(|hosts| hosts.len() > nodes / 2), "{}", resolved.description);
-        prop_assert_eq!(seen.len(), nodes, "no two the same: {}", resolved.description);
+        prop_assert_eq!(seen.len(), nodes, "majorities must be distinct: {}", resolved.description);
     }
 
     #[test]

@@ -62,13 +62,13 @@ fn faults_wait_for_faults() {
     assert_eq!(watcher.operation(), [0_u64; 0]);
     watcher.begin();
     assert_eq!(watcher.fault(9, FaultTransition::Starts), [0_u64; 0]);
-    assert_eq!(watcher.fault(8, FaultTransition::Starts), [1], "the first of them");
+    assert_eq!(watcher.fault(8, FaultTransition::Starts), [1], "fires on the first start");
     assert_eq!(watcher.fault(7, FaultTransition::Starts), [0_u64; 0]);
     assert_eq!(watcher.fault(8, FaultTransition::Ends), [0_u64; 0]);
-    assert_eq!(watcher.fault(8, FaultTransition::Ends), [0_u64; 0], "the same one twice is still one");
+    assert_eq!(watcher.fault(8, FaultTransition::Ends), [0_u64; 0], "a repeated event counts once");
     assert_eq!(watcher.operation(), [0_u64; 0]);
     assert_eq!(watcher.operation(), [3]);
-    assert_eq!(watcher.fault(7, FaultTransition::Ends), [2], "the last of them");
+    assert_eq!(watcher.fault(7, FaultTransition::Ends), [2], "fires on the last end");
 }
 
 #[test]

@@ -83,7 +83,7 @@ impl Forwarder {
                     }
                     None => {
                         add(&counters.tail_dropped, 1);
-                        full = Some("the queue before the link is full");
+                        full = Some("the link's queue is full");
                         continue;
                     }
                 },
@@ -96,7 +96,7 @@ impl Forwarder {
                 queued += 1;
             } else {
                 add(&counters.overflowed, 1);
-                full = Some("too much is held back");
+                full = Some("the delay queue is full");
             }
         }
         add(&counters.corrupted, u64::from(is_damaged && queued > 0));
@@ -112,11 +112,11 @@ impl Forwarder {
                 append(format_args!("dropped: {reason}"));
             }
             if after > 0 {
-                let reason = if delivery.reordered { " to be overtaken" } else { "" };
+                let reason = if delivery.reordered { " for reordering" } else { "" };
                 append(format_args!("delayed by {:?}{reason}", delivery.after));
             }
             if waited > 0 {
-                append(format_args!("waits its turn for {:?}", std::time::Duration::from_nanos(waited)));
+                append(format_args!("queued for {:?}", std::time::Duration::from_nanos(waited)));
             }
             if delivery.twice {
                 append(format_args!("duplicated"));
@@ -124,7 +124,7 @@ impl Forwarder {
             if let Some(flip) = delivery.flip
                 && is_damaged
             {
-                let noticed = if flip.unnoticed { "made right" } else { "left wrong" };
+                let noticed = if flip.unnoticed { "recomputed" } else { "invalid" };
                 append(format_args!("corrupted, checksum {noticed}"));
             }
             comment.into()
@@ -135,7 +135,7 @@ impl Forwarder {
     fn reset(&mut self, from: usize, to: usize, now: u64, frame: &[u8]) {
         let shared = self.shared.clone();
         add(&shared.counters(from * self.sockets.len() + to).reset, 1);
-        self.record(from, Direction::Sent, frame, || Cow::Borrowed("dropped: its connection is reset"));
+        self.record(from, Direction::Sent, frame, || Cow::Borrowed("dropped: connection reset"));
         let Some(resets) = resets(frame) else { return };
         let both = [Some((to, from, resets.to_sender)), resets.to_receiver.map(|reset| (from, to, reset))];
         for (source, target, reset) in both.into_iter().flatten() {
@@ -156,7 +156,7 @@ impl Forwarder {
         let cause = if active.rule.drop { DropCause::Cut } else { DropCause::Flap };
         add(self.counter(link_index, cause), 1);
         self.record(held.from, Direction::Sent, &held.frame, || {
-            Cow::Borrowed("dropped: the link was cut while this was held back")
+            Cow::Borrowed("dropped: the link was cut while the frame was delayed")
         });
         true
     }
@@ -173,7 +173,7 @@ impl DropCause {
     fn comment(self) -> &'static str {
         match self {
             DropCause::Cut => "dropped: the link is cut",
-            DropCause::Flap => "dropped: the link flaps and is cut",
+            DropCause::Flap => "dropped: the flapping link is down",
             DropCause::Loss => "dropped: loss",
             DropCause::BlackHole => "dropped: black hole",
         }

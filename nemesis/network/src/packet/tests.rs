@@ -122,7 +122,7 @@ fn unsupported_packets_are_not_modified() {
         frame
     };
     let cases = [
-        ("nothing in it", packet(TCP, ACK, b"")),
+        ("empty payload", packet(TCP, ACK, b"")),
         ("ARP", with(IP - 1, 6)),
         ("IPv6", with(IP, 0x65)),
         ("ICMP", with(IP + 9, 1)),
@@ -134,7 +134,7 @@ fn unsupported_packets_are_not_modified() {
         ("an IP header that is too short", with(IP, 0x41)),
         ("a truncated frame", valid[..IP + 25].to_vec()),
         ("a shorter truncated frame", valid[..IP + 5].to_vec()),
-        ("nothing at all", Vec::new()),
+        ("an empty frame", Vec::new()),
     ];
     for (name, frame) in cases {
         assert_eq!((damaged(&frame, flip(3, true)), damaged(&frame, flip(3, false))), (None, None), "{name}");
@@ -191,7 +191,7 @@ fn a_large_frame_is_damaged_in_segments() {
         }
         assert_eq!(together.len(), payload.len());
         assert_eq!(different_bits(&together, &payload), 1);
-        assert_eq!(damaged(&frame, flip(seed, true)).map(|frames| frames.len()), Some(1), "it stays whole");
+        assert_eq!(damaged(&frame, flip(seed, true)).map(|frames| frames.len()), Some(1), "the frame is not split");
     }
 }
 

@@ -81,7 +81,7 @@ fn frames_follow_the_seeded_decisions() {
     assert!(counters.lost > 400 && damaged > 100 && counters.duplicated > 200, "{counters:?}");
     let missing = frames_where(&rule, found.sent, |v| delivered(v).is_none_or(|delivery| delivery.flip.is_some()));
     let silent: Vec<u32> = (0..found.sent).filter(|n| found.latencies[*n as usize].is_none()).collect();
-    assert!(silent == missing, "{} didn't arrive whole, and {} were to", silent.len(), missing.len());
+    assert!(silent == missing, "{} lost or corrupted, expected {}", silent.len(), missing.len());
     assert_eq!(u64::from(found.copies), count(&|delivery| delivery.twice && delivery.flip.is_none()));
 }
 
@@ -140,7 +140,7 @@ fn delays_vary() {
     let (delay, jitter) = (Duration::from_millis(20), Duration::from_millis(5));
     let (found, _) = burst("vary", Rule { delay, jitter, shape: DelayDistribution::Uniform, ..Rule::OPEN }, &BURST);
     assert_eq!(found.arrived(), 400);
-    let [min, median, max] = [0.0, 0.5, 1.0].map(|share| found.latency(share).expect("they have arrived"));
+    let [min, median, max] = [0.0, 0.5, 1.0].map(|share| found.latency(share).expect("the frames have arrived"));
     assert!(min >= delay - jitter && min < delay && median > delay - jitter / 2, "{min:?}, {median:?}");
     assert!(max > delay + jitter / 2, "{max:?}");
 }
@@ -174,7 +174,7 @@ fn connect(hosts: &[Host], port: u16) -> (TcpStream, TcpStream) {
     let (server, _) = listener.accept().expect("the client has connected");
     for stream in [&client, &server] {
         stream.set_read_timeout(Some(TIMEOUT)).expect("a timeout above zero is fine");
-        stream.set_nodelay(true).expect("it can be set");
+        stream.set_nodelay(true).expect("set the socket option");
     }
     (client, server)
 }
@@ -261,7 +261,7 @@ fn tcp_survives_a_rough_link() {
 }
 
 fn a_capture_is_read_by_tshark() {
-    let directory = tempfile::tempdir().expect("there is room for a temporary directory");
+    let directory = tempfile::tempdir().expect("create a temporary directory");
     let path = directory.path().join("run.pcapng");
     let hosts = hosts("capture", 2);
     let fabric = fabric(&hosts, &FabricOptions { capture: Some(path.clone()), ..FabricOptions::default() });
@@ -299,14 +299,14 @@ fn a_capture_is_read_by_tshark() {
     for (wanted, count) in [
         ("capture0|9471||", 10),
         ("capture0|9471||dropped: loss", 10),
-        ("capture0|9471||delayed by 2ms, duplicated, corrupted, checksum left wrong", 10),
-        ("capture0||0|dropped: its connection is reset", 1),
+        ("capture0|9471||delayed by 2ms, duplicated, corrupted, checksum invalid", 10),
+        ("capture0||0|dropped: connection reset", 1),
         ("capture0||1|forged: reset", 1),
         ("faults|||fault 1 starts: loss", 1),
         ("faults|||capture0 -> capture1: loss of 100%", 1),
         ("faults|||capture0 -> capture1: open", 1),
         ("faults|||fault 1 ends", 1),
-        ("faults|||end of the capture: 32 frames, and 0 more that are not in it", 1),
+        ("faults|||end of capture: 32 frames captured, 0 missed", 1),
     ] {
         assert_eq!(lines(wanted), count, "{wanted}\n{text}");
     }

@@ -69,7 +69,7 @@ fn wait_for(links: &FabricLinks, from: PortId, to: PortId, wanted: impl Fn(LinkC
 /// Whether a datagram sent from one host to another arrives, and is answered.
 fn echoes(from: &UdpSocket, to: &UdpSocket, address: Ipv4Addr) -> bool {
     let mut buffer = [0; 2048];
-    let port = to.local_addr().expect("it is bound").port();
+    let port = to.local_addr().expect("the socket is bound").port();
     from.send_to(b"there", (address, port)).expect("the route is there");
     let Ok((length, sender)) = to.recv_from(&mut buffer) else { return false };
     to.send_to(&buffer[..length], sender).expect("the route is there");
@@ -313,7 +313,7 @@ fn a_vanished_host_leaves_the_others_alone() {
     // The kernel tears namespaces down asynchronously.
     let deadline = Instant::now() + TIMEOUT;
     while nix::net::if_::if_nametoindex(name.as_str()).is_ok() {
-        assert!(Instant::now() < deadline, "the interface of a host that is gone is still there");
+        assert!(Instant::now() < deadline, "the interface of a removed host still exists");
         std::thread::yield_now();
     }
     let links = fabric.links();
@@ -347,7 +347,7 @@ fn an_idle_fabric_sleeps() {
     // After traffic, with a frame held, a timer set and a port torn down under it.
     links.set(port[0], port[1], Rule::delayed(Duration::from_secs(3600)));
     assert!(!prober.probe(&[(0, 1)], Duration::from_millis(1)).reached(0, 1));
-    network::run_ip(&[format!("link del {}", hosts[1].interface)]).expect("it is ours");
+    network::run_ip(&[format!("link del {}", hosts[1].interface)]).expect("delete the interface");
     let threads = forwarding_threads();
     assert_eq!(threads.len(), 1);
     let switches = || {

@@ -108,14 +108,14 @@ impl FaultScheduler {
             OutageCause::Halt(_) => !self.active_faults.is_empty(),
             OutageCause::Exit(_) => false,
         };
-        let mut commands = self.end_outage(node, excused, "it ended again".into());
+        let mut commands = self.end_outage(node, excused, "the node exited again".into());
         let (fault, kind) = (self.unscheduled.next(), cause.kind());
         self.unscheduled.outage[node] = Some((fault, kind));
         let name = &self.nodes[node];
         let (description, (observation, verified)) = match cause {
             OutageCause::Fenced { by, gone } => {
-                let state = if gone { "gone" } else { "still there" };
-                let description = format!("{} had {name} shut off", self.nodes[by]);
+                let state = if gone { "gone" } else { "still running" };
+                let description = format!("{} fenced {name}", self.nodes[by]);
                 (description, (format!("the process of {name} is {state}"), gone))
             }
             OutageCause::Exit(description) => (description.clone(), (description, false)),
@@ -140,7 +140,7 @@ impl FaultScheduler {
     /// Reports whether a fenced or exited node became ready after its restart.
     pub fn restarted(&mut self, node: usize, readiness: Result<(), String>) -> Vec<FaultCommand> {
         match readiness {
-            Ok(()) => self.end_outage(node, true, format!("{} answers", self.nodes[node])),
+            Ok(()) => self.end_outage(node, true, format!("{} responds", self.nodes[node])),
             Err(why) => self.end_outage(node, false, why),
         }
     }
@@ -148,7 +148,7 @@ impl FaultScheduler {
     fn end_outage(&mut self, node: usize, verified: bool, description: String) -> Vec<FaultCommand> {
         let Some((fault, kind)) = self.unscheduled.outage[node].take() else { return Vec::new() };
         let name = &self.nodes[node];
-        let again = self.fault_event(node, (fault, kind), Stage::End, format!("{name} is started again"));
+        let again = self.fault_event(node, (fault, kind), Stage::End, format!("{name} restarted"));
         let measured = Default::default();
         vec![
             again,

@@ -261,7 +261,7 @@ impl FakeDriver {
             }
             FaultCommand::Inject { number, resolved } => {
                 if !self.quiet && self.draw(20) == 0 && self.faults.iter().any(|timed| timed.number == number) {
-                    return self.scheduler.refused(number, "it can't be done", self.now);
+                    return self.scheduler.refused(number, "injection failed", self.now);
                 }
                 self.takes_time();
                 self.actions.push(DriverAction::Applied { number, resolved: resolved.clone() });
@@ -284,7 +284,7 @@ impl FakeDriver {
             FaultCommand::Measure { number, stage } => {
                 self.takes_time();
                 let mut found = FaultFindings::default();
-                found.record(("it is as claimed".into(), stage == Stage::Start || self.draw(4) > 0));
+                found.record(("measured as expected".into(), stage == Stage::Start || self.draw(4) > 0));
                 self.scheduler.measured(number, stage, found, self.now)
             }
             FaultCommand::Heal { number } => {

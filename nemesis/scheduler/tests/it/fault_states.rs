@@ -248,7 +248,7 @@ fn planned_fault_waits_for_candidates_to_heal() {
         driver.actions.iter().any(|action| matches!(action, DriverAction::Applied { number: 2, .. }))
     };
     let (pause, crash) = (Fault::pause(Selector::One), Fault::crash(Selector::One));
-    let given_up = [(2, "pause: not injected: every host that it could hit is already down")];
+    let given_up = [(2, "pause: not injected: all eligible hosts are already down")];
 
     let waited = run(Leeway::Time, pause.clone(), 10);
     assert!(hit(&waited) && not_injected(&waited).is_empty());
@@ -268,8 +268,8 @@ fn records_faults_that_were_never_attempted() {
     let mut driver = FakeDriver::quiet(vec![crash(1), crash(3)], 1);
     driver.begin();
     driver.records = driver.scheduler.end_main_phase(false, 2_000_000_000);
-    let busy = (1, "crash: not injected: the nemesis was busy until the main phase was over");
-    let never_due = (3, "crash: not injected: it was due at 3s, but the main phase ended earlier");
+    let busy = (1, "crash: not injected: the nemesis was busy until the main phase ended");
+    let never_due = (3, "crash: not injected: scheduled for 3s, but the main phase ended earlier");
     assert_eq!(not_injected(&driver), [busy, never_due]);
 }
 
@@ -295,8 +295,8 @@ fn quorum_heals_first_and_restarts_fenced_members() {
     let mut driver = FakeDriver::quiet(Vec::new(), 7);
     driver.heal_first(3);
     driver.begin();
-    let held =
-        QuorumSplit::draw(&driver.nodes, &driver.clients, 3, driver.seed.derive("heal")).expect("there is a rest");
+    let held = QuorumSplit::draw(&driver.nodes, &driver.clients, 3, driver.seed.derive("heal"))
+        .expect("some nodes are outside the quorum");
     let shut_off = driver.nodes.iter().position(|node| *node == held.healed[0]).expect("it is a node");
     let by = (shut_off + 1) % driver.nodes.len();
     driver.shut_off(shut_off, by);

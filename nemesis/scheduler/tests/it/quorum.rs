@@ -15,7 +15,7 @@ fn cuts_exactly_the_links_across_the_split() {
     let mut kinds = BTreeSet::new();
     let mut chosen = BTreeSet::new();
     for seed in 0..50 {
-        let held = QuorumSplit::draw(&nodes, &clients, 3, Seed(seed)).expect("there is a rest");
+        let held = QuorumSplit::draw(&nodes, &clients, 3, Seed(seed)).expect("some nodes are outside the quorum");
         assert_eq!((held.healed.len(), held.unavailable.len()), (3, 2));
         assert!(held.healed.iter().all(|node| !held.unavailable.contains(node)));
         kinds.insert(held.fault.kind);

@@ -121,5 +121,5 @@ fn without_fuse_a_fault_of_disks_is_refused_before_anything_runs() {
     let text = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(254), "{text}");
     assert!(text.contains("power-loss") && text.contains("FUSE"), "{text}");
-    assert_eq!(std::fs::read_dir(out.path()).unwrap().count(), 0, "nothing was begun");
+    assert_eq!(std::fs::read_dir(out.path()).unwrap().count(), 0, "no run was started");
 }

@@ -92,7 +92,7 @@ fn every_kind_fails_verification_without_its_injector() {
     assert_eq!(code, Some(2), "{output}");
     for kind in kinds {
         let found = &evidence[&kind];
-        assert!(found[0].contains("\"proven\":false"), "{kind} was not done, and yet: {}", found[0]);
+        assert!(found[0].contains("\"proven\":false"), "{kind} was not applied, but the report says: {}", found[0]);
         // Verification must fail because no effect was measured, not because the fault was skipped.
         assert!(!found[0].contains("not injected") && !found[0].contains("before: the"), "{kind}: {}", found[0]);
     }

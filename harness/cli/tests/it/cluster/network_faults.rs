@@ -76,15 +76,15 @@ fn read_capture(path: &Path) {
         "n1 -> n2: loss of 10%; n2 -> n1: loss of 10%",
         "dropped: loss",
         "dropped: black hole",
-        "dropped: its connection is reset",
+        "dropped: connection reset",
         "forged: reset",
-        "dropped: the link flaps and is cut",
+        "dropped: the flapping link is down",
         "dropped: the link is cut",
         "duplicated",
-        "corrupted, checksum left wrong",
-        "corrupted, checksum made right",
-        "delayed by 5ms to be overtaken",
-        "end of the capture: ",
+        "corrupted, checksum invalid",
+        "corrupted, checksum recomputed",
+        "delayed by 5ms for reordering",
+        "end of capture: ",
     ] {
         assert!(comments.lines().any(|comment| comment.contains(wanted)), "no comment says {wanted:?}");
     }

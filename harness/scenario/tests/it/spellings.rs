@@ -1,0 +1,167 @@
+//! Standard and released spellings mean the same in files and overrides.
+
+use duress_core::plugin::{Group, Opt, OptionError, Opts, PluginCatalog, Target, TargetFacts, docs};
+use duress_scenario::{Error, Override, Scenario};
+
+struct Server;
+
+const SIDECARS: Opt = Opt::groups("beside", &[Opt::words("command", "")], "");
+static OPTIONS: &[Opt] = &[
+    SIDECARS,
+    Opt::groups("groups", &[SIDECARS], ""),
+    Opt::list("setup", &[Opt::flag("again", false, "")], ""),
+    Opt::phrase("promises", ""),
+    Opt::pairs("environment", ""),
+    // Not renamed: the standard name of `patience` is taken, and `repeats` has another type.
+    Opt::millis("patience", 1..=9_000, 1, ""),
+    Opt::millis("timeout", 1..=9_000, 1, ""),
+    Opt::integer("repeats", 1..=9, 1, ""),
+];
+
+impl Target for Server {
+    fn name(&self) -> &'static str {
+        "server"
+    }
+
+    fn about(&self) -> &'static str {
+        ""
+    }
+
+    fn options(&self) -> &'static [Opt] {
+        OPTIONS
+    }
+
+    fn facts(&self, options: &Opts) -> Result<TargetFacts, OptionError> {
+        if let Some((name, _)) = options.groups("beside").iter().find(|(_, one)| one.words("command").is_empty()) {
+            return Err(OptionError::at(format!("beside.{name}"), "the command is empty"));
+        }
+        let extra = options.groups("groups").iter().map(|(name, _)| Group {
+            name: name.clone(),
+            prefix: name.clone(),
+            ..Group::servers(1)
+        });
+        let groups = std::iter::once(Group::servers(3)).chain(extra).collect();
+        Ok(TargetFacts { groups, open: true, leads: true, ..TargetFacts::default() })
+    }
+}
+
+/// Parses a scenario, adding a target if the text has none.
+fn parse(text: &str, set: &[&str]) -> Result<Scenario, Error> {
+    let plugins =
+        PluginCatalog { targets: &[&Server], workloads: duress_standard_workloads::definitions(), judges: &[] };
+    let set: Vec<_> = set.iter().map(|set| Override::set(set).unwrap()).collect();
+    let target = if text.starts_with("target:") { "" } else { "\ntarget: server" };
+    Scenario::parse(&format!("{text}{target}"), "x.yaml", &set, &plugins)
+}
+
+/// The standard and the released key, a scenario with `ENTRY` in its place, the path to it, and two values.
+const KEYS: &[(&str, &str, &str, &str, [&str; 2])] = &[
+    ("duration", "time", "ENTRY", "", ["5s", "7s"]),
+    ("duration", "lasts", "faults: [{at: 1s, kill: one, ENTRY}]", "faults.0.", ["1s", "2s"]),
+    ("duration", "lasts", "faults: [{at: 1s, sequence: [{kill: one, ENTRY}]}]", "faults.0.sequence.0.", ["1s", "2s"]),
+    ("kill", "crash", "faults: [{at: 1s, lasts: 1s, ENTRY}]", "faults.0.", ["one", "all"]),
+    ("kill", "crash", "faults: {ENTRY}", "faults.", ["[one]", "[all]"]),
+    ("kill", "crash", "faults: {kinds: {ENTRY}}", "faults.kinds.", ["1", "2"]),
+    ("hosts", "who", "faults: {ENTRY}", "faults.", ["[one]", "[all]"]),
+    ("hosts", "who", "faults: [{at: 1s, lasts: 1s, crash: {ENTRY}}]", "faults.0.kill.", ["n1", "n2"]),
+    ("guarantees", "promises", "target: {kind: server, ENTRY}", "target.", ["a", "b"]),
+    ("sidecars", "beside", "target: {groups: {g: {ENTRY}}}", "target.groups.g.", ["{a: {}}", "{b: {}}"]),
+    ("every_start", "again", "target: {setup: [{ENTRY}]}", "target.setup.0.", ["false", "true"]),
+    ("max_amount", "most", "workload: {kind: bank, ENTRY}", "workload.", ["2", "3"]),
+];
+
+#[test]
+fn either_spelling_overrides_the_other() {
+    for (standard, released, text, path, [old, new]) in KEYS {
+        let file = |key: &str, value: &str| text.replace("ENTRY", &format!("{key}: {value}"));
+        let expected = parse(&file(released, new), &[]).unwrap();
+        assert_ne!(parse(&file(released, old), &[]).unwrap(), expected, "{text}");
+        assert_eq!(parse(&file(standard, new), &[]).unwrap(), expected, "{text}");
+        for (in_file, in_set) in [(standard, released), (released, standard)] {
+            assert_eq!(parse(&file(in_file, old), &[&format!("{path}{in_set}={new}")]).unwrap(), expected, "{text}");
+        }
+    }
+}
+
+#[test]
+fn both_spellings_in_one_map_are_a_located_error() {
+    for (standard, released, text, path, [old, new]) in KEYS {
+        let separator = if path.is_empty() { "\n" } else { ",\n    " };
+        let text = text.replace("ENTRY", &format!("{standard}: {old}{separator}{released}: {new}"));
+        for set in [&[][..], &[format!("{path}{standard}={new}").as_str()]] {
+            let error = parse(&text, set).unwrap_err();
+            assert_eq!(error.message, format!("duplicate key: `{released}` is an alias of `{standard}`"));
+            assert_eq!(error.line, 2, "{error}");
+        }
+    }
+}
+
+#[test]
+fn standard_values_are_stored_in_the_released_spelling() {
+    for (text, standard, released) in [
+        ("faults: X", "kill", "crash"),
+        ("faults: [pause, X]", "kill", "crash"),
+        ("faults: {grudges: [X]}", "leader-alone", "primary-alone"),
+        ("faults: {grudges: [X]}", "leader-minority", "primary-minority"),
+        ("faults: {pause: [X]}", "leader-and-follower", "primary-and-backup"),
+        ("faults: {pause: [X]}", "follower", "backup"),
+        ("faults: [{when: {becomes: X}, duration: 1s, kill: X}]", "leader", "primary"),
+        ("faults: [{at: 1s, duration: 1s, partition: {links: [{from: c1, to: X}]}}]", "followers", "backups"),
+    ] {
+        let stored = |value| parse(&text.replace('X', value), &[]).unwrap().to_yaml();
+        assert_eq!(stored(standard), stored(released));
+        assert!(!stored(standard).contains(standard), "{}", stored(standard));
+    }
+}
+
+#[test]
+fn single_faults_display_in_either_spelling() {
+    let scenario = parse("", &[]).unwrap();
+    for (text, standard, released) in [
+        ("kill: leader", "kill: leader", "crash: primary"),
+        (
+            "reset: {grudge: leader-alone, one_way: true}",
+            "reset: leader-alone, one way",
+            "reset: primary-alone, one way",
+        ),
+        ("reset: {links: [{from: primary, to: n1}]}", "reset: leader <-> n1", "reset: primary <-> n1"),
+    ] {
+        let fault = scenario.stored_fault(text, "").unwrap();
+        assert_eq!([format!("{fault:#}"), format!("{fault}")], [standard, released]);
+    }
+}
+
+#[test]
+fn user_defined_names_are_not_aliases() {
+    let text = "target: {environment: {time: a, beside: b}, patience: 2s, groups: {followers: {}}}";
+    let set = ["target.environment.duration=c", "target.environment.sidecars=d", "target.timeout=3s"];
+    let scenario = parse(text, &set).unwrap();
+    let options = scenario.target.options();
+    assert_eq!(options.pairs("environment").len(), 4);
+    assert_eq!(["patience", "timeout"].map(|name| options.duration(name).as_secs()), [2, 3]);
+    assert_eq!(scenario.fault("kill: followers", "").unwrap(), scenario.fault("kill: followers1", "").unwrap());
+    assert!(parse("target: {retry: 2}", &[]).is_err());
+    // A plan's `duration` has no alias.
+    assert!(parse("faults: {duration: 1s}", &["faults.lasts=2s"]).is_err());
+}
+
+#[test]
+fn suggestions_and_documentation_use_the_standard_spelling() {
+    for (text, standard, released) in [
+        ("duratoin: 5s", "duration", "time"),
+        ("faults: [kil]", "kill", "crash,"),
+        ("faults: {grudges: [leader-alon]}", "leader-alone", "primary"),
+        ("target: {sidecar: {}}", "sidecars", "beside"),
+    ] {
+        let suggestion = parse(text, &[]).unwrap_err().suggestion.unwrap();
+        assert!(suggestion.contains(&format!("`{standard}`?")) && !suggestion.contains(released), "{suggestion}");
+    }
+    assert!(docs::table(OPTIONS).contains("`groups.NAME.sidecars.NAME.command`"));
+    assert_eq!(docs::all_released(OPTIONS)[1].0, "beside.NAME.command");
+}
+
+#[test]
+fn plugin_errors_are_located_under_the_standard_spelling() {
+    let error = parse("target:\n  sidecars:\n    good: {command: [a]}\n    bad: {}", &[]).unwrap_err();
+    assert_eq!((error.message.as_str(), error.line), ("the command is empty", 4));
+}
