@@ -1,4 +1,4 @@
-// Asks one node of the store in examples/own-program/server.py. To use it: go build client.go, and
+// A client for the store in examples/own-program/server.py. To use it: go build client.go, and
 // client: {command: ["{here}/client", "{address}"]}
 package main
 
@@ -50,7 +50,7 @@ func main() {
 			return
 		}
 		answer, err := carryOut(next)
-		if errors.Is(err, syscall.ECONNREFUSED) { // only who was never asked has certainly done nothing
+		if errors.Is(err, syscall.ECONNREFUSED) { // the request was never sent, so the failure is definite
 			answer = map[string]any{"type": "fail", "error": "refused"}
 		} else if err != nil {
 			answer = map[string]any{"type": "info", "error": fmt.Sprint(err)}

@@ -1,4 +1,4 @@
-# Three nodes of etcd, as one starts them with `docker compose up`. Nothing here is meant for Duress.
+# An ordinary Compose file for a three-node etcd cluster.
 
 x-etcd: &etcd
   image: quay.io/coreos/etcd:v3.5.17

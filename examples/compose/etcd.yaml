@@ -1,9 +1,10 @@
-# The cluster of a Compose file, under faults. Expected: valid.
+# Tests the etcd cluster of an unmodified Compose file.
+# Expected: valid.
 #
-#   duress run examples/compose/etcd.yaml --world docker
+#   duress run examples/compose/etcd.yaml --backend docker
 #
-# The file is taken as it is. Its services are the nodes; their network is the one that faults hit, and their volumes
-# are on disks that can lose what was not synced. n1 is the first service that publishes a port, and so on.
+# Each service is a node: n1 is the first service that publishes a port. Network faults apply between services,
+# and disk faults apply to their volumes.
 
 target:
   kind: compose
@@ -17,6 +18,6 @@ target:
 
 workload: {kind: register, rate: 300}
 
-time: 20s
+duration: 20s
 
-faults: [partition, crash, pause]
+faults: [partition, kill, pause]

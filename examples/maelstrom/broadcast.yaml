@@ -1,10 +1,9 @@
-# A node that was written for Maelstrom, unchanged: five of them, on hosts of their own.
-# Expected as below: valid.
+# An unmodified Maelstrom broadcast node, on five hosts.
+# Expected: valid.
 #
 #   duress run examples/maelstrom/broadcast.yaml
 #
-# Every node must have heard everything in the end. One that tells its neighbours only once forgets those
-# that were cut off:
+# Every node must eventually receive every message. Without retries, messages sent during a partition are lost:
 #
 #   duress run examples/maelstrom/broadcast.yaml --set target.environment.GOSSIP=once
 
@@ -18,6 +17,6 @@ target:
 
 workload: {kind: broadcast, rate: 50}
 
-time: 12s
+duration: 12s
 
 faults: [partition]

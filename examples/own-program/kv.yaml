@@ -1,26 +1,25 @@
-# A program that knows nothing of Duress: a key-value store in Python, three processes of server.py.
-# Expected as below: valid.
+# A primary-backup key-value store in Python, on three nodes. The server contains no Duress code.
+# Expected: valid.
 #
 #   duress run examples/own-program/kv.yaml
 #
-# Backups ask the primary, n1, for everything. If they answer reads from their own copies instead, some
-# answers are old, and that is found:
+# Backups forward every request to the primary, n1. If they serve reads locally instead, Duress finds stale reads:
 #
 #   duress run examples/own-program/kv.yaml --set target.environment.READS=local
 #
-# To test a program of yours, change the two commands and the port. docs/clients.md has the rest.
+# To test your own server, change the two commands and the port. See docs/own-system.md.
 
 target:
   kind: exec
   nodes: 3
   command: [python3, "{here}/server.py", "{address}", "{n1}"]
   environment: {READS: primary}
-  port: 8000                    # a node is ready when this takes connections
+  port: 8000                    # a node is ready when this port accepts connections
   client:
     command: [python3, "{here}/client.py", "{address}"]
 
 workload: {kind: register, concurrency: 6, rate: 300}
 
-time: 15s
+duration: 15s
 
-faults: [partition, crash, pause]
+faults: [partition, kill, pause]

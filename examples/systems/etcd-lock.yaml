@@ -1,11 +1,10 @@
-# Locks of etcd whose holders stand still for longer than their leases.
-# Expected as below: valid, for what the locks protect refuses tokens older than the newest that it has seen.
+# etcd locks whose holders are paused for longer than their leases.
+# Expected: valid, because the protected resource rejects stale fencing tokens.
 #
 #   apt-get install etcd-server python3
 #   duress run examples/systems/etcd-lock.yaml
 #
-# etcd's revision of the lock's key is such a token. Without it two holders use the resource at once, and no
-# lock can prevent that:
+# The token is the revision of the lock's key. Without fencing, two holders use the resource at once:
 #
 #   duress run examples/systems/etcd-lock.yaml --set workload.fencing=false
 
@@ -28,6 +27,6 @@ target:
 clients: 3
 workload: {kind: lock, concurrency: 6, locks: 1, lease: 2s, hold: 6s, work: 300ms, fencing: true}
 
-time: 22s
+duration: 22s
 
-faults: [{at: 3s, times: 3, every: 6s, lasts: 4s, pause: holder}]
+faults: [{at: 3s, times: 3, every: 6s, duration: 4s, pause: holder}]

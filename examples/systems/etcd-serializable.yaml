@@ -1,9 +1,8 @@
-# etcd whose reads are answered by one node alone: stale on purpose, and etcd says so.
-# Expected as below: invalid.
+# etcd with serializable reads, which one member serves from its local state.
+# Expected: invalid. etcd documents that these reads can be stale.
 #
 #   apt-get install etcd-server
 #   duress run examples/systems/etcd-serializable.yaml
-#
 
 target:
   kind: exec
@@ -18,7 +17,7 @@ target:
     - --advertise-client-urls=http://{address}:2379
     - --listen-client-urls=http://{address}:2379
   port: 2379
-  ready: {http: /health}            # answers 200 once there is a leader
+  ready: {http: /health}            # returns 200 once there is a leader
   role: {log: 'became (?<role>leader|follower|candidate) at term (?<term>\d+)'}
   quorum: 2
   client:
@@ -28,6 +27,6 @@ target:
 
 workload: {kind: register, rate: 400}
 
-time: 20s
+duration: 20s
 
-faults: [partition, crash, pause]
+faults: [partition, kill, pause]

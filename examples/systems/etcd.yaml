@@ -1,11 +1,10 @@
-# etcd, three nodes, asked by HTTP: no client program is needed.
-# Expected as below: valid.
+# A three-node etcd cluster, tested with the built-in HTTP client.
+# Expected: valid.
 #
 #   apt-get install etcd-server
 #   duress run examples/systems/etcd.yaml
 #
-# Reads go through the Raft quorum. With `"serializable": true` in their body a node answers from what it
-# knows itself, which etcd documents as possibly stale; etcd-serializable.yaml shows that.
+# Reads go through the Raft quorum. etcd-serializable.yaml tests local reads, which can be stale.
 
 target:
   kind: exec
@@ -20,16 +19,17 @@ target:
     - --advertise-client-urls=http://{address}:2379
     - --listen-client-urls=http://{address}:2379
   port: 2379
-  ready: {http: /health}            # answers 200 once there is a leader
+  ready: {http: /health}            # returns 200 once there is a leader
   role: {log: 'became (?<role>leader|follower|candidate) at term (?<term>\d+)'}
   quorum: 2
   client:
     http:
       read: {request: POST /v3/kv/range, body: '{"key": "{key:base64}"}', value: /kvs/0/value, as: base64, absent: [missing]}
       write: {request: POST /v3/kv/put, body: '{"key": "{key:base64}", "value": "{value:base64}"}'}
+      delete: {request: POST /v3/kv/deleterange, body: '{"key": "{key:base64}"}'}
 
 workload: {kind: register, rate: 400}
 
-time: 20s
+duration: 20s
 
-faults: [partition, crash, pause]
+faults: [partition, kill, pause]

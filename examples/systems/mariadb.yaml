@@ -1,5 +1,5 @@
-# MariaDB with Galera, three nodes, without any fault: transactions that read lists and append to them.
-# Expected as below: invalid. Updates are lost although every transaction is certified by all nodes.
+# A three-node MariaDB Galera cluster, with list-append transactions and no faults.
+# Expected: invalid. Updates are lost although all nodes certify every transaction.
 #
 #   apt-get install mariadb-server galera-4 rsync
 #   duress run examples/systems/mariadb.yaml
@@ -7,7 +7,7 @@
 target:
   kind: exec
   nodes: 3
-  root: false                       # as root, rsync would become nobody
+  root: false                       # as root, rsync would switch to the user `nobody`
   prepare: [{run: [mariadb-install-db, --no-defaults, "--datadir={data}/db"]}]
   command:
     - sh
@@ -26,5 +26,5 @@ target:
       append: INSERT INTO test.lists VALUES ({key}, {value}) ON DUPLICATE KEY UPDATE list = CONCAT(list, ',', VALUES(list))
 
 workload: {kind: list-append, rate: 200, isolation: snapshot-isolation}
-time: 15s
+duration: 15s
 faults: none

@@ -1,10 +1,10 @@
-# Registers in the key-value store of NATS JetStream, three nodes. Expected: valid.
+# Registers in the key-value store of a three-node NATS JetStream cluster.
+# Expected: valid. Reads and writes are linearizable under partitions and pauses.
 #
 #   apt-get install nats-server
 #   duress run examples/systems/nats-kv.yaml
 #
-# Reads and writes keep their order while links are cut and nodes stand still. Changes that name the revision they follow don't,
-# in version 2.9.10, without any fault: two that follow the same one can both be accepted.
+# In version 2.9.10, two compare-and-sets on the same revision can both succeed, even without faults:
 #
 #   duress run examples/systems/nats-kv.yaml --set 'target.client.nats.cas=cas {key} {from} {to}' --set faults=none
 
@@ -25,6 +25,6 @@ target:
 
 workload: {kind: register, rate: 200}
 
-time: 20s
+duration: 20s
 
 faults: [partition, pause]

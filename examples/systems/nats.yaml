@@ -1,14 +1,14 @@
-# NATS JetStream, three nodes that lose their power at the same time.
-# Expected as below: invalid. It acknowledges a message before it is on any disk, and syncs every two minutes.
+# A three-node NATS JetStream cluster whose nodes all lose power at once.
+# Expected: invalid. JetStream acknowledges messages before fsync, which runs every two minutes.
 #
 #   apt-get install nats-server
 #   duress run examples/systems/nats.yaml
 #
-# Version 2.9 also loses a few messages when only its processes are killed. They are those of the last milliseconds,
-# so it takes many messages and several crashes to show reliably:
+# Version 2.9 also loses the last few milliseconds of messages when its processes are killed. Reproducing that
+# reliably needs a high rate and several kills:
 #
-#   duress run examples/systems/nats.yaml --time 155s --set workload.rate=2000 \
-#     --set 'faults=[{at: 8s, every: 20s, times: 8, lasts: 1s, crash: all}]'
+#   duress run examples/systems/nats.yaml --duration 155s --set workload.rate=2000 \
+#     --set 'faults=[{at: 8s, every: 20s, times: 8, duration: 1s, kill: all}]'
 
 target:
   kind: exec
@@ -27,6 +27,6 @@ target:
 
 workload: {kind: set, rate: 200}
 
-time: 15s
+duration: 15s
 
-faults: [{at: 8s, lasts: 1s, power-loss: all}]
+faults: [{at: 8s, duration: 1s, power-loss: all}]

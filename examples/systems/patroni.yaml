@@ -1,11 +1,10 @@
-# PostgreSQL, three nodes with streaming replication, and Patroni, which makes another one the primary if that is
-# gone. It agrees on that by etcd, which runs beside each.
-# Expected as below: valid, for a commit waits for a standby (`synchronous_mode`).
+# Three PostgreSQL nodes with streaming replication and Patroni for failover. etcd runs as a sidecar on each node.
+# Expected: valid, because commits wait for a standby (`synchronous_mode`).
 #
 #   apt-get install postgresql patroni python3-etcd etcd-server
 #   duress run examples/systems/patroni.yaml
 #
-# Without that, which is the default, a fail-over loses commits that were acknowledged:
+# With asynchronous replication, Patroni's default, a failover loses acknowledged commits:
 #
 #   duress run examples/systems/patroni.yaml --set target.environment.WAIT=false
 
@@ -14,7 +13,7 @@ target:
   nodes: 3
   root: false
   environment: {WAIT: "true"}
-  beside:
+  sidecars:
     etcd:
       command: [etcd, "--name={name}", "--data-dir={data}/etcd",
         "--initial-cluster={nodes:{name}=http://{address}:2380}",
@@ -35,5 +34,5 @@ target:
       append: INSERT INTO lists VALUES ({key}, ARRAY[{value}]) ON CONFLICT (key) DO UPDATE SET list = lists.list || {value}
 
 workload: {kind: list-append, rate: 200}
-time: 30s
-faults: [{at: 6s, lasts: 15s, partition: {grudge: primary-alone, clients: split}}]
+duration: 30s
+faults: [{at: 6s, duration: 15s, partition: {grudge: leader-alone, clients: split}}]

@@ -1,4 +1,4 @@
-# One node of examples/systems/patroni.yaml. Its braces with a name in them are filled in for each node.
+# Configuration template for examples/systems/patroni.yaml. Placeholders are expanded for each node.
 scope: main
 name: {name}
 restapi: { listen: "{address}:8008", connect_address: "{address}:8008" }

@@ -1,11 +1,10 @@
-# PostgreSQL, one node, whose power fails: transactions that read lists and append to them.
-# Expected as below: valid, strictly serializable.
+# A single PostgreSQL server under power loss, with list-append transactions.
+# Expected: valid (strict serializable).
 #
 #   apt-get install postgresql
 #   duress run examples/systems/postgres.yaml
 #
-# At its default level it promises less, and transactions that read and write the same rows show it. Without
-# waiting for the disk it loses what it has acknowledged, as its manual says:
+# The default isolation level allows lost updates, and `synchronous_commit=off` loses acknowledged commits:
 #
 #   duress run examples/systems/postgres.yaml --set target.client.postgres.begin=BEGIN
 #   duress run examples/systems/postgres.yaml --set target.environment.WAIT=off
@@ -13,7 +12,7 @@
 target:
   kind: exec
   nodes: 1
-  root: false                       # it refuses to be
+  root: false                       # PostgreSQL refuses to run as root
   environment: {WAIT: "on"}
   prepare: [{run: [sh, -c, "/usr/lib/postgresql/*/bin/initdb --pgdata=db --auth=trust --username=me; echo host all all all trust >>db/pg_hba.conf"]}]
   command: [sh, -c, "exec /usr/lib/postgresql/*/bin/postgres -D db -h {address} -k '' -c synchronous_commit=$WAIT"]
@@ -29,6 +28,6 @@ target:
 
 workload: {kind: list-append, rate: 300}
 
-time: 24s
+duration: 24s
 
-faults: {kinds: [power-loss, crash, pause], interval: 7s, duration: 1s}   # it takes seconds to recover
+faults: {kinds: [power-loss, kill, pause], interval: 7s, duration: 1s}   # recovery takes several seconds

@@ -1,11 +1,11 @@
-# RabbitMQ, three nodes that are cut apart for longer than they wait for each other.
-# Expected as below: valid. A message that was confirmed is on a majority of the nodes (a quorum queue).
+# A three-node RabbitMQ cluster, partitioned for longer than `net_ticktime`.
+# Expected: valid. A quorum queue confirms a message once a majority has stored it.
 #
 #   apt-get install rabbitmq-server
 #   duress run examples/systems/rabbitmq.yaml
 #
-# A classic queue with mirrors has another master on each side. When the sides meet again, one of them is thrown
-# away (`autoheal`), with all that was confirmed there:
+# A mirrored classic queue has a master on each side of the partition. `autoheal` then discards one side,
+# including its confirmed messages:
 #
 #   duress run examples/systems/rabbitmq.yaml --set 'target.client.amqp={enqueue: "publish {key}", dequeue: "get {key}"}' \
 #     --set workload.depth=1000 --set workload.mix.enqueue=100 --set target.environment.PARTITIONS=autoheal
@@ -33,6 +33,6 @@ target:
 
 workload: {kind: queue, rate: 100, keys: 1, ops_per_key: 1000}
 checkers: [total-queue]
-time: 30s
+duration: 30s
 limits: {recovery: 1m}           # with `autoheal`, the losing side restarts
-faults: [{at: 5s, lasts: 16s, partition: {links: [[n1, n2], [n1, n3]]}}]
+faults: [{at: 5s, duration: 16s, partition: {links: [[n1, n2], [n1, n3]]}}]

@@ -26,23 +26,23 @@ ROWS = [
     ("etcd", [], "valid", "reads and writes are linearizable"),
     ("etcd-serializable", [], "invalid", "serializable reads are stale"),
     ("etcd-lock", [], "valid", "locks with their revision as fencing token"),
-    ("etcd-lock", ["workload.fencing=false"], "invalid", "without it a lock has two holders"),
-    ("redis", [], "invalid", "a fail-over loses acknowledged writes"),
-    ("redis", ["target.environment.REPLICAS=1"], "invalid", "with min-replicas-to-write it loses fewer"),
+    ("etcd-lock", ["workload.fencing=false"], "invalid", "without fencing, a lock has two holders"),
+    ("redis", [], "invalid", "a failover loses acknowledged writes"),
+    ("redis", ["target.environment.REPLICAS=1"], "invalid", "min-replicas-to-write only reduces the loss"),
     ("redlock", [], "valid", "a lock across five servers, with fencing"),
-    ("redlock", ["workload.fencing=false"], "invalid", "without fencing it has two holders"),
-    ("postgres", [], "valid", "serializable transactions, and power losses"),
+    ("redlock", ["workload.fencing=false"], "invalid", "without fencing, a lock has two holders"),
+    ("postgres", [], "valid", "serializable transactions under power loss"),
     ("postgres", ["target.client.postgres.begin=BEGIN"], "invalid", "read committed loses updates"),
-    ("postgres", ["target.environment.WAIT=off"], "invalid", "without waiting for the disk commits are lost"),
-    ("patroni", [], "valid", "synchronous replication and fail-over"),
-    ("patroni", ["target.environment.WAIT=false"], "invalid", "asynchronous replication loses commits at fail-over"),
+    ("postgres", ["target.environment.WAIT=off"], "invalid", "synchronous_commit=off loses commits"),
+    ("patroni", [], "valid", "synchronous replication and failover"),
+    ("patroni", ["target.environment.WAIT=false"], "invalid", "asynchronous replication loses commits at failover"),
     ("zookeeper", [], "valid", "reads after a sync are linearizable"),
     ("zookeeper", ["target.client.zookeeper.read=get /{key}"], "invalid", "reads without a sync are stale"),
     ("nats", ["faults=[{at: 8s, every: 20s, times: 8, lasts: 1s, crash: all}]", "time=155s", "workload.rate=2000"], "invalid", "killed processes lose acknowledged messages"),
-    ("nats", [], "invalid", "a power loss of all loses acknowledged messages"),
-    ("nats-kv", [], "valid", "registers that are read and written"),
+    ("nats", [], "invalid", "a power loss on all nodes loses acknowledged messages"),
+    ("nats-kv", [], "valid", "reads and writes are linearizable"),
     ("nats-kv", ["target.client.nats.cas=cas {key} {from} {to}", "faults=none"], "invalid",
-     "two changes that follow the same revision are both accepted"),
+     "two compare-and-sets on one revision both succeed"),
     ("rabbitmq", [], "valid", "quorum queues"),
     ("rabbitmq", ['target.client.amqp={enqueue: "publish {key}", dequeue: "get {key}"}', "workload.depth=1000", "workload.mix.enqueue=100",
                   "target.environment.PARTITIONS=autoheal"],
@@ -77,12 +77,12 @@ def digest(file):
 
 
 def written(rows, found):
-    lines = ["# Record of known violations", "",
-             "What each system did in its last runs here, with the scenario as it is in `examples/systems` or changed as",
-             "stated: the safe configuration beside the one that is known to break a promise. [What it means](README.md).",
-             "`examples/systems/record.py` makes this page from runs.", "",
-             "| scenario | shows | expected | came out | seconds | version | last run |", "|---|---|---|---|---|---|---|"]
-    details = ["", "## What was found", ""]
+    lines = ["# Results by scenario", "",
+             "Each row is a scenario from `examples/systems`, with the listed `--set` overrides. See",
+             "[results for real systems](README.md) for the method and the explanations.",
+             "`examples/systems/record.py` generates this page.", "",
+             "| scenario | shows | expected | runs as expected | median seconds | version | last run |", "|---|---|---|---|---|---|---|"]
+    details = ["", "## Sample checker summaries", ""]
     for file, changes, expected, shows in rows:
         name = " ".join([file, *changes])
         if not (one := found.get(name)):

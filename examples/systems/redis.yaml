@@ -1,12 +1,12 @@
-# Redis with Sentinel: three nodes, each with a server and a sentinel beside it.
-# Expected as below: invalid. Replication is asynchronous, so a fail-over loses writes that were acknowledged.
+# Redis with Sentinel: three nodes, each running a server and a sentinel.
+# Expected: invalid. Replication is asynchronous, so a failover loses acknowledged writes.
 #
 #   apt-get install redis-server
 #   duress run examples/systems/redis.yaml
 #
-# At 11 s the master, n1, loses the other two nodes, but not its clients. (By then the sentinels know of its replicas:
-# they ask every 10 s.) Those of n2 and n3 are a majority and make another master. For a while there are two; when n1 is back it throws away what only it
-# had. A master that stops when it has no replica loses less, and still loses some:
+# The partition starts at 11 s because sentinels discover replicas every 10 s. It separates the master, n1, from
+# the other nodes but not from its clients. n2 and n3 elect a new master, and n1 discards its unreplicated writes
+# when it rejoins. `min-replicas-to-write` reduces the loss but does not prevent it:
 #
 #   duress run examples/systems/redis.yaml --set target.environment.REPLICAS=1
 
@@ -29,6 +29,6 @@ target:
 
 workload: {kind: set, rate: 200}
 
-time: 20s
+duration: 20s
 
-faults: [{at: 11s, lasts: 6s, partition: {links: [[n1, n2], [n1, n3]]}}]
+faults: [{at: 11s, duration: 6s, partition: {links: [[n1, n2], [n1, n3]]}}]

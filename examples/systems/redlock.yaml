@@ -1,11 +1,10 @@
-# A lock across five Redis servers that don't know each other, of which a majority has to grant it (Redlock).
-# Expected as below: valid, for what the locks protect refuses tokens older than the newest that it has seen.
+# Redlock: a lock granted by a majority of five independent Redis servers.
+# Expected: valid, because the protected resource rejects stale fencing tokens.
 #
 #   apt-get install redis-server python3
 #   duress run examples/systems/redlock.yaml
 #
-# Redlock itself has no such tokens. Without them a holder that stands still for longer than its lease is one of
-# two, and so is one whose lease a server's clock cuts short:
+# Redlock itself has no fencing tokens. Without them, a long pause or a server's clock jump leads to two holders:
 #
 #   duress run examples/systems/redlock.yaml --set workload.fencing=false
 
@@ -20,9 +19,9 @@ target:
 clients: 3
 workload: {kind: lock, concurrency: 6, locks: 1, lease: 1s, hold: 5s, work: 200ms, fencing: true}
 
-time: 20s
+duration: 20s
 
 faults:
-  - {at: 2s, lasts: 3s, pause: holder}
-  - {at: 7s, lasts: 3s, pause: holder}
-  - {at: 12s, lasts: 4s, clock-jump: {who: all, by: 10s}}
+  - {at: 2s, duration: 3s, pause: holder}
+  - {at: 7s, duration: 3s, pause: holder}
+  - {at: 12s, duration: 4s, clock-jump: {hosts: all, by: 10s}}

@@ -1,15 +1,15 @@
-# ZooKeeper, three nodes. Before a read, a client has its server catch up (`sync`).
-# Expected as below: valid, but for a rare bug of version 3.8 (docs/systems/README.md).
+# A three-node ZooKeeper ensemble, with a `sync` before each read.
+# Expected: valid, except for a rare bug in version 3.8 (docs/systems/README.md).
 #
 #   apt-get install zookeeper
 #   duress run examples/systems/zookeeper.yaml
 #
-# Without that a read may be old, and its manual says so. It is judged as if it weren't: invalid.
+# Without `sync`, reads can be stale, as ZooKeeper documents, and the verdict is invalid:
 #
 #   duress run examples/systems/zookeeper.yaml --set 'target.client.zookeeper.read=get /{key}'
 #
-# Writes need a majority. While the links of n1 are slow the other two are one, and n1 hears of each write 200 ms
-# late. That is well below the second (`tickTime` times `syncLimit`) after which it would stop serving.
+# While n1's links are delayed, n2 and n3 form a quorum and n1 receives each write 200 ms late. That is well below
+# the 1 s (`tickTime` times `syncLimit`) after which n1 would stop serving.
 
 target:
   kind: exec
@@ -32,10 +32,10 @@ target:
 
 workload: {kind: register, rate: 300}
 
-time: 20s
+duration: 20s
 
 faults:
-  - {at: 1s, lasts: 5s, delay: {links: [[n1, n2], [n1, n3]], by: 200ms}}
-  - {at: 8s, lasts: 3s, partition: isolate-one}
-  - {at: 13s, lasts: 1s, crash: one}
-  - {at: 16s, lasts: 3s, pause: one}
+  - {at: 1s, duration: 5s, delay: {links: [[n1, n2], [n1, n3]], by: 200ms}}
+  - {at: 8s, duration: 3s, partition: isolate-one}
+  - {at: 13s, duration: 1s, kill: one}
+  - {at: 16s, duration: 3s, pause: one}
