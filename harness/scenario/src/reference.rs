@@ -2,15 +2,15 @@
 
 use std::fmt::Write;
 
-use duress_core::plugin::{docs, spelling};
-use duress_fault::{Effect, HostFault, Kind, On, RENAMED};
+use duress_core::plugin::docs;
+use duress_fault::{Effect, HostFault, Kind, On};
 
 use crate::document;
 use crate::error::Problem;
 use crate::faults::effects;
 use crate::fields::Field;
 use crate::limits::LIMITS;
-use crate::spelling::{FAULT_DURATION, FAULT_HOSTS, RUN_DURATION};
+use crate::spelling;
 
 /// A key's name, allowed values, default and description.
 type Key = (&'static str, &'static str, &'static str, &'static str);
@@ -148,11 +148,7 @@ pub fn reference() -> String {
 
 fn aliases() -> String {
     let mut text = String::from("| name | alias | where |\n|---|---|---|\n");
-    let faults = [FAULT_DURATION, FAULT_HOSTS].into_iter().chain(RENAMED.iter().copied());
-    let rows = std::iter::once((RUN_DURATION, "top level"))
-        .chain(faults.map(|alias| (alias, "faults")))
-        .chain(spelling::renamed().map(|alias| (alias, "target or workload option")));
-    for ((standard, released), place) in rows {
+    for ((standard, released), place) in spelling::all() {
         let _ = writeln!(text, "| `{standard}` | `{released}` | {place} |");
     }
     text

@@ -10,6 +10,14 @@ pub(crate) const FAULT_DURATION: Alias = ("duration", "lasts");
 pub(crate) const FAULT_HOSTS: Alias = ("hosts", "who");
 pub(crate) const KILL: Alias = ("kill", "crash");
 
+/// Every alias, with the part of a scenario in which it applies.
+pub(crate) fn all() -> impl Iterator<Item = (Alias, &'static str)> {
+    let faults = [FAULT_DURATION, FAULT_HOSTS].into_iter().chain(duress_fault::RENAMED.iter().copied());
+    std::iter::once((RUN_DURATION, "top level"))
+        .chain(faults.map(|alias| (alias, "faults")))
+        .chain(spelling::renamed().map(|alias| (alias, "target or workload option")))
+}
+
 /// A position in a scenario. It lets a dotted path find a key in its other spelling, while user-defined names such as
 /// environment variables are matched exactly.
 #[derive(Clone, Copy)]

@@ -1,43 +1,9 @@
-//! Standard spellings of kinds, selectors, grudges and roles that were released under another name.
-//!
-//! Histories, JSON and stored files use the released names. Input accepts both.
+//! Chooses between the standard and the released spelling of a name.
 
 use std::fmt;
 
-/// Every renamed kind, selector, grudge and role, as `(standard, released)`.
-pub const RENAMED: &[(&str, &str)] = &[
-    ("kill", "crash"),
-    ("leader", "primary"),
-    ("follower", "backup"),
-    ("followers", "backups"),
-    ("leader-and-follower", "primary-and-backup"),
-    ("leader-alone", "primary-alone"),
-    ("leader-minority", "primary-minority"),
-];
-
-pub(crate) fn standard(name: &str) -> &str {
-    RENAMED.iter().find(|(_, released)| *released == name).map_or(name, |(standard, _)| standard)
-}
-
-pub(crate) fn released(name: &str) -> &str {
-    RENAMED.iter().find(|(standard, _)| *standard == name).map_or(name, |(_, released)| released)
-}
-
-/// Converts a fault's description from a history to the standard spellings. Only the leading kind and the trailing
-/// selector or grudge change, so host names and quoted output stay intact.
-///
-/// ```
-/// assert_eq!(duress_fault::standard_description("crash: n1 (primary)"), "kill: n1 (leader)");
-/// ```
-pub fn standard_description(description: &str) -> String {
-    let Some((kind, rest)) = description.split_once(": ") else { return description.to_owned() };
-    let kind = standard(kind);
-    let named = rest.rsplit_once(" (").and_then(|(hosts, tail)| Some((hosts, tail.split_at(tail.find([',', ')'])?))));
-    match named {
-        Some((hosts, (name, tail))) => format!("{kind}: {hosts} ({}{tail}", standard(name)),
-        None => format!("{kind}: {rest}"),
-    }
-}
+pub use duress_core::history::fault_names::{RENAMED, standard_description};
+pub(crate) use duress_core::history::fault_names::{released, standard};
 
 /// The standard spelling for `{:#}`, and the released one for `{}`.
 pub(crate) fn for_formatter<'a>(name: &'a str, f: &fmt::Formatter<'_>) -> &'a str {

@@ -6,6 +6,7 @@
 
 pub mod conventions;
 mod event;
+pub mod fault_names;
 mod format;
 mod imported;
 pub mod jsonl;

@@ -149,6 +149,8 @@ fn user_defined_names_are_not_aliases() {
 fn suggestions_and_documentation_use_the_standard_spelling() {
     for (text, standard, released) in [
         ("duratoin: 5s", "duration", "time"),
+        ("faults: [crush]", "kill", "crash,"),
+        ("tiem: 5s", "duration", "time"),
         ("faults: [kil]", "kill", "crash,"),
         ("faults: {grudges: [leader-alon]}", "leader-alone", "primary"),
         ("target: {sidecar: {}}", "sidecars", "beside"),

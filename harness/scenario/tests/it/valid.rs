@@ -217,7 +217,7 @@ fn errors_name_the_invalid_option() {
         assert!(found.starts_with(expected), "{found}");
     }
     let error = Override::set("nodes").unwrap_err().to_string();
-    assert!(error.starts_with("--set nodes: this sets nothing; write --set key=value"), "{error}");
+    assert!(error.starts_with("--set nodes: expected KEY=VALUE; for example"), "{error}");
     let rate = Options { workload: Some("lock".into()), rate: Some("5".into()), ..Options::default() };
     let error = from_options(&rate).unwrap_err().to_string();
     assert!(error.starts_with("--rate 5: the lock workload has no rate"), "{error}");
