@@ -1,6 +1,7 @@
 //! Checks that faults took effect. Otherwise a valid verdict would mean nothing.
 
 use duress_checker_api::{Checker, Class, FaultSpan, Report, Run, Settings, text};
+use duress_core::history::fault_names::standard_description;
 use duress_core::history::{Operation, Stage};
 
 /// The maximum number of problems in the explanation.
@@ -95,7 +96,8 @@ fn explain_losses(run: &Run<'_>, report: &mut Report) {
 
 /// The reason why a fault is unverified, if it is.
 fn verification_problem(fault: &FaultSpan) -> Option<String> {
-    let name = if fault.what.is_empty() { "(never injected)" } else { &fault.what };
+    let description = standard_description(&fault.what);
+    let name = if fault.what.is_empty() { "(never injected)" } else { &description };
     // The number of an unscheduled fault means nothing to the user.
     let scheduled = is_scheduled(fault);
     let because = |reason: String| {

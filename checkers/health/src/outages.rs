@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use duress_checker_api::{FaultSpan, Run, Table, text};
+use duress_core::history::fault_names::standard_description;
 use duress_core::history::{Operation, Outcome, Time};
 use smol_str::{SmolStr, format_smolstr};
 
@@ -16,13 +17,13 @@ pub const OUTAGES: &str = "Outages";
 
 /// The shortest outage, in nanoseconds. Shorter stalls are ordinary latency.
 const MIN_OUTAGE: u64 = 100_000_000;
+/// A stall of this many nanoseconds is attributed to a fault, however long after the injection it begins.
+const MIN_LATE_OUTAGE: u64 = 1_000_000_000;
 /// An outage must span this many typical intervals between requests. A few requests in a row may hit a faulty node
 /// while the others still serve.
 const MIN_INTERVALS: u64 = 10;
 /// The typical interval is the median over this many requests on each side.
 const NEIGHBOURS: usize = 32;
-/// The maximum width of the first column, which keeps the table within 80 columns.
-const MAX_LABEL_CHARS: usize = 28;
 /// Errors with which a working service declines a request.
 const DECLINED: [&str; 6] = ["cas-mismatch", "lock-held", "not-holder", "not-done", "conflict", "empty"];
 
@@ -114,11 +115,17 @@ fn impact(requests: &[Request], stalls: &[Stall], start: u64, end: u64) -> Impac
     let overlapping = later.iter().take_while(|stall| stall.from <= end);
     let clipped = overlapping.map(|stall| Stall { from: stall.from.max(start), ..*stall });
     let during = || requests[first..].iter().take_while(|request| request.invoked <= end);
-    match clipped.max_by_key(|stall| stall.to - stall.from) {
+    // A short latency spike long after the injection is not a failover.
+    let threshold = |stall: &Stall| ((stall.from - start) / 4).min(MIN_LATE_OUTAGE);
+    match clipped
+        .clone()
+        .filter(|stall| stall.to - stall.from >= threshold(stall))
+        .max_by_key(|stall| stall.to - stall.from)
+    {
         Some(stall) => Impact::Outage(stall),
         // A few manual operations are not a load.
         None if during().nth(MIN_INTERVALS as usize - 1).is_none() => Impact::NotMeasured,
-        None => Impact::Below(resolution),
+        None => Impact::Below(clipped.map(|stall| threshold(&stall)).fold(resolution, u64::max)),
     }
 }
 
@@ -174,10 +181,6 @@ pub(crate) fn table(run: &Run<'_>, main: (Time, Time), metrics: &mut BTreeMap<Sm
 
 /// The fault's number and description. Unscheduled faults have only an internal number, above `u32::MAX`.
 fn label(fault: &FaultSpan) -> String {
-    let label =
-        u32::try_from(fault.fault).map_or_else(|_| fault.what.clone(), |number| format!("{number} {}", fault.what));
-    if label.chars().count() <= MAX_LABEL_CHARS {
-        return label;
-    }
-    label.chars().take(MAX_LABEL_CHARS - 1).chain(['…']).collect()
+    let number = u32::try_from(fault.fault).map_or(String::new(), |number| format!("{number} "));
+    format!("{number}{}", standard_description(&fault.what))
 }

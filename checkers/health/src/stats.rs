@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use duress_checker_api::{Checker, Class, Report, Run, Settings, Table, text};
+use duress_core::history::fault_names::standard_description;
 use duress_core::history::{EventKind, Host, Operation, Outcome, Phase, Time};
 use smol_str::{SmolStr, format_smolstr};
 
@@ -439,7 +440,9 @@ fn recoveries(run: &Run<'_>) -> Vec<Recovery> {
     let mut found: Vec<Recovery> = run
         .faults
         .iter()
-        .filter_map(|fault| Some(recovery(format!("the end of {}", fault.what), fault.end?, false)))
+        .filter_map(|fault| {
+            Some(recovery(format!("the end of {}", standard_description(&fault.what)), fault.end?, false))
+        })
         .collect();
     if let Some(at) = run.phase_start(Phase::Recovery) {
         found.push(recovery("healing all faults".into(), at, true));

@@ -45,6 +45,8 @@ pub(crate) struct StepGenerator {
     /// The workload, without a rate limit.
     workload: Box<dyn Generator>,
     periods: Vec<LoadPeriod>,
+    /// The end of the main phase.
+    end: Duration,
     /// The latest invocation of each workload slot. The slot after these invokes the scripted operations.
     invoked: Vec<Option<Duration>>,
     /// The remaining scripted operations, with their times and routes.
@@ -66,6 +68,7 @@ impl StepGenerator {
         StepGenerator {
             workload,
             periods: load_periods(scenario),
+            end: scenario.time,
             invoked: vec![None; scenario.workload.concurrency().into()],
             script: script.collect(),
             route: (0, 0),
@@ -107,7 +110,10 @@ impl Generator for StepGenerator {
             return self.next_scripted(now);
         }
         let current = self.periods.partition_point(|period| period.end <= now);
-        let Some(period) = self.periods.get(current) else { return Next::Done };
+        let Some(period) = self.periods.get(current) else {
+            // The simulator would end the run, and heal its faults early, once all slots are done.
+            return if now < self.end { Next::Wait(self.end) } else { Next::Done };
+        };
         let due = self.due(slot.index, period);
         if due > now {
             return Next::Wait(due.min(period.end));

@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
+use duress_core::history::fault_names::standard_description;
 use duress_engine::Failure;
 use duress_fault::Kind;
 use duress_run::{FaultEvidence, RunStatus};
@@ -137,7 +138,7 @@ impl Screen {
                         0 => "no fault to heal".into(),
                         _ => reply
                             .iter()
-                            .map(|fault| format!("healed {}: {}", fault.number, fault.what))
+                            .map(|fault| format!("healed {}: {}", fault.number, standard_description(&fault.what)))
                             .collect::<Vec<_>>()
                             .join("; "),
                     }
@@ -229,7 +230,8 @@ impl Screen {
             frame.render_widget(line.block(Block::new().title(title)), area);
         }
 
-        let listed = status.faults.iter().map(|fault| format!("fault {}: {}", fault.number, fault.what));
+        let listed =
+            status.faults.iter().map(|fault| format!("fault {}: {}", fault.number, standard_description(&fault.what)));
         let listed: Vec<String> =
             if status.faults.is_empty() { vec!["no active faults".into()] } else { listed.collect() };
         frame.render_widget(Paragraph::new(listed.join("\n")), faults);

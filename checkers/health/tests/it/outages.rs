@@ -83,3 +83,9 @@ fn overlapping_faults_share_an_outage_from_their_own_starts() {
     assert_eq!(rows(&report)[0][2..], ["2.0 s (shared)", "2.0 s"]);
     assert_eq!(rows(&report)[1][2..], ["1.0 s (shared)", "1.0 s (after heal)"]);
 }
+
+#[test]
+fn a_late_latency_spike_is_no_failover() {
+    let load = [steady(0..3000, OK), (3000..3010, 10, 120, OK), steady(3130..5000, OK)];
+    check(&load, ["< 500 ms", "-"], [Some(0), Some(0)]);
+}

@@ -4,6 +4,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 use duress_core::history::Event;
+use duress_core::history::fault_names::standard_description;
 use duress_core::history::{EventKind, Phase, Stage, jsonl};
 use duress_engine::Failure;
 use duress_operate::tail::Tail;
@@ -52,7 +53,7 @@ fn describe(event: &EventKind) -> Option<String> {
     Some(match event {
         EventKind::Fault(fault) => {
             let word = if fault.stage == Stage::Start { "injected" } else { "healed" };
-            format!("fault {} {word}: {}", fault.fault, fault.what)
+            format!("fault {} {word}: {}", fault.fault, standard_description(&fault.what))
         }
         EventKind::Evidence(evidence) => {
             let word = if evidence.proven { "verified" } else { "NOT VERIFIED" };

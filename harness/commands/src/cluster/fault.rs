@@ -4,6 +4,7 @@ use std::process::ExitCode;
 
 use clap::builder::{PossibleValue, PossibleValuesParser};
 use clap::{Args, Subcommand};
+use duress_core::history::fault_names::standard_description;
 use duress_engine::{Failure, program, scenario};
 use duress_fault::Kind;
 use duress_operate::faults::{from_arguments, to_inline_yaml};
@@ -88,7 +89,7 @@ pub(crate) fn faults(command: &FaultSubcommand) -> Result<ExitCode, Failure> {
             let StatusReply { look: status, .. } = cluster_args.cluster()?.request(&ClusterRequest::Look)?;
             let print_text = || {
                 for fault in &status.faults {
-                    println!("{:>4}  {}", fault.number, fault.what);
+                    println!("{:>4}  {}", fault.number, standard_description(&fault.what));
                 }
                 if status.faults.is_empty() {
                     println!("no active faults");

@@ -137,7 +137,7 @@ pub(crate) fn run_daemon(args: &DaemonArgs) -> Result<ExitCode, Failure> {
 /// Runs the cluster until it is stopped, and prints its verdict.
 fn run_until_stopped(directory: &RunDir, name: &str, world: &str, mode: DaemonMode) -> Result<ExitCode, Failure> {
     let checked = daemon::run_cluster(engine(), directory, name, world, mode)?;
-    let facts = if console::options().verbose { checked.facts.clone() } else { checked.notable_facts() };
-    print!("{}", terminal::summary(&checked.results, &facts, None, console::options()));
+    let facts = if console::options().verbose { &checked.facts[..] } else { checked.notable_facts() };
+    print!("{}", terminal::summary(&checked.results, facts, None, console::options()));
     Ok(exit::code_for(daemon::shutdown_verdict(&checked.results)))
 }

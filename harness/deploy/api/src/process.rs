@@ -188,7 +188,7 @@ impl fmt::Display for ProcessState {
             ProcessState::Running => "running",
             ProcessState::Stopped => "stopped",
             ProcessState::Gone => "gone",
-            ProcessState::Unknown => "in a state that /proc won't tell",
+            ProcessState::Unknown => "in an unknown state",
         })
     }
 }

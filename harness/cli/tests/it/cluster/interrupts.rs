@@ -50,7 +50,7 @@ fn an_interrupted_run_is_unknown() {
         let (code, output, run) = stopped_by(out.path(), signals);
         assert_eq!(code, Some(2), "{signals:?}: {output}");
         // A second signal can interrupt the check, and then no verdict is printed.
-        let reported = output.contains("UNKNOWN") && output.contains("cut short");
+        let reported = output.contains("UNKNOWN") && output.contains("was interrupted");
         assert!((reported || signals.len() > 1) && !output.contains("VALID:"), "{signals:?}: {output}");
         // The stored run stays unknown under any checker.
         for more in [&[][..], &["--model", "register"]] {
@@ -82,7 +82,7 @@ fn a_closed_terminal_ends_a_run_like_ctrl_c() {
     reap(&mut terminal, Duration::from_secs(5));
     let results = || std::fs::read_to_string(run.join("results.json")).unwrap_or_default();
     let results = eventually(Duration::from_secs(40), results, |text| text.ends_with("}\n"));
-    assert!(results.contains("cut short"), "{results}");
+    assert!(results.contains("was interrupted"), "{results}");
     assert!(std::fs::read_to_string(run.join("run.json")).unwrap().contains("\"interrupted\": true"));
 }
 
@@ -120,5 +120,8 @@ fn a_run_finishes_when_its_output_fails() {
     let mut output = String::new();
     std::io::Read::read_to_string(&mut child.0.stderr.take().unwrap(), &mut output).unwrap();
     assert_eq!(status.code(), Some(254), "{output}");
-    assert!(output.contains("standard output can't be written") && output.contains("all of it is in"), "{output}");
+    assert!(
+        output.contains("cannot write to standard output") && output.contains("the results are stored in"),
+        "{output}"
+    );
 }

@@ -297,7 +297,7 @@ fn top_shows_the_cluster_and_handles_keys() {
     shows("no active faults");
     tmux(&["send-keys", "Down", "c"]);
     shows("verified");
-    shows("fault 1: crash: n2");
+    shows("fault 1: kill: n2");
     tmux(&["send-keys", "f"]);
     shows("Enter: inject");
     tmux(&["resize-window", "-x", "120", "-y", "40"]);

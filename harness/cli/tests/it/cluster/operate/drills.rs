@@ -91,7 +91,7 @@ fn reading_a_deleted_value_is_a_violation() {
     let operator = Operator::new();
     for (quorum, verdict) in [(1, "invalid"), (2, "valid")] {
         let scenario = format!(
-            "target: {{kind: quorum, nodes: 3, read_quorum: {quorum}, write_quorum: 2}}\nduration: 8s\n\
+            "target: {{kind: quorum, nodes: 3, read_quorum: {quorum}, write_quorum: {quorum}}}\nduration: 8s\n\
              faults: [{{at: 1s, duration: 6s, partition: {{links: [[n3, n1], [n3, n2]]}}}}]\n\
              steps: [{{at: 0s, load: stop}}, {{at: 0s, put: x, value: 1}}, {{at: 2s, delete: x}}, \
              {{at: 4s, get: x, node: n3}}]"
