@@ -12,6 +12,7 @@ use duress_core::history::{Event, EventKind, Outcome, jsonl};
 use duress_core::seed::Seed;
 use duress_deploy_api::Backend;
 use duress_engine::{Engine, Failure, RunDir, files, real};
+use duress_fault::standard_description;
 use duress_health::crashes::UnexpectedExits;
 use duress_run::RealRunSummary;
 use duress_scenario::{Override, Scenario};
@@ -161,8 +162,11 @@ fn seconds(time: std::time::Duration) -> String {
 fn starts(trial: &TrialRun) -> Check {
     let result = match (&trial.failed, &trial.ended) {
         (None, Some(ended)) => Ok(format!(
-            "{} nodes ready after {}, first response after {}",
-            trial.scenario.target.nodes(),
+            "{} ready after {}, first response after {}",
+            match trial.scenario.target.nodes() {
+                1 => "1 node".into(),
+                count => format!("{count} nodes"),
+            },
             seconds(ended.deployed),
             seconds(ended.serving)
         )),
@@ -171,10 +175,7 @@ fn starts(trial: &TrialRun) -> Check {
             let logs = trial.directory.path().display();
             let nodes = std::fs::read_dir(trial.directory.path().join("nodes")).into_iter().flatten();
             let advice = match nodes.flatten().any(|node| node.path().join("log").exists()) {
-                true => format!(
-                    "Check that each node listens on its own address, not only on 127.0.0.1. The logs are under \
-                     nodes/ and clients/ in {logs}"
-                ),
+                true => format!("The cause is printed on standard error. The node and client logs are in {logs}"),
                 false => format!("No node was started. The logs are in {logs}"),
             };
             Err(Diagnosis::new(reason, advice))
@@ -296,14 +297,13 @@ fn fault_checks(trial: &TrialRun, kinds: &[KindNames]) -> Vec<Check> {
             )),
             Some(span) => match span.evidence.iter().find(|evidence| !evidence.proven) {
                 Some(unverified) => Err(Diagnosis::new(
-                    format!("{}: {}", span.what, unverified.what),
+                    format!("{}: {}", standard_description(&span.what), unverified.what),
                     "An unverified fault makes the verdict `unknown`. docs/faults lists each fault's requirements",
                 )),
-                None if span.evidence.is_empty() => Err(Diagnosis::new(&span.what, "No evidence was recorded")),
-                None => {
-                    let seen = &span.evidence[0].what;
-                    Ok(format!("{}: {}", span.what, seen.strip_prefix("before: as it should be; ").unwrap_or(seen)))
+                None if span.evidence.is_empty() => {
+                    Err(Diagnosis::new(standard_description(&span.what), "No evidence was recorded"))
                 }
+                None => Ok(format!("{}: {}", standard_description(&span.what), span.evidence[0].what)),
             },
         };
         Check::required(&format!("fault `{}`", kind.standard), "this scenario", result)

@@ -18,7 +18,7 @@ fn reports_checks_as_text_and_json() {
     let checks = found["checks"].as_array().unwrap();
     for what in ["namespaces", "PACKET_VNET_HDR", "veth", "FUSE", "clock patching", "tshark"] {
         let about = |check: &&serde_json::Value| check["name"].as_str().unwrap().contains(what);
-        assert!(found["ok"] == false || checks.iter().any(|check| about(&check)), "nothing on {what} in {found}");
+        assert!(found["ok"] == false || checks.iter().any(|check| about(&check)), "no check of {what} in {found}");
     }
     for check in checks.iter().filter(|check| check["state"] != "ok") {
         assert!(
@@ -32,7 +32,7 @@ fn reports_checks_as_text_and_json() {
     assert_eq!(text.lines().filter(|line| !line.starts_with(' ')).count(), checks.len(), "{text}");
     assert_eq!(std::fs::read_dir(directory.path().join("duress")).map(Iterator::count).unwrap_or(0), 0);
     let files: Vec<_> = std::fs::read_dir(directory.path()).unwrap().map(|entry| entry.unwrap().file_name()).collect();
-    assert!(files.iter().all(|name| name == "duress"), "something is left: {files:?}");
+    assert!(files.iter().all(|name| name == "duress"), "leftover files: {files:?}");
 }
 
 #[requires("userns")]
@@ -54,6 +54,6 @@ fn detects_a_missing_requirement() {
     let output = command.output().unwrap();
     let text = String::from_utf8_lossy(&output.stdout);
     assert_eq!(output.status.code(), Some(254), "{text}");
-    assert!(text.contains("LACKING  open files: at most 100") && text.contains("ulimit -n 1024"), "{text}");
-    assert!(String::from_utf8_lossy(&output.stderr).contains("one thing is lacking"), "{output:?}");
+    assert!(text.contains("FAILED   open files: the limit is 100") && text.contains("ulimit -n 1024"), "{text}");
+    assert!(String::from_utf8_lossy(&output.stderr).contains("1 check failed"), "{output:?}");
 }

@@ -114,7 +114,7 @@ fn inapplicable_options_and_unreadable_files_are_usage_errors() {
         ("other.ini", "[section]\nkey = 1\n"),
     ]);
     for (arguments, expected) in [
-        ("redis.conf --set a=1 --out runs --time 1s", "--set, --out, --time cannot be used"),
+        ("redis.conf --set a=1 --out runs --time 1s", "--set, --runs-dir, --time-limit cannot be used"),
         ("redis.conf --matrix a=1..2", "--matrix cannot be used"),
         ("scenario.yaml --guarantee durability", "need a configuration file"),
         ("--product redis", "need a configuration file"),

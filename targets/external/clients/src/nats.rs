@@ -404,7 +404,7 @@ mod tests {
         let op = Op::on(Function::Write, "k", 1);
         assert_eq!(command("put {key} {value}", &op).unwrap(), ["put", "k", "1"]);
         for wrong in ["get", "put {key}", "delete {key}", "get a.b", "messages *"] {
-            assert!(command(wrong, &op).unwrap_err().contains("none of"), "{wrong}");
+            assert!(command(wrong, &op).unwrap_err().starts_with("expected `get "), "{wrong}");
         }
     }
 }

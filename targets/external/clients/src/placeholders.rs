@@ -200,7 +200,9 @@ mod tests {
         ] {
             assert_eq!(filled(text).as_deref(), Ok(expected), "{text}");
         }
-        for (text, part) in [("{nmae}", "no placeholder `{nmae}`"), ("{name", "no closing brace"), ("{n4}", "{n4}")] {
+        for (text, part) in
+            [("{nmae}", "unknown placeholder `{nmae}`"), ("{name", "no closing brace"), ("{n4}", "{n4}")]
+        {
             assert!(filled(text).unwrap_err().contains(part), "{text}");
         }
     }

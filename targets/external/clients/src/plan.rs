@@ -61,6 +61,7 @@ const OPERATIONS: &[&str] = &[
     "list",
     "echo",
     "propose",
+    "delete",
 ];
 
 /// The templates that delimit a transaction.

@@ -119,7 +119,7 @@ mod tests {
         ] {
             assert_eq!(render(template, &op, &verbatim).as_deref(), Ok(expected));
         }
-        assert!(render("{vlaue}", &write, &verbatim).unwrap_err().contains("no placeholder `{vlaue}`"));
+        assert!(render("{vlaue}", &write, &verbatim).unwrap_err().contains("unknown placeholder `{vlaue}`"));
         assert_eq!(render_words("SET {key} {value}", &write, &verbatim).unwrap(), ["SET", "it's", "a b"]);
     }
 }

@@ -300,7 +300,7 @@ mod tests {
         let op = Op::on(Function::Write, "k", 1);
         assert_eq!(command("set /a/{key} {value}", &op).unwrap(), ["set", "/a/k", "1"]);
         for wrong in ["get", "get {key}", "delete /{key}", "set /{key}"] {
-            assert!(command(wrong, &op).unwrap_err().contains("none of"), "{wrong}");
+            assert!(command(wrong, &op).unwrap_err().starts_with("expected `get "), "{wrong}");
         }
     }
 }

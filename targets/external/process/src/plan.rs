@@ -178,7 +178,10 @@ fn sidecars(placeholders: &NodePlaceholders<'_>, options: &Opts) -> SettingResul
             let problem = OptionError::at(path, format!("{name:?} is not a valid sidecar name"));
             return Err(problem.suggest("use letters, digits, `-`, `_` and `.`; `attendant` is reserved"));
         }
-        let command = expand_list(placeholders, program, "command", &format!("{path}.command"))?;
+        let command = expand_list(placeholders, program, "command", &format!("{path}.command")).map_err(|error| {
+            // The error is located by the released name, but its message uses the documented one.
+            OptionError { message: error.message.replacen("target.beside.", "target.sidecars.", 1), ..error }
+        })?;
         if command.is_empty() {
             return Err(OptionError::at(path, format!("the sidecar {name} has no command")).suggest("set `command`"));
         }

@@ -35,7 +35,7 @@ fn scenario(folder: &Path, node: &str, more: &str) -> PathBuf {
 
 /// Returns the run's exit code and output.
 fn run(scenario: &Path, out: &Path) -> (Option<i32>, String) {
-    let args = ["run", scenario.to_str().unwrap(), "--seed", "1", "--out", out.to_str().unwrap()];
+    let args = ["run", "-v", scenario.to_str().unwrap(), "--seed", "1", "--out", out.to_str().unwrap()];
     let output = finish(duress(&args));
     let text = printed(&output);
     (output.status.code(), text)
@@ -43,7 +43,7 @@ fn run(scenario: &Path, out: &Path) -> (Option<i32>, String) {
 
 #[requires("userns")]
 #[test]
-fn a_node_that_ends_by_itself_is_a_finding_unless_that_is_expected() {
+fn a_node_exit_is_a_violation_unless_expected() {
     let _machine = share_machine();
     let folder = tempfile::tempdir().unwrap();
     // The second node dies of a signal when it has run for a while, once.
@@ -51,15 +51,15 @@ fn a_node_that_ends_by_itself_is_a_finding_unless_that_is_expected() {
     let (code, output) = run(&scenario(folder.path(), node, ""), folder.path());
     assert_eq!(code, Some(1), "{output}");
     assert_verdict(&stored_results(&folder.path().join("shell/latest")), "node-ends", "invalid");
-    assert!(output.contains("n2 ended: signal: 11 (SIGSEGV)"), "{output}");
-    let (code, output) = run(&scenario(folder.path(), node, "  ends: expected\n"), folder.path());
+    assert!(output.contains("n2 unexpectedly exited: signal: 11 (SIGSEGV)"), "{output}");
+    let (code, output) = run(&scenario(folder.path(), node, "  on_exit: expected\n"), folder.path());
     assert_eq!(code, Some(0), "{output}");
 }
 
 /// Nodes in a non-serving group have their own names, and faults can select them.
 #[requires("userns")]
 #[test]
-fn further_nodes_have_groups() {
+fn faults_can_select_a_group() {
     let _machine = share_machine();
     let folder = tempfile::tempdir().unwrap();
     let store =
@@ -67,16 +67,16 @@ fn further_nodes_have_groups() {
     let path = scenario(folder.path(), "echo behind me are {store/ /{name}}; exec sleep 1000", store);
     let out = folder.path().to_str().unwrap();
     let crash = "faults=[{at: 500ms, lasts: 500ms, crash: store}]";
-    let args = ["run", path.to_str().unwrap(), "--seed", "1", "--out", out, "--set", crash];
+    let args = ["run", "-v", path.to_str().unwrap(), "--seed", "1", "--out", out, "--set", crash];
     let output = finish(duress(&args));
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
     assert_eq!(output.status.code(), Some(0), "{text}{}", String::from_utf8_lossy(&output.stderr));
-    assert!(text.contains("1 fault proven and healed"), "{text}");
+    assert!(text.contains("1 fault verified and healed"), "{text}");
     let log =
         |node: &str| std::fs::read_to_string(folder.path().join("shell/latest/nodes").join(node).join("log")).unwrap();
     assert_eq!(log("n2"), "behind me are store1 store2\n");
-    let lives = log("store2").lines().filter(|line| line.starts_with("I am store2, 2 of 10.")).count();
-    assert_eq!(lives, 2, "{}", log("store2"));
+    let starts = log("store2").lines().filter(|line| line.starts_with("I am store2, 2 of 10.")).count();
+    assert_eq!(starts, 2, "{}", log("store2"));
 }
 
 /// A node that receives the stop signal has time to shut down.
@@ -92,7 +92,7 @@ fn nodes_are_stopped_gracefully_before_being_killed() {
     let path = scenario(folder.path(), node, more);
     let faults = "faults=[{at: 500ms, lasts: 300ms, shutdown: [n1, deaf1]}]";
     let args =
-        ["run", path.to_str().unwrap(), "--seed", "1", "--out", folder.path().to_str().unwrap(), "--set", faults];
+        ["run", "-v", path.to_str().unwrap(), "--seed", "1", "--out", folder.path().to_str().unwrap(), "--set", faults];
     let output = finish(duress(&args));
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
     assert_eq!(output.status.code(), Some(0), "{text}{}", String::from_utf8_lossy(&output.stderr));
@@ -100,18 +100,18 @@ fn nodes_are_stopped_gracefully_before_being_killed() {
     assert_eq!(std::fs::read_to_string(run.join("nodes/n1/log")).unwrap(), "n1 says goodbye\n");
     let history = std::fs::read_to_string(run.join("history.jsonl")).unwrap();
     let evidence = history.lines().find(|line| line.contains("\"evidence\"")).unwrap();
-    assert!(evidence.contains("after it was asked to (exit status: 0)"), "{evidence}");
-    assert!(evidence.contains("deaf1 didn't end within 300ms and was killed"), "{evidence}");
+    assert!(evidence.contains("after the stop signal (exit status: 0)"), "{evidence}");
+    assert!(evidence.contains("deaf1 did not exit within 300ms and was killed"), "{evidence}");
 }
 
 #[requires("userns")]
 #[test]
-fn a_node_that_does_not_come_up_says_why() {
+fn a_startup_failure_shows_the_node_log() {
     let _machine = share_machine();
     let folder = tempfile::tempdir().unwrap();
     let more = "  ready: {log: ready, within: 3s}\n";
     for (node, tokens) in [
-        ("echo no such option: --prot; exit 2", ["ended before it was ready", "no such option: --prot"]),
+        ("echo no such option: --prot; exit 2", ["exited before it was ready", "no such option: --prot"]),
         ("echo waiting for a quorum; exec sleep 1000", ["was not ready within 3 s", "waiting for a quorum"]),
     ] {
         let (code, output) = run(&scenario(folder.path(), node, more), folder.path());
@@ -129,11 +129,37 @@ fn rejects_invalid_options_and_simulation() {
     let output = finish(duress(&["schedule", path.to_str().unwrap()]));
     let tokens = String::from_utf8_lossy(&output.stderr).into_owned();
     assert_eq!(output.status.code(), Some(255), "{tokens}");
-    assert!(tokens.contains("shell.yaml:7") && tokens.contains("no placeholder `{nodse}`"), "{tokens}");
+    assert!(tokens.contains("shell.yaml:7") && tokens.contains("unknown placeholder `{nodse}`"), "{tokens}");
+    let text = printed(&finish(duress(&["schedule", KV, "--set", "target.sidecars.a.command=['{typo}']"])));
+    assert!(text.contains("target.sidecars.a.command.0: unknown placeholder"), "{text}");
     for command in [&["hunt", KV][..], &["run", KV, "--world", "sim"]] {
         let output = finish(duress(command));
         let tokens = String::from_utf8_lossy(&output.stderr).into_owned();
         assert_eq!(output.status.code(), Some(255), "{tokens}");
         assert!(tokens.contains("real programs") && tokens.contains("duress run"), "{tokens}");
     }
+}
+
+#[requires("userns")]
+#[test]
+fn doctor_accepts_and_prints_the_standard_spellings() {
+    let _machine = share_machine();
+    let folder = tempfile::tempdir().unwrap();
+    let more = "  guarantees: durable writes
+  sidecars: {agent: {command: [echo, started]}}
+  setup: [{run: [sh, -c, 'echo x >>{here}/setups'], every_start: true}]
+  role: {command: [echo, '{name}'], leader_roles: [n1]}
+";
+    let path = scenario(folder.path(), "exec sleep 1000", more);
+    let faults = "faults=[{at: 500ms, duration: 500ms, kill: leader}]";
+    let mut command = duress(&["doctor", path.to_str().unwrap(), "--set", "target.nodes=1", "--set", faults]);
+    command.current_dir(folder.path());
+    let output = finish(command);
+    let text = printed(&output);
+    assert_eq!(output.status.code(), Some(0), "{text}");
+    assert!(text.contains("leader detection: n1") && text.contains("fault `kill`: kill: n1"), "{text}");
+    let read = |name: &str| std::fs::read_to_string(folder.path().join(name)).unwrap();
+    assert!(read("duress-runs/shell-doctor/latest/nodes/n1/agent.log").contains("started"));
+    assert!(read("duress-runs/shell-doctor/latest/scenario.yaml").contains("durable writes"));
+    assert!(read("setups").lines().count() >= 3, "setup runs in both trials and after the restart");
 }

@@ -107,7 +107,7 @@ fn maelstrom_s_command_line_works_for_all_its_workloads() {
         let nodes = if alone == ["hasty"] { "12" } else { "3" };
         let args = ["maelstrom", "test", "-w", workload, "--bin", "python3", "--node-count", nodes, "--out", out];
         let mut command = duress(&args);
-        command.args(["--time-limit", "2", "--rate", "60", "--final-wait", "1"]);
+        command.args(["--time-limit", "2", "--rate", "60", "--final-wait", "1", "--verbose"]);
         // Nodes run in directories of their own.
         command.arg("--").arg(root().join("examples/maelstrom").join(node)).arg(workload).args(alone);
         finish(command)

@@ -107,7 +107,7 @@ fn a_missing_sidecar_stops_the_run() {
 #[requires("userns", "redis-server")]
 #[test]
 fn a_sidecar_that_crashes_is_a_finding_and_doctor_sees_it() {
-    let crash = r#"target.beside.dies.command=[sh, -c, 'until [ "$(redis-cli -h {address} exists r0)" = 1 ];
+    let crash = r#"target.sidecars.dies.command=[sh, -c, 'until [ "$(redis-cli -h {address} exists r0)" = 1 ];
         do sleep 0.02; done; kill -SEGV $$']"#;
     let run = on_redis("run", &[crash, "time=2s"]);
     run.assert_verdict("node-ends", Verdict::Invalid);
@@ -121,7 +121,7 @@ fn a_sidecar_that_crashes_is_a_finding_and_doctor_sees_it() {
 #[test]
 fn a_sidecar_that_a_fault_kills_is_no_finding() {
     let faults = "faults=[{at: 100ms, lasts: 100ms, crash: n1}]";
-    let run = on_redis("run", &["target.beside.idle.command=[sleep, '1000']", faults]);
+    let run = on_redis("run", &["target.sidecars.idle.command=[sleep, '1000']", faults]);
     run.assert_verdict("node-ends", Verdict::Valid);
 }
 
