@@ -58,7 +58,7 @@ pub(crate) fn classify(args: &ClassifyArgs) -> Result<ExitCode, Failure> {
         console::json(Some(&scenario), &result);
         return Ok(ExitCode::SUCCESS);
     }
-    println!("{}: {class}\n", scenario::describe_with(&scenario, "partitions, then slow links"));
+    println!("{}\n\nPACELC class: {class}\n", scenario::describe_with(&scenario, "partitions, then slow links"));
     let preserved = match (available, slow_link_violations > 0) {
         (true, _) => "availability",
         (false, false) => "consistency",

@@ -56,6 +56,9 @@ pub(crate) fn compare(args: &CompareArgs) -> Result<ExitCode, Failure> {
         for (name, scenario) in [("A", &one), ("B", &other)] {
             println!("{name}  {}\n   Guarantees: {}", scenario::describe(scenario), scenario.target.facts().promises);
         }
+        if !args.with.is_empty() {
+            println!("   Overrides: {}", args.with.join(", "));
+        }
     }
     let Comparison { metrics, violations: [a, b] } = compare_with_progress(&one, &other, args);
     let mut builder = Builder::default();

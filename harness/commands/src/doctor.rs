@@ -79,6 +79,9 @@ pub(crate) fn doctor(args: &DoctorArgs) -> Result<ExitCode, Failure> {
     } else {
         print!("{}", plain(&checks));
     }
+    if missing == 0 && !args.json {
+        println!("\nAll required checks passed.");
+    }
     match missing {
         0 => Ok(ExitCode::SUCCESS),
         1 => Err(Failure::Infrastructure(format!("{headline}: 1 check failed"))),

@@ -219,7 +219,7 @@ fn usage_errors_are_255_and_say_what_to_do() {
         (&["run", "--target", "pacsos"], "paxos"),
         (&["run", "--set", "target.raeds=local"], "reads"),
         (&["run", "--target", "primary-backup", "--set", "target.fallover=vote"], "failover"),
-        (&["run", "--set", "nonsense"], "key=value"),
+        (&["run", "--set", "nonsense"], "KEY=VALUE"),
         (&["run", "no-such-file.yaml"], "no-such-file.yaml"),
         (&["run", "--faults", "gravity"], "gravity"),
         (&["check", "no-such-directory"], "no-such-directory"),

@@ -124,7 +124,7 @@ pub(crate) fn validate(args: &ValidateArgs) -> Result<ExitCode, Failure> {
         assess(&scenario, &workloads(args, &scenario), &args.promise, &args.needs, &trials, &show)?;
     if !args.scenario_args.json {
         if let Some(model_summary) = &model_summary {
-            println!("Model check of a small cluster:\n  {model_summary}\n");
+            println!("Model check of a small cluster:\n  {}\n", model_summary.replace('\n', "\n  "));
         }
         if !levels.is_empty() {
             let levels: String = levels.iter().map(level_text).collect();

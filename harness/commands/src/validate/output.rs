@@ -92,6 +92,15 @@ fn result_label(passed: Option<bool>) -> &'static str {
     passed.map_or("unknown", |passed| if passed { "passed" } else { "FAILED" })
 }
 
+/// Maximum number of counterexample steps without `--verbose`. The last steps contain the violation.
+const MAX_STEPS: usize = 12;
+
+fn steps_text(steps: &[String], verbose: bool) -> String {
+    let omitted = if verbose { 0 } else { steps.len().saturating_sub(MAX_STEPS) };
+    let note = (omitted > 0).then(|| format!("(last {MAX_STEPS} of {} steps; -v shows all)", steps.len()));
+    note.iter().chain(&steps[omitted..]).map(|line| format!("    {line}\n")).collect()
+}
+
 pub(super) fn trial_text(trial: &Trial) -> String {
     let mut text = String::new();
     for PropertyResult { name, held, summary } in trial.properties() {
@@ -105,7 +114,7 @@ pub(super) fn trial_text(trial: &Trial) -> String {
         let title = if is_liveness { "liveness" } else { &name };
         text.push_str(&format!("  {:<7}  {title:<16}  {summary}\n", result_label(held)));
         for violation in trial.findings.iter().filter(|violation| violation.property.name() == name) {
-            violation.counterexample().iter().for_each(|line| text.push_str(&format!("    {line}\n")));
+            text += &steps_text(&violation.counterexample(), console::options().verbose);
             text.push_str(&format!("    Replay: {}\n", violation.replay(engine())));
         }
     }
@@ -133,4 +142,18 @@ pub(super) fn level_text(level: &LevelMeasurement) -> String {
 
 pub(super) fn level_json(level: &LevelMeasurement) -> json::LevelRow {
     json::LevelRow { level: level.level.to_string(), kept: level.met, words: level.summary.to_string() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn long_counterexamples_are_shortened_unless_verbose() {
+        let steps: Vec<String> = (1..=30).map(|step| step.to_string()).collect();
+        let short = steps_text(&steps, false);
+        assert!(short.starts_with("    (last 12 of 30 steps; -v shows all)\n    19\n") && short.ends_with("30\n"));
+        assert_eq!(steps_text(&steps, true).lines().count(), 30);
+        assert_eq!(steps_text(&steps[..2], false), "    1\n    2\n");
+    }
 }

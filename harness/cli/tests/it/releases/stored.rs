@@ -67,7 +67,9 @@ fn scenarios_are_accepted_including_those_of_runs() {
         }
         let again = sample.expect(1, &format!("run {SIMULATED}/scenario.yaml --world sim --json")).json();
         let old = sample.json(&format!("{SIMULATED}/results.json"));
-        assert_eq!(report(&again["results"], "linearizable")["summary"], report(&old, "linearizable")["summary"]);
+        // The same violation, in the current wording.
+        let expected = report(&old, "linearizable")["summary"].as_str().unwrap().replace("had been", "was");
+        assert_eq!(report(&again["results"], "linearizable")["summary"], expected);
     }
 }
 
@@ -90,7 +92,10 @@ fn a_recorded_drill_has_its_faults() {
 fn a_conformance_script_plays() {
     let sample = Sample::of("4c1c63d");
     let played = sample.expect(1, "conform scenarios/primary-backup-async-loses.script --world sim --json").json();
-    assert_eq!(played["scripts"][0]["wrong"], json!(["sim: invalid is linearizable, split-brain, not linearizable"]));
+    assert_eq!(
+        played["scripts"][0]["wrong"],
+        json!(["sim: failed checkers: linearizable, split-brain; expected: linearizable"])
+    );
 }
 
 #[test]
