@@ -8,7 +8,7 @@ use duress_checker_api::{Run, Verdict, check_all, text};
 use duress_core::plugin::TargetFacts;
 use duress_engine::simulation::simulator;
 use duress_engine::{Engine, RunDir, RunResults, assemble, hunt, node_logs, program, scenario};
-use duress_fault::{Kind, standard_description};
+use duress_fault::Kind;
 use duress_report::html::{Finding, HtmlReport, counterexample_diagrams};
 use duress_report::text::shell_path;
 use duress_report::{logs, terminal};
@@ -43,8 +43,7 @@ pub fn render_report(
     rerun_command: String,
     diagram: String,
 ) -> String {
-    let Some(mut run) = checked.run() else { return String::new() };
-    standardize_faults(&mut run);
+    let Some(run) = checked.run() else { return String::new() };
     let reports = &checked.results.reports;
     let facts = scenario.target.facts();
     let stored = shell_path(&directory.scenario());
@@ -113,11 +112,6 @@ fn store_html(engine: &Engine, html: &str, directory: &RunDir) {
     }
 }
 
-/// Rewrites fault descriptions for display. Histories store the released spellings.
-fn standardize_faults(run: &mut Run<'_>) {
-    run.faults.iter_mut().for_each(|fault| fault.what = standard_description(&fault.what));
-}
-
 /// Describes a long-running cluster from its history. Its scenario has no faults, and only a maximum duration.
 fn describe_drill(scenario: &Scenario, run: &Run<'_>) -> String {
     let injected: Vec<_> = run.faults.iter().filter(|fault| fault.start.is_some()).collect();
@@ -133,10 +127,9 @@ fn describe_drill(scenario: &Scenario, run: &Run<'_>) -> String {
 
 /// The diagrams of a finding. A hunt keeps only the text of a violation, so the shrunk history is checked again.
 fn finding_diagrams(engine: &Engine, finding: &hunt::Finding) -> String {
-    let Ok(mut run) = Run::new(&finding.shrunk.run.events, false) else { return String::new() };
+    let Ok(run) = Run::new(&finding.shrunk.run.events, false) else { return String::new() };
     let checkers = simulator(engine).checkers(&finding.shrunk.case.scenario);
     let mut reports = check_all(&run, &checkers, &duress_hunt::BUDGET.into()).reports.into_iter();
     let report = reports.find(|report| report.summary == finding.shrunk.violation.summary);
-    standardize_faults(&mut run);
     counterexample_diagrams(&report.unwrap_or_else(|| finding.report(Some(&run))), &run)
 }

@@ -70,7 +70,9 @@ fn trends<'a>(store: &RunStore, runs: &'a [StoredRun]) -> Vec<Trend<'a>> {
     const ALL: &str = "(all)";
     let details: Vec<Details> = runs.par_iter().map(|run| Details::read(store, run)).collect();
     let mut checkers: BTreeSet<&str> = details.iter().flat_map(|run| &run.checks).map(|check| &*check.name).collect();
-    if checkers.is_empty() {
+    let fails_as_a_whole =
+        |(run, details): (&StoredRun, &Details)| run.verdict == Some(Verdict::Invalid) && details.checks.is_empty();
+    if checkers.is_empty() || runs.iter().zip(&details).any(fails_as_a_whole) {
         checkers.insert(ALL);
     }
     let trend = |checker: &str| {

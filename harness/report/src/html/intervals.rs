@@ -1,6 +1,6 @@
 //! Draws the intervals during which a lock or leadership was held, as SVG.
 
-use duress_checker_api::Bar;
+use duress_checker_api::{Bar, text};
 use duress_core::history::Time;
 use maud::{Markup, html};
 
@@ -21,9 +21,9 @@ pub(super) fn bars(bars: &[Bar]) -> Markup {
         @if let [first, second] = bars {
             @let (start, end) = (first.from.max(second.from), first.to.min(second.to));
             @if start < end {
-                @let ms = (end.0 - start.0) as f64 / 1e6;
+                @let length = text::span(text::between(start, end));
                 rect.overlap x=(x(start)) y="0" width=((x(end) - x(start)).max(2)) height=(height) {}
-                text.bad x=(x(start).min(WIDTH - 100)) y=(height - 6) { (format_args!("overlap: {ms:.3} ms from {start}")) }
+                text.bad x=(x(start).min(WIDTH - 100)) y=(height - 6) { (format_args!("overlap: {length} from {start}")) }
             }
         }
         @for (lane, span) in bars.iter().enumerate() {
@@ -37,7 +37,7 @@ pub(super) fn bars(bars: &[Bar]) -> Markup {
 
 fn frame(width: usize, height: usize, content: &Markup) -> Markup {
     html! {
-        div.picture {
+        figure.picture {
             svg width=(width) height=(height) viewBox={ "0 0 " (width) " " (height) } role="img" { (content) }
         }
     }
@@ -53,7 +53,8 @@ fn label(lane: usize, width: usize, name: &str) -> Markup {
 
 fn bar(lane: usize, (x, length): (usize, usize), caption: &str, tooltip: &str) -> Markup {
     let y = lane * LANE + 8;
-    let caption: String = caption.chars().take(length / 7).collect();
+    let ellipsis = caption.chars().nth(length / 7).map(|_| '…');
+    let caption: String = caption.chars().take(length / 7).chain(ellipsis).collect();
     html! {
         g.bar.ok {
             title { (tooltip) }

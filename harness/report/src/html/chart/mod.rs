@@ -12,6 +12,7 @@ pub(super) mod source;
 use std::collections::BTreeMap;
 
 use duress_checker_api::{Bar, FaultSpan, Report, Run, Verdict};
+use duress_core::history::fault_names::standard_description;
 use duress_core::history::{EventKind, Host, Operation, Outcome, Stage, Time, Value};
 use serde::Serialize;
 
@@ -287,7 +288,7 @@ fn aggregated(
 fn band(fault: &FaultSpan) -> Option<Band> {
     Some(Band {
         kind: fault.kind.to_string(),
-        what: fault.what.clone(),
+        what: standard_description(&fault.what),
         from: micros(fault.start?),
         to: fault.end.map(micros),
         verified: !fault.evidence.is_empty() && fault.evidence.iter().all(|evidence| evidence.proven),
@@ -406,7 +407,7 @@ fn anomalies(
     }
     for fault in run.faults.iter().filter(|fault| fault.evidence.iter().any(|evidence| !evidence.proven)) {
         let (Some(from), end) = (fault.start, fault.end.unwrap_or(run.end)) else { continue };
-        let what = format!("Unverified fault: {}", fault.what);
+        let what = format!("Unverified fault: {}", standard_description(&fault.what));
         found.push(Anomaly { from: micros(from), to: micros(end), what, operations: Vec::new(), impossible: None });
     }
     found.truncate(MAX_ANOMALIES);

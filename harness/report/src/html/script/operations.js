@@ -30,7 +30,7 @@ const laneLabels = () => {
 };
 
 const operationTrack = () => {
-  const lane = Math.max(3, Math.min(18, Math.floor(560 / data.lanes.length)));
+  const lane = Math.max(3, Math.min(18, Math.floor(760 / data.lanes.length)));
   const rect = (i, top) => {
     const from = x(ops.start[i]);
     const to = ops.latency[i] < 0 ? width : x(ops.start[i] + ops.latency[i]);
@@ -44,9 +44,9 @@ const operationTrack = () => {
     // Solid for ok, hollow for fail, tinted and dashed for info: distinct without colours.
     if (ops.outcome[i] === 0 || barWidth < 4 || barHeight < 5) context.fillRect(px, py, barWidth, barHeight);
     else outlinedBox(px, py, barWidth, barHeight, ops.outcome[i] === 2);
-    if (barWidth > 34 && barHeight > 10) {
+    if (barWidth > 34 && barHeight >= 12) {
       const start = Math.max(px, left) + 3;
-      text(ops.label[i], start, py + barHeight - 4, ops.outcome[i] === 0 ? colours.paper : colours.ink, px + barWidth - start - 3);
+      text(ops.label[i], start, py + barHeight / 2 + 4, ops.outcome[i] === 0 ? colours.paper : colours.ink, px + barWidth - start - 3);
     }
   };
   const marked = (i, top, colour) => {

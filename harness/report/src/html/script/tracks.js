@@ -72,7 +72,8 @@ const linkTrack = () => ({
 const roleTrack = () => {
   const nodes = Object.entries(data.roles);
   return {
-    name: 'Leaders, as reported by each node', height: nodes.length * 18, labels: nodes.map(([node]) => node),
+    legend: [{ label: 'acts as leader', colour: 'lead', shape: 'box' }, { label: 'other role', colour: 'line' }],
+    name: 'Node roles', height: nodes.length * 18, labels: nodes.map(([node]) => node),
     draw(top) {
       nodes.forEach(([, spans], row) => {
         for (const item of spans) {
