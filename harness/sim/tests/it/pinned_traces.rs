@@ -20,19 +20,19 @@ const SEEDS: u64 = 10;
 type Case = (&'static str, fn(&mut SimPlan), u64);
 
 const CASES: &[Case] = &[
-    ("default", |_| {}, 0xb202ab90c9a4ea18),
-    ("quorum first", |plan| plan.config.heal_first = Some(2), 0x3c1d780d711dc11b),
-    ("minority first", |plan| plan.config.heal_first = Some(1), 0x201a3adae8890663),
-    ("recovery timeout", |plan| plan.config.recovery = Duration::from_millis(30), 0x04a3254548e59744),
-    ("operation limit", |plan| plan.config.max_operations = 20, 0xb8a02967e0ccf900),
-    ("minimum time", |plan| plan.config.min_time = plan.config.time, 0xa665e575ab50e9fb),
-    ("no slots", |plan| plan.config.concurrency = 0, 0x30ef919ab2152edb),
-    ("one serving node", |plan| (plan.config.serving_nodes, plan.config.heal_first) = (1, Some(2)), 0x2cbe1ce6367e7bfe),
-    ("slow start", |plan| plan.startup.high = Duration::from_secs(30), 0x94903bc8b45ed79f),
+    ("default", |_| {}, 0xbe9f8343a5cfb05d),
+    ("quorum first", |plan| plan.config.heal_first = Some(2), 0x0cbc22dc895b8dd0),
+    ("minority first", |plan| plan.config.heal_first = Some(1), 0x1148ed95b7164697),
+    ("recovery timeout", |plan| plan.config.recovery = Duration::from_millis(30), 0x10e3c0deca5fabac),
+    ("operation limit", |plan| plan.config.max_operations = 20, 0xef922ba1d7543305),
+    ("minimum time", |plan| plan.config.min_time = plan.config.time, 0x59b1e15b1aa97af8),
+    ("no slots", |plan| plan.config.concurrency = 0, 0xf67102797a5b3ad4),
+    ("one serving node", |plan| (plan.config.serving_nodes, plan.config.heal_first) = (1, Some(2)), 0x06e3fe61983514e9),
+    ("slow start", |plan| plan.startup.high = Duration::from_secs(30), 0xdc63dd3e5137f2e0),
     (
         "packet loss",
         |plan| (plan.network.loss, plan.config.recovery) = (0.2, Duration::from_secs(2)),
-        0x3802f5353eb01ffc,
+        0x46dd8f03239af06a,
     ),
 ];
 

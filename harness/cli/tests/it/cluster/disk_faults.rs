@@ -77,7 +77,7 @@ fn disk_faults_are_verified_only_if_injected() {
     std::fs::write(&scenario, EVERY_KIND).unwrap();
     let run = |world: &str, sabotage: &str| {
         let out = out.path().to_str().unwrap();
-        let mut command = duress(&["run", scenario.to_str().unwrap(), "--world", world, "--out", out]);
+        let mut command = duress(&["run", "-v", scenario.to_str().unwrap(), "--backend", world, "--out", out]);
         command.env("DURESS_TEST_SABOTAGE", sabotage);
         let output = finish(command);
         (output.status.code(), String::from_utf8_lossy(&output.stdout).into_owned())
@@ -88,7 +88,7 @@ fn disk_faults_are_verified_only_if_injected() {
     }
     let (code, text) = run("local", &KINDS.join(","));
     assert_eq!(code, Some(2), "{text}");
-    assert!(text.contains("not proven"), "{text}");
+    assert!(text.contains("not verified"), "{text}");
     let unverified = unverified(&out.path().join("disks/latest/history.jsonl"));
     assert_eq!(unverified, KINDS.map(String::from).into_iter().collect());
 }

@@ -42,7 +42,7 @@ fn faults_in_sequence() -> (String, String) {
 #[requires("userns")]
 #[test]
 fn paxos_survives_a_rough_network() {
-    real("examples/paxos-rough-network.yaml --rate 300").valid("linearizable").prints("5 faults proven and healed");
+    real("examples/paxos-rough-network.yaml --rate 300").valid("linearizable").prints("5 faults verified and healed");
 }
 
 /// One run with every kind of fault, and a capture of it.
@@ -53,13 +53,26 @@ fn network_faults_are_verified_and_captured() {
     let (faults, time) = faults_in_sequence();
     let out = tempfile::tempdir().unwrap();
     let path = out.path().to_str().unwrap();
-    let command =
-        duress(&["run", "--time", &time, "--nodes", "3", "--rate", "500", "--pcap", "--set", &faults, "--out", path]);
+    let command = duress(&[
+        "run",
+        "-v",
+        "--duration",
+        &time,
+        "--nodes",
+        "3",
+        "--rate",
+        "500",
+        "--pcap",
+        "--set",
+        &faults,
+        "--out",
+        path,
+    ]);
     let output = finish(command);
     let text = printed(&output);
     assert_eq!(output.status.code(), Some(0), "{text}");
-    let proven = format!("{} faults proven and healed", KINDS.len() + 1);
-    assert!(text.contains(&proven), "{text}");
+    let verified = format!("{} faults verified and healed", KINDS.len() + 1);
+    assert!(text.contains(&verified), "{text}");
     let run = std::fs::read_dir(out.path()).unwrap().next().unwrap().unwrap().path().join("latest");
     read_capture(&run.join("capture.pcapng"));
 }
@@ -135,5 +148,5 @@ fn probes_that_are_late_are_not_taken_for_lost() {
 fn a_node_that_is_cut_off_is_seen_to_move() {
     let cut = "{at: 0s, lasts: 3s, partition: {links: [[n1, n2], [n1, n3], [n1, c1], [n1, c2]]}}";
     let faults = format!("faults=[{cut}, {{at: 500ms, lasts: 500ms, new-address: n1}}]");
-    real("--nodes 3 --rate 50 --time 4s").set(&faults).valid("faults-proven").prints("2 faults proven");
+    real("--nodes 3 --rate 50 --time 4s").set(&faults).valid("faults-proven").prints("2 faults verified");
 }
