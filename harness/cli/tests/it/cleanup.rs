@@ -88,7 +88,7 @@ fn a_skew_whose_holders_are_both_killed_is_undone() {
             wait_until("the clocks are skewed", || skewed(process, journal));
         }
         let (code, text) = run_command(&["cleanup"], journal);
-        assert_eq!((code, text.matches("is at work").count()), (Some(0), 2), "{text}");
+        assert_eq!((code, text.matches("is still running").count()), (Some(0), 2), "{text}");
         // Stop both first, so that neither notices the other's death. Kill the watchdog first, because the kernel would
         // resume it if it were orphaned.
         let watchdog = std::fs::read_to_string(format!("/proc/{0}/task/{0}/children", doomed.pid())).unwrap();
@@ -163,7 +163,7 @@ fn ignores_foreign_files() {
         entry("c.json", "{\"clocks\":{\"process\":\"1\",\"clocks\":[\"realtime\"]}}");
         entry("d.json", &json!({ "rm": { "path": precious } }).to_string());
         let (code, text) = run_command(&["cleanup"], parent.path());
-        assert_eq!((code, text.matches("left alone").count()), (Some(0), 4), "{text}");
+        assert_eq!((code, text.matches("skipped").count()), (Some(0), 4), "{text}");
         assert!(
             precious.exists() && text.contains("not a control group") && text.contains("Duress's prefix"),
             "{text}"

@@ -111,7 +111,9 @@ fn a_drill_becomes_a_scenario() {
     assert!(operator.succeed(&["join", "n3"]).contains("n3 is running again"));
     let (code, refused) = operator.run(&["fault", "add", "crash", "n9"]);
     assert!(code == Some(255) && refused.contains("nodes are n1 to n3"), "{refused}");
-    std::fs::write(operator.0.path().join("drill.yaml"), operator.succeed(&["record"])).unwrap();
+    let recording = finish(operator.command(&["record"]));
+    assert!(String::from_utf8_lossy(&recording.stderr).contains("lock operations (3) are omitted"), "{recording:?}");
+    std::fs::write(operator.0.path().join("drill.yaml"), recording.stdout).unwrap();
     let down = operator.succeed(&["down", "-v"]);
     operator.assert_verdict("paxos-register", "linearizable", "valid");
     assert!(down.contains("the end of partition"), "{down}");

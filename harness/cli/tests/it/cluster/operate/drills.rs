@@ -55,6 +55,7 @@ fn a_recording_repeats_operations_and_load() {
     for scenario in ["paxos-register", "simulated", "real"] {
         operator.assert_verdict(scenario, "linearizable", "valid");
         let all = invocations(&operator, scenario);
+        assert!(all.len() >= 14, "{scenario} has no load: {all:?}");
         let describe = |event: &Value| ["f", "host", "node"].map(|key| event[key].as_str().unwrap()).join(" ");
         let manual: Vec<_> = all.iter().filter(|event| event["key"] == "x").collect();
         let described: Vec<_> = manual.iter().copied().map(describe).collect();
