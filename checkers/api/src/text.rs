@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use duress_core::history::fault_names::standard_description;
 use duress_core::history::{Moment, Operation, Time};
 
 use crate::run::Run;
@@ -99,8 +100,8 @@ pub fn faults(run: &Run<'_>, from: Time, to: Time) -> Option<String> {
         .faults_during(from, to)
         .map(|fault| {
             let start = fault.start.map_or("?".into(), |t| t.to_string());
-            let end = fault.end.map_or("never healed".into(), |t| format!("until {t}"));
-            format!("{} (from {start}, {end})", fault.what)
+            let end = fault.end.map_or(", never healed".into(), |t| format!(" to {t}"));
+            format!("{} from {start}{end}", standard_description(&fault.what))
         })
         .collect();
     (!spans.is_empty()).then(|| format!("Active faults: {}.", spans.join("; ")))

@@ -2,11 +2,11 @@
 
 use duress_checker_api::operation::location;
 use duress_checker_api::text;
-use duress_core::history::{Operation, Value};
+use duress_core::history::{Operation, Time, Value};
 
 /// ` of key 3`, where the history has keys.
 pub(crate) fn of_key(key: Option<&Value>) -> String {
-    key.map_or(String::new(), |key| format!(" of {key}"))
+    key.map_or(String::new(), |key| format!(" of key {key}"))
 }
 
 /// Describes an operation and its location: `process 3's add 5 (lines 4 to 9)`.
@@ -21,6 +21,12 @@ pub(crate) fn describe_op(operation: &Operation) -> String {
         (argument, _) => format!(" {}", abbreviate(argument)),
     };
     format!("process {}'s {}{value} ({})", operation.process.0, operation.op.f, location(operation))
+}
+
+/// `between 1.204s and 1.310s`, or `at 1.204s` if both times round to the same text.
+pub(crate) fn period(from: Time, to: Time) -> String {
+    let (from, to) = (from.to_string(), to.to_string());
+    if from == to { format!("at {from}") } else { format!("between {from} and {to}") }
 }
 
 /// Formats a value, truncated to fit in a sentence.

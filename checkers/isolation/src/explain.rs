@@ -64,6 +64,8 @@ impl<'a, 'h> AnomalyExplainer<'a, 'h> {
     fn key(&self, key: u32) -> String {
         match self.read.key(key) {
             (Some(object), key) => format!("{} of {}", bare_name(&key), bare_name(&object)),
+            // A bare number could be mistaken for a value.
+            (None, key) if matches!(*key, Value::Int(_)) => format!("key {key}"),
             (None, key) => bare_name(&key),
         }
     }

@@ -167,7 +167,7 @@ impl<'h> Logs<'h> {
                     anomalies.invalid("lost-write", &[sender, poller], || {
                         let (send, poll) = (self.describe(sender), self.describe(poller));
                         format!(
-                            "Message {value} in {key} was lost: no poll returned it, although polls reached \
+                            "Message {value} in log {key} was lost: no poll returned it, although polls reached \
                              offset {highest}: {send}; {poll}."
                         )
                     });

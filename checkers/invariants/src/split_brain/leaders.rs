@@ -7,6 +7,7 @@ use duress_core::history::{Host, Operation, Outcome, Time};
 
 use super::shards::Shard;
 use super::{SplitBrainFindings, acknowledged};
+use crate::describe::period;
 
 /// Maximum number of terms or leader pairs listed.
 const MAX_LISTED: usize = 5;
@@ -127,12 +128,11 @@ pub(super) fn check_deposed_reads(shard: &Shard<'_>, findings: &mut SplitBrainFi
     for DeposedLeader { acks, takeover } in stale_leaders.iter().take(MAX_LISTED) {
         let (Some(first), Some(last)) = (acks.first(), acks.iter().max_by_key(|ack| ack.completed)) else { continue };
         let summary = format!(
-            "Two leaders: {} (term {}) served {} between {:.1} and {:.1}, after {} (term {}) had acknowledged writes.",
+            "Two leaders: {} (term {}) served {} {}, after {} (term {}) had acknowledged writes.",
             first.node,
             first.term,
             text::count(acks.len(), "read"),
-            first.at,
-            last.at,
+            period(first.at, last.at),
             takeover.node,
             takeover.term,
         );
@@ -210,11 +210,10 @@ fn report_deposed(run: &Run<'_>, acks: &[TermAck<'_>], late: &DeposedLeader<'_>,
     };
     let (old, old_term) = (first.node, first.term);
     let summary = format!(
-        "Two leaders: {old} (term {old_term}) and {by} (term {}) both acknowledged writes between {:.1} and {:.1}: \
+        "Two leaders: {old} (term {old_term}) and {by} (term {}) both acknowledged writes {}: \
          {old} acknowledged {}{}, and {by} acknowledged {}{}.",
         takeover.term,
-        takeover.at,
-        last.at,
+        period(takeover.at, last.at),
         text::count(late.acks.len(), "write"),
         clients(&late.acks),
         meanwhile.len(),

@@ -12,6 +12,7 @@ use duress_checker_api::{RegisterOp, Run, text};
 use duress_core::history::{Function, Operation, Outcome, Phase, Value};
 
 use super::{SplitBrainFindings, acknowledged};
+use crate::describe::period;
 
 /// Maximum number of lost writes listed.
 const MAX_LISTED: usize = 8;
@@ -59,7 +60,7 @@ pub(super) fn check(run: &Run<'_>, findings: &mut SplitBrainFindings) -> usize {
     let are = if lost.len() == 1 { "is" } else { "are" };
     findings.violation_with_core(
         lost.iter().take(MAX_LISTED).flat_map(|lost| [lost.write, lost.read]).collect(),
-        format!("{writes} of {all} {are} missing from the final reads (acknowledged between {from:.1} and {to:.1})."),
+        format!("{writes} of {all} {are} missing from the final reads (acknowledged {}).", period(from, to)),
         lines,
     );
     compared

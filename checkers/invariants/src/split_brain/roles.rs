@@ -137,7 +137,7 @@ fn describe(run: &Run<'_>, tenures: &[Tenure<'_>], writes: [Write; 3]) -> (Strin
     let (a, b) = (&tenures[writes[0].tenure], &tenures[writes[1].tenure]);
     let (from, until) = (a.from.max(b.from), a.until.min(b.until));
     let summary = format!(
-        "{} ({}) and {} ({}) both acknowledged writes as leader between {from:.1} and {until:.1}.",
+        "{} ({}) and {} ({}) both acknowledged writes as leader between {from} and {until}.",
         a.node,
         a.role.escape_debug(),
         b.node,

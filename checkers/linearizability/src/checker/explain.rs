@@ -17,7 +17,7 @@ pub(super) fn render(
     deadline: Deadline,
 ) -> (String, Vec<String>) {
     let core_operations = operations(sources, core);
-    let on = key.as_ref().map_or(String::new(), |key| format!(" on {key}"));
+    let on = key.as_ref().map_or(String::new(), |key| format!(" on key {key}"));
     let n = text::count(core_operations.len(), "operation");
     let blocking = core.blocking.map(|at| &history.operations[sources[at] as usize]);
     let failed_writers = failed_writers(history, key, &core_operations);
@@ -31,9 +31,9 @@ pub(super) fn render(
                 (Some(_), Some(end)) => format!("{end}"),
                 _ => op.completed.unwrap_or(op.invoked).location(),
             };
-            format!("No order of {n}{on} explains {} at {at}.", describe_operation(op))
+            format!("{} at {at} is not linearizable{on}.", text::capitalize(&describe_operation(op)))
         }
-        (None, None) => format!("No order of {n}{on} explains every result."),
+        (None, None) => format!("{n}{on} cannot be linearized."),
     };
     let mut lines = Vec::new();
     // A counting argument involves all operations, and the summary fully describes it.

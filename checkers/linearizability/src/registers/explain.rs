@@ -208,7 +208,7 @@ impl WindowExplainer<'_> {
         let initial = self.value(self.history.initial);
         let key = self.history.key;
 
-        format!("Counterexample: {shown} of {all} on {key} (initially {initial})")
+        format!("{shown} of {all} on {key} (initially {initial}) cannot be linearized:")
     }
 
     fn row(&self, member: &Member) -> Row {

@@ -39,7 +39,7 @@ fn checks_or_rejects_histories_with_a_message() {
         {\"type\":\"invoke\",\"process\":1,\"f\":\"acquire\"},{\"type\":\"ok\",\"process\":1,\"f\":\"acquire\"}]";
     let dance = "{:process 0, :type :invoke, :f :dance, :value 1}\n{:process 0, :type :ok, :f :dance, :value 1}\n";
     let table: &[(&[&str], &str, i32, &[&str])] = &[
-        (&["check", "-"], STALE, 1, &["INVALID", "register, because there are only reads and writes", "line 6"]),
+        (&["check", "-"], STALE, 1, &["INVALID", "register, because the history has only reads and writes", "line 6"]),
         (&["check", "-", "--explain"], STALE, 1, &["process", "read → 1", "5–6", "|--"]),
         (&["check", "-"], &fresh, 0, &["\nVALID:", "3 operations (3 ok, 0 failed, 0 indeterminate) by 2 processes"]),
         (&["check", "-", "--certify"], &fresh, 0, &["\nVALID:"]),
@@ -49,7 +49,7 @@ fn checks_or_rejects_histories_with_a_message() {
             1,
             &["invalid  register", "invalid  cas-register"],
         ),
-        (&["check", "-", "--model", "nothing"], STALE, 255, &["no model \"nothing\"", "cas-register"]),
+        (&["check", "-", "--model", "nothing"], STALE, 255, &["unknown model \"nothing\"", "cas-register"]),
         (&["check", "-", "--model", "queue"], STALE, 2, &["UNKNOWN", "ine 1"]),
         (&["check", "-"], dance, 255, &["dance", "--model"]),
         (&["check", "-"], json, 1, &["mutex", "json"]),
@@ -63,7 +63,7 @@ fn checks_or_rejects_histories_with_a_message() {
         (&["check", "-", "--format", "json"], STALE, 255, &["standard input:1:2"]),
         (&["check", "-", "--format", "xml"], STALE, 255, &["porcupine"]),
         (&["check", "-", "--max-bytes", "10"], STALE, 255, &["longer than 10 bytes"]),
-        (&["check", "/nowhere/at/all"], "", 255, &["can't read /nowhere/at/all"]),
+        (&["check", "/nowhere/at/all"], "", 255, &["cannot read /nowhere/at/all"]),
         (&["check", "/"], "", 255, &["neither a run directory"]),
         (&["check"], "", 255, &["PATH"]),
         (&["check", "--list-models"], "", 0, &["cas-register", "queue"]),
@@ -81,10 +81,11 @@ fn checks_or_rejects_histories_with_a_message() {
     ];
     for (args, input, code, tokens) in table {
         let output = run_with_input(args, input.as_bytes());
-        let text = out(&output) + &err(&output);
+        // The newline lets a fragment match the start of the first line.
+        let text = format!("\n{}{}", out(&output), err(&output));
         assert_eq!(output.status.code(), Some(*code), "{args:?}: {text}");
         for word in *tokens {
-            assert!(text.contains(word), "{args:?} does not say {word:?}: {text}");
+            assert!(text.contains(word), "{args:?} did not print {word:?}: {text}");
         }
     }
 }
@@ -154,7 +155,7 @@ fn generated_histories_match_their_labels() {
             assert_eq!(
                 made.stdout,
                 run_with_input(&args, b"").stdout,
-                "{model} {anomaly:?}: the same seed, other bytes"
+                "{model} {anomaly:?}: the same seed must produce the same bytes"
             );
             // The file names its model.
             let checked = run_with_input(&["check", "-"], &made.stdout);

@@ -252,7 +252,9 @@ fn a_converted_run_remembers_that_it_was_cut_short() {
         assert!(again.truncated, "{format:?}");
         assert!(!matches!(again.events().events.last().unwrap().kind, EventKind::Phase { .. }));
     }
-    assert!(losses(&killed, Format::HistoryText).iter().any(|loss| loss.grave && loss.what.contains("cut short")));
+    assert!(
+        losses(&killed, Format::HistoryText).iter().any(|loss| loss.grave && loss.what.contains("interrupted run"))
+    );
 }
 
 #[test]
