@@ -80,8 +80,10 @@ fn listed(pages: Pages, topic: &str) -> Option<(&'static str, String)> {
     };
     // Tables on other pages use the same words for other things, such as commands and scenario keys.
     let tables = TABLE_PAGES.iter().filter_map(|name| pages.iter().find(|(page, _)| page == name));
+    let selects_hosts = duress_fault::Selector::named(topic).is_some() || duress_fault::Grudge::named(topic).is_some();
+    let default_page = if selects_hosts { "schedules" } else { "checkers" };
     // The first matching row on a page is the description.
-    let (page, more) = tables.filter_map(row).next().unwrap_or(("checkers", String::new()));
+    let (page, more) = tables.filter_map(row).next().unwrap_or((default_page, String::new()));
     let more = if more.is_empty() { more } else { format!("\n\n{more}") };
     Some((page, format!("# {topic}\n\n{description}{more}\n\nMore: {} explain {page}", program::name())))
 }
@@ -152,10 +154,12 @@ mod tests {
         assert!(find(pages, "disks").is_some() && find(pages, "faults").is_some());
         let section = find(pages, "and exit codes").unwrap().1;
         assert!(section.starts_with("## Verdicts and exit codes") && section.contains("254"), "{section}");
-        assert!(find(pages, "split-brain").unwrap().1.to_lowercase().contains("split-brain"));
+        let heading = find(pages, "split-brain").unwrap().1.lines().next().unwrap();
+        assert!(heading.to_lowercase().replace('-', " ").contains("split brain"), "{heading}");
         assert_eq!(find(pages, "ring").unwrap().0, "targets");
         assert!(find(pages, "no such thing at all").is_none());
         assert_eq!(listed(pages, "crash"), listed(pages, "kill"));
+        assert_eq!(listed(pages, "leader-alone").unwrap().0, "schedules");
         for fault in ["partition", "kill", "power-loss", "suspend"] {
             let (_, text) = listed(pages, fault).unwrap();
             assert!(text.starts_with(&format!("# {fault}")) && text.lines().count() > 6, "{text}");
