@@ -29,7 +29,9 @@ fn reports_checks_as_text_and_json() {
     // Without a terminal there is one line per check. `preflight` is an alias.
     let output = run(&["preflight"]);
     let text = String::from_utf8_lossy(&output.stdout);
-    assert_eq!(text.lines().filter(|line| !line.starts_with(' ')).count(), checks.len(), "{text}");
+    assert_eq!(text.contains("All required checks passed."), found["ok"] == true, "{text}");
+    let lines = text.lines().take_while(|line| !line.is_empty());
+    assert_eq!(lines.filter(|line| !line.starts_with(' ')).count(), checks.len(), "{text}");
     assert_eq!(std::fs::read_dir(directory.path().join("duress")).map(Iterator::count).unwrap_or(0), 0);
     let files: Vec<_> = std::fs::read_dir(directory.path()).unwrap().map(|entry| entry.unwrap().file_name()).collect();
     assert!(files.iter().all(|name| name == "duress"), "leftover files: {files:?}");
