@@ -52,7 +52,7 @@ pub(crate) fn convert(args: &ConvertArgs) -> Result<ExitCode, Failure> {
     console::check_stdout_conflict(args.json, &args.out)?;
     let to = match args.to {
         Some(Named(Some(format))) => format,
-        Some(Named(None)) | None => format_from_extension(&args.out)?,
+        Some(Named(None)) | None => format_from_extension(&args.out, "--to")?,
     };
     if !to.is_writable() {
         return Err(Failure::Usage(format!("{} is an input-only format; use --to json, which is lossless", to.name())));
@@ -118,8 +118,8 @@ impl Write for ConsoleWriter {
     }
 }
 
-/// The format that a file's extension implies.
-pub(crate) fn format_from_extension(path: &Path) -> Result<Format, Failure> {
+/// The format that a file's extension implies. The error suggests `flag`, which selects a format.
+pub(crate) fn format_from_extension(path: &Path, flag: &str) -> Result<Format, Failure> {
     let extension = path.extension().and_then(|extension| extension.to_str()).unwrap_or_default();
     match extension {
         "edn" => Ok(Format::Edn),
@@ -128,8 +128,7 @@ pub(crate) fn format_from_extension(path: &Path) -> Result<Format, Failure> {
         "log" => Ok(Format::JepsenLog),
         "txt" => Ok(Format::HistoryText),
         _ => Err(Failure::Usage(format!(
-            "cannot infer a format from the extension of {}; use .edn, .json, .jsonl, .log or .txt, or specify the \
-         output format",
+            "cannot infer a format from the extension of {}; add {flag} FORMAT",
             path.display()
         ))),
     }

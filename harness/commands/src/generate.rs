@@ -124,7 +124,7 @@ pub(crate) fn generate(args: &GenerateArgs) -> Result<ExitCode, Failure> {
     }
     let to = match (args.format, &args.output) {
         (Some(Named(Some(format))), _) => format,
-        (_, Some(path)) if path.extension().is_some() => convert::format_from_extension(path)?,
+        (_, Some(path)) if path.extension().is_some() => convert::format_from_extension(path, "--format")?,
         _ => Format::Edn,
     };
     let path = args.output.as_deref().unwrap_or(Path::new("-"));
