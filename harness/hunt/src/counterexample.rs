@@ -8,12 +8,12 @@ mod event_text;
 use std::collections::{BTreeMap, BTreeSet};
 
 use duress_core::history::{
-    Completion, Event, EventKind, Fact, FaultEvent, Host, Invocation, NodeReport, Op, Outcome, Phase, Process, Stage,
-    Time, Value,
+    Completion, Event, EventKind, FaultEvent, Host, Invocation, NodeReport, Op, Outcome, Phase, Process, Stage, Time,
+    Value,
 };
 
 pub use event_text::describe_event;
-use event_text::{describe_fault, links, process_name};
+use event_text::{describe_fact, describe_fault, links, process_name};
 
 /// A longer counterexample has its middle omitted.
 const MAX_STEPS: usize = 40;
@@ -134,7 +134,7 @@ fn points(events: &[Event], scope: &Scope) -> Vec<Line> {
         let at = event.time;
         match &event.kind {
             EventKind::Observation(report) => renderer.on_observation(at, report),
-            EventKind::Fact(fact) if renderer.in_main_phase => renderer.on_fact(at, fact),
+            EventKind::Fact(fact) if renderer.in_main_phase => renderer.push(at, format!("{}.", describe_fact(fact))),
             EventKind::Fault(_) if cancelled_faults.contains(&index) => {}
             EventKind::Fault(fault) if fault.stage == Stage::Start => renderer.fault(at, fault),
             EventKind::Fault(_) if Some(at) == over => {}
@@ -255,16 +255,6 @@ impl Renderer {
             others => format!("(After {others} operations on other keys.) {text}"),
         };
         self.points.push(Line { at, text, invoker, minor, shared: None });
-    }
-
-    /// Renders a fact that a node reported. A fact's name is a verb phrase, such as `takes-over-snapshot`.
-    fn on_fact(&mut self, at: Time, fact: &Fact) {
-        let value = match &fact.value {
-            Value::Nil => String::new(),
-            Value::Text(name) => format!(" {name}"),
-            value => format!(": {value}"),
-        };
-        self.push(at, format!("{} {}{value}.", fact.node, fact.what.replace('-', " ")));
     }
 
     fn on_observation(&mut self, at: Time, report: &NodeReport) {
@@ -451,13 +441,13 @@ mod tests {
             render(&events, &[]),
             [
                 "1. At 0.002s: The link n1 -> n2 is cut, until 0.006s.",
-                "2. At 0.003s: p1 invokes write x = 1; completes via n1 at 0.004s: ok.",
-                "3. At 0.005s: p2 invokes write x = 1.",
+                "2. At 0.003s: process 1 invokes write x = 1; completes via n1 at 0.004s: ok.",
+                "3. At 0.005s: process 2 invokes write x = 1.",
                 "4. At 0.006s: The link n1 <-> n2 is cut.",
-                "5. At 0.007s: p2 completes write x = 1 via n1: ok.",
-                "6. At 0.008s: p3 invokes write x = 1.",
+                "5. At 0.007s: process 2 completes write x = 1 via n1: ok.",
+                "6. At 0.008s: process 3 invokes write x = 1.",
                 "7. At 0.009s: All faults are healed.",
-                "8. At 0.009s: p3 is still waiting for a response.",
+                "8. At 0.009s: process 3 is still waiting for a response.",
             ]
         );
     }
@@ -471,7 +461,10 @@ mod tests {
         let phase = |ms, phase| event(ms, EventKind::Phase { phase });
         assert_eq!(
             render(&[phase(1, Phase::Main), phase(3, Phase::Final), invocation_at(4, 1), lost], &[]),
-            ["1. At 0.003s: All nodes have recovered.", "2. At 0.005s: p1's write x = 1 is indeterminate (timeout).",]
+            [
+                "1. At 0.003s: All nodes have recovered.",
+                "2. At 0.005s: process 1's write x = 1 is indeterminate (timeout).",
+            ]
         );
     }
 
@@ -509,9 +502,9 @@ mod tests {
         assert_eq!(
             render(&events, &[4, 6]),
             [
-                "1. At 0.005s: (After 2 operations on other keys.) p3 invokes write x = 1; completes via n1 at \
+                "1. At 0.005s: (After 2 operations on other keys.) process 3 invokes write x = 1; completes via n1 at \
                  0.006s: ok.",
-                "2. At 0.007s: p4 invokes write x = 1; completes via n1 at 0.008s: ok.",
+                "2. At 0.007s: process 4 invokes write x = 1; completes via n1 at 0.008s: ok.",
             ]
         );
         assert_eq!(render(&events, &[]).len(), 8, "two operations are pending");

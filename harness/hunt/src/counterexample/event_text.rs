@@ -1,6 +1,7 @@
 //! Renders single events as text.
 
-use duress_core::history::{Event, EventKind, FaultEvent, Host, Outcome, Process, Stage};
+use duress_core::history::{Event, EventKind, Fact, FaultEvent, Host, Outcome, Process, Stage, Value};
+use duress_fault::standard_description;
 
 /// The maximum number of links that are listed individually.
 const MAX_LISTED_LINKS: usize = 6;
@@ -19,7 +20,7 @@ pub(super) fn describe_fault(fault: &FaultEvent, is_injection: bool) -> String {
         }
         // The description of a fault that was not injected already gives the reason.
         _ if hosts.is_empty() || fault.what.contains("not injected") => {
-            format!("{}{}.", if is_injection { "Fault: " } else { "Healed: " }, fault.what)
+            format!("{}{}.", if is_injection { "Fault: " } else { "Healed: " }, standard_description(&fault.what))
         }
         ("crash", true) => format!("{subject} {}.", verb("crashes", "crash")),
         ("power-loss", true) => format!("{subject} {} power: unsynced writes may be lost.", verb("loses", "lose")),
@@ -28,9 +29,26 @@ pub(super) fn describe_fault(fault: &FaultEvent, is_injection: bool) -> String {
         ("pause", false) => format!("{subject} {}.", verb("resumes", "resume")),
         ("full-disk", true) => format!("The {} of {subject} {} full.", verb("disk", "disks"), verb("is", "are")),
         ("full-disk", false) => format!("{subject} {} free disk space again.", verb("has", "have")),
-        ("exit" | "fence", _) => format!("{}.", fault.what),
-        (_, true) => format!("Fault: {}.", fault.what),
-        (_, false) => format!("Healed: {}.", fault.what),
+        ("exit" | "fence", _) => format!("{}.", standard_description(&fault.what)),
+        (_, true) => format!("Fault: {}.", standard_description(&fault.what)),
+        (_, false) => format!("Healed: {}.", standard_description(&fault.what)),
+    }
+}
+
+/// Describes a fact that a node reported. Fact names are stored in histories, so those of the bundled targets are
+/// reworded here. Any other name is read as a verb phrase.
+pub(super) fn describe_fact(Fact { node, what, value }: &Fact) -> String {
+    let shown = value.as_text().map_or_else(|| value.to_string(), ToString::to_string);
+    let phrase = what.replace('-', " ");
+    match (what.as_str(), value) {
+        (_, Value::Nil) => format!("{node} {phrase}"),
+        ("goes-on-without", _) => format!("{node} removes {shown} from its in-sync backups"),
+        ("takes-over-snapshot", _) => format!("{node} installs a snapshot at index {shown}"),
+        ("starts-from-snapshot", _) => format!("{node} recovers from a snapshot at index {shown}"),
+        ("decides-in-rounds", _) => format!("{node} decides in round {shown}"),
+        ("holds-token", _) => format!("{node} grants the lock with token {shown}"),
+        (_, Value::Text(_)) => format!("{node} {phrase} {shown}"),
+        _ => format!("{node} {phrase}: {shown}"),
     }
 }
 
@@ -49,7 +67,7 @@ pub(super) fn links(fault: &FaultEvent) -> Vec<String> {
 }
 
 pub(super) fn process_name(process: Process) -> String {
-    format!("p{}", process.0)
+    format!("process {}", process.0)
 }
 
 /// A line about an event of the history, for a trace.
@@ -67,7 +85,7 @@ pub fn describe_event(event: &Event) -> Option<String> {
         }
         EventKind::Fault(fault) => {
             let stage = if fault.stage == Stage::Start { "FAULT" } else { "healed" };
-            Some(format!("{stage} {}", fault.what))
+            Some(format!("{stage} {}", standard_description(&fault.what)))
         }
         EventKind::Phase { phase } => Some(format!("phase {phase:?}").to_lowercase()),
         EventKind::Observation(report) if report.role.is_some() => Some(format!(
@@ -76,7 +94,24 @@ pub fn describe_event(event: &Event) -> Option<String> {
             report.role.as_deref().unwrap_or_default(),
             report.term.unwrap_or_default()
         )),
-        EventKind::Fact(fact) => Some(format!("{} {}: {}", fact.node, fact.what.replace('-', " "), fact.value)),
+        EventKind::Fact(fact) => Some(describe_fact(fact)),
         _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rewords_bundled_facts_and_spells_out_others() {
+        for (what, value, expected) in [
+            ("goes-on-without", Value::Text("n2".into()), "n1 removes n2 from its in-sync backups"),
+            ("takes-over-snapshot", 4_i64.into(), "n1 installs a snapshot at index 4"),
+            ("compacts-log", 4_i64.into(), "n1 compacts log: 4"),
+            ("compacts-log", Value::Nil, "n1 compacts log"),
+        ] {
+            assert_eq!(describe_fact(&Fact { node: "n1".into(), what: what.into(), value }), expected);
+        }
     }
 }
