@@ -22,7 +22,7 @@ fn skew_breaks_wall_clock_timestamps_only() {
 
 #[test]
 fn drift_breaks_unfenced_locks_only() {
-    simulated("examples/lock-clock-drift.yaml").invalid("mutual-exclusion").prints("Two held");
+    simulated("examples/lock-clock-drift.yaml").invalid("mutual-exclusion").prints("Two clients held");
     simulated("examples/lock-clock-drift.yaml").set("workload.fencing=true").valid("mutual-exclusion");
 }
 
@@ -48,15 +48,15 @@ fn asynchronous_replication_loses_writes_after_a_takeover() {
 
 #[test]
 fn a_trigger_that_never_fires_makes_the_verdict_unknown() {
-    simulated("examples/takeover-cut.yaml --time 6s")
+    simulated("examples/takeover-cut.yaml --duration 6s")
         .set("faults.1.when={node: any, becomes: primary, nth: 9}")
         .unknown("faults-proven")
-        .prints("waited in vain for its trigger");
+        .prints("the trigger never fired");
 }
 
 #[test]
 fn a_quorum_that_is_healed_first_serves_alone() {
-    simulated("examples/paxos-crashes.yaml --time 8s --rate 300").set("limits.heal=quorum").valid("linearizable");
+    simulated("examples/paxos-crashes.yaml --duration 8s --rate 300").set("limits.heal=quorum").valid("linearizable");
 }
 
 #[test]
@@ -70,13 +70,14 @@ fn paxos_passes_every_workload() {
         ("unique-ids", "unique-ids"),
         ("multi-register", "multi-register"),
     ] {
-        simulated(&format!("--workload {workload} --faults partition,crash,pause --time 5s --nodes 3")).valid(checker);
+        simulated(&format!("--workload {workload} --faults partition,crash,pause --duration 5s --nodes 3"))
+            .valid(checker);
     }
 }
 
 #[test]
 fn a_split_brain_loses_bank_transfers() {
-    simulated("examples/bank-split-brain.yaml").invalid("bank-bounds").prints("show the same total");
+    simulated("examples/bank-split-brain.yaml").invalid("bank-bounds").prints("The total is constant");
     simulated("examples/bank-split-brain.yaml").set("target.failover=vote").valid("bank-bounds");
 }
 
@@ -116,7 +117,7 @@ fn a_replicated_log_needs_total_order() {
 #[test]
 fn synod_needs_durable_acceptors() {
     simulated("examples/synod.yaml").valid("consensus");
-    simulated("examples/synod.yaml").set("target.durable=false").invalid("consensus").prints("Two decisions");
+    simulated("examples/synod.yaml").set("target.durable=false").invalid("consensus").prints("Conflicting decisions");
 }
 
 #[test]
@@ -134,19 +135,22 @@ fn proposers_duel_without_backoff() {
 #[test]
 fn pbft_tolerates_one_traitor_of_four_but_not_two() {
     simulated("examples/pbft.yaml").valid("consensus");
-    simulated("examples/pbft.yaml").set("target.traitors=2").invalid("consensus").prints("Two decisions");
+    simulated("examples/pbft.yaml").set("target.traitors=2").invalid("consensus").prints("Conflicting decisions");
 }
 
 #[test]
 fn a_short_timeout_suspects_live_nodes() {
     simulated("examples/detector.yaml").valid("detection");
-    simulated("examples/detector.yaml").set("target.timeout=300ms").invalid("detection").prints("which was there");
+    simulated("examples/detector.yaml")
+        .set("target.timeout=300ms")
+        .invalid("detection")
+        .prints("suspected the live node");
 }
 
 #[test]
 fn at_most_once_calls_need_a_durable_reply_cache() {
     simulated("examples/calls.yaml").valid("counter");
-    simulated("examples/calls.yaml").set("target.remembers=memory").invalid("counter");
+    simulated("examples/calls.yaml").set("target.deduplication=memory").invalid("counter");
 }
 
 #[test]
@@ -162,5 +166,5 @@ fn signatures_need_a_second_round() {
         .set("target.signed=true")
         .set("target.rounds=1")
         .invalid("consensus")
-        .prints("Two decisions");
+        .prints("Conflicting decisions");
 }

@@ -10,10 +10,10 @@ use crate::support::{binary, root, with_plugins};
 fn the_plugin_reference_is_up_to_date() {
     let file = root().join("docs/reference.md");
     let written = std::fs::read_to_string(&file).unwrap();
-    let fresh = docs::replace_generated(&written, "plugs", &with_plugins(docs::reference))
-        .expect("the marks of the generated part");
-    let fresh = docs::replace_generated(&fresh, "scenario", &duress_scenario::reference())
-        .expect("the marks of the other part");
+    let fresh =
+        docs::replace_generated(&written, "plugs", &with_plugins(docs::reference)).expect("the `plugs` markers");
+    let fresh =
+        docs::replace_generated(&fresh, "scenario", &duress_scenario::reference()).expect("the `scenario` markers");
     assert_fresh(&file, &written, fresh);
 }
 
@@ -21,16 +21,19 @@ fn the_plugin_reference_is_up_to_date() {
 fn the_command_reference_is_up_to_date() {
     let help = |tokens: &[&str]| {
         let output = binary().arg("help").args(tokens).output().unwrap();
-        String::from_utf8(output.stdout).unwrap()
+        assert!(output.status.success(), "duress help {tokens:?} failed");
+        let text = String::from_utf8(output.stdout).unwrap();
+        text.trim_end().lines().map(str::trim_end).collect::<Vec<_>>().join("\n")
     };
     let all = help(&[]);
-    let commands = all.lines().skip_while(|line| *line != "Commands:").skip(1).take_while(|line| !line.is_empty());
-    let names = commands.filter_map(|line| line.strip_prefix("  ")?.split(' ').next()).filter(|name| !name.is_empty());
-    let mut fresh = "# All commands\n\nWhat `duress help COMMAND` says of each.\n".to_owned();
-    for name in names.filter(|name| *name != "help") {
-        // Strip trailing whitespace.
-        let text: Vec<String> = help(&[name]).lines().map(|line| line.trim_end().to_owned()).collect();
-        fresh.push_str(&format!("\n## {name}\n\n```text\n{}\n```\n", text.join("\n").trim_end()));
+    // Commands are indented by exactly two spaces, under their group's heading.
+    let groups = all.lines().skip_while(|line| !line.starts_with("Usage:")).take_while(|line| *line != "Options:");
+    let names = groups.filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
+    let names: Vec<&str> = names.filter(|name| !["", "help"].contains(name)).collect();
+    assert!(names.contains(&"run"), "cannot find the commands in:\n{all}");
+    let mut fresh = format!("# Command reference\n\nGenerated from the built-in help.\n\n```text\n{all}\n```\n");
+    for name in names {
+        fresh.push_str(&format!("\n## {name}\n\n```text\n{}\n```\n", help(&[name])));
     }
     let file = root().join("docs/commands.md");
     let written = std::fs::read_to_string(&file).unwrap_or_default();
@@ -45,26 +48,28 @@ fn the_backend_table_is_up_to_date() {
         lists[what].as_array().unwrap().clone()
     };
     let text = |row: &serde_json::Value, column: &str| row[column].as_str().unwrap().to_owned();
-    let mut worlds = listed("worlds");
-    worlds.retain(|world| world["name"] != "sim");
+    let mut backends = listed("backends");
+    backends.retain(|backend| backend["name"] != "sim");
     let faults = listed("faults");
-    let names: Vec<String> = worlds.iter().map(|world| format!("`{}` takes", text(world, "name"))).collect();
-    let mut fresh = format!("| faults | {} | shown by |\n|---|{}---|\n", names.join(" | "), "---|".repeat(names.len()));
+    let names: Vec<String> = backends.iter().map(|backend| format!("`{}`", text(backend, "name"))).collect();
+    let mut fresh =
+        format!("| fault family | {} | verified by |\n|---|{}---|\n", names.join(" | "), "---|".repeat(names.len()));
     for family in ["links", "frames", "processes", "clocks", "disks"] {
-        let of: Vec<_> =
-            faults.iter().filter(|fault| text(fault, "takes").split(", ").any(|one| one == family)).collect();
-        let kinds: Vec<String> = of.iter().map(|fault| format!("`{}`", text(fault, "name"))).collect();
-        let takes: Vec<String> = worlds.iter().map(|world| text(world, family)).collect();
-        let shown = text(of.iter().find(|fault| text(fault, "takes") == family).unwrap(), "shown_by");
-        fresh.push_str(&format!("| of {family}: {} | {} | {shown} |\n", kinds.join(", "), takes.join(" | ")));
+        let requirements: Vec<String> = backends.iter().map(|backend| text(backend, family)).collect();
+        let evidence = text(faults.iter().find(|fault| fault["takes"] == family).unwrap(), "shown_by");
+        fresh.push_str(&format!("| {family} | {} | {evidence} |\n", requirements.join(" | ")));
     }
-    let rest: Vec<_> = faults.iter().filter(|fault| text(fault, "takes").is_empty()).collect();
-    let kinds: Vec<String> = rest.iter().map(|fault| format!("`{}`", text(fault, "name"))).collect();
-    let nothing = vec!["nothing"; worlds.len()].join(" | ");
-    fresh.push_str(&format!("| {} | {nothing} | the process is gone, and answers again |\n", kinds.join(", ")));
-    let file = root().join("docs/worlds.md");
+    let file = root().join("docs/backends.md");
     let written = std::fs::read_to_string(&file).unwrap();
-    assert_fresh(&file, &written, docs::replace_generated(&written, "worlds", &fresh).expect("the marks of the table"));
+    assert_fresh(&file, &written, docs::replace_generated(&written, "worlds", &fresh).expect("the table markers"));
+}
+
+#[test]
+fn the_fault_table_is_up_to_date() {
+    let file = root().join("docs/faults/README.md");
+    let written = std::fs::read_to_string(&file).unwrap();
+    let fresh = docs::replace_generated(&written, "faults", &duress_scenario::fault_table());
+    assert_fresh(&file, &written, fresh.expect("the table markers"));
 }
 
 /// The targets that have a message chart, each with the workload that produces it.
@@ -100,28 +105,32 @@ fn charts_of_systems_are_drawn_by_the_program() {
             String::from_utf8(output.stdout).unwrap()
         };
         let alone = ["--set", "clients=1", "--set", "workload.concurrency=1", "--set", "faults=none"];
-        let run = ["run", "--target", target, "--workload", workload, "--world", "sim", "--seed", "1", "--time", "2s"];
+        let run =
+            ["run", "--target", target, "--workload", workload, "--backend", "sim", "--seed", "1", "--duration", "2s"];
         duress(&[&run[..], &alone].concat());
         let fresh = duress(&["diagram", &format!("duress-runs/{target}-{workload}/latest")]);
         let file = root.join(format!("docs/charts/{target}.svg"));
         let written = std::fs::read_to_string(&file).unwrap_or_default();
         assert_fresh(&file, &written, fresh);
-        assert!(page.contains(&format!("](charts/{target}.svg)")), "docs/targets.md doesn't show it: {target}");
+        assert!(
+            page.contains(&format!("](charts/{target}.svg)")),
+            "docs/targets.md does not include the chart of {target}"
+        );
     }
 }
 
 #[test]
 fn the_table_of_suspicions_is_measured() {
     let mut table =
-        "| `timeout` | a death is noticed after | of 7 pauses taken for deaths, by three others |\n|---|---|---|\n"
-            .to_owned();
-    for (timeout, learns) in [("150ms", false), ("150ms", true), ("300ms", false), ("600ms", false), ("1200ms", false)]
+        "| `timeout` | crash detected after | false suspicions (7 pauses, 3 observers) |\n|---|---|---|\n".to_owned();
+    for (timeout, adaptive) in
+        [("150ms", false), ("150ms", true), ("300ms", false), ("600ms", false), ("1200ms", false)]
     {
         let out = tempfile::tempdir().unwrap();
         let output = binary()
-            .args(["run", "examples/detector.yaml", "--world", "sim", "--seed", "1", "--json", "--out"])
+            .args(["run", "examples/detector.yaml", "--backend", "sim", "--seed", "1", "--json", "--runs-dir"])
             .arg(out.path())
-            .args(["--set", &format!("target.timeout={timeout}"), "--set", &format!("target.learns={learns}")])
+            .args(["--set", &format!("target.timeout={timeout}"), "--set", &format!("target.adaptive={adaptive}")])
             .current_dir(root())
             .output()
             .unwrap();
@@ -130,12 +139,12 @@ fn the_table_of_suspicions_is_measured() {
         let figures = &reports.iter().find(|report| report["checker"] == "detection").unwrap()["figures"];
         let figure = |name: &str| figures[name].as_f64().unwrap();
         assert_eq!((figure("detections"), figure("misses")), (3.0, 0.0), "{timeout}: {figures}");
-        let learns = if learns { ", and it `learns`" } else { "" };
-        table += &format!("| {timeout}{learns} | {:.0} ms | {} |\n", figure("detection-ms"), figure("mistakes"));
+        let adaptive = if adaptive { ", `adaptive`" } else { "" };
+        table += &format!("| {timeout}{adaptive} | {:.0} ms | {} |\n", figure("detection-ms"), figure("mistakes"));
     }
     let file = root().join("docs/targets.md");
     let written = std::fs::read_to_string(&file).unwrap();
-    let fresh = docs::replace_generated(&written, "suspicions", &table).expect("the marks of the table");
+    let fresh = docs::replace_generated(&written, "suspicions", &table).expect("the table markers");
     assert_fresh(&file, &written, fresh);
 }
 
@@ -145,7 +154,7 @@ fn the_table_of_models_is_up_to_date() {
     let written = std::fs::read_to_string(&file).unwrap();
     let (before, rest) = written.split_once("<!-- models -->\n").unwrap();
     let (_, after) = rest.split_once("<!-- /models -->").unwrap();
-    let mut table = String::from("| `--model` | what it knows |\n|---|---|\n");
+    let mut table = String::from("| `--model` | description |\n|---|---|\n");
     for model in duress_catalog::models::all() {
         table.push_str(&format!("| `{}` | {} |\n", model.name(), model.about().replace('|', "\\|")));
     }

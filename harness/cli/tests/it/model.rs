@@ -24,10 +24,10 @@ fn every_state_of_a_sound_cluster_is_reached() {
 
 #[test]
 fn a_counterexample_has_steps_and_a_chart() {
-    let split = ["primary-backup", "--set", "target.failover=timeout", "--threads", "1"];
+    let split = ["primary-backup", "--set", "target.failover=timeout", "--jobs", "1"];
     let (code, output) = model(&[&split[..], &["--chart"]].concat());
     assert_eq!(code, Some(1), "{output}");
-    for tokens in ["INVALID", "1. n2 has heard from no primary", "No order of the operations", "step       n1"] {
+    for tokens in ["INVALID", "1. n2 reaches its failover timeout", "is not linearizable", "step       n1"] {
         assert!(output.contains(tokens), "{tokens:?} is missing in: {output}");
     }
     let (code, output) = model(&[&split[..], &["--json"]].concat());
@@ -39,14 +39,16 @@ fn a_counterexample_has_steps_and_a_chart() {
 
 #[test]
 fn a_planted_bug_is_named_and_found() {
-    let (code, output) = model(&["paxos", "--nodes", "2", "--bug", "off-by-one-majority", "--threads", "1"]);
+    let (code, output) = model(&["paxos", "--nodes", "2", "--bug", "off-by-one-majority", "--jobs", "1"]);
     assert_eq!(code, Some(1), "{output}");
     assert!(output.contains("planted bug: off-by-one-majority") && output.contains("5. "), "{output}");
 }
 
 #[test]
 fn an_incomplete_search_is_unknown() {
-    for (bound, tokens) in [(["--max-states", "2000"], "raise --max-states"), (["--time", "0s"], "raise --time")] {
+    for (bound, tokens) in
+        [(["--max-states", "2000"], "raise --max-states"), (["--time-limit", "0s"], "raise --time-limit")]
+    {
         let (code, output) = model(&[&["paxos", "--timeouts", "2"][..], &bound].concat());
         assert_eq!(code, Some(2), "{output}");
         assert!(output.contains("bounded: not all states") && output.contains(tokens), "{output}");
@@ -72,7 +74,7 @@ fn rejects_invalid_arguments() {
         (&["paxos", "--bug", "lock-released-by-stale-holder"], "--workload lock"),
         (&["paxos", "--client", "reed"], "reed"),
         (&["quorum", "--client", "cas"], "cas"),
-        (&["paxos", "--time", "soon"], "soon"),
+        (&["paxos", "--time-limit", "soon"], "soon"),
         (&["paxos", "--explore", "nowhere"], "127.0.0.1:3000"),
         (&[], "TARGET"),
     ] {

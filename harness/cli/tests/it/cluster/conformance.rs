@@ -30,7 +30,7 @@ fn play(files: Vec<PathBuf>, world: &str) -> Vec<String> {
                 loop {
                     let Some(file) = queue.lock().unwrap().pop() else { return };
                     let (out, file) = (out.path().to_str().unwrap(), file.to_str().unwrap());
-                    let command = duress(&["conform", "--world", world, "--out", out, file]);
+                    let command = duress(&["conform", "--backend", world, "--runs-dir", out, file]);
                     let output = finish(command);
                     if !output.status.success() {
                         let text = String::from_utf8_lossy(&output.stdout).into_owned();
@@ -65,12 +65,12 @@ fn reports_each_failed_expectation() {
                   0ms  c1.n1  write x 1  -> fail\nthen c2.n2  read x  -> ok 1\nfinally linearizable\n";
     std::fs::write(&file, script).unwrap();
     let out = out.path().to_str().unwrap();
-    let args = ["conform", "--world", "sim", "--out", out, file.to_str().unwrap()];
+    let args = ["conform", "--backend", "sim", "--runs-dir", out, file.to_str().unwrap()];
     let output = finish(duress(&args));
     let text = String::from_utf8_lossy(&output.stdout);
     assert_eq!(output.status.code(), Some(1), "{text}");
-    assert!(text.contains("write x 1  -> fail   but in sim: ok by n"), "{text}");
-    assert!(text.contains("invalid is nothing, not linearizable") && !text.contains("read x"), "{text}");
+    assert!(text.contains("write x 1  -> fail   actual result on sim: ok by n"), "{text}");
+    assert!(text.contains("failed checkers: none; expected: linearizable") && !text.contains("read x"), "{text}");
 }
 
 /// No default fault is injected, however long the script runs.
@@ -79,7 +79,7 @@ fn a_script_that_names_no_faults_meets_none() {
     let out = tempfile::tempdir().unwrap();
     let file = out.path().join("calm.script");
     std::fs::write(&file, "target: {kind: paxos, nodes: 3}\n---\n20s  c1.n1  write x 1  -> ok\n").unwrap();
-    let args = ["conform", "--world", "sim", "--out", out.path().to_str().unwrap(), file.to_str().unwrap()];
+    let args = ["conform", "--backend", "sim", "--runs-dir", out.path().to_str().unwrap(), file.to_str().unwrap()];
     assert_eq!(finish(duress(&args)).status.code(), Some(0));
     let history = std::fs::read_to_string(out.path().join("calm-sim/latest/history.jsonl")).unwrap();
     assert!(history.contains(r#""key":"x""#) && !history.contains(r#""type":"fault""#));
@@ -90,12 +90,12 @@ fn malformed_scripts_get_located_errors() {
     let out = tempfile::tempdir().unwrap();
     let head = "target: {kind: paxos, nodes: 3}\nclients: 2\n---\n";
     for (script, text) in [
-        ("target: {kind: paxos}\n".to_owned(), "a line ---"),
+        ("target: {kind: paxos}\n".to_owned(), "a `---` line"),
         (head.to_owned(), "no operation"),
         (format!("{head}0ms c1.n1 read x\n"), "wrong.script:4: write `WHEN"),
-        (format!("{head}soon c1.n1 read x -> ok\n"), "wrong.script:4: `soon`"),
-        (format!("{head}\n0ms c9.n1 read x -> ok\n"), "wrong.script:5: `c9.n1`"),
-        (format!("{head}0ms c1.n1 frobnicate x -> ok\n"), "wrong.script:4: `frobnicate x`"),
+        (format!("{head}soon c1.n1 read x -> ok\n"), "wrong.script:4: invalid time `soon`"),
+        (format!("{head}\n0ms c9.n1 read x -> ok\n"), "wrong.script:5: invalid process `c9.n1`"),
+        (format!("{head}0ms c1.n1 frobnicate x -> ok\n"), "wrong.script:4: unknown operation `frobnicate x`"),
         (format!("{head}0ms c1.n1 read x -> maybe\n"), "wrong.script:4: `maybe`"),
         (format!("{head}0ms c1.n1 add x -> ok\n"), "wrong.script:4: `x`"),
         ("target: {kind: pacsos}\n---\n0ms c1.n1 read x -> ok\n".to_owned(), "paxos"),

@@ -29,7 +29,7 @@ fn overlapping_quorums_with_write_back_are_linearizable() {
 #[requires("userns")]
 #[test]
 fn quorums_of_one_read_stale_values_and_stop_the_run() {
-    real("examples/quorum-r1w1.yaml --time 600s --stop-on-violation --rate 300")
+    real("examples/quorum-r1w1.yaml --duration 600s --stop-on-violation --rate 300")
         .invalid("linearizable")
         .prints("stopped after")
         .prints("because of a violation");
@@ -62,7 +62,7 @@ fn failover_with_a_vote_is_safe() {
 #[requires("userns")]
 #[test]
 fn a_paused_primary_that_is_fenced_need_not_resume() {
-    real("--target primary-backup --rate 50 --time 5s")
+    real("--target primary-backup --rate 50 --duration 5s")
         .set("target.failover=fenced")
         .set("faults=[{at: 500ms, lasts: 3s, pause: primary}]")
         .valid("faults-proven");
@@ -96,29 +96,29 @@ fn asynchronous_replication_loses_writes_after_a_takeover() {
 #[requires("userns")]
 #[test]
 fn a_trigger_that_never_fires_makes_the_verdict_unknown() {
-    real("examples/takeover-cut.yaml --time 6s")
+    real("examples/takeover-cut.yaml --duration 6s")
         .set("faults.1.when={node: any, becomes: primary, nth: 9}")
         .unknown("faults-proven")
-        .prints("waited in vain for its trigger");
+        .prints("the trigger never fired");
 }
 
 #[requires("userns")]
 #[test]
 fn a_quorum_that_is_healed_first_serves_alone() {
-    real("examples/paxos-crashes.yaml --time 8s --rate 300").set("limits.heal=quorum").valid("linearizable");
+    real("examples/paxos-crashes.yaml --duration 8s --rate 300").set("limits.heal=quorum").valid("linearizable");
 }
 
 #[requires("userns")]
 #[test]
 fn targets_and_workloads_can_be_chosen_on_the_command_line() {
     for (arguments, checker) in [
-        ("--target paxos --workload set --time 8s --rate 300", "set-replicas"),
-        ("--target quorum --workload set --time 8s --rate 300", "set-replicas"),
-        ("--target primary-backup --workload set --time 8s --rate 300", "set-replicas"),
-        ("--workload lock --time 8s", "mutual-exclusion"),
-        ("--workload queue --time 5s --rate 300", "queue"),
-        ("--workload multi-register --time 5s --rate 300", "multi-register"),
-        ("--target quorum --workload set-removes --time 5s --rate 300", "set"),
+        ("--target paxos --workload set --duration 8s --rate 300", "set-replicas"),
+        ("--target quorum --workload set --duration 8s --rate 300", "set-replicas"),
+        ("--target primary-backup --workload set --duration 8s --rate 300", "set-replicas"),
+        ("--workload lock --duration 8s", "mutual-exclusion"),
+        ("--workload queue --duration 5s --rate 300", "queue"),
+        ("--workload multi-register --duration 5s --rate 300", "multi-register"),
+        ("--target quorum --workload set-removes --duration 5s --rate 300", "set"),
     ] {
         real(&format!("{arguments} --faults partition,crash,pause --nodes 3 --seed 1")).valid(checker);
     }
@@ -198,7 +198,7 @@ fn pbft_tolerates_one_traitor() {
 #[requires("userns")]
 #[test]
 fn a_failure_detector_notices_crashes() {
-    real("examples/detector.yaml").valid("detection").prints("3 deaths were noticed");
+    real("examples/detector.yaml").valid("detection").prints("3 failures were detected");
 }
 
 #[requires("userns")]
@@ -230,7 +230,7 @@ fn an_adversary_stalls_ben_or_only_without_a_coin() {
 #[test]
 fn four_generals_tolerate_a_traitor_and_three_do_not() {
     real("examples/generals.yaml").valid("consensus");
-    real("examples/generals.yaml").set("target.nodes=3").invalid("consensus").prints("Two decisions");
+    real("examples/generals.yaml").set("target.nodes=3").invalid("consensus").prints("Conflicting decisions");
 }
 
 #[requires("userns")]
@@ -242,7 +242,7 @@ fn three_generals_with_signatures_tolerate_a_traitor() {
 #[requires("userns")]
 #[test]
 fn byzantine_faults_are_verified() {
-    real("examples/liar.yaml --rate 300").valid("consensus").prints("2 faults proven");
+    real("examples/liar.yaml --rate 300").valid("consensus").prints("2 faults verified");
 }
 
 #[requires("userns")]
@@ -250,12 +250,12 @@ fn byzantine_faults_are_verified() {
 fn two_generals_disagree_only_when_messages_are_lost() {
     real("examples/two-generals.yaml")
         .invalid("consensus")
-        .prints("Two decisions")
-        .prints("It assumes that no message is lost");
+        .prints("Conflicting decisions")
+        .prints("The target assumes that no message is lost");
     // A late message counts as lost, and a busy machine can delay a process by hundreds of milliseconds.
-    real("examples/two-generals.yaml --time 3s --rate 300")
+    real("examples/two-generals.yaml --duration 3s --rate 300")
         .set("faults=none")
-        .set("target.patience=2s")
+        .set("target.timeout=2s")
         .set("target.attempt_timeout=5s")
         .valid("consensus");
 }

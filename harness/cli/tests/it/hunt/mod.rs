@@ -10,7 +10,7 @@ use crate::support::{Running, TIMEOUT, binary, eventually, printed, root};
 
 pub(crate) fn run_into(args: &[&str], out: &Path) -> Output {
     let mut command = binary();
-    command.args(args).arg("--out").arg(out).current_dir(root());
+    command.args(args).arg("--runs-dir").arg(out).current_dir(root());
     command.output().unwrap()
 }
 
@@ -30,10 +30,39 @@ fn found(args: &[&str]) -> serde_json::Value {
     let out = tempfile::tempdir().unwrap();
     let (code, results) = hunt(&[args, &["--shrink", SHRINK_LIMIT]].concat(), out.path());
     assert_eq!(code, Some(1), "{results:#}");
+    check_findings(&results, &out);
+    results
+}
+
+/// Like [`found`], and expects at most `max_operations` in the first finding.
+///
+/// A hard case reaches its final size long before the shrinker runs out of candidates. The time limit therefore starts
+/// low, and doubles until it suffices on this machine.
+fn shrinks_to(args: &[&str], max_operations: u64) {
+    let mut last = serde_json::Value::Null;
+    for limit in ["8s", "16s", "32s", "1m", "2m", "4m", "8m"] {
+        let out = tempfile::tempdir().unwrap();
+        let (code, results) = hunt(&[args, &["--shrink", limit]].concat(), out.path());
+        assert_eq!(code, Some(1), "{results:#}");
+        let findings = results["findings"].as_array().unwrap();
+        if findings[0]["operations"].as_u64().unwrap() <= max_operations && findings.iter().all(has_few_faults) {
+            return check_findings(&results, &out);
+        }
+        last = results;
+    }
+    panic!("the finding is too large: {last:#}");
+}
+
+fn has_few_faults(finding: &serde_json::Value) -> bool {
+    finding["faults"].as_u64().unwrap() <= 5
+}
+
+/// Checks that each finding has few faults and replays exactly.
+fn check_findings(results: &serde_json::Value, out: &tempfile::TempDir) {
     for finding in results["findings"].as_array().unwrap() {
-        assert!(finding["faults"].as_u64().unwrap() <= 5, "{finding:#}");
+        assert!(has_few_faults(finding), "{finding:#}");
         let repro = PathBuf::from(finding["repro"].as_str().unwrap());
-        let output = run_into(&["replay", repro.to_str().unwrap(), "--times", "100"], out.path());
+        let output = run_into(&["replay", repro.to_str().unwrap(), "--runs", "100"], out.path());
         let text = printed(&output);
         assert_eq!(output.status.code(), Some(1), "{text}");
         assert!(text.contains("repeated exactly, 100 of 100 times"), "{text}");
@@ -52,7 +81,6 @@ fn found(args: &[&str]) -> serde_json::Value {
         let text = printed(&run_into(&["replay", other.to_str().unwrap()], out.path()));
         assert!(text.contains("THE RUN DIFFERS"), "{text}");
     }
-    results
 }
 
 fn clean(args: &[&str]) {
@@ -64,7 +92,7 @@ fn clean(args: &[&str]) {
 
 #[test]
 fn a_split_brain_is_found_shrunk_and_replayed() {
-    let results = found(&["examples/atc-split-brain.yaml", "--seed", "1", "--seeds", "200"]);
+    let results = found(&["examples/atc-split-brain.yaml", "--seed", "1", "--runs", "200"]);
     let properties: Vec<&str> =
         results["findings"].as_array().unwrap().iter().map(|finding| finding["property"].as_str().unwrap()).collect();
     assert!(properties.contains(&"split-brain") || properties.contains(&"linearizable"), "{properties:?}");
@@ -72,7 +100,7 @@ fn a_split_brain_is_found_shrunk_and_replayed() {
 
 #[test]
 fn a_stale_read_is_found_shrunk_and_replayed() {
-    let results = found(&["examples/quorum-r1w1.yaml", "--seed", "1", "--seeds", "200"]);
+    let results = found(&["examples/quorum-r1w1.yaml", "--seed", "1", "--runs", "200"]);
     assert_eq!(results["findings"][0]["property"], "linearizable");
 }
 
@@ -81,7 +109,7 @@ fn a_stale_read_is_found_shrunk_and_replayed() {
 #[test]
 fn shrinks_a_bug_that_needs_a_snapshot() {
     let args = ["examples/bugs/paxos-power-cuts.yaml", "--bug", "acceptor-forgets-after-snapshot"];
-    let more = ["--seed", "10000000", "--seeds", "50"];
+    let more = ["--seed", "10000000", "--runs", "50"];
     let results = found(&[&args[..], &more].concat());
     let findings = results["findings"].as_array().unwrap();
     assert!(findings.iter().any(|finding| finding["operations"].as_u64().unwrap() <= 15), "{results:#}");
@@ -90,41 +118,39 @@ fn shrinks_a_bug_that_needs_a_snapshot() {
 #[test]
 fn safe_settings_are_clean() {
     for failover in ["target.failover=vote", "target.failover=fenced", "target.failover=oracle"] {
-        clean(&["examples/atc-split-brain.yaml", "--set", failover, "--seed", "1", "--seeds", "150"]);
+        clean(&["examples/atc-split-brain.yaml", "--set", failover, "--seed", "1", "--runs", "150"]);
     }
-    clean(&["examples/quorum-r2w2.yaml", "--seed", "1", "--seeds", "150"]);
+    clean(&["examples/quorum-r2w2.yaml", "--seed", "1", "--runs", "150"]);
 }
 
 /// A backup must keep the acknowledged entries that follow an installed snapshot. The second seed exercises this, as
 /// the planted bug shows. The scripted snapshot tests of duress-kv cover it independently of seeds.
 #[test]
 fn a_seed_that_lost_a_write_is_clean() {
-    clean(&["examples/bugs/vote.yaml", "--seed", "18785", "--seeds", "1"]);
-    let seed = ["examples/bugs/vote-late-snapshots.yaml", "--seed", "10000051", "--seeds", "1"];
+    clean(&["examples/bugs/vote.yaml", "--seed", "18785", "--runs", "1"]);
+    let seed = ["examples/bugs/vote-late-snapshots.yaml", "--seed", "10000051", "--runs", "1"];
     clean(&seed);
-    let results = found(&[&seed[..], &["--bug", "snapshot-replaces-whole-log"]].concat());
-    assert!(results["findings"][0]["operations"].as_u64().unwrap() <= 15, "{results:#}");
+    shrinks_to(&[&seed[..], &["--bug", "snapshot-replaces-whole-log"]].concat(), 15);
 }
 
 /// A lease renewed by a leader with a slow clock must not expire early under the next leader.
 #[test]
 fn a_seed_that_granted_a_lock_twice_is_clean() {
-    clean(&["examples/bugs/paxos-locks.yaml", "--seed", "183485", "--seeds", "1"]);
+    clean(&["examples/bugs/paxos-locks.yaml", "--seed", "183485", "--runs", "1"]);
 }
 
 /// The oracle holds no copy of the set, so no final read is expected from it.
 #[test]
 fn an_oracle_is_no_replica() {
-    clean(&["examples/bugs/safe-oracle.yaml", "--workload", "set", "--seed", "1", "--seeds", "200"]);
+    clean(&["examples/bugs/safe-oracle.yaml", "--workload", "set", "--seed", "1", "--runs", "200"]);
 }
 
 /// Lock histories have hundreds of accesses and failed acquisitions before shrinking.
 #[test]
 fn findings_of_locks_are_short() {
     for bug in ["fencing-token-reused", "lock-released-by-stale-holder", "lease-renewed-after-expiry"] {
-        let more = ["--seed", "10000000", "--seeds", "50"];
-        let results = found(&[&["examples/bugs/vote-locks.yaml", "--bug", bug][..], &more].concat());
-        assert!(results["findings"][0]["operations"].as_u64().unwrap() <= 8, "{results:#}");
+        let more = ["--seed", "10000000", "--runs", "50"];
+        shrinks_to(&[&["examples/bugs/vote-locks.yaml", "--bug", bug][..], &more].concat(), 8);
     }
 }
 
@@ -132,7 +158,7 @@ fn findings_of_locks_are_short() {
 #[test]
 fn repeated_fencing_is_not_a_violation() {
     for seed in ["53342", "77626"] {
-        clean(&["examples/bugs/fenced-restarts.yaml", "--seed", seed, "--seeds", "1"]);
+        clean(&["examples/bugs/fenced-restarts.yaml", "--seed", seed, "--runs", "1"]);
     }
 }
 
@@ -140,7 +166,7 @@ fn repeated_fencing_is_not_a_violation() {
 fn threads_do_not_change_what_is_found() {
     let first = |jobs: &str| {
         let out = tempfile::tempdir().unwrap();
-        let args = ["examples/quorum-r1w1.yaml", "--seed", "5", "--seeds", "100", "--shrink", "0s", "--jobs", jobs];
+        let args = ["examples/quorum-r1w1.yaml", "--seed", "5", "--runs", "100", "--shrink", "0s", "--jobs", jobs];
         let (_, results) = hunt(&args, out.path());
         (results["findings"][0]["seed"].clone(), results["findings"][0]["property"].clone())
     };
@@ -150,7 +176,7 @@ fn threads_do_not_change_what_is_found() {
 #[test]
 fn a_simulated_run_is_stored_and_checked() {
     let out = tempfile::tempdir().unwrap();
-    let args = ["run", "--world", "sim", "--time", "2s", "--rate", "100", "--seed", "3"];
+    let args = ["run", "--backend", "sim", "--duration", "2s", "--rate", "100", "--seed", "3"];
     let output = run_into(&args, out.path());
     assert_eq!(output.status.code(), Some(0), "{}", printed(&output));
     let kept = out.path().join("paxos-register/latest");
@@ -163,10 +189,10 @@ fn a_simulated_run_is_stored_and_checked() {
 
 #[test]
 fn lock_and_set_findings_are_kept_and_replayed() {
-    let results = found(&["examples/lock-pause.yaml", "--seed", "1", "--seeds", "400"]);
+    let results = found(&["examples/lock-pause.yaml", "--seed", "1", "--runs", "400"]);
     assert_eq!(results["findings"][0]["property"], "mutual-exclusion");
     let set = ["--target", "primary-backup", "--set", "target.replication=async", "--set", "target.failover=timeout"];
-    let more = ["--workload", "set", "--faults", "crash,partition", "--seed", "1", "--seeds", "400"];
+    let more = ["--workload", "set", "--faults", "crash,partition", "--seed", "1", "--runs", "400"];
     let results = found(&[&set[..], &more].concat());
     assert_eq!(results["findings"][0]["class"], "bug");
 }
@@ -185,26 +211,26 @@ fn every_workload_finds_a_split_brain() {
     ] {
         let out = tempfile::tempdir().unwrap();
         let requested = ["--workload", workload, "--target", "primary-backup", "--faults", "partition", "--seed", "1"];
-        let timeout = ["--set", "target.failover=timeout", "--seeds", "60", "--shrink", "0s", "--keep-going"];
+        let timeout = ["--set", "target.failover=timeout", "--runs", "60", "--shrink", "0s", "--keep-going"];
         let (code, results) = hunt(&[&requested[..], &timeout].concat(), out.path());
         let found = results["findings"].as_array().unwrap().iter().any(|finding| finding["property"] == property);
         assert!(code == Some(1) && found, "{workload}: {results:#}");
-        clean(&[&requested[..], &["--seeds", "60"]].concat());
+        clean(&[&requested[..], &["--runs", "60"]].concat());
     }
 }
 
 #[test]
 fn a_job_that_is_done_twice_is_found_shrunk_and_replayed() {
-    let results = found(&["examples/jobs-twice.yaml", "--seed", "1", "--seeds", "200"]);
+    let results = found(&["examples/jobs-twice.yaml", "--seed", "1", "--runs", "200"]);
     assert_eq!(results["findings"][0]["property"], "queue");
-    clean(&["examples/jobs-twice.yaml", "--bug", "none", "--seed", "1", "--seeds", "60"]);
+    clean(&["examples/jobs-twice.yaml", "--bug", "none", "--seed", "1", "--runs", "60"]);
 }
 
 /// `--checkers` applies to the hunt and to its repro.
 #[test]
 fn a_hunt_uses_the_named_checkers() {
     let requested = ["examples/atc-split-brain.yaml", "--checkers", "session", "--keep-going"];
-    let results = found(&[&requested[..], &["--seed", "1", "--seeds", "100"]].concat());
+    let results = found(&[&requested[..], &["--seed", "1", "--runs", "100"]].concat());
     let findings = results["findings"].as_array().unwrap().iter();
     let found: Vec<&str> = findings.map(|finding| finding["property"].as_str().unwrap()).collect();
     assert!(found.contains(&"session") && !found.contains(&"linearizable"), "{found:?}");
@@ -214,7 +240,7 @@ fn a_hunt_uses_the_named_checkers() {
 fn a_cluster_that_stays_unavailable_is_a_finding() {
     let out = tempfile::tempdir().unwrap();
     let (code, results) =
-        hunt(&["--bug", "duelling-proposers", "--seed", "1", "--seeds", "200", "--shrink", "20s"], out.path());
+        hunt(&["--bug", "duelling-proposers", "--seed", "1", "--runs", "200", "--shrink", "0s"], out.path());
     assert_eq!(code, Some(1), "{results:#}");
     let finding = &results["findings"][0];
     assert_eq!((&finding["property"], &finding["class"]), (&"unavailable".into(), &"unavailable".into()));
@@ -224,11 +250,11 @@ fn a_cluster_that_stays_unavailable_is_a_finding() {
 #[test]
 fn findings_are_grouped_and_coverage_is_kept() {
     let out = tempfile::tempdir().unwrap();
-    let args = ["examples/quorum-r1w1.yaml", "--keep-going", "--seed", "1", "--seeds", "60", "--shrink", "0s"];
+    let args = ["examples/quorum-r1w1.yaml", "--keep-going", "--seed", "1", "--runs", "60", "--shrink", "0s"];
     let (_, results) = hunt(&args, out.path());
-    let few = ["hunt", "examples/atc-split-brain.yaml", "--seed", "5", "--seeds", "2"];
+    let few = ["hunt", "examples/atc-split-brain.yaml", "--seed", "5", "--runs", "2", "-v"];
     let plain = run_into(&few, out.path());
-    assert!(plain.stderr.is_empty(), "nobody looks at a terminal: {}", printed(&plain));
+    assert!(plain.stderr.is_empty(), "no progress without a terminal: {}", printed(&plain));
     assert!(printed(&plain).contains("were never tested: "), "{}", printed(&plain));
     let findings = results["findings"].as_array().unwrap();
     let names: std::collections::BTreeSet<&str> = findings.iter().map(|f| f["property"].as_str().unwrap()).collect();
@@ -248,7 +274,7 @@ fn every_extra_fault_can_be_asked_for_and_shows_in_the_coverage() {
     for kind in kinds {
         assert!(printed(&listed).contains(kind), "{}", printed(&listed));
         let out = tempfile::tempdir().unwrap();
-        let args = ["--faults", "none", "--also", kind, "--seed", "1", "--seeds", "40"];
+        let args = ["--faults", "none", "--also", kind, "--seed", "1", "--runs", "40"];
         let (code, results) = hunt(&args, out.path());
         assert_eq!(code, Some(0), "{kind}: {results:#}");
         let rows = results["coverage"].as_array().unwrap();
@@ -266,8 +292,16 @@ fn an_interrupt_ends_a_hunt_with_what_it_found() {
     for (scenario, code, verdict) in [("quorum-r2w2", 2, "unknown"), ("quorum-r1w1", 1, "invalid")] {
         let out = tempfile::tempdir().unwrap();
         let mut command = binary();
-        command.args(["hunt", &format!("examples/{scenario}.yaml"), "--keep-going", "--time", "5m", "--seed", "1"]);
-        command.args(["--shrink", "0s", "--json", "--out"]).arg(out.path()).current_dir(root());
+        command.args([
+            "hunt",
+            &format!("examples/{scenario}.yaml"),
+            "--keep-going",
+            "--time-limit",
+            "5m",
+            "--seed",
+            "1",
+        ]);
+        command.args(["--shrink", "0s", "--json", "--runs-dir"]).arg(out.path()).current_dir(root());
         let command = command.stdout(std::process::Stdio::piped()).stderr(std::process::Stdio::piped());
         let mut child = Running(command.spawn().unwrap());
         let scenario = out.path().join(format!("{scenario}-hunt/latest/scenario.yaml"));
@@ -290,13 +324,13 @@ fn rejects_invalid_arguments() {
     let rubbish = out.path().join("rubbish.repro.yaml");
     std::fs::write(&rubbish, "format: 1\nnothing: else\n").unwrap();
     for args in [
-        &["hunt", "--seeds", "0"][..],
-        &["hunt", "--time", "soon"],
+        &["hunt", "--runs", "0"][..],
+        &["hunt", "--time-limit", "soon"],
         &["hunt", "--also", "meteorite"],
         &["hunt", "examples/no-such-file.yaml"],
         &["replay", rubbish.to_str().unwrap()],
         &["replay", "no-such.repro.yaml"],
-        &["run", "--world", "moon"],
+        &["run", "--backend", "moon"],
     ] {
         let output = run_into(args, out.path());
         assert_eq!(output.status.code(), Some(255), "{args:?}: {}", printed(&output));
@@ -315,7 +349,7 @@ fn seeds_that_are_kept_are_tried_first() {
         command.arg("hunt").arg(&scenario).args(["--bug", "read-joins-round-under-way", "--shrink", "0s", "--json"]);
         // The hunt itself finds nothing.
         let output =
-            command.args(["--seed", "1", "--seeds", "1"]).args(more).current_dir(folder.path()).output().unwrap();
+            command.args(["--seed", "1", "--runs", "1"]).args(more).current_dir(folder.path()).output().unwrap();
         let results: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
         (output.status.code(), results["findings"][0]["seed"].as_u64())
     };
@@ -327,10 +361,13 @@ fn seeds_that_are_kept_are_tried_first() {
 #[test]
 fn an_inconclusive_run_can_be_replayed() {
     let out = tempfile::tempdir().unwrap();
-    let (_, results) = hunt(&["examples/bugs/quorum-locks-restarts.yaml", "--seed", "1", "--seeds", "400"], out.path());
+    let (_, results) = hunt(&["examples/bugs/quorum-locks-restarts.yaml", "--seed", "1", "--runs", "400"], out.path());
     let file = results["first_unknown_repro"].as_str().unwrap_or_else(|| panic!("{results:#}"));
     let output = run_into(&["replay", file], out.path());
     let text = printed(&output);
     assert_eq!(output.status.code(), Some(2), "{text}");
-    assert!(text.contains("UNKNOWN: No lock was ever granted") && text.contains("repeated exactly"), "{text}");
+    assert!(
+        text.contains("UNKNOWN: Nothing to check: no lock was ever granted") && text.contains("repeated exactly"),
+        "{text}"
+    );
 }

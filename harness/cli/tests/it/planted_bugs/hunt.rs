@@ -11,7 +11,7 @@ pub(crate) fn hunt(scenario: &str, bug: Option<Bug>, seed: u64, seeds: u64, opti
     let mut command = binary();
     command.arg("hunt").arg(format!("examples/bugs/{scenario}.yaml")).arg("--json");
     command.args(["--bug", bug.map_or("none", Bug::name)]).args(options);
-    command.args(["--seed", &seed.to_string(), "--seeds", &seeds.to_string()]).arg("--out").arg(out.path());
+    command.args(["--seed", &seed.to_string(), "--runs", &seeds.to_string()]).arg("--runs-dir").arg(out.path());
     let output = command.output().expect("duress can be started");
     let stderr = || String::from_utf8_lossy(&output.stderr).into_owned();
     let results: Value =
@@ -28,9 +28,10 @@ pub(crate) fn hunt(scenario: &str, bug: Option<Bug>, seed: u64, seeds: u64, opti
 /// The shrunk case must pass without the bug. Otherwise the violation is an artifact.
 fn needs(bug: Bug, finding: &Value) {
     let file = finding["repro"].as_str().expect("every finding has a file");
-    let (with, planted) = (std::fs::read_to_string(file).expect("it can be read"), format!("bug: {}", bug.name()));
+    let (with, planted) =
+        (std::fs::read_to_string(file).expect("the repro is readable"), format!("bug: {}", bug.name()));
     assert!(with.contains(&planted), "{with}");
-    std::fs::write(file, with.replace(&planted, "bug: none")).expect("it can be written");
+    std::fs::write(file, with.replace(&planted, "bug: none")).expect("the repro is writable");
     let output = binary().args(["replay", file, "--search", "0s"]).output().expect("duress starts");
     // Exit code 2: the trace differs, and there is no violation.
     assert_eq!(output.status.code(), Some(2), "{}\n{with}", String::from_utf8_lossy(&output.stdout));

@@ -57,7 +57,8 @@ fn measure_how_soon_bugs_are_found() {
     for row in ROWS.iter().filter(|row| asked(&name(row))) {
         let (mut seeds, mut seconds) = (Vec::new(), Vec::new());
         for base in (1..=STARTS).map(|start| start * APART) {
-            let results = hunt(row.scenario, Some(row.bug), base, MAX_RUNS, &["--time", LONGEST, "--shrink", "0s"]);
+            let results =
+                hunt(row.scenario, Some(row.bug), base, MAX_RUNS, &["--time-limit", LONGEST, "--shrink", "0s"]);
             let finding = first(&results);
             seeds.push(finding.and_then(|finding| finding["seed"].as_u64()).map(|seed| seed - base + 1));
             seconds.push(finding.and_then(|_| results["elapsed_s"].as_f64()));
@@ -73,7 +74,7 @@ fn measure_how_soon_bugs_are_found() {
 #[ignore = "takes some minutes"]
 fn measure_how_small_findings_become() {
     for row in ROWS.iter().filter(|row| asked(&name(row))) {
-        let results = hunt(row.scenario, Some(row.bug), APART, MAX_RUNS, &["--time", LONGEST, "--shrink", "30s"]);
+        let results = hunt(row.scenario, Some(row.bug), APART, MAX_RUNS, &["--time-limit", LONGEST, "--shrink", "30s"]);
         let finding = first(&results).unwrap_or_else(|| panic!("{} is not found", name(row)));
         let entry = json!({
             "faults": finding["faults"],
