@@ -11,7 +11,7 @@ use duress_scenario::Scenario;
 
 #[cfg(feature = "check")]
 pub use self::recheck::{CheckedRun, check_run, find_run};
-use crate::{Engine, Failure, RunDir, assemble, node_logs};
+use crate::{Engine, Failure, RunDir, assemble, node_logs, steps};
 
 /// A run's history and results.
 pub struct RunResults {
@@ -68,6 +68,10 @@ pub fn check(
     let mut reports = check_all(&run, &checkers, settings).reports;
     // The logs get a time budget of their own, so that a slow linearizability search cannot hide a crash.
     reports.extend(node_logs::check(directory, scenario, &run, settings.budget.time));
+    // A long-running cluster does not execute its scenario's steps.
+    if !directory.manual_log().exists() {
+        reports.extend(steps::check(scenario, &run));
+    }
     drop(run);
     Ok(RunResults { results: Results::from_reports(reports), facts: facts(directory), stored, interrupted: false })
 }

@@ -3,7 +3,8 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
-use duress_core::history::{Completion, Function, Op, Value};
+use duress_checker_api::{Class, Report, Run};
+use duress_core::history::{Completion, Function, Op, Phase, Value};
 use duress_scenario::{Load, Scenario, StepAction};
 use duress_workload_api::{FinalOp, Generator, Next, Slot};
 
@@ -38,6 +39,28 @@ fn load_periods(scenario: &Scenario) -> Vec<LoadPeriod> {
 /// Whether the workload runs at any time.
 pub(crate) fn has_load(scenario: &Scenario) -> bool {
     !load_periods(scenario).is_empty()
+}
+
+/// Reports whether the history has every scripted operation, in order. `None` if the scenario scripts none.
+pub(crate) fn check(scenario: &Scenario, run: &Run<'_>) -> Option<Report> {
+    const NAME: &str = "steps";
+    let scripted = scenario.steps.iter().filter_map(|step| match &step.action {
+        StepAction::Invoke { op, .. } => Some((step.at, op)),
+        StepAction::Load(_) => None,
+    });
+    let scripted = Some(scripted.collect::<Vec<_>>()).filter(|scripted| !scripted.is_empty())?;
+    let mut recorded =
+        run.operations.iter().zip(&run.spans).filter(|(_, span)| run.phase_at(span.invoked) == Phase::Main);
+    let invoked = scripted.iter().take_while(|(_, op)| recorded.any(|(operation, _)| operation.op == **op)).count();
+    let mut report = match scripted.get(invoked) {
+        Some((at, op)) => {
+            let summary = format!("The run ended before the step `{op}` (due at {at:?}) started. Raise `duration`.");
+            Report::unknown(NAME, Class::Inconclusive, summary)
+        }
+        None => Report::valid(NAME, "Every scripted operation was invoked."),
+    };
+    report.cover("scripted operations invoked", invoked, scripted.len());
+    Some(report)
 }
 
 /// A workload under the control of steps.

@@ -7,7 +7,7 @@ use duress_testkit::requires;
 use serde_json::Value;
 
 use super::Operator;
-use crate::support::{BINARY, eventually, finish, root, share_machine, stored_results};
+use crate::support::{BINARY, eventually, finish, root, share_machine, simulated, stored_results};
 
 fn words(line: &str) -> Vec<&str> {
     line.split(' ').collect()
@@ -143,4 +143,14 @@ fn without_fuse_only_disk_faults_are_refused() {
         operator.succeed(&words(line));
     }
     assert!(operator.succeed(&["down"]).contains("not measured"));
+}
+
+#[test]
+fn a_step_that_never_starts_makes_the_run_unknown() {
+    let run = |duration: &str| {
+        let steps = "steps=[{at: 1999ms, put: x, value: 1}, {at: 1999ms, delete: x}, {at: 1999ms, get: x}]";
+        simulated(&format!("--faults none --rate 50 --duration {duration}")).set(steps)
+    };
+    run("3s").valid("steps");
+    run("2s").unknown("steps");
 }
