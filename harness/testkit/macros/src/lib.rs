@@ -15,7 +15,7 @@ use proc_macro::{TokenStream, TokenTree};
 /// | `"$MYSQLD"` | the environment variable is set |
 /// | `"a\|b"` | either requirement is met |
 /// | `"root"` | the effective user is root |
-/// | `"userns"` | local clusters can run: namespaces can be created and `/dev/net/tun` opens |
+/// | `"userns"` | local clusters can run: namespaces can be created |
 /// | `"fuse"` | `/dev/fuse` opens |
 /// | `"ptrace"` | processes other than descendants can be traced |
 ///

@@ -18,7 +18,7 @@ static HAS_NAMESPACES: LazyLock<bool> = LazyLock::new(|| {
 pub(crate) fn is_met(requirement: &str) -> bool {
     requirement.split('|').any(|alternative| match alternative {
         "root" => *IS_ROOT,
-        "userns" => *HAS_NAMESPACES && can_open("/dev/net/tun"),
+        "userns" => *HAS_NAMESPACES,
         "fuse" => can_open("/dev/fuse"),
         "ptrace" => can_trace(),
         variable if variable.starts_with('$') => std::env::var_os(&variable[1..]).is_some(),

@@ -18,7 +18,7 @@ fn has_its_own_name_and_only_its_own_target() {
 fn the_model_checker_finds_the_stale_read() {
     let program = TestProgram::new(BINARY);
     assert_eq!(program.json("model mirrors", 0)["verdict"], "valid");
-    program.expect("model mirrors --set target.reads=anywhere", 1, &["INVALID", "it is unset"]);
+    program.expect("model mirrors --set target.reads=anywhere", 1, &["INVALID", "client 2: unset"]);
 }
 
 #[test]
@@ -26,7 +26,7 @@ fn a_hunt_finds_the_stale_read_and_replays_it() {
     let program = TestProgram::new(BINARY);
     assert_eq!(program.json("hunt --seed 1 --seeds 200", 0)["verdict"], "valid");
     let output = program.expect("hunt --set target.reads=anywhere --seed 1", 1, &[]);
-    let replay = output.lines().find_map(|line| line.trim().strip_prefix("replay: frozen-own-system "));
+    let replay = output.lines().find_map(|line| line.trim().strip_prefix("Replay: frozen-own-system "));
     let replayed = program.json(replay.expect(&output), 1);
     assert_eq!((&replayed["property"], &replayed["same_run"]), (&"linearizable".into(), &true.into()));
 }

@@ -31,6 +31,6 @@ fn plugins_work_on_real_processes() {
     for (program, [target, _, _, backend]) in programs() {
         program.assert_valid(&format!("{RUN} --target {target} --faults partition,crash"), "linearizable");
         program.assert_valid(&format!("{RUN} --world {backend} --faults crash"), "linearizable");
-        program.expect(&format!("{RUN} --world {backend}"), 254, &["faults of links"]);
+        program.expect(&format!("{RUN} --world {backend}"), 254, &["faults on links"]);
     }
 }

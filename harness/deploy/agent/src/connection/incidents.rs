@@ -61,6 +61,6 @@ mod tests {
         assert!(incidents.messages("n1").is_empty());
         incidents.record_offset(first, offset(4_900, 1));
         incidents.record_offset(first, first);
-        assert_eq!(incidents.messages("n1"), ["the real clock of n1 lost 100 ms against this machine's"]);
+        assert_eq!(incidents.messages("n1"), ["the wall clock of n1 lost 100 ms relative to the controller"]);
     }
 }
