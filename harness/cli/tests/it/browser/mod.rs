@@ -71,6 +71,8 @@ fn the_report_of_a_drill_describes_its_recorded_faults_and_duration() {
     std::fs::write(run.join("scenario.yaml"), "name: drill\ntarget: {kind: primary-backup}\ntime: 24h\nfaults: none\n")
         .unwrap();
     std::fs::write(run.join("by-hand.jsonl"), "").unwrap();
+    // Without a log the run counts as simulated, and its report would simulate all 24 hours.
+    std::fs::write(run.join("duress.log"), "").unwrap();
     let page = folder.path().join("drill.html");
     let output = binary().arg("check").arg(run).arg("--html").arg(&page).output().unwrap();
     assert_eq!(output.status.code(), Some(1), "{output:?}");
