@@ -3,9 +3,26 @@
 use std::time::Duration;
 
 use duress_core::history::fault_names::standard_description;
-use duress_core::history::{Moment, Operation, Time};
+use duress_core::history::{Fact, Moment, Operation, Time, Value};
 
 use crate::run::Run;
+
+/// Describes a fact that a node reported. Fact names are stored in histories, so those of the bundled targets are
+/// reworded here. Any other name is read as a verb phrase.
+pub fn describe_fact(Fact { node, what, value }: &Fact) -> String {
+    let shown = value.as_text().map_or_else(|| value.to_string(), ToString::to_string);
+    let phrase = what.replace('-', " ");
+    match (what.as_str(), value) {
+        (_, Value::Nil) => format!("{node} {phrase}"),
+        ("goes-on-without", _) => format!("{node} removes {shown} from its in-sync backups"),
+        ("takes-over-snapshot", _) => format!("{node} installs a snapshot at index {shown}"),
+        ("starts-from-snapshot", _) => format!("{node} recovers from a snapshot at index {shown}"),
+        ("decides-in-rounds", _) => format!("{node} decides in round {shown}"),
+        ("holds-token", _) => format!("{node} grants the lock with token {shown}"),
+        (_, Value::Text(_)) => format!("{node} {phrase} {shown}"),
+        _ => format!("{node} {phrase}: {shown}"),
+    }
+}
 
 /// A length of time to about three digits: `350 µs`, `120 ms`, `2.1 s`.
 pub fn span(duration: Duration) -> String {

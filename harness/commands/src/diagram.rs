@@ -46,7 +46,9 @@ pub(crate) fn diagram(args: &DiagramArgs) -> Result<ExitCode, Failure> {
     let (from, to) = (time("--from", &args.from)?, time("--to", &args.to)?);
     let Drawing { from, to, svg, same_run } = render(engine(), &args.run, from, to)?;
     if svg.is_empty() {
-        return Err(Failure::Usage(format!("no messages were sent between {from} and {to}; widen the range with --from and --to")));
+        return Err(Failure::Usage(format!(
+            "no messages were sent between {from} and {to}; widen the range with --from and --to"
+        )));
     }
     match &args.output {
         Some(file) => files::write(file, svg.as_bytes())?,

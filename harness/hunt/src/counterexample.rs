@@ -12,8 +12,9 @@ use duress_core::history::{
     Value,
 };
 
+use duress_checker_api::text::describe_fact;
 pub use event_text::describe_event;
-use event_text::{describe_fact, describe_fault, links, process_name};
+use event_text::{describe_fault, links, process_name};
 
 /// A longer counterexample has its middle omitted.
 const MAX_STEPS: usize = 40;

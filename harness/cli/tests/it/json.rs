@@ -205,7 +205,11 @@ fn bisect_finds_the_first_bad_commit() {
     let requested = ["suite", "suite.yaml", "--json", "--out", "runs", "--bisect", "HEAD~6", "HEAD"];
     let (code, json) = run_json(folder.path(), &[&requested[..], &build].concat());
     assert_matches_schema(&json);
-    assert_eq!((code, &json["first_bad"]["subject"]), (Some(2), &Value::Null), "change 2 may be the first bad commit: {json:#}");
+    assert_eq!(
+        (code, &json["first_bad"]["subject"]),
+        (Some(2), &Value::Null),
+        "change 2 may be the first bad commit: {json:#}"
+    );
     write("builds", "yes");
     let anyway = ["--", "cp", "program.yaml", "made.yaml"];
     let (code, json) = run_json(folder.path(), &[&requested[..], &anyway].concat());

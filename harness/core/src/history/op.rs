@@ -284,8 +284,8 @@ impl fmt::Display for Op {
             None => {}
         }
         match (&self.f, &self.value) {
-            (_, Value::Nil) => Ok(()),
             (Function::Write | Function::Put, value) if self.key.is_some() => write!(f, " = {value}"),
+            (_, Value::Nil) => Ok(()),
             (Function::Cas, Value::Vector(pair)) if pair.len() == 2 => write!(f, " {} -> {}", pair[0], pair[1]),
             (Function::Release, token @ Value::Int(_)) => write!(f, " token {token}"),
             (_, value) => match (value.get("token"), value.get("lease-ms")) {

@@ -1,6 +1,7 @@
 //! Renders single events as text.
 
-use duress_core::history::{Event, EventKind, Fact, FaultEvent, Host, Outcome, Process, Stage, Value};
+use duress_checker_api::text::describe_fact;
+use duress_core::history::{Event, EventKind, FaultEvent, Host, Outcome, Process, Stage};
 use duress_fault::standard_description;
 
 /// The maximum number of links that are listed individually.
@@ -32,23 +33,6 @@ pub(super) fn describe_fault(fault: &FaultEvent, is_injection: bool) -> String {
         ("exit" | "fence", _) => format!("{}.", standard_description(&fault.what)),
         (_, true) => format!("Fault: {}.", standard_description(&fault.what)),
         (_, false) => format!("Healed: {}.", standard_description(&fault.what)),
-    }
-}
-
-/// Describes a fact that a node reported. Fact names are stored in histories, so those of the bundled targets are
-/// reworded here. Any other name is read as a verb phrase.
-pub(super) fn describe_fact(Fact { node, what, value }: &Fact) -> String {
-    let shown = value.as_text().map_or_else(|| value.to_string(), ToString::to_string);
-    let phrase = what.replace('-', " ");
-    match (what.as_str(), value) {
-        (_, Value::Nil) => format!("{node} {phrase}"),
-        ("goes-on-without", _) => format!("{node} removes {shown} from its in-sync backups"),
-        ("takes-over-snapshot", _) => format!("{node} installs a snapshot at index {shown}"),
-        ("starts-from-snapshot", _) => format!("{node} recovers from a snapshot at index {shown}"),
-        ("decides-in-rounds", _) => format!("{node} decides in round {shown}"),
-        ("holds-token", _) => format!("{node} grants the lock with token {shown}"),
-        (_, Value::Text(_)) => format!("{node} {phrase} {shown}"),
-        _ => format!("{node} {phrase}: {shown}"),
     }
 }
 
@@ -101,6 +85,8 @@ pub fn describe_event(event: &Event) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    use duress_core::history::{Fact, Value};
+
     use super::*;
 
     #[test]

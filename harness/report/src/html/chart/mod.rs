@@ -342,10 +342,7 @@ fn facts_and_clocks(run: &Run<'_>) -> (Vec<(i64, String)>, Clocks) {
     for event in run.events {
         let at = micros(event.time);
         match &event.kind {
-            EventKind::Fact(fact) => {
-                let value = if fact.value.is_nil() { String::new() } else { format!(": {}", fact.value) };
-                facts.push((at, format!("{} {}{value}", fact.node, fact.what.replace('-', " "))));
-            }
+            EventKind::Fact(fact) => facts.push((at, duress_checker_api::text::describe_fact(fact))),
             EventKind::Evidence(evidence) => {
                 for (name, value) in &evidence.measured {
                     if let Some(clock) = name.strip_suffix("_ahead_ms") {
