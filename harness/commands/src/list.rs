@@ -18,8 +18,7 @@ use crate::json;
 /// Reported for every run that stored data, without being chosen.
 const READ_BACK: (&str, &str) = ("read-back", "every written key was read again after the faults were healed");
 /// The checker of node logs, which are not part of a history.
-const LOG_PATTERNS: (&str, &str) =
-    ("log-patterns", "no node's log reports a crash or corruption; matches are reported separately from the verdict");
+const LOG_PATTERNS: (&str, &str) = ("log-patterns", "no node's log reports a crash or corruption");
 
 /// The name and one-line description of every checker.
 fn checkers() -> impl Iterator<Item = (&'static str, &'static str)> {

@@ -27,13 +27,20 @@ fn the_command_reference_is_up_to_date() {
     };
     let all = help(&[]);
     // Commands are indented by exactly two spaces, under their group's heading.
-    let groups = all.lines().skip_while(|line| !line.starts_with("Usage:")).take_while(|line| *line != "Options:");
-    let names = groups.filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
-    let names: Vec<&str> = names.filter(|name| !["", "help"].contains(name)).collect();
+    fn commands<'a>(help: &'a str, after: &str) -> Vec<&'a str> {
+        let groups = help.lines().skip_while(|line| !line.starts_with(after)).take_while(|line| *line != "Options:");
+        let names = groups.filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
+        names.filter(|name| !["", "help"].contains(name)).collect()
+    }
+    let names = commands(&all, "Usage:");
     assert!(names.contains(&"run"), "cannot find the commands in:\n{all}");
     let mut fresh = format!("# Command reference\n\nGenerated from the built-in help.\n\n```text\n{all}\n```\n");
     for name in names {
-        fresh.push_str(&format!("\n## {name}\n\n```text\n{}\n```\n", help(&[name])));
+        let text = help(&[name]);
+        fresh.push_str(&format!("\n## {name}\n\n```text\n{text}\n```\n"));
+        for nested in commands(&text, "Commands:") {
+            fresh.push_str(&format!("\n### {name} {nested}\n\n```text\n{}\n```\n", help(&[name, nested])));
+        }
     }
     let file = root().join("docs/commands.md");
     let written = std::fs::read_to_string(&file).unwrap_or_default();

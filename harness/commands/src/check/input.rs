@@ -11,8 +11,8 @@ use duress_formats::{Columns, Field, Format, Keys, Options, Order};
 // Options for parsing a history.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct InputArgs {
-    /// Input format: auto, jsonl, json, edn, jepsen-log, history-text, porcupine, records, csv, calls, intervals; a
-    /// tool's name (jepsen, maelstrom, knossos, elle, limo, violat, polylin) selects that tool's format
+    /// Input format: auto, jsonl, json, edn, jepsen-log, history-text, porcupine, records, csv, calls, intervals, plume,
+    /// sessions, dbcop; a tool's name (jepsen, maelstrom, knossos, elle, limo, violat, polylin) selects its format
     #[arg(long, value_name = "FORMAT", default_value = "auto", value_parser = format)]
     format: Named<Option<Format>>,
     /// Meaning of a read that returns nil: unset or unknown [default: depends on the format]

@@ -39,11 +39,21 @@ pub(super) fn matrices(counts: &BTreeMap<Situation, u64>) -> Vec<Vec<Vec<String>
         let mut matrix = vec![headings.collect()];
         for ((fault, role), row) in rows {
             let cells = columns.iter().map(|column| row.get(column).map_or_else(|| "-".into(), |n| n.to_string()));
-            matrix.push([Kind::standardize(fault).to_owned(), role.to_string()].into_iter().chain(cells).collect());
+            matrix.push([label(fault).to_owned(), label(role).to_owned()].into_iter().chain(cells).collect());
         }
         matrix
     };
     groups.values().map(matrix).collect()
+}
+
+/// The displayed name of an event or a role. JSON keeps the recorded name.
+fn label(name: &str) -> &str {
+    match name {
+        "nobody" => "no match",
+        "died of want of memory" => "out-of-memory kill",
+        "in flight lost" => "messages lost",
+        _ => Kind::standardize(name),
+    }
 }
 
 /// The coverage in one line.
@@ -83,7 +93,7 @@ fn describe(situation: &Situation) -> String {
     match *fault {
         "isolated" => format!("{role} isolated {state}"),
         "restart" => format!("restart {state}"),
-        _ => format!("{} of {role} {state}", Kind::standardize(fault)),
+        _ => format!("{} of {role} {state}", label(fault)),
     }
 }
 
