@@ -217,13 +217,13 @@ pub struct FaultEvent {
 /// Whether a fault of this kind leaves its hosts without a running process for its whole duration. This includes
 /// unscheduled faults: a node was fenced, exited, or halted on a disk error.
 pub fn takes_down(kind: &str) -> bool {
-    matches!(kind, "crash" | "power-loss" | "shutdown" | "new-address" | "fence" | "exit" | "halt")
+    matches!(kind, "crash" | "power-loss" | "shutdown" | "new-address" | "wipe" | "restore" | "fence" | "exit" | "halt")
 }
 
 /// Whether a fault of this kind kills the processes of its hosts, losing their in-memory state. They may restart before
 /// the fault ends; see [`takes_down`].
 pub fn kills(kind: &str) -> bool {
-    takes_down(kind) || kind == "crash-loop"
+    takes_down(kind) || matches!(kind, "crash-loop" | "remove-node" | "replace-node" | "upgrade")
 }
 
 /// Measurements that show whether a fault took effect or was healed.

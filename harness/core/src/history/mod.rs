@@ -4,6 +4,7 @@
 //! storage format, [`jsonl`], stays readable up to the last complete line after a crash. `duress-formats` reads the
 //! histories of other tools.
 
+pub mod admin;
 pub mod conventions;
 mod event;
 pub mod fault_names;
@@ -16,6 +17,7 @@ mod operation;
 pub mod packed;
 mod pairing;
 pub mod registers;
+pub mod reply_fields;
 pub mod syntax;
 pub mod transactions;
 mod value;

@@ -38,17 +38,24 @@
 //! assert_eq!(Ring.facts(&options).map(|facts| facts.nodes()), Ok(5));
 //! ```
 
+pub mod admin;
+mod administration;
 pub mod docs;
 pub mod duration;
 mod facts;
+mod names;
 mod options;
 mod problem;
 mod registry;
+mod scope;
 pub mod spelling;
 mod traits;
 
+pub use administration::{Administration, DeclaredAction};
 pub use facts::{Bug, Group, NO_BUG, Rule, TargetFacts};
-pub use options::{CONCURRENCY, Draft, OPS, Opt, OptionDefault, OptionKind, Opts, RATE, Shrink, Value};
+pub use names::{USER_NAME, intern, is_user_name};
+pub use options::{CONCURRENCY, Draft, OPS, Opt, OptionDefault, OptionKind, Opts, RATE, Shrink, VALUE_SIZE, Value};
 pub use problem::OptionError;
 pub use registry::{CheckerDescriptor, PluginCatalog};
+pub use scope::{KeySpace, WorkloadScope};
 pub use traits::{Target, Workload};

@@ -1,6 +1,6 @@
 //! Targets and workloads, as the core sees them.
 
-use crate::plugin::{Bug, NO_BUG, Opt, OptionError, OptionKind, Opts, TargetFacts};
+use crate::plugin::{Bug, KeySpace, NO_BUG, Opt, OptionError, OptionKind, Opts, TargetFacts};
 
 /// A system under test.
 pub trait Target: Sync {
@@ -37,6 +37,11 @@ pub trait Target: Sync {
     /// they name files on another machine. The result is used for checking and reporting, never for running.
     fn stored_facts(&self, _options: &Opts) -> Option<TargetFacts> {
         None
+    }
+
+    /// The actions, membership changes and upgrades that the configuration with these options supports.
+    fn administration(&self, _options: &Opts) -> super::Administration {
+        super::Administration::default()
     }
 
     /// The bugs that can be planted in it, by an option of [`OptionKind::Bug`].
@@ -77,6 +82,11 @@ pub trait Workload: Sync {
 
     /// The functions that the workload invokes.
     fn functions(&self, options: &Opts) -> Vec<&'static str>;
+
+    /// The keys that the workload uses. Workloads can run together if their keys or their functions differ.
+    fn key_space(&self, _options: &Opts) -> KeySpace {
+        KeySpace::Any
+    }
 
     /// Unsupported options that users might expect, each with an alternative.
     fn lacks(&self) -> &'static [(&'static str, &'static str)] {

@@ -142,6 +142,8 @@ pub const CONCURRENCY: &str = "concurrency";
 pub const RATE: &str = "rate";
 /// The name of [`Opt::ops`].
 pub const OPS: &str = "ops";
+/// The name of [`Opt::value_size`].
+pub const VALUE_SIZE: &str = "value_size";
 
 impl Opt {
     const fn new(name: &'static str, kind: OptionKind, default_value: OptionDefault, doc: &'static str) -> Opt {
@@ -298,6 +300,12 @@ impl Opt {
     /// The total number of operations, by default limited only by time.
     pub const fn ops() -> Opt {
         Opt::integer(OPS, 1..=50_000_000, 1, "Total number of operations; unlimited if empty.").unset()
+    }
+
+    /// The size to which the clients of external programs pad values.
+    pub const fn value_size() -> Opt {
+        let doc = "Size in bytes to which clients pad each value; reads verify every byte.";
+        Opt::integer(VALUE_SIZE, 32..=8 << 20, 32, doc).unset()
     }
 
     /// Sets a computed default. `value` can read the target's facts, all explicit values and all options declared

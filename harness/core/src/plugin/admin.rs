@@ -1,0 +1,149 @@
+//! The administrative interface of a target on real processes: actions, membership changes, variants and final checks.
+//!
+//! The target declares them and executes single [steps](Step). The harness decides when and where each step runs.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use smol_str::SmolStr;
+
+/// The part of a node's configuration that changes during a run.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct NodeState {
+    /// The indices of the cluster's current members in ascending order, including nodes that are joining.
+    pub members: Vec<usize>,
+    /// How often the node has been added to the cluster; 0 for an initial member.
+    pub joins: u32,
+    /// The variant that the node was upgraded to.
+    pub variant: Option<SmolStr>,
+}
+
+/// A declared action.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ActionPlan {
+    /// Whether [`Step::Undo`] exists.
+    pub has_undo: bool,
+    /// Whether [`Step::Verify`] exists.
+    pub has_verify: bool,
+    /// Whether the action makes its node exit, as a failpoint does.
+    pub crashes: bool,
+    /// The time limit of each step.
+    pub timeout: Duration,
+}
+
+impl Default for ActionPlan {
+    /// A single command.
+    fn default() -> ActionPlan {
+        ActionPlan { has_undo: false, has_verify: false, crashes: false, timeout: Duration::from_secs(10) }
+    }
+}
+
+/// A target's support for membership changes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct MembershipPlan {
+    /// Whether [`Step::Add`] exists. Otherwise a node joins by starting, or through [`Step::Joined`].
+    pub has_add: bool,
+    /// Whether [`Step::List`] exists.
+    pub has_list: bool,
+    /// Whether [`Step::Joined`] exists.
+    pub has_joined: bool,
+    /// The time limit of each step, including retries.
+    pub timeout: Duration,
+}
+
+impl Default for MembershipPlan {
+    /// One request adds a node, and one removes it.
+    fn default() -> MembershipPlan {
+        MembershipPlan { has_add: true, has_list: false, has_joined: false, timeout: Duration::from_secs(30) }
+    }
+}
+
+/// A declared final check.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FinalCheckPlan {
+    /// The name in the scenario.
+    pub name: SmolStr,
+    /// Whether all members must return the same value. Otherwise the step only has to succeed.
+    pub compares: bool,
+    /// The time limit, including retries.
+    pub timeout: Duration,
+}
+
+/// One command or request of a target.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Step {
+    /// Performs the named action.
+    Run(SmolStr),
+    /// Reverts the named action.
+    Undo(SmolStr),
+    /// Succeeds if the named action has taken effect.
+    Verify(SmolStr),
+    /// A program and its arguments from the schedule, with unexpanded placeholders.
+    Inline(Vec<String>),
+    /// Adds a node that has not started yet.
+    Add,
+    /// Completes the addition of a node that is ready.
+    Joined,
+    /// Removes a node.
+    Remove,
+    /// Looks a node up in the member list. The value is its member ID.
+    List,
+    /// Performs the named final check.
+    FinalCheck(SmolStr),
+}
+
+/// One execution of a step.
+#[derive(Clone, Debug)]
+pub struct StepRequest {
+    /// The step.
+    pub step: Step,
+    /// The index of the node that the step is about.
+    pub node: usize,
+    /// The index of the node on whose host the step runs. It differs from `node` in membership changes.
+    pub host: usize,
+    /// The member ID of `node`, if [`Step::List`] has returned one.
+    pub id: Option<String>,
+    /// The state of `node`.
+    pub state: NodeState,
+    /// The time limit.
+    pub timeout: Duration,
+}
+
+/// How a step ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum StepStatus {
+    /// The step succeeded.
+    Succeeded,
+    /// The command or request succeeded, but its output does not match the step's pattern.
+    Unmatched,
+    /// The command exited with another status than 0, or the server replied with an error.
+    Failed,
+    /// The step timed out or its connection failed.
+    NoReply,
+    /// The step cannot be executed, so retrying is pointless.
+    NotStarted,
+}
+
+/// The result of a step.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StepResult {
+    /// How the step ended.
+    pub status: StepStatus,
+    /// The output, or the part of it that the step's pattern captured.
+    pub value: String,
+    /// One line with the command or request, its status and the start of its output.
+    pub description: String,
+}
+
+impl StepResult {
+    /// A result without a value.
+    pub fn new(status: StepStatus, description: impl Into<String>) -> StepResult {
+        StepResult { status, value: String::new(), description: description.into() }
+    }
+
+    /// Whether the step succeeded.
+    pub fn is_success(&self) -> bool {
+        self.status == StepStatus::Succeeded
+    }
+}
