@@ -55,6 +55,7 @@ fn node(arguments: &[String]) -> ExitCode {
         _ => return ExitCode::from(2),
     };
     let config = NodeConfig {
+        generation: 0,
         id: NodeId(id),
         cluster: None,
         peers,

@@ -65,9 +65,9 @@ pub(crate) struct HostedMachine<P: Protocol> {
 }
 
 impl<P: Protocol> HostedMachine<P> {
-    pub(crate) fn new(config: P::Config, me: NodeId, clone: CloneFn<P>) -> HostedMachine<P> {
+    pub(crate) fn new(config: P::Config, me: NodeId, generation: u32, clone: CloneFn<P>) -> HostedMachine<P> {
         HostedMachine {
-            machine: P::new(&config, me),
+            machine: if generation == 0 { P::new(&config, me) } else { P::joining(&config, me, generation) },
             config,
             clone,
             recovered: Vec::new(),

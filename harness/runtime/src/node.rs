@@ -54,6 +54,9 @@ pub struct NodeConfig {
     pub target: String,
     /// The state machine's configuration.
     pub config: serde_json::Value,
+    /// The number of times that the node was added to the running cluster; 0 for a founding member.
+    #[serde(default)]
+    pub generation: u32,
 }
 
 /// Serializes a path as a string, or as bytes if it is not UTF-8.
@@ -93,8 +96,9 @@ pub fn run_node<P: Protocol>(
     control: Option<UnixStream>,
     clone: CloneFn<P>,
 ) -> Result<(), NodeError> {
+    let generation = config.generation;
     run_configured(config, control, P::target().name(), &move |config, id| {
-        Ok(Box::new(HostedMachine::<P>::new(P::Config::deserialize(config)?, id, clone)))
+        Ok(Box::new(HostedMachine::<P>::new(P::Config::deserialize(config)?, id, generation, clone)))
     })
 }
 
@@ -107,7 +111,7 @@ fn run_configured(
     mode: &'static str,
     factory: &Factory,
 ) -> Result<(), NodeError> {
-    let NodeConfig { id, cluster, peers, http, http_peers, data_dir, target, config } = config;
+    let NodeConfig { id, cluster, peers, http, http_peers, data_dir, target, config, generation: _ } = config;
     let machine = factory(&config, id).map_err(|e| NodeError::Config(format!("{target}: {e}")))?;
     run_erased(NodeSettings { id, cluster, peers, http, http_peers, data_dir, mode }, machine, control)
 }
@@ -142,7 +146,7 @@ pub fn run_machine<M: Protocol + Clone>(
     control: Option<UnixStream>,
 ) -> Result<(), NodeError> {
     let id = settings.id;
-    run_erased(settings, Box::new(HostedMachine::<M>::new(config.clone(), id, Some(M::clone))), control)
+    run_erased(settings, Box::new(HostedMachine::<M>::new(config.clone(), id, 0, Some(M::clone))), control)
 }
 
 fn run_erased(

@@ -9,6 +9,7 @@
 //! - [`TestNetwork`] connects machines in tests.
 //! - [`wal`] is the log format. All drivers share it, and so use the same recovery code.
 //! - [`Protocol`] makes a machine a target by mapping history operations to requests.
+//! - [`MembershipChange`] adds or removes a node, if the target supports that.
 //! - [`ModelHints`] holds optional hints for the model checker.
 //! - [`Tampering`] injects Byzantine messages and adversarial delivery order.
 //! - [`client`] implements client redirects, timeouts and retries as a pure state machine.
@@ -17,6 +18,7 @@ pub mod client;
 mod ids;
 mod journal;
 mod machine;
+mod membership;
 mod model_hints;
 mod protocol;
 #[doc(hidden)]
@@ -29,6 +31,7 @@ pub mod wal;
 pub use ids::{NodeId, RequestId};
 pub use journal::{CompactingJournal, Journal};
 pub use machine::{ClockReading, Effect, Effects, Input, Machine};
+pub use membership::MembershipChange;
 pub use model_hints::{ModelHints, TimerDelay};
 pub use protocol::{CallCompletion, ModelCheckable, Protocol, Reply, RequestOrigin};
 pub use status::{Observation, Role, RoleName, Status};

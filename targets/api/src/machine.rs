@@ -44,6 +44,13 @@ pub trait Machine: Send + Sized + 'static {
     /// Creates a node that has not yet started.
     fn new(config: &Self::Config, me: NodeId) -> Self;
 
+    /// Creates a node that a [`MembershipChange`](crate::MembershipChange) has added, with that change's `generation`.
+    /// Drivers call this instead of [`new`](Machine::new) at every start of such a node.
+    fn joining(config: &Self::Config, me: NodeId, generation: u32) -> Self {
+        let _ = generation;
+        Self::new(config, me)
+    }
+
     /// Handles one input. Must not panic on any message, request or recovered log that decodes.
     fn step(&mut self, input: Input<Self>, now: ClockReading, effects: &mut Effects<Self>);
 

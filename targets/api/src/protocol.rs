@@ -126,12 +126,13 @@ pub struct CallCompletion {
 impl From<Outcome<Reply>> for CallCompletion {
     fn from(outcome: Outcome<Reply>) -> CallCompletion {
         use duress_core::history::Outcome::{Fail, Info, Ok};
+        use duress_core::history::reply_fields;
         let (outcome, reply, default_error) = match outcome {
             Outcome::Ok { answer, .. } => (Ok, Some(answer), ""),
             Outcome::Failed { answer } => (Fail, answer, "unreachable"),
             Outcome::Unknown { answer } => (Info, answer, "timeout"),
         };
-        let Some(Reply { result, error, node, term, .. }) = reply else {
+        let Some(Reply { mut result, error, node, term, .. }) = reply else {
             return CallCompletion {
                 outcome,
                 result: Value::Nil,
@@ -144,7 +145,9 @@ impl From<Outcome<Reply>> for CallCompletion {
             Ok => CallCompletion { outcome, result, error: None, node, term },
             _ => {
                 let error = error.or(Some(SmolStr::new_static(default_error)));
-                CallCompletion { outcome, result: Value::Nil, error, node, term }
+                // An unsuccessful reply has no result, but keeps its extra fields.
+                let result = reply_fields::attach(Value::Nil, reply_fields::detach(&mut result).unwrap_or_default());
+                CallCompletion { outcome, result, error, node, term }
             }
         }
     }

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use duress_target_api::NodeId;
 use duress_target_api::client::{Answer, Disposition};
+use duress_target_api::{MembershipChange, NodeId};
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
@@ -95,6 +95,8 @@ pub enum Op {
         /// The steps and their keys.
         steps: Vec<(Key, Step)>,
     },
+    /// Adds or removes a member, and returns the members as text. Paxos only.
+    Reconfigure(MembershipChange),
 }
 
 /// Writing this value deletes a key. Quorum replicas store it, so that read repair cannot resurrect the old value.
@@ -135,6 +137,7 @@ impl Op {
             Op::Scan { prefix } => prefix.len(),
             Op::Acquire { lock, .. } | Op::Renew { lock, .. } | Op::Release { lock, .. } => lock.len(),
             Op::Txn { steps } => steps.iter().map(|(key, step)| key.len() + step.size()).sum(),
+            Op::Reconfigure(_) => 0,
         }
     }
 }

@@ -64,6 +64,8 @@ pub enum Bug {
     UncommittedRead,
     LostUpdateAtRetry,
     StaleSnapshotAfterFailOver,
+    QuorumSizeNotUpdated,
+    WipedNodeKeepsIdentity,
 }
 
 /// A mode of the bundled service.
@@ -112,6 +114,8 @@ pub enum Trigger {
     Network,
     /// Syncs are slow.
     SlowDisk,
+    /// Nodes are added or replaced.
+    Membership,
 }
 
 impl Trigger {
@@ -125,6 +129,7 @@ impl Trigger {
             Trigger::ClockDrift => "clock drift",
             Trigger::Network => "delay, duplicates, reordering",
             Trigger::SlowDisk => "slow disk",
+            Trigger::Membership => "membership changes",
         }
     }
 }

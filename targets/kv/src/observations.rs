@@ -8,6 +8,8 @@ use smol_str::SmolStr;
 pub(crate) const STARTED_FROM_SNAPSHOT: &str = "starts-from-snapshot";
 /// A node has installed the leader's snapshot up to an index.
 pub(crate) const INSTALLED_SNAPSHOT: &str = "takes-over-snapshot";
+/// A node has entered an epoch with these members.
+pub(crate) const MEMBERS: &str = "members";
 
 /// A primary has removed an unresponsive or fenced backup from its active set.
 pub(crate) const DROPPED_BACKUP: &str = "goes-on-without";

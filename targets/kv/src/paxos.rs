@@ -13,6 +13,8 @@
 //! - **Catch-up.** A follower reports where its log has a gap. The leader resends from there in bounded chunks, or
 //!   sends a snapshot if those entries have been compacted.
 //! - **Snapshots.** Every [`Config::snapshot_every`] entries, a snapshot replaces the log on disk.
+//! - **Reconfiguration.** A membership change is the last command of its epoch, and the new members run phase 1 again
+//!   (Lamport, Malkhi and Zhou, "Reconfiguring a State Machine", 2010).
 //! - **Exactly once.** The store deduplicates requests, wherever they appear in the log.
 //!
 //! [`Config::reads`] selects the read mode: see [`Reads`]. The module does no IO and uses only the clock readings
@@ -24,9 +26,11 @@ mod election;
 mod leader;
 mod log;
 mod message;
+mod reconfiguration;
 mod recovery;
 mod requests;
 mod snapshot;
+mod transfer;
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -36,7 +40,7 @@ use duress_target_api::{ClockReading, Effects, Input, Journal, Machine, NodeId, 
 
 use crate::api::{Request, Response};
 use crate::bugs::{self, Bug};
-use crate::store::{Command, Isolation, Store};
+use crate::store::{Command, Isolation, Membership, Store};
 pub use config::{Config, Reads};
 use election::Candidate;
 use leader::Leader;
@@ -44,6 +48,7 @@ use log::Log;
 pub use message::{Ballot, Message, Record, Round, Timer};
 use requests::RequestQueue;
 use snapshot::IncomingSnapshot;
+use transfer::Transfer;
 
 /// Messages carry at most about this many bytes of commands or snapshot (one command may exceed
 /// it).
@@ -54,6 +59,11 @@ const MAX_CHUNK_BYTES: usize = 1 << 20;
 pub struct Paxos {
     config: Config,
     me: NodeId,
+    /// Distinguishes this node from earlier members with the same name. Founding members have generation 0.
+    generation: u32,
+    /// The current epoch. Equals that of `store` between steps.
+    membership: Membership,
+    transfer: Option<Box<Transfer>>,
     journal: Journal<Self>,
     /// The highest ballot promised. A leader's own ballot, while it leads.
     promised: Ballot,
@@ -125,15 +135,19 @@ impl Paxos {
     }
 
     fn majority(&self) -> usize {
-        if self.bug(Bug::OffByOneMajority) {
-            return usize::from(self.config.nodes).div_ceil(2);
+        let mut members = self.membership.members().count();
+        if self.bug(Bug::QuorumSizeNotUpdated) {
+            members = members.min(Membership::founding(self.config.nodes, &self.config.absent).members().count());
         }
-        usize::from(self.config.nodes) / 2 + 1
+        if self.bug(Bug::OffByOneMajority) {
+            return members.div_ceil(2);
+        }
+        members / 2 + 1
     }
 
     fn peers(&self) -> impl Iterator<Item = NodeId> + use<> {
         let me = self.me;
-        (0..self.config.nodes).map(NodeId).filter(move |node| *node != me)
+        self.membership.members().filter(move |node| *node != me)
     }
 
     fn commit(&self) -> u64 {
@@ -146,6 +160,7 @@ impl Paxos {
 
     fn role(&self) -> Role {
         match self.state {
+            _ if !self.is_member() => Role::Recovering,
             RoleState::Follower { returning: true } => Role::Recovering,
             RoleState::Follower { returning: false } => Role::Follower,
             RoleState::Candidate(_) => Role::Candidate,
@@ -194,6 +209,11 @@ impl Paxos {
                     self.on_snapshot_received(from, round, index, received, now, effects);
                 }
             }
+            Message::NewEpoch { epoch } => self.on_new_epoch(from, epoch, now, effects),
+            Message::FetchState { index, offset } => self.on_fetch_state(from, index, offset, effects),
+            Message::State { index, offset, total, bytes } => {
+                self.on_state(from, (index, offset, total), &bytes, now, effects);
+            }
         }
     }
 
@@ -233,6 +253,9 @@ impl Machine for Paxos {
         let mut node = Paxos {
             config: Config { nodes: config.nodes.max(1), ..config.clone() },
             me,
+            generation: 0,
+            membership: Membership::founding(config.nodes.max(1), &config.absent),
+            transfer: None,
             journal: Journal::default(),
             promised: Ballot::default(),
             promise_position: 0,
@@ -267,13 +290,17 @@ impl Machine for Paxos {
         node
     }
 
+    fn joining(config: &Config, me: NodeId, generation: u32) -> Self {
+        Paxos { generation, ..Paxos::new(config, me) }
+    }
+
     fn step(&mut self, input: Input<Self>, now: ClockReading, effects: &mut Effects<Self>) {
         match input {
             Input::Started { recovered } => self.start(recovered, now, effects),
             Input::Request { id, request } => self.request(id, request, now, effects),
             _ if self.damaged => {}
             Input::Message { from, message } => {
-                if from.0 < self.config.nodes && from != self.me {
+                if from.0 < self.config.nodes && from != self.me && self.admit(from, &message, now, effects) {
                     self.message(from, message, now, effects);
                 }
             }
@@ -287,6 +314,9 @@ impl Machine for Paxos {
             // Paxos does not use fencing.
             Input::Fenced { .. } => {}
         }
+        if let Some(next) = self.next_membership().filter(|_| !self.damaged) {
+            self.enter_epoch(next, now, effects);
+        }
         self.observe(now, effects);
     }
 
@@ -298,6 +328,11 @@ impl Machine for Paxos {
             commit_index: self.store.index(),
             digest: self.store.digest(),
         }
+    }
+
+    /// A cluster that has never reconfigured has no state transfers to forge.
+    fn could_say(&self, message: &Message) -> bool {
+        message.ballot().is_some() || self.membership.epoch() > 0
     }
 
     fn read_log(config: &Config, bytes: &[u8]) -> Result<Recovered<Record>, LogCorruption> {

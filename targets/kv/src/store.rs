@@ -5,6 +5,7 @@
 //! a serialized store.
 
 mod locks;
+mod membership;
 mod sessions;
 mod transaction;
 
@@ -13,11 +14,13 @@ use std::ops::Bound;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use smol_str::ToSmolStr;
 
 use crate::api::{Key, Op, Refusal, Reply, Request, Value};
 use crate::bugs::Bug;
 use locks::Locks;
 pub use locks::MAX_CLOCK_OFFSET;
+pub use membership::Membership;
 pub use sessions::MAX_CLIENTS;
 use sessions::Sessions;
 pub use transaction::{Begun, Isolation};
@@ -53,6 +56,13 @@ pub enum Command {
         /// The result of the read phase.
         begun: Begun,
     },
+    /// The last command of a membership epoch.
+    Reconfigure {
+        /// The request for the change.
+        request: Request,
+        /// The next epoch.
+        next: Box<Membership>,
+    },
 }
 
 impl Command {
@@ -60,14 +70,22 @@ impl Command {
     pub fn request(&self) -> Option<&Request> {
         match self {
             Command::Noop => None,
-            Command::Request { request, .. } | Command::Transaction { request, .. } => Some(request),
+            Command::Request { request, .. }
+            | Command::Transaction { request, .. }
+            | Command::Reconfigure { request, .. } => Some(request),
         }
+    }
+
+    /// Whether the command ends its epoch.
+    pub fn is_stop_sign(&self) -> bool {
+        matches!(self, Command::Reconfigure { .. })
     }
 
     /// The approximate encoded size in bytes, used to bound message sizes.
     pub fn size(&self) -> usize {
         match self {
             Command::Noop => 1,
+            Command::Reconfigure { .. } => 64,
             Command::Request { request, .. } => request.op.size() + 32,
             Command::Transaction { request, begun, .. } => request.op.size() + begun.size() + 32,
         }
@@ -83,11 +101,13 @@ pub struct Store {
     entries: BTreeMap<Key, Value>,
     locks: Locks,
     sessions: Sessions,
-    /// The list-valued keys, disjoint from `entries`. This field and `changed` must stay last: see
+    /// The list-valued keys, disjoint from `entries`. This field and the following ones must stay last: see
     /// [`to_bytes`](Store::to_bytes).
     lists: BTreeMap<Key, VecDeque<Value>>,
     /// The index of the last write to each key, or `None` if no transaction needs conflict detection.
     changed: Option<BTreeMap<Key, u64>>,
+    /// The members, or `None` while they are the founding ones.
+    membership: Option<Box<Membership>>,
 }
 
 impl Store {
@@ -110,6 +130,10 @@ impl Store {
             Command::Noop => return Ok(Reply::Done),
             Command::Request { request, at } => (request, at, None),
             Command::Transaction { request, at, begun } => (request, at, Some(begun)),
+            Command::Reconfigure { next, .. } => {
+                self.membership = Some(next.clone());
+                return self.list_members();
+            }
         };
         // Clocks of successive leaders differ and may jump back; replicated time only advances.
         self.time = self.time.max(*at);
@@ -172,6 +196,16 @@ impl Store {
         self.time
     }
 
+    /// The membership after the last applied change, if there was one.
+    pub fn membership(&self) -> Option<&Membership> {
+        self.membership.as_deref()
+    }
+
+    /// The result of a membership change that has been made.
+    pub(crate) fn list_members(&self) -> Outcome {
+        self.membership().map(|members| Reply::Value(Some(members.to_smolstr()))).ok_or(Refusal::NotSupported)
+    }
+
     /// The number of keys.
     pub fn len(&self) -> usize {
         self.entries.len() + self.lists.len()
@@ -185,8 +219,8 @@ impl Store {
     /// Serializes the state for a snapshot. Empty trailing fields are omitted, to match the format that predates them.
     pub fn to_bytes(&self) -> Vec<u8> {
         let mut bytes = postcard::to_allocvec(self).expect("maps and integers always serialize to a Vec");
-        let empty = if self.changed.is_some() { 0 } else { 1 + usize::from(self.lists.is_empty()) };
-        bytes.truncate(bytes.len() - empty);
+        let empty = [self.membership.is_none(), self.changed.is_none(), self.lists.is_empty()];
+        bytes.truncate(bytes.len() - empty.iter().take_while(|empty| **empty).count());
         bytes
     }
 
@@ -202,7 +236,7 @@ impl Store {
     /// Decodes the output of [`to_bytes`](Store::to_bytes). Returns `None` for invalid input.
     pub fn from_bytes(bytes: &[u8]) -> Option<Store> {
         // The zeros stand in for omitted trailing fields, and are otherwise ignored.
-        postcard::from_bytes(&[bytes, &[0, 0]].concat()).ok()
+        postcard::from_bytes(&[bytes, &[0, 0, 0]].concat()).ok()
     }
 
     fn apply_write(&mut self, request: &Request, bug: Option<Bug>) -> Outcome {
@@ -235,6 +269,7 @@ impl Store {
             Op::Renew { lock, token, lease } => self.locks.renew(lock, request.client, *token, *lease, self.time),
             Op::Release { lock, token } => self.locks.release(lock, request.client, *token, self.time),
             Op::Txn { steps } => self.transact(steps),
+            Op::Reconfigure(_) => self.list_members(),
             Op::Read { .. } | Op::Scan { .. } => Err(Refusal::NotSupported),
         }
     }

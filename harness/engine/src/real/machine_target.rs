@@ -7,13 +7,15 @@ use duress_core::history::{Fact, Host, NodeReport, Op, Process};
 use duress_core::plugin::TargetFacts;
 use duress_core::seed::Seed;
 use duress_fault::{HostFault, tampered};
-use duress_run::{AddressChange, ClientReport, NodeMessage, ProcessPlan, Tampered, Target, TargetError};
+use duress_run::{
+    AddressChange, ClientReport, MembershipPlan, NodeMessage, NodeState, ProcessPlan, Tampered, Target, TargetError,
+};
 use duress_runtime::NodeConfig;
 use duress_runtime::client_host::{ClientHostConfig, Command};
 use duress_runtime::control::{NodeCommand, RuntimeMessage};
 use duress_scenario::Scenario;
 use duress_target_api::client::RetryPolicy;
-use duress_target_api::{NodeId, Observation, Status, Tamper};
+use duress_target_api::{MembershipChange, NodeId, Observation, Status, Tamper};
 use smol_str::{SmolStr, ToSmolStr};
 
 use super::control_frames::{arguments, client_report, decode, invoke, payload, resource_answer};
@@ -31,6 +33,8 @@ pub(super) struct MachineTarget {
     facts: TargetFacts,
     names: Vec<Host>,
     policy: RetryPolicy,
+    /// Whether the target supports membership changes.
+    reconfigures: bool,
 }
 
 impl MachineTarget {
@@ -51,7 +55,34 @@ impl MachineTarget {
             facts: target.facts().clone(),
             names: target.facts().names(),
             policy,
+            reconfigures: target.administration().membership,
         })
+    }
+
+    fn node_process(
+        &self,
+        node: usize,
+        addresses: &[Ipv4Addr],
+        data_dir: &Path,
+        generation: u32,
+    ) -> Result<ProcessPlan, TargetError> {
+        let peers = socket_addresses(&addresses[..self.names.len()], PEER_PORT);
+        let http_peers = socket_addresses(&addresses[..self.names.len()], HTTP_PORT);
+        process(
+            "node",
+            &NodeConfig {
+                id: NodeId(node as u16),
+                // Identify the cluster by name, because its addresses may change.
+                cluster: Some(self.target.to_string()),
+                http: http_peers[node],
+                peers,
+                http_peers,
+                data_dir: data_dir.to_path_buf(),
+                target: self.target.to_string(),
+                config: self.config.clone(),
+                generation,
+            },
+        )
     }
 
     fn name(&self, node: NodeId) -> Host {
@@ -83,22 +114,25 @@ fn process(command: &str, config: &impl serde::Serialize) -> Result<ProcessPlan,
 
 impl Target for MachineTarget {
     fn node(&self, node: usize, addresses: &[Ipv4Addr], data_dir: &Path) -> Result<ProcessPlan, TargetError> {
-        let peers = socket_addresses(&addresses[..self.names.len()], PEER_PORT);
-        let http_peers = socket_addresses(&addresses[..self.names.len()], HTTP_PORT);
-        process(
-            "node",
-            &NodeConfig {
-                id: NodeId(node as u16),
-                // Identify the cluster by name, because its addresses may change.
-                cluster: Some(self.target.to_string()),
-                http: http_peers[node],
-                peers,
-                http_peers,
-                data_dir: data_dir.to_path_buf(),
-                target: self.target.to_string(),
-                config: self.config.clone(),
-            },
-        )
+        self.node_process(node, addresses, data_dir, 0)
+    }
+
+    fn incarnation(
+        &self,
+        node: usize,
+        addresses: &[Ipv4Addr],
+        data_dir: &Path,
+        state: &NodeState,
+    ) -> Result<ProcessPlan, TargetError> {
+        self.node_process(node, addresses, data_dir, state.joins)
+    }
+
+    fn membership(&self) -> Option<MembershipPlan> {
+        self.reconfigures.then(MembershipPlan::default)
+    }
+
+    fn membership_op(&self, node: usize, add: bool, state: &NodeState) -> Option<Op> {
+        Some(MembershipChange { node: NodeId(node as u16), generation: state.joins, add }.to_op())
     }
 
     fn client_host(&self, addresses: &[Ipv4Addr]) -> Result<ProcessPlan, TargetError> {

@@ -106,7 +106,7 @@ impl Machine for Toy {
                         let entries = self.values.iter().filter(|(key, _)| key.starts_with(prefix.as_str()));
                         Ok(Reply::Entries(entries.map(|(k, v)| (k.clone(), v.clone())).collect()))
                     }
-                    Op::Txn { .. } => Err(Refusal::NotSupported),
+                    Op::Txn { .. } | Op::Reconfigure(_) => Err(Refusal::NotSupported),
                     Op::Cas { .. } => Err(Refusal::CasMismatch { actual: Some("x".into()) }),
                     Op::Acquire { .. } => Ok(Reply::Granted(duress_kv::api::Token(4))),
                     Op::Renew { .. } | Op::Release { .. } => Err(Refusal::NotHolder),
@@ -190,7 +190,7 @@ impl LoopbackLayout {
 
     pub(crate) fn node(&self, id: u16, target: &str, config: serde_json::Value) -> NodeConfig {
         let NodeSettings { id, cluster, peers, http, http_peers, data_dir, .. } = self.settings(id, "");
-        NodeConfig { id, cluster, peers, http, http_peers, data_dir, target: target.into(), config }
+        NodeConfig { id, cluster, peers, http, http_peers, data_dir, target: target.into(), config, generation: 0 }
     }
 
     pub(crate) fn settings(&self, id: u16, mode: &'static str) -> NodeSettings {

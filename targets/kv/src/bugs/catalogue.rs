@@ -1,7 +1,7 @@
 //! Descriptions and trigger conditions of the planted bugs.
 
 use super::Mode::{self, Paxos, PrimaryBackup, Quorum};
-use super::Trigger::{self, ClockDrift, Crash, Network, Partition, Pause, PowerLoss, SlowDisk};
+use super::Trigger::{self, ClockDrift, Crash, Membership, Network, Partition, Pause, PowerLoss, SlowDisk};
 use super::Workload::{ListAppend, Lock, Register, WriteSkew};
 use super::{Bug, BugConditions, Workload};
 
@@ -503,5 +503,24 @@ pub(super) const ENTRIES: &[Entry] = &[
         resembles: "Violates Ongaro and Ousterhout's Raft paper (2014, section 8): a new leader must learn the commit \
                     index before serving reads.",
         needs: with_options(needs(ListAppend, &[Partition, Crash]), SNAPSHOT_ISOLATION),
+    },
+    Entry {
+        bug: Bug::QuorumSizeNotUpdated,
+        name: "quorum-size-not-updated",
+        modes: &[Paxos],
+        description: "The quorum size does not grow when nodes are added, so two sides of a partition can both commit.",
+        resembles: "Violates Lamport's \"Paxos Made Simple\" (2001, section 2.2): any two quorums must have an \
+                    acceptor in common.",
+        needs: with_options(needs(Register, &[Membership, Partition]), &[(Paxos, "absent", "[n4, n5]")]),
+    },
+    Entry {
+        bug: Bug::WipedNodeKeepsIdentity,
+        name: "wiped-node-keeps-identity",
+        modes: &[Paxos],
+        description: "A replacement node votes as the former member of the same name, and so revives an old \
+                      configuration together with a node that missed the change.",
+        resembles: "Violates Chandra et al., \"Paxos Made Live\" (2007, section 5.1): a replica that has lost its disk \
+                    may break its promises, and must not vote until it has caught up.",
+        needs: needs(Register, &[Membership, Partition]),
     },
 ];

@@ -6,6 +6,7 @@ use duress_target_api::{ClockReading, Effects, NodeId, Observation};
 
 use super::log::Entry;
 use super::{Ballot, LeaseGrant, Message, Paxos, Reads, Record, RoleState, Round};
+use crate::api::Op;
 use crate::bugs::Bug;
 use crate::store::{Command, is_checkpoint};
 
@@ -124,7 +125,9 @@ impl Paxos {
         while self.commit() < commit {
             let Some(entry) = self.log.get(self.commit() + 1) else { break };
             let outcome = self.store.apply_with(&entry.command, self.config.bug);
+            // A removal is left indeterminate here. The next epoch acknowledges the client's retry.
             if let Some(request) = entry.command.request()
+                && !matches!(request.op, Op::Reconfigure(change) if !change.add && entry.command.is_stop_sign())
                 && let Some(id) = self.requests.take((request.client, request.sequence))
             {
                 let response = self.response(outcome);
@@ -136,7 +139,9 @@ impl Paxos {
             }
         }
         self.accepted = self.accepted.max(self.commit());
-        self.snapshot_when_due(effects);
+        if self.next_membership().is_none() {
+            self.snapshot_when_due(effects);
+        }
     }
 
     /// Appends a record and requests a sync.

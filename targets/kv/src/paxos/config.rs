@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use duress_core::seed::Seed;
+use duress_target_api::NodeId;
 use serde::{Deserialize, Serialize};
 
 use crate::bugs::Bug;
@@ -13,8 +14,11 @@ use crate::store::Isolation;
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Config {
-    /// The number of nodes, at most [`crate::MAX_NODES`]. Membership is static.
+    /// The number of nodes, at most [`crate::MAX_NODES`]. Includes the absent ones.
     pub nodes: u16,
+    /// The nodes that are not founding members.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub absent: Vec<NodeId>,
     /// Seeds the randomized election timeouts.
     #[serde(with = "seed")]
     pub seed: Seed,
@@ -61,6 +65,7 @@ impl Config {
     pub fn new(nodes: u16, seed: Seed) -> Self {
         Config {
             nodes,
+            absent: Vec::new(),
             seed,
             reads: Reads::Log,
             isolation: Isolation::Serializable,

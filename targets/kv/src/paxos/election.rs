@@ -62,7 +62,7 @@ impl Paxos {
     }
 
     pub(super) fn election_timer(&mut self, now: ClockReading, effects: &mut Effects<Self>) {
-        if matches!(self.state, RoleState::Leader(_)) {
+        if matches!(self.state, RoleState::Leader(_)) || !self.is_member() {
             return;
         }
         if self.is_blocked_by_lease(self.me, now) {
@@ -192,7 +192,10 @@ impl Paxos {
 
     /// Phase 1a. Persists this node's own promise first, so that a ballot is never reused after a restart.
     pub(super) fn prepare(&mut self, ballot: Ballot, now: ClockReading, effects: &mut Effects<Self>) {
-        if ballot <= self.promised || self.is_blocked_by_lease(self.me, now) {
+        if ballot <= self.promised
+            || ballot.epoch() != self.membership.epoch()
+            || self.is_blocked_by_lease(self.me, now)
+        {
             return;
         }
         self.promise(ballot, effects);
@@ -283,7 +286,10 @@ impl Paxos {
             return;
         }
         let promises = std::mem::take(promises);
-        let commands = self.commands_to_repropose(promises.into_values());
+        let mut commands = self.commands_to_repropose(promises.into_values());
+        if let Some(stop) = commands.iter().position(Command::is_stop_sign) {
+            commands.truncate(stop + 1);
+        }
         self.become_leader(commands, now, effects);
     }
 

@@ -25,6 +25,8 @@ pub(super) struct Leader {
     ready: u64,
     /// The latest round sent for waiting reads.
     read_round: u64,
+    /// The slot of the proposed stop sign, after which nothing may be proposed.
+    pub stop: Option<u64>,
     pub outgoing: Option<OutgoingSnapshot>,
 }
 
@@ -76,6 +78,7 @@ impl Paxos {
             batches: VecDeque::new(),
             ready,
             read_round: 0,
+            stop: None,
             outgoing: None,
         });
         self.abort_lost_requests(&commands, effects);
@@ -103,8 +106,13 @@ impl Paxos {
     pub(super) fn flush(&mut self, now: ClockReading, effects: &mut Effects<Self>) {
         while let RoleState::Leader(leader) = &self.state
             && leader.batches.len() < MAX_BATCHES
+            && leader.stop.is_none()
             && !self.requests.pending.is_empty()
         {
+            if let Some((request, change)) = self.requests.next_change() {
+                self.propose_change(request, change, now, effects);
+                continue;
+            }
             let at = now.wall;
             let batch = self.requests.next_batch(at);
             self.propose(batch, now, effects);
@@ -112,7 +120,7 @@ impl Paxos {
     }
 
     /// Phase 2a for the slots after the last.
-    fn propose(&mut self, commands: Vec<Command>, now: ClockReading, effects: &mut Effects<Self>) {
+    pub(super) fn propose(&mut self, commands: Vec<Command>, now: ClockReading, effects: &mut Effects<Self>) {
         let commands = Arc::new(commands);
         let first = self.accepted + 1;
         self.accept_new(commands.clone(), effects);
@@ -120,6 +128,7 @@ impl Paxos {
         let round = self.next_round(now);
         let RoleState::Leader(leader) = &mut self.state else { return };
         leader.batches.push_back(last);
+        leader.stop = commands.last().is_some_and(Command::is_stop_sign).then_some(last);
         for follower in &mut leader.followers {
             // A lagging follower must catch up first. An unresponsive follower gets only heartbeats.
             let silent = now.monotonic.saturating_sub(follower.last_heard) >= self.config.election_timeout;
@@ -132,8 +141,21 @@ impl Paxos {
         }
     }
 
+    /// The last slot proposed in this ballot. After a stop sign, the log may still hold entries of earlier ballots.
+    fn last_proposed(&self) -> u64 {
+        match &self.state {
+            RoleState::Leader(Leader { stop: Some(stop), .. }) => *stop,
+            _ => self.log.last(),
+        }
+    }
+
     /// Sends an empty accept to the followers that `to` picks.
-    fn heartbeat(&mut self, now: ClockReading, effects: &mut Effects<Self>, to: impl Fn(&FollowerProgress) -> bool) {
+    pub(super) fn heartbeat(
+        &mut self,
+        now: ClockReading,
+        effects: &mut Effects<Self>,
+        to: impl Fn(&FollowerProgress) -> bool,
+    ) {
         let round = self.next_round(now);
         let (ballot, commit, commands) = (self.promised, self.commit(), Arc::default());
         let RoleState::Leader(leader) = &mut self.state else { return };
@@ -181,7 +203,7 @@ impl Paxos {
         now: ClockReading,
         effects: &mut Effects<Self>,
     ) {
-        let (base, last) = (self.log.base(), self.log.last());
+        let (base, last) = (self.log.base(), self.last_proposed());
         let retransmit_interval = self.config.heartbeat / 4;
         let Some(follower) = self.record_ack(from, round, now) else { return };
         follower.acked = follower.acked.max(through.min(last));
@@ -233,10 +255,10 @@ impl Paxos {
             self.send_snapshot(to, now, effects);
             return;
         }
-        if next > self.log.last() {
+        if next > self.last_proposed() {
             return;
         }
-        let commands = Arc::new(self.log.chunk(next));
+        let commands = Arc::new(self.log.chunk(next, self.last_proposed()));
         let round = self.next_round(now);
         let (ballot, commit) = (self.promised, self.commit());
         let RoleState::Leader(leader) = &mut self.state else { return };
@@ -263,12 +285,13 @@ impl Paxos {
         self.flush(now, effects);
     }
 
-    /// Whether everything chosen in earlier ballots has been applied.
+    /// Whether everything chosen in earlier ballots has been applied, and the epoch has not ended.
     fn is_caught_up(&self) -> bool {
         if self.bug(Bug::ReadBeforeApply) {
             return matches!(self.state, RoleState::Leader(_));
         }
         matches!(&self.state, RoleState::Leader(leader) if self.commit() >= leader.ready)
+            && self.next_membership().is_none()
     }
 
     /// Whether reads may be answered from the state at once.
@@ -320,7 +343,7 @@ impl Paxos {
             let mut last_heard: Vec<(Duration, NodeId)> =
                 leader.followers.iter().map(|follower| (follower.last_heard, follower.node)).collect();
             last_heard.sort_unstable_by(|a, b| b.cmp(a));
-            let enough = usize::from(self.config.nodes) / 2;
+            let enough = self.membership.members().count() / 2;
             let least = last_heard.get(enough.wrapping_sub(1)).copied();
             leader.read_round = self.round + 1;
             let followers: Vec<NodeId> =

@@ -59,15 +59,13 @@ impl Log {
         self.entries.range(skip.min(self.entries.len())..)
     }
 
-    /// The commands starting at `slot` that fit in one message.
-    pub(super) fn chunk(&self, slot: u64) -> Vec<Command> {
-        let count = count_fitting(self.entries_from(slot).map(|entry| &entry.command));
+    /// The commands from `slot` through `last` that fit in one message.
+    pub(super) fn chunk(&self, slot: u64, last: u64) -> Vec<Command> {
+        let count = count_fitting(self.entries_from(slot).zip(slot..=last).map(|(entry, _)| &entry.command));
         self.entries_from(slot).take(count).map(|entry| entry.command.clone()).collect()
     }
 
-    /// Discards every slot after `last`. Only for
-    /// [`Bug::AcceptorForgetsAfterSnapshot`](crate::bugs::Bug::AcceptorForgetsAfterSnapshot): a correct acceptor never
-    /// discards accepted entries.
+    /// Discards every slot after `last`. A correct acceptor does this only when its epoch ends.
     pub(super) fn truncate_after(&mut self, last: u64) {
         let retained = usize::try_from(last.saturating_sub(self.base)).unwrap_or(usize::MAX);
         self.bytes -=

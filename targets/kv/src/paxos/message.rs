@@ -8,10 +8,15 @@ use serde::{Deserialize, Serialize};
 
 use crate::store::Command;
 
+/// The size of each epoch's range of rounds.
+const ROUNDS_PER_EPOCH: u64 = 1 << 32;
+/// The distance between the first terms of two epochs. Terms are only reported, so they are kept short.
+const TERMS_PER_EPOCH: u64 = 1_000_000;
+
 /// A ballot, ordered by round and then node. Each ballot has a single proposer. The default precedes every real ballot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Ballot {
-    /// Counts from one.
+    /// The membership epoch in the upper 32 bits, and a counter that starts at one in the lower 32.
     pub round: u64,
     /// The proposer.
     pub node: NodeId,
@@ -24,9 +29,20 @@ impl Default for Ballot {
 }
 
 impl Ballot {
-    /// Maps the ballot to an order-preserving number that is unique in a cluster of `nodes`.
+    /// Maps the ballot to an order-preserving number that is unique in a cluster of `nodes`, provided that no
+    /// completed epoch took more than 100,000 rounds.
     pub fn number(self, nodes: u16) -> u64 {
-        self.round.saturating_mul(u64::from(nodes)).saturating_add(u64::from(self.node.0))
+        self.epoch() * TERMS_PER_EPOCH + self.round % ROUNDS_PER_EPOCH * u64::from(nodes) + u64::from(self.node.0)
+    }
+
+    /// The ballot that precedes every real ballot of `epoch`.
+    pub fn before_epoch(epoch: u64) -> Ballot {
+        Ballot { round: epoch.saturating_mul(ROUNDS_PER_EPOCH), node: NodeId(0) }
+    }
+
+    /// The membership epoch that the ballot belongs to.
+    pub fn epoch(self) -> u64 {
+        self.round / ROUNDS_PER_EPOCH
     }
 }
 
@@ -133,6 +149,47 @@ pub enum Message {
         /// The number of contiguous bytes received.
         received: u64,
     },
+    /// The response to a ballot of an epoch that has ended.
+    NewEpoch {
+        /// The sender's epoch.
+        epoch: u64,
+    },
+    /// Requests a chunk of the applied state from a node in a later epoch.
+    FetchState {
+        /// The commit index of the partially received state. Any other state is sent from its start.
+        index: u64,
+        /// The number of bytes received.
+        offset: u64,
+    },
+    /// The response to `FetchState`.
+    State {
+        /// The state's commit index.
+        index: u64,
+        /// The chunk's byte offset in the state.
+        offset: u64,
+        /// The state's size in bytes.
+        total: u64,
+        /// The chunk.
+        bytes: Arc<Vec<u8>>,
+    },
+}
+
+impl Message {
+    /// The ballot that the message is about. State transfers have none.
+    pub(super) fn ballot(&self) -> Option<Ballot> {
+        match self {
+            Message::PreVote { ballot, .. }
+            | Message::PreVoted { ballot, .. }
+            | Message::Prepare { ballot, .. }
+            | Message::Promise { ballot, .. }
+            | Message::Reject { ballot, .. }
+            | Message::Accept { ballot, .. }
+            | Message::Accepted { ballot, .. }
+            | Message::Snapshot { ballot, .. }
+            | Message::SnapshotReceived { ballot, .. } => Some(*ballot),
+            Message::NewEpoch { .. } | Message::FetchState { .. } | Message::State { .. } => None,
+        }
+    }
 }
 
 /// A log record.

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use duress_target_api::{ClockReading, Effects, NodeId};
+use duress_target_api::{ClockReading, Effects};
 
 use super::log::Entry;
 use super::{Ballot, LeaseGrant, MAX_CHUNK_BYTES, Paxos, Reads, Record, RoleState};
@@ -25,7 +25,7 @@ impl Paxos {
             observations::emit(observations::STARTED_FROM_SNAPSHOT, self.snapshot_index, effects);
         }
         self.reset_election_deadline(now);
-        if fresh && self.me == NodeId(0) {
+        if fresh && self.membership.members().next() == Some(self.me) {
             // A new cluster has no leader, so campaign immediately.
             self.deadline = now.monotonic;
         }
@@ -69,6 +69,8 @@ impl Paxos {
             self.promised = Ballot::default();
             self.log.truncate_after(self.commit());
         }
+        self.membership = self.next_membership().unwrap_or(self.membership);
+        self.promised = self.promised.max(Ballot::before_epoch(self.membership.epoch()));
         self.highest_round = self.promised.round;
         let accepted =
             self.log.entries_from(self.commit() + 1).take_while(|entry| entry.ballot == self.promised).count();

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use duress_target_api::{ClockReading, Effects, RequestId};
+use duress_target_api::{ClockReading, Effects, MembershipChange, RequestId};
 
 use super::{MAX_CHUNK_BYTES, Paxos, Reads, RoleState};
 use crate::api::{ClientId, Op, Refusal, Request, Response, Step};
@@ -60,13 +60,20 @@ impl RequestQueue {
         self.waiting.remove(&key)
     }
 
-    /// Takes the oldest pending writes that fit in one message, and timestamps them with `at`.
+    /// Takes the oldest pending write if it is a membership change.
+    pub(super) fn next_change(&mut self) -> Option<(Request, MembershipChange)> {
+        let Op::Reconfigure(change) = self.pending.front()?.request.op else { return None };
+        self.pending.pop_front().map(|pending| (pending.request, change))
+    }
+
+    /// Takes the oldest pending writes that fit in one message, up to a membership change, and stamps them `at`.
     pub(super) fn next_batch(&mut self, at: Duration) -> Vec<Command> {
         let mut batch = Vec::new();
         let mut bytes = 0;
         while let Some(PendingWrite { request, begun }) = self.pending.front() {
             bytes += request.op.size() + begun.as_ref().map_or(0, Begun::size);
-            if !batch.is_empty() && (bytes > MAX_CHUNK_BYTES || batch.len() >= MAX_BATCH) {
+            let full = !batch.is_empty() && (bytes > MAX_CHUNK_BYTES || batch.len() >= MAX_BATCH);
+            if full || matches!(request.op, Op::Reconfigure(_)) {
                 break;
             }
             batch.extend(self.pending.pop_front().map(|PendingWrite { request, begun }| match begun {
@@ -83,13 +90,17 @@ impl Paxos {
         Response { node: self.me, term: self.term(), result }
     }
 
-    fn refuse(&self, id: RequestId, refusal: Refusal, effects: &mut Effects<Self>) {
+    pub(super) fn refuse(&self, id: RequestId, refusal: Refusal, effects: &mut Effects<Self>) {
         effects.respond(id, self.response(Err(refusal)));
     }
 
     pub(super) fn request(&mut self, id: RequestId, request: Request, now: ClockReading, effects: &mut Effects<Self>) {
-        if self.damaged {
+        if self.damaged || !self.is_member() {
             return self.refuse(id, Refusal::Unavailable, effects);
+        }
+        if matches!(request.op, Op::Reconfigure(change) if change.add && self.membership.reflects(change)) {
+            // Any member answers, because there may be no leader until the client has started the new node.
+            return effects.respond(id, self.response(self.store.list_members()));
         }
         let local = match &request.op {
             Op::Scan { .. } => true,

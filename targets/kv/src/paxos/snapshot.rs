@@ -10,7 +10,7 @@ use crate::observations;
 use crate::store::Store;
 
 /// The maximum snapshot size.
-const MAX_SNAPSHOT_BYTES: u64 = 1 << 32;
+pub(super) const MAX_SNAPSHOT_BYTES: u64 = 1 << 32;
 
 /// The snapshot that the leader is sending. Its index stays fixed until every follower has it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

@@ -39,7 +39,9 @@ impl Quorum {
         }
         let all = self.config.all();
         let (phase, ask, targets) = match request.op {
-            Op::Cas { .. } | Op::Txn { .. } => return self.respond(Some(id), Err(Refusal::NotSupported), effects),
+            Op::Cas { .. } | Op::Txn { .. } | Op::Reconfigure(_) => {
+                return self.respond(Some(id), Err(Refusal::NotSupported), effects);
+            }
             Op::Read { key } => {
                 let mut targets = self.config.placement(&key);
                 // The local replica always responds first, so R = 1 needs no other replica.

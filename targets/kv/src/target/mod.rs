@@ -148,6 +148,7 @@ mod tests {
                         choices.iter().map(|(name, _)| Value::Name(name)).filter(|v| v != value).collect()
                     }
                     OptionKind::Bug => target.bugs().iter().map(|bug| Value::Name(bug.name)).collect(),
+                    OptionKind::Words => vec![Value::Words(["n1".into()].into())],
                     other => panic!("{}: {other:?}", option.name),
                 };
                 assert!(!others.is_empty(), "{}", option.name);

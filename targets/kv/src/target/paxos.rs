@@ -1,7 +1,8 @@
 //! The `paxos` target.
 
-use duress_core::plugin::{Bug, Group, Opt, OptionError, Opts, Rule, Target, TargetFacts};
+use duress_core::plugin::{Administration, Bug, Group, Opt, OptionError, Opts, Rule, Target, TargetFacts};
 use duress_core::seed::Seed;
+use duress_target_api::NodeId;
 
 use super::{KvTarget, TIMEOUT_RANGE_MS, check_heartbeat, count, heartbeat, majority, snapshot_every};
 use crate::bugs::Mode;
@@ -50,6 +51,7 @@ static OPTIONS: &[Opt] = &[
     .hunted(1_000, 500_000),
     Opt::attempt_timeout(500).hunted(100, 1_000),
     snapshot_every(),
+    Opt::words("absent", "Nodes that are not members, and have no process, until an `add-node` fault adds them."),
     Opt::bug(),
 ];
 
@@ -72,6 +74,7 @@ impl Target for Paxos {
 
     fn facts(&self, options: &Opts) -> Result<TargetFacts, OptionError> {
         let nodes = count(options, "nodes");
+        let members = nodes - absent(options)?.len() as u16;
         let (heartbeat, election_timeout) = (options.duration("heartbeat"), options.duration("election_timeout"));
         check_heartbeat(heartbeat, "election_timeout", election_timeout)?;
         let reads = options.choice("reads");
@@ -88,7 +91,7 @@ impl Target for Paxos {
             leads: true,
             elects: true,
             roles: &["leader", "follower", "candidate"],
-            quorum: Some(majority(nodes)).filter(|quorum| *quorum < nodes),
+            quorum: Some(majority(members)).filter(|quorum| *quorum < members),
             sticky: reads != "local",
             has_log: true,
             exactly_once: true,
@@ -112,14 +115,39 @@ impl Target for Paxos {
                 _ => "",
             }
             .into(),
-            rules: rules(nodes, reads, lease > election_timeout),
+            rules: rules(members, reads, lease > election_timeout),
             ..TargetFacts::default()
         })
+    }
+
+    fn administration(&self, options: &Opts) -> Administration {
+        Administration { membership: true, absent: options.words("absent").to_vec(), ..Administration::default() }
     }
 
     fn bugs(&self) -> Vec<Bug> {
         super::bugs(Mode::Paxos)
     }
+}
+
+/// Reads the option `absent`.
+fn absent(options: &Opts) -> Result<Vec<NodeId>, OptionError> {
+    let nodes = count(options, "nodes");
+    let error = |problem: String| OptionError::new(&["absent"], format!("target.absent {problem}"));
+    let mut absent = Vec::new();
+    for name in options.words("absent") {
+        match (0..nodes).map(NodeId).find(|node| node.to_string() == name.as_str()) {
+            None => {
+                let unknown = error(format!("names `{name}`, but the nodes are n1 to n{nodes}"));
+                return Err(unknown.suggest("count the absent nodes in target.nodes"));
+            }
+            Some(node) if absent.contains(&node) => return Err(error(format!("names {node} twice"))),
+            Some(node) => absent.push(node),
+        }
+    }
+    if absent.len() == usize::from(nodes) {
+        return Err(error("names every node, but a cluster needs at least one member".into()));
+    }
+    Ok(absent)
 }
 
 fn rules(nodes: u16, reads: &str, lease_exceeds_timeout: bool) -> Vec<Rule> {
@@ -173,6 +201,8 @@ impl KvTarget for Paxos {
             lease: options.duration("lease"),
             max_clock_drift_ppm: options.integer("max_clock_drift_ppm") as u32,
             snapshot_every: options.integer("snapshot_every"),
+            // `facts` has validated the names.
+            absent: absent(options).unwrap_or_default(),
             bug: super::bug(options),
             ..paxos::Config::new(count(options, "nodes"), seed)
         })

@@ -6,12 +6,13 @@ use duress_core::history::{Function, Op, Value};
 use duress_core::plugin::{Opts, Target};
 use duress_core::seed::Seed;
 use duress_target_api::client::Answer;
-use duress_target_api::{ModelHints, Protocol, Reply, RequestOrigin};
+use duress_target_api::{MembershipChange, ModelHints, Protocol, Reply, RequestOrigin};
 use smol_str::{SmolStr, ToSmolStr, format_smolstr};
 
 use super::{KvTarget, model_hints};
 use crate::api::{self, ClientId, Held, Refusal, Request, Response, Step, Token};
 use crate::config::Config;
+use crate::store::Membership;
 use crate::{paxos, primary_backup, quorum};
 
 /// The key prefix for elements of the unnamed set. A named set uses its own key as the prefix.
@@ -93,7 +94,8 @@ fn micro_op(step: &Value) -> Option<(SmolStr, Step)> {
 /// Converts a successful reply to a history value, or returns `None` if it does not match `op`.
 fn result(reply: &api::Reply, op: &Op) -> Option<Value> {
     Some(match (reply, &op.f, &op.key) {
-        (api::Reply::Value(stored), Function::Read, Some(_)) => value(stored.as_ref()),
+        (api::Reply::Value(stored), Function::Read, Some(_))
+        | (api::Reply::Value(stored), Function::Other(_), None) => value(stored.as_ref()),
         (api::Reply::Value(stored), Function::Other(_), Some(_)) => {
             Value::Bool(stored.as_ref().is_some_and(|stored| stored == PRESENT))
         }
@@ -167,7 +169,13 @@ fn value(stored: Option<&SmolStr>) -> Value {
 }
 
 fn request(RequestOrigin { client, sequence }: RequestOrigin, op: &Op) -> Option<Request> {
-    Some(Request { client: ClientId(client), sequence, op: service_op(op)? })
+    if let Some(op) = service_op(op) {
+        return Some(Request { client: ClientId(client), sequence, op });
+    }
+    // The changes of one node form a session of their own, so that any client can repeat one.
+    let change = MembershipChange::from_op(op)?;
+    let (client, sequence) = (ClientId(u64::MAX - u64::from(change.node.0)), Membership::version(change).into());
+    Some(Request { client, sequence, op: api::Op::Reconfigure(change) })
 }
 
 fn reply(op: &Op, response: &Response) -> Reply {

@@ -96,6 +96,8 @@ const ONLY_HUNTED: &[Bug] = &[
     Bug::UncommittedRead,
     Bug::LostUpdateAtRetry,
     Bug::StaleSnapshotAfterFailOver,
+    Bug::QuorumSizeNotUpdated,
+    Bug::WipedNodeKeepsIdentity,
 ];
 
 #[test]

@@ -3,6 +3,7 @@
 mod bugs;
 mod cluster;
 mod paxos;
+mod paxos_reconfiguration;
 mod paxos_scripted;
 mod primary_backup;
 mod primary_backup_scripted;

@@ -88,6 +88,8 @@ pub(crate) const ROWS: &[Row] = &[
     row(Bug::UncommittedRead, Mode::Paxos, "paxos-snapshot-isolation", 50),
     row(Bug::LostUpdateAtRetry, Mode::Paxos, "paxos-snapshot-isolation", 50),
     row(Bug::StaleSnapshotAfterFailOver, Mode::Paxos, "paxos-snapshot-fail-over", 200),
+    row(Bug::QuorumSizeNotUpdated, Mode::Paxos, "paxos-reconfigurations", 1000),
+    row(Bug::WipedNodeKeepsIdentity, Mode::Paxos, "paxos-replacement", 200),
 ];
 
 /// The safe configurations, under faults that are aimed at no bug.

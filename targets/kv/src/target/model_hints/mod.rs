@@ -30,6 +30,7 @@ fn describe_commands<'a>(commands: impl Iterator<Item = &'a Command>) -> String 
     let descriptions: Vec<String> = commands
         .map(|command| match command {
             Command::Noop => "no-op".into(),
+            Command::Reconfigure { next, .. } => format!("reconfigure to {next}"),
             Command::Request { request, .. } | Command::Transaction { request, .. } => describe_operation(&request.op),
         })
         .collect();

@@ -50,6 +50,9 @@ fn message(_: &Config, message: &Message) -> String {
             describe_commands(commands.iter())
         ),
         Message::Accepted { ballot, through, .. } => format!("accepted in {} up to slot {through}", name(ballot)),
+        Message::NewEpoch { epoch } => format!("epoch {epoch} has begun"),
+        Message::FetchState { offset, .. } => format!("fetch the state from byte {offset}"),
+        Message::State { index, .. } => format!("state up to slot {index}"),
         Message::Snapshot { index, .. } => format!("snapshot up to slot {index}"),
         Message::SnapshotReceived { index, received, .. } => {
             format!("ack {received} bytes of the snapshot up to slot {index}")
