@@ -71,6 +71,7 @@ impl Case {
             config: RunConfig {
                 scenario: scenario.name.as_str().into(),
                 nodes: scenario.node_names(),
+                absent: scenario.target.administration().absent.clone(),
                 serving_nodes: scenario.target.facts().serving_nodes().into(),
                 clients: scenario.client_names(),
                 concurrency: scenario.slots(),
@@ -108,6 +109,16 @@ impl Case {
     /// The scenario as a repro file stores it. The faults are stored separately, as the schedule.
     pub(crate) fn bare_scenario(&self) -> Scenario {
         Scenario { faults: Faults::None, ..self.scenario.clone() }
+    }
+}
+
+/// A new duration for a fault, of at least 1 ms. A fault without a duration keeps none, because a duration would make a
+/// permanent removal temporary.
+pub(crate) fn new_duration(timed: &TimedFault, lasts: Duration) -> Duration {
+    if timed.lasts.is_zero() && timed.fault.kind().is_admin() {
+        Duration::ZERO
+    } else {
+        lasts.max(Duration::from_millis(1))
     }
 }
 

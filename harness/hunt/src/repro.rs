@@ -123,6 +123,12 @@ enum TriggerRow {
     Starts(Vec<u64>),
     Ends(Vec<u64>),
     Operations(u64),
+    Logs {
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        node: Option<String>,
+        pattern: String,
+        nth: u32,
+    },
 }
 
 #[derive(Deserialize, Serialize)]
@@ -468,6 +474,11 @@ fn write_trigger(trigger: &Trigger) -> TriggerRow {
             TriggerRow::Ends(numbers.iter().copied().collect())
         }
         Trigger::Operations(count) => TriggerRow::Operations(*count),
+        Trigger::Logs { node, pattern, nth } => TriggerRow::Logs {
+            node: node.as_ref().map(ToString::to_string),
+            pattern: pattern.as_str().into(),
+            nth: *nth,
+        },
     }
 }
 
@@ -527,6 +538,9 @@ impl Reader<'_> {
             TriggerRow::Starts(numbers) => faults(numbers, FaultTransition::Starts),
             TriggerRow::Ends(numbers) => faults(numbers, FaultTransition::Ends),
             TriggerRow::Operations(count) => Ok(Trigger::Operations(*count)),
+            TriggerRow::Logs { .. } => {
+                Err(format!("fault {}: the simulator does not support `logs` triggers", self.number))
+            }
         }
     }
 }
@@ -540,7 +554,7 @@ fn read_timed(row: &TimedRow, hosts: &BTreeSet<Host>, scenario: &Scenario) -> Pa
     let fault = serde_yaml::to_string(&row.fault).map_err(|e| truncate(&e.to_string()))?;
     let fault =
         scenario.stored_fault(&fault, &format!("fault {}", row.number)).map_err(|e| truncate(&e.to_string()))?;
-    Ok(TimedFault {
+    let timed = TimedFault {
         number: row.number,
         at: row.at.0,
         lasts: row.lasts.0,
@@ -551,5 +565,9 @@ fn read_timed(row: &TimedRow, hosts: &BTreeSet<Host>, scenario: &Scenario) -> Pa
             Some(LeewayRow::Time) => Leeway::Time,
             Some(LeewayRow::TimeAndAim) => Leeway::TimeAndTarget,
         },
-    })
+    };
+    match duress_sim::unsupported(&timed) {
+        Some(feature) => Err(format!("fault {}: the simulator does not support {feature}", row.number)),
+        None => Ok(timed),
+    }
 }

@@ -13,13 +13,14 @@ use std::time::Duration;
 
 use duress_core::seed::{Decision, Seed};
 use duress_fault::{
-    ClockChange, Clocks, DiskFault, Effect, Fault, HostFault, Kind, Leeway, LinkFault, Nanos, Plan, Selector, Share,
-    Sides, TimedFault, Trigger,
+    AdminFault, ClockChange, Clocks, DataFault, DiskFault, Effect, Fault, HostFault, Kind, Leeway, LinkFault, Nanos,
+    Plan, Selector, Share, Sides, TimedFault, Trigger,
 };
 use duress_scenario::{Faults, Heal, Load, Scenario, StepAction, Target};
 use duress_sim::{Crash, Latency, Transport};
 
 use crate::Case;
+use crate::case::new_duration;
 
 /// Fault kinds that a hunt injects in addition to the scenario's.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -87,6 +88,7 @@ mod topic {
     pub(super) const SELECTORS: u64 = 13;
     pub(super) const TARGET: u64 = 14;
     pub(super) const LEASE_ATTACK: u64 = 15;
+    pub(super) const ADMIN_SELECTORS: u64 = 16;
 }
 
 /// The event limit of a run, about 50 times the typical number.
@@ -298,13 +300,16 @@ fn script(faults: &[TimedFault], (pace, operations): (f64, u64), scenario: &Scen
         let mut timed = fault.clone();
         match &mut timed.when {
             // The delay after a role change is independent of the run's pace.
-            Some(Trigger::Becomes { .. }) => {}
+            Some(Trigger::Becomes { .. } | Trigger::Logs { .. }) => {}
             // A hunted run is shorter than the scenario's.
             Some(Trigger::Operations(count)) => {
                 let share = draw.decide(topic::SCRIPT, fault.number);
                 *count = (*count).min(1 + share.below(operations * 3 / 4));
             }
             _ => timed.at = round(fault.at.mul_f64(pace)),
+        }
+        if let Fault::Admin { effect: AdminFault::Data(DataFault::Restore { age }), .. } = &mut timed.fault {
+            *age = round(age.mul_f64(pace)).max(ms(1));
         }
         timed.lasts = round(fault.lasts.mul_f64(pace).max(noticed.min(fault.lasts)));
         timed
@@ -330,6 +335,9 @@ fn planned(plan: &Plan, scenario: &Scenario, draw: &Draw) -> Vec<TimedFault> {
         crash: draw.subset(topic::CRASHES, &plan.crash),
         pause: draw.subset(topic::PAUSES, &plan.pause),
         selectors: draw.subset(topic::SELECTORS, &plan.selectors),
+        admin_selectors: draw.subset(topic::ADMIN_SELECTORS, &plan.admin_selectors),
+        spare_nodes: plan.spare_nodes,
+        port: plan.port,
         effects: parameters(plan, draw),
         kinds,
     };
@@ -337,11 +345,12 @@ fn planned(plan: &Plan, scenario: &Scenario, draw: &Draw) -> Vec<TimedFault> {
     schedule
         .faults()
         .iter()
-        // A hunt has many runs, so a fault that matches no host need not be rescheduled.
+        // A hunt has many runs, so a fault that matches no host need not be rescheduled. Administrative faults
+        // keep their leeway, with which they wait for each other.
         .map(|timed| TimedFault {
             at: round(timed.at),
-            lasts: round(timed.lasts).max(ms(1)),
-            leeway: Leeway::None,
+            lasts: new_duration(timed, round(timed.lasts)),
+            leeway: if timed.fault.kind().is_admin() { timed.leeway } else { Leeway::None },
             ..timed.clone()
         })
         .collect()
@@ -367,7 +376,7 @@ fn extra(extras: &ExtraFaults, scenario: &Scenario, draw: &Draw) -> Vec<TimedFau
     }
     let kinds = draw.subset(topic::EXTRAS, &extras.kinds);
     let count = 1 + draw.decide(topic::EXTRAS, 2_000).below(4);
-    let nodes = usize::from(scenario.target.nodes());
+    let nodes = usize::from(scenario.target.members());
     let faults = (0..count).filter_map(|number| {
         let decide = |key: u64| draw.decide(topic::EXTRAS, 3_000 + number * 10 + key);
         let selector = [Selector::One, Selector::Minority, Selector::Majority, Selector::All];
@@ -397,12 +406,14 @@ fn extra(extras: &ExtraFaults, scenario: &Scenario, draw: &Draw) -> Vec<TimedFau
                 Effect::Hosts(HostFault::Clock { clocks: Clocks::All, change: ClockChange::Rate(ppm) })
             }
             Kind::Slow => Effect::Hosts(HostFault::Slow(Share::percent(2 + decide(4).below(60) as u32))),
-            other => *decide(4).pick(&other.default_effects())?,
+            other => decide(4).pick(&scenario.target.effects(other))?.clone(),
         };
         let fault = match effect {
             Effect::Hosts(action) => Fault::Hosts { selector, effect: action },
+            // Wiping or removing several nodes at once would defeat any target.
+            Effect::Admin(effect) => Fault::Admin { selector: Selector::One, effect },
             Effect::Links(action) => {
-                let fit = Plan::default().fit(scenario.target.nodes().into(), scenario.target.has_leader());
+                let fit = Plan::default().fit(scenario.target.members().into(), scenario.target.has_leader());
                 Fault::links(decide(7).pick(&fit.grudges)?.clone(), action)
             }
         };
@@ -410,6 +421,7 @@ fn extra(extras: &ExtraFaults, scenario: &Scenario, draw: &Draw) -> Vec<TimedFau
             draw.log_uniform(topic::EXTRAS, 3_000 + number * 10 + 5, ms(10), detection_time(&scenario.target) * 3);
         // A rate error lasts for the whole run.
         let lasts = if kind == Kind::ClockRate { scenario.time } else { lasts };
+        let lasts = if kind.is_permanent() { Duration::ZERO } else { lasts };
         let latest = scenario.time.saturating_sub(lasts);
         let at = round(decide(6).between(Duration::ZERO, latest));
         Some(TimedFault::new(EXTRA_NUMBERS + number, at, lasts, fault))

@@ -84,7 +84,10 @@ impl ActiveRun<'_> {
     /// Records an invocation and hands it to the client host.
     pub(crate) fn perform_op(&mut self, slot: u32, op: Op) {
         let now = self.s.now;
+        let mut session = self.s.slots[slot as usize].session;
+        session.redirect(|node| self.member_from(node));
         let state = &mut self.s.slots[slot as usize];
+        state.session = session;
         state.session.begin();
         state.operations += 1;
         state.attempt = state.attempt.wrapping_add(1);
@@ -99,8 +102,10 @@ impl ActiveRun<'_> {
             peer: None,
             waiting: false,
         });
-        let invocation = state.session.invocation(op, &self.plan.config.clients, &self.plan.config.nodes);
-        self.record(EventKind::Invoke(invocation));
+        if !matches!(state.purpose, SlotPurpose::Membership { .. }) {
+            let invocation = session.invocation(op, &self.plan.config.clients, &self.plan.config.nodes);
+            self.record(EventKind::Invoke(invocation));
+        }
         if self.s.hosts[client].stopped {
             self.schedule_operation_timeout(slot, now, operation);
         }
@@ -326,6 +331,9 @@ impl ActiveRun<'_> {
         if let Some(request) = pending.request {
             self.machines.free(request);
         }
+        if let SlotPurpose::Membership { node } = state.purpose {
+            return self.change_answered(node, done);
+        }
         let begun = Duration::from_nanos(pending.begun);
         self.s.hosts[state.session.client].machine.learn(&pending.op, done.outcome, &done.result, begun);
         let completion = state.session.complete(pending.op, done, self.machines.sticky(), &self.plan.config.nodes);
@@ -350,6 +358,7 @@ impl ActiveRun<'_> {
             SlotPurpose::Workload => self.slot_free(slot),
             SlotPurpose::Probe { .. } => self.probe_ended(slot, outcome),
             SlotPurpose::Final => self.final_ended(outcome),
+            SlotPurpose::Membership { .. } => {}
         }
     }
 

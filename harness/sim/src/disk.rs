@@ -3,6 +3,8 @@
 //! Records are stored as values and encoded only when a crash tears them. The remaining bytes are then recovered
 //! through [`Logs::read_log`], with the same code that reads a real log.
 
+mod backups;
+
 use std::time::Duration;
 
 use duress_core::seed::Decision;
@@ -47,6 +49,7 @@ pub(crate) struct Disk {
     /// Garbage bytes, each with the number of records before them. They remain when a node appends without truncating a
     /// torn tail.
     garbage: Vec<(usize, Vec<u8>)>,
+    backups: backups::Backups,
 }
 
 /// The state of the log after a crash.
@@ -188,6 +191,7 @@ impl Disk {
                     self.log.drain(..).for_each(|written| logs.free(written.record));
                     self.flipped.clear();
                     self.garbage.clear();
+                    self.backups.extends_last = false;
                     let synced = records.len() as u32;
                     self.log.extend(records.into_iter().map(|record| StoredRecord { record, synced }));
                 }
@@ -202,6 +206,7 @@ impl Disk {
                 PendingWrite::Rewrite(records) => records.into_iter().for_each(|record| logs.free(record)),
             }
         }
+        self.backups.extends_last = false;
         self.durable = 0;
         self.syncing = None;
         self.queued_sync = None;

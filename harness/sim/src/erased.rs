@@ -138,8 +138,9 @@ pub trait ErasedNodes: Logs {
     /// Starts a run with `nodes` nodes, none of which has a machine yet.
     fn reset(&mut self, nodes: usize);
 
-    /// Creates a node's machine, which is [started](ErasedNodes::start) next.
-    fn create(&mut self, node: NodeId);
+    /// Creates a node's machine, which is [started](ErasedNodes::start) next. `generation` counts the times that the
+    /// node was added to the cluster.
+    fn create(&mut self, node: NodeId, generation: u32);
 
     /// Starts a node with the records of its log, oldest first.
     fn start(

@@ -31,6 +31,8 @@ pub(crate) enum Event {
     SchedulerTimer(FaultTimer),
     /// An active fault acts on a host again.
     FaultTick { fault: u64, host: u16 },
+    /// A client requests the pending membership change of a node.
+    Reconfigure { node: u16 },
     /// A node's process has started.
     Started { node: u16, start: u32 },
     /// The controller fences `victim` on behalf of `requester`.

@@ -18,6 +18,12 @@ pub(crate) struct Node {
     pub(crate) up: bool,
     /// The number of the current process, starting at 1.
     pub(crate) incarnation: u32,
+    /// Whether the node is outside the cluster, and therefore never started.
+    pub(crate) absent: bool,
+    /// Whether the node's removal has been requested but not acknowledged.
+    pub(crate) leaving: bool,
+    /// The number of times that the node was added to the cluster.
+    pub(crate) generation: u32,
     /// The number of requested starts. Only the latest takes effect.
     pub(crate) starts: u32,
     /// Whether the process is starting.

@@ -19,6 +19,7 @@
 //! Internally, `state` holds all mutable state. `phases`, `clients`, `calls`, `connections`, `node`, `step` and
 //! `nemesis` act on it without using each other's types, and `simulator` dispatches events to them.
 
+mod admin;
 mod calls;
 mod clients;
 mod clock;
@@ -46,6 +47,7 @@ mod state;
 mod step;
 mod typed;
 
+pub use admin::{unsupported, unsupported_effect};
 pub use coverage::{Coverage, Situation};
 pub use digest::Digest;
 pub use duress_fault::TimedFault;

@@ -141,6 +141,8 @@ impl LinkFaults {
                 },
                 LinkFault::BlackHole { above } => fate.lost |= size > above,
                 LinkFault::Reset => fate.reset = true,
+                // Refused before injection.
+                LinkFault::ResetAfter { .. } => {}
             }
         }
         fate

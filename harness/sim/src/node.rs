@@ -30,10 +30,10 @@ pub(crate) const CONTROL_LATENCY: u64 = 1_000_000;
 pub(crate) const MAX_CONTROL_LATENCY: u64 = 400 * CONTROL_LATENCY;
 
 impl ActiveRun<'_> {
-    /// Begins to start a node's process, unless there is one.
+    /// Begins to start a node's process, unless there is one or the node is absent.
     pub(crate) fn start_node(&mut self, node: u16) {
         let state = &mut self.s.nodes[usize::from(node)];
-        if state.up() || state.starting {
+        if state.up() || state.starting || state.absent {
             return;
         }
         state.starting = true;
@@ -76,8 +76,9 @@ impl ActiveRun<'_> {
             self.node_settled(node, false);
             return;
         }
+        self.back_up(index);
         self.s.stepping = Some(node);
-        self.machines.create(id);
+        self.machines.create(id, self.s.nodes[index].generation);
         self.s.stepping = None;
         let state = &mut self.s.nodes[index];
         state.up = true;

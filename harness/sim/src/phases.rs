@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use duress_core::history::admin::membership_fact;
 use duress_core::history::{EventKind, Outcome, Sample};
 use duress_lifecycle::{CONVERGENCE_POLL_INTERVAL, Ending, Milestone, Profile, Stage, Task, Transition, logs_agree};
 use duress_scheduler::FaultActivity;
@@ -92,6 +93,9 @@ impl ActiveRun<'_> {
 
     /// Creates the slots and starts the nodes.
     pub(crate) fn boot(&mut self) {
+        for name in &self.plan.config.absent {
+            self.record(EventKind::Fact(membership_fact(name.clone(), false)));
+        }
         for slot in 0..self.plan.config.concurrency {
             self.new_slot(SlotPurpose::Workload, self.sessions.slot(slot));
         }
@@ -109,17 +113,19 @@ impl ActiveRun<'_> {
         if self.lifecycle.stage() == Stage::Boot && status.role.may_serve() && node < self.plan.config.serving_nodes {
             let slot = self.plan.config.concurrency;
             if self.s.slots[slot].pending.is_none() {
-                self.s.slots[slot].session.node = node;
+                let session = &mut self.s.slots[slot].session;
+                (session.home, session.node) = (node, node);
                 self.after(nanos(FIRST_PROBE_DELAY), Event::Probe { slot: slot as u32 });
             }
         }
     }
 
-    fn start_probes(&mut self, nodes: Vec<usize>, timeout: Duration) {
+    fn start_probes(&mut self, mut nodes: Vec<usize>, timeout: Duration) {
         if self.lifecycle.stage() == Stage::Quorum {
             let restarts = self.s.scheduler.repair_quorum();
             self.execute_commands(restarts);
         }
+        nodes.retain(|node| !self.s.nodes[*node].absent);
         for node in nodes {
             let slot = self.extra_slot(SlotPurpose::Probe { answered: false }, node, node);
             self.after(0, Event::Probe { slot });
@@ -205,7 +211,7 @@ impl ActiveRun<'_> {
             return;
         }
         let position = |node| self.status(node).map(|status| (status.commit_index, status.digest));
-        if logs_agree((0..self.plan.config.serving_nodes).map(position)) {
+        if logs_agree((0..self.plan.config.serving_nodes).filter(|node| !self.s.nodes[*node].absent).map(position)) {
             self.advance(Milestone::Converged);
         } else {
             self.after(nanos(CONVERGENCE_POLL_INTERVAL), Event::Converge);
@@ -229,6 +235,9 @@ impl ActiveRun<'_> {
 
     fn describe(&self, ending: Ending) -> SimOutcome {
         match ending {
+            Ending::Complete { .. } if !self.s.admin.stuck.is_empty() => {
+                SimOutcome::Unavailable { away: Vec::new(), stuck: self.s.admin.stuck.clone() }
+            }
             Ending::Complete { recovery } => SimOutcome::Complete { recovery, converged: self.s.converged },
             Ending::NeverServed => SimOutcome::NeverServed,
             Ending::Unavailable => {

@@ -171,6 +171,7 @@ impl ActiveRun<'_> {
             Event::FaultTick { fault, host } => self.on_fault_tick(fault, host),
             Event::Started { node, start } => self.started(node, start),
             Event::Fence { requester, incarnation, victim } => self.fence(requester, incarnation, victim),
+            Event::Reconfigure { node } => self.attempt_change(node),
             Event::MainOver => self.advance(Milestone::MainOver),
             Event::Deadline { stage } => self.timed_out(stage),
             Event::Converge => self.check_converged(),

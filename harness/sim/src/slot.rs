@@ -16,6 +16,8 @@ pub(crate) enum SlotPurpose {
     Probe { answered: bool },
     /// Performs a final read.
     Final,
+    /// Requests the membership changes of a node. Its operations are not recorded.
+    Membership { node: u16 },
 }
 
 /// A client process with its session and pending operation.

@@ -11,6 +11,7 @@ use duress_target_api::{NodeId, Status};
 use duress_workload_api::Generator;
 use duress_workload_api::client::Resource;
 
+use crate::admin::Admin;
 use crate::clock::Clock;
 use crate::digest::Digest;
 use crate::erased::{Effect, ErasedNodes};
@@ -70,6 +71,7 @@ pub(crate) struct State {
     pub(crate) effects: Vec<Effect>,
     /// The fault scheduler.
     pub(crate) scheduler: FaultScheduler,
+    pub(crate) admin: Admin,
     /// By fault number: the count of affected packets on its links before injection.
     pub(crate) affected_before: BTreeMap<u64, u64>,
     pub(crate) history: Vec<HistoryEvent>,
@@ -106,6 +108,7 @@ impl Default for State {
             resource: Resource::default(),
             effects: Vec::new(),
             scheduler: FaultScheduler::default(),
+            admin: Admin::default(),
             affected_before: BTreeMap::new(),
             history: Vec::new(),
             digest: Digest::default(),
@@ -158,6 +161,10 @@ impl State {
         self.resource = Resource::new(plan.config.fencing);
         self.effects.clear();
         self.scheduler = FaultScheduler::new(&plan.config);
+        self.admin = Admin::new(&plan.config.schedule);
+        for (node, name) in self.nodes.iter_mut().zip(&plan.config.nodes) {
+            node.absent = plan.config.absent.contains(name);
+        }
         self.affected_before.clear();
         self.history.clear();
         self.digest = Digest::default();

@@ -119,6 +119,7 @@ impl ActiveRun<'_> {
                 if let Some(next) = self.s.nodes[node_index].disk.synced(self.machines) {
                     self.begin_sync(node, next);
                 }
+                self.back_up(node_index);
                 self.observe(|_| SimEvent::Synced { node: id, through });
                 self.step(node, Input::Durable { through });
             }

@@ -201,8 +201,11 @@ where
         self.effects.drain();
     }
 
-    fn create(&mut self, node: NodeId) {
-        self.nodes[usize::from(node.0)].machine = Some(M::new(&self.config, node));
+    fn create(&mut self, node: NodeId, generation: u32) {
+        self.nodes[usize::from(node.0)].machine = Some(match generation {
+            0 => M::new(&self.config, node),
+            _ => M::joining(&self.config, node, generation),
+        });
     }
 
     fn start(

@@ -26,7 +26,8 @@ pub(super) fn keep_hosts(timed: &mut TimedFault, exists: impl Fn(&Host) -> bool)
             links.retain(|(from, to)| exists(from) && exists(to));
             !links.is_empty()
         }
-        Fault::Hosts { selector: Selector::Names(names), .. } => {
+        Fault::Hosts { selector: Selector::Names(names), .. }
+        | Fault::Admin { selector: Selector::Names(names), .. } => {
             names.retain(exists);
             !names.is_empty()
         }
@@ -34,20 +35,30 @@ pub(super) fn keep_hosts(timed: &mut TimedFault, exists: impl Fn(&Host) -> bool)
     }
 }
 
-/// Merges two untriggered faults that are equal or differ only in their links.
+/// Merges two untriggered, lasting faults that are equal or differ only in their links.
 pub(super) fn merge(one: &TimedFault, other: &TimedFault) -> Option<TimedFault> {
-    if one.when.is_some() || other.when.is_some() {
+    if one.when.is_some() || other.when.is_some() || one.lasts.is_zero() || other.lasts.is_zero() {
         return None;
     }
     let fault = match (&one.fault, &other.fault) {
         (one, other) if one == other => one.clone(),
         (
-            Fault::Links { grudge: Grudge::Links { links, one_way }, clients, effect },
-            Fault::Links { grudge: Grudge::Links { links: more, one_way: other_one_way }, effect: other, .. },
-        ) if effect == other && one_way == other_one_way => {
+            Fault::Links { grudge: Grudge::Links { links, one_way }, clients, effect, port },
+            Fault::Links {
+                grudge: Grudge::Links { links: more, one_way: other_one_way },
+                effect: other,
+                port: other_port,
+                ..
+            },
+        ) if effect == other && one_way == other_one_way && port == other_port => {
             let mut links = links.clone();
             links.extend(more.iter().filter(|link| !links.contains(link)).cloned().collect::<Vec<_>>());
-            Fault::Links { grudge: Grudge::Links { links, one_way: *one_way }, clients: *clients, effect: *effect }
+            Fault::Links {
+                grudge: Grudge::Links { links, one_way: *one_way },
+                clients: *clients,
+                effect: *effect,
+                port: *port,
+            }
         }
         _ => return None,
     };
@@ -107,7 +118,9 @@ fn name_victims(fault: &mut Fault, hit: &FaultEvent) {
         Fault::Links { grudge, clients, .. } if !hit.links.is_empty() => {
             (*grudge, *clients) = (links(&hit.links), Sides::Stay);
         }
-        Fault::Hosts { selector, .. } if !hit.hosts.is_empty() => *selector = Selector::Names(hit.hosts.clone()),
+        Fault::Hosts { selector, .. } | Fault::Admin { selector, .. } if !hit.hosts.is_empty() => {
+            *selector = Selector::Names(hit.hosts.clone())
+        }
         _ => {}
     }
 }

@@ -257,13 +257,18 @@ impl Shrinker<'_> {
             let names = |names: &[Host]| (!names.is_empty()).then(|| Selector::Names(names.to_vec()));
             let or_base = |fault: Option<Fault>| fault.map_or_else(|| base.clone(), with);
             match base.schedule[at].fault.clone() {
-                Fault::Links { grudge: Grudge::Links { links, one_way }, clients, effect } => {
-                    let with = |grudge| Fault::Links { grudge, clients, effect };
+                Fault::Links { grudge: Grudge::Links { links, one_way }, clients, effect, port } => {
+                    let with = |grudge| Fault::Links { grudge, clients, effect, port };
                     self.minimize(&links, |kept| or_base(grudge(kept, one_way).map(with)));
                 }
                 Fault::Hosts { selector: Selector::Names(hosts), effect } => {
                     self.minimize(&hosts, |kept| {
                         or_base(names(kept).map(|selector| Fault::Hosts { selector, effect }))
+                    });
+                }
+                Fault::Admin { selector: Selector::Names(hosts), effect } => {
+                    self.minimize(&hosts, |kept| {
+                        or_base(names(kept).map(|selector| Fault::Admin { selector, effect: effect.clone() }))
                     });
                 }
                 _ => {}

@@ -12,6 +12,7 @@ use duress_fault::{Fault, Grudge, LinkFault, TimedFault};
 
 use super::operations::replace_with_gap;
 use super::{CaseSize, Shrinker, dimensions};
+use crate::case::new_duration;
 use crate::{Case, ExecutedOp};
 
 /// The number of candidates per step.
@@ -122,7 +123,7 @@ fn nudge(case: &mut Case, original: &Case, seed: Seed) {
         };
         let alike = |other: &&TimedFault| other.fault.kind() == timed.fault.kind();
         let longest = original.schedule.iter().filter(alike).map(|other| other.lasts).fold(timed.lasts, Duration::max);
-        (timed.at, timed.lasts) = (at, end.saturating_sub(at).min(longest).max(Duration::from_millis(1)));
+        (timed.at, timed.lasts) = (at, new_duration(timed, end.saturating_sub(at).min(longest)));
     }
     let end = case.schedule.iter().map(TimedFault::end).max().unwrap_or_default();
     let end = Duration::from_millis(end.as_millis() as u64 + 1);

@@ -11,6 +11,7 @@ use duress_fault::{TimedFault, Trigger};
 use duress_sim::{Clocks, Disk, Latency, Network, Numbering, RandomizedMessages};
 
 use super::{CaseSize, Shrinker};
+use crate::case::new_duration;
 use crate::{Case, Selection};
 
 /// The number of runs per round.
@@ -98,7 +99,7 @@ fn variant(shape: &Case, number: u64) -> Case {
     let first = case.schedule.iter().filter(|timed| timed.when.is_none()).map(|timed| timed.at).min();
     let begins = stretched(Duration::from_millis(200), 0);
     for (timed, key) in case.schedule.iter_mut().zip(1..) {
-        timed.lasts = stretched(timed.lasts, 2 * key).max(Duration::from_millis(1));
+        timed.lasts = new_duration(timed, stretched(timed.lasts, 2 * key));
         timed.at = match (&timed.when, first) {
             (None, Some(first)) => begins + stretched(timed.at - first, 2 * key + 1),
             (Some(Trigger::Operations(_)) | None, _) => timed.at,

@@ -23,7 +23,10 @@ fn plugins() -> PluginCatalog<'static> {
 /// A valid file that uses the optional sections.
 fn good() -> String {
     let scenario = Scenario::parse(SCENARIO, "atc", &[], &plugins()).unwrap();
-    let extras = ExtraFaults { kinds: Kind::ALL.iter().map(|(kind, _)| *kind).collect(), requested: true };
+    let extras = ExtraFaults {
+        kinds: Kind::ALL.iter().map(|(kind, _)| *kind).filter(|kind| *kind != Kind::Damage).collect(),
+        requested: true,
+    };
     let cases = (0..).map(|seed| draw(&scenario, &extras, Seed(seed)));
     let mut case: Case = cases.into_iter().find(|case| case.schedule.len() > 4).unwrap();
     case.scenario.faults = duress_scenario::Faults::None;

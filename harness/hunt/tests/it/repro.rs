@@ -48,7 +48,10 @@ fn scenarios() -> Vec<Scenario> {
 }
 
 fn every_extra() -> ExtraFaults {
-    ExtraFaults { kinds: Kind::ALL.iter().map(|(kind, _)| *kind).collect(), requested: true }
+    ExtraFaults {
+        kinds: Kind::ALL.iter().map(|(kind, _)| *kind).filter(|kind| *kind != Kind::Damage).collect(),
+        requested: true,
+    }
 }
 
 fn repro(case: Case) -> Repro {

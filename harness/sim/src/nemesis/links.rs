@@ -229,6 +229,7 @@ fn check_probes(fault: LinkFault, totals: &ProbeTotals, links: u64, silent: bool
                 format!("{} of {links} links passed small datagrams and dropped large ones", totals.black_holes);
             (totals.black_holes > 0, description)
         }
+        LinkFault::ResetAfter { .. } => (false, "not simulated".into()),
         LinkFault::Reset => (totals.reset == sent, format!("{} of {sent} segments triggered a reset", totals.reset)),
         LinkFault::Flap { .. } => (silent, "the links were initially blocked".to_owned()),
     }

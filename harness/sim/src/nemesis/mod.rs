@@ -5,17 +5,20 @@
 
 mod clocks;
 mod coverage;
+mod data;
 mod hosts;
 mod links;
+mod membership;
 mod processes;
 
 use std::collections::BTreeMap;
 
 use duress_core::history::{EventKind, FaultEvent, Host, Stage};
-use duress_fault::{Effect, ResolvedFault};
+use duress_fault::{AdminFault, DataFault, Effect, HostFault, ResolvedFault};
 use duress_scheduler::{ActiveFault, ClusterSnapshot, FaultCommand, FaultFindings, NodeSnapshot};
 use smol_str::SmolStr;
 
+use crate::admin::unsupported_effect;
 use crate::event::Event;
 use crate::state::ActiveRun;
 
@@ -53,10 +56,17 @@ impl ActiveRun<'_> {
             FaultCommand::Start { node } => return self.start_node(node as u16),
             FaultCommand::Repeat { number, node } => return self.crash_and_restart(number, node as u16),
             FaultCommand::Observe { number } => self.s.scheduler.choose(number, &self.cluster_view(), now),
-            FaultCommand::Inject { number, resolved } => {
-                let before = self.apply(number, &resolved);
-                self.s.scheduler.applied(number, before, now)
-            }
+            FaultCommand::Inject { number, resolved } => match unsupported_effect(&resolved.effect, resolved.port) {
+                Some(feature) => {
+                    self.s.scheduler.refused(number, &format!("the simulator does not support {feature}"), now)
+                }
+                None => {
+                    let before = self.apply(number, &resolved);
+                    self.s.scheduler.applied(number, before, now)
+                }
+            },
+            // A fault that waits for a membership change is resumed when the change ends.
+            FaultCommand::Measure { number, .. } if self.s.admin.is_busy(number) => return,
             FaultCommand::Measure { number, stage } => {
                 let Some(active) = self.s.scheduler.fault(number).cloned() else { return };
                 let findings = self.measure(&active, stage);
@@ -64,6 +74,9 @@ impl ActiveRun<'_> {
             }
             FaultCommand::Heal { number } => {
                 let awaiting = self.undo(number);
+                if self.s.admin.is_busy(number) {
+                    return;
+                }
                 self.s.scheduler.healed(number, awaiting, now)
             }
         };
@@ -84,8 +97,29 @@ impl ActiveRun<'_> {
                     self.inject_host_fault(number, host, fault);
                 }
             }
+            Effect::Admin(ref fault) => {
+                for node in self.victims(resolved) {
+                    self.inject_admin_fault(number, node, fault);
+                }
+            }
         }
         before
+    }
+
+    fn inject_admin_fault(&mut self, number: u64, node: usize, fault: &AdminFault) {
+        match fault {
+            AdminFault::AddNode => self.request_change(number, Stage::Start, node as u16, true),
+            AdminFault::RemoveNode | AdminFault::ReplaceNode => {
+                self.request_change(number, Stage::Start, node as u16, false)
+            }
+            AdminFault::Data(DataFault::Wipe) => self.replace_data(number, node, None),
+            AdminFault::Data(DataFault::Restore { age }) => self.replace_data(number, node, Some(*age)),
+            // Refused before injection.
+            AdminFault::Action(_)
+            | AdminFault::Run(_)
+            | AdminFault::Upgrade(_)
+            | AdminFault::Data(DataFault::Damage { .. }) => {}
+        }
     }
 
     fn victims(&self, resolved: &ResolvedFault) -> Vec<usize> {
@@ -97,17 +131,24 @@ impl ActiveRun<'_> {
         let Some(resolved) = self.s.scheduler.fault(number).map(|active| active.resolved.clone()) else {
             return Vec::new();
         };
-        match resolved.effect {
+        let fault = match resolved.effect {
             Effect::Links(fault) => {
                 self.heal_link_fault(&resolved, fault);
-                Vec::new()
+                return Vec::new();
             }
-            Effect::Hosts(fault) => {
-                let mut victims = self.victims(&resolved);
-                victims.retain(|host| self.heal_host_fault(number, *host, fault));
-                victims
+            Effect::Hosts(fault) => fault,
+            Effect::Admin(_) if resolved.permanent => return Vec::new(),
+            Effect::Admin(AdminFault::Data(_)) => HostFault::Kill,
+            Effect::Admin(_) => {
+                for node in self.victims(&resolved) {
+                    self.request_change(number, Stage::End, node as u16, true);
+                }
+                return Vec::new();
             }
-        }
+        };
+        let mut victims = self.victims(&resolved);
+        victims.retain(|host| self.heal_host_fault(number, *host, fault));
+        victims
     }
 
     /// Notifies the heals that wait for a node that it has started or will not start.
@@ -135,7 +176,7 @@ impl ActiveRun<'_> {
             for node in self.victims(resolved).into_iter().filter(|host| *host < self.plan.config.nodes.len()) {
                 let state = &self.s.nodes[node];
                 // A node that another fault keeps down is not a problem.
-                if !state.up() && state.crashed_by == 0 && !state.starting && !state.halted {
+                if !state.up() && state.crashed_by == 0 && !state.starting && !state.halted && !state.absent {
                     problems.push(format!("the process of {} is not running", self.plan.config.nodes[node]));
                 }
             }
@@ -145,11 +186,13 @@ impl ActiveRun<'_> {
 
     /// Verifies one stage of a fault.
     fn measure(&mut self, active: &ActiveFault, stage: Stage) -> FaultFindings {
+        let mut findings = self.s.admin.findings.remove(&active.number).unwrap_or_default();
         let fault = match active.resolved.effect {
             Effect::Links(fault) => return self.measure_links(active, fault, stage),
             Effect::Hosts(fault) => fault,
+            Effect::Admin(AdminFault::Data(_)) => HostFault::Kill,
+            Effect::Admin(_) => return findings,
         };
-        let mut findings = FaultFindings::default();
         for host in self.victims(&active.resolved) {
             let claim = self.measure_host(active, fault, host, stage, &mut findings.metrics);
             findings.record(claim);

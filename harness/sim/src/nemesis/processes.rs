@@ -94,7 +94,7 @@ impl ActiveRun<'_> {
     /// Lets a fault act on a host again, if it is still active.
     pub(crate) fn on_fault_tick(&mut self, fault: u64, host: u16) {
         let current = self.s.scheduler.fault(fault).filter(|active| active.is_active());
-        let Some(Effect::Hosts(effect)) = current.map(|active| active.resolved.effect) else { return };
+        let Some(&Effect::Hosts(effect)) = current.map(|active| &active.resolved.effect) else { return };
         match effect {
             HostFault::Memory { .. } => self.kill_out_of_memory(host),
             HostFault::Slow(_) => {
@@ -191,9 +191,9 @@ impl ActiveRun<'_> {
         })
     }
 
-    /// Whether a node was fenced or exited by itself.
+    /// Whether a node was fenced, exited by itself or is not a member.
     pub(super) fn is_shut_off(&self, node: usize) -> bool {
-        self.s.scheduler.outage(node).is_some()
+        self.s.scheduler.outage(node).is_some() || self.s.nodes[node].absent
     }
 
     fn measure_slow_client(&self, effect: HostFault, host: usize, stage: Stage) -> Option<(String, bool)> {

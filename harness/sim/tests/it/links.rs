@@ -31,7 +31,7 @@ fn all_link_faults() -> Vec<LinkFault> {
 }
 
 fn link_fault(grudge: Grudge, link_fault: LinkFault) -> Fault {
-    Fault::Links { grudge, clients: Sides::Split, effect: link_fault }
+    Fault::Links { grudge, clients: Sides::Split, effect: link_fault, port: None }
 }
 
 fn plan(seed: u64, transport: Transport, faults: Vec<Fault>) -> SimPlan {

@@ -97,7 +97,7 @@ fn descriptor_limit_blocks_only_new_connections() {
     // The nodes' connections are broken by a partition, and can't be made again after it.
     let links = (1..=3).flat_map(|a| (1..=3).map(move |b| (format!("n{a}").into(), format!("n{b}").into())));
     let grudge = Grudge::Links { links: links.filter(|(a, b)| a != b).collect(), one_way: false };
-    let cut = Fault::Links { grudge, clients: Sides::Stay, effect: LinkFault::Cut };
+    let cut = Fault::Links { grudge, clients: Sides::Stay, effect: LinkFault::Cut, port: None };
     let cut = TimedFault::new(2, from, 1500 * MS, cut);
     let both = run(vec![none, cut.clone()]);
     let healed = from + cut.lasts + 200 * MS;
