@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use duress_core::history::{Value, reply_fields};
 use duress_target_api::client::{Disposition, Outcome};
 use duress_target_api::{NodeId, Reply};
 use tokio::time::{Instant, sleep_until};
@@ -26,15 +27,17 @@ pub struct ClientReply {
     pub(crate) reply: Reply,
     /// Whether a reply that names no node came from the node to which the operation was assigned.
     from_assigned_node: bool,
+    /// The extra fields of the reply, as a map, or nil.
+    fields: Value,
 }
 
 impl ClientReply {
     pub(crate) fn new(reply: Reply) -> ClientReply {
-        ClientReply { reply, from_assigned_node: true }
+        ClientReply { reply, from_assigned_node: true, fields: Value::Nil }
     }
 
     /// The operation succeeded with this result.
-    pub fn ok(value: duress_core::history::Value) -> ClientReply {
+    pub fn ok(value: Value) -> ClientReply {
         ClientReply::new(Reply::ok(value))
     }
 
@@ -54,12 +57,18 @@ impl ClientReply {
         self
     }
 
+    /// Sets the extra fields that the history keeps.
+    pub(crate) fn with_fields(self, fields: Value) -> ClientReply {
+        ClientReply { fields, ..self }
+    }
+
     /// Names the node that answered. `None` is a server that is not known to be a node.
     pub(crate) fn answered_by(self, node: Option<usize>) -> ClientReply {
         ClientReply { from_assigned_node: false, ..self.with_origin(node.map(|node| NodeId(node as u16)), None) }
     }
 
-    fn outcome(self, assigned_node: NodeId) -> Outcome<Reply> {
+    fn outcome(mut self, assigned_node: NodeId) -> Outcome<Reply> {
+        self.reply.result = reply_fields::attach(self.reply.result, self.fields);
         let answer = Reply { node: self.reply.node.or(self.from_assigned_node.then_some(assigned_node)), ..self.reply };
         let node = answer.node.unwrap_or(assigned_node);
         match answer.disposition {

@@ -3,9 +3,11 @@
 use std::fmt::Display;
 
 use duress_core::history::{Function, Op, Value};
+use duress_core::plugin::intern;
 use serde::{Deserialize, Serialize};
 
 use crate::failure::{Failure, Redirect, one_line};
+use crate::operations::{CUSTOM, OPERATIONS, split};
 use crate::values::ResultShape;
 
 /// The request templates of a scenario, by the name of their operation.
@@ -13,17 +15,18 @@ use crate::values::ResultShape;
 pub(crate) struct Templates<T>(pub(crate) Vec<(String, T)>);
 
 impl<T> Templates<T> {
-    /// Looks up a template. `r` and `read` are the same name, and so are `w` and `write`.
-    pub(crate) fn get(&self, name: &str) -> Option<&T> {
-        let function = Function::named(name);
-        self.0.iter().find(|(name, _)| Function::named(name) == function).map(|(_, template)| template)
+    /// Looks up a template, preferring the workload's own. `r` and `read` are the same name, and so are `w` and `write`.
+    fn get(&self, workload: &str, name: &str) -> Option<&T> {
+        let find = |wanted| self.0.iter().find(|(declared, _)| split(declared) == (wanted, Function::named(name)));
+        find(Some(workload)).or_else(|| find(None)).map(|(_, template)| template)
     }
-}
 
-impl Templates<String> {
-    /// The statement that begins, commits or rolls back a transaction.
-    pub(crate) fn or<'a>(&'a self, name: &str, default: &'a str) -> &'a str {
-        self.get(name).map_or(default, String::as_str)
+    /// The operations that have a template in any workload.
+    pub(crate) fn operations(&self) -> impl Iterator<Item = &'static str> {
+        let names = self.0.iter().map(|(name, _)| split(name));
+        names
+            .filter(|(workload, f)| *workload == Some(CUSTOM) || OPERATIONS.contains(&f.name()))
+            .map(|(_, f)| intern(f.name()))
     }
 }
 
@@ -40,17 +43,31 @@ pub(crate) struct Call<'a, T> {
     pub(crate) may_take_effect: bool,
     /// The requests and replies so far, if this call is logged.
     pub(crate) transcript: Option<Vec<String>>,
+    /// The extra fields of the reply, as a map, or nil.
+    pub(crate) fields: Value,
+}
+
+impl<'a> Call<'a, String> {
+    /// The statement that begins, commits or rolls back a transaction.
+    pub(crate) fn control(&self, name: &str, default: &'a str) -> &'a str {
+        self.declared(name).map_or(default, String::as_str)
+    }
 }
 
 impl<'a, T> Call<'a, T> {
+    /// The template of this name in the call's workload.
+    pub(crate) fn declared(&self, name: &str) -> Option<&'a T> {
+        self.templates.get(self.workload, name)
+    }
+
     /// The template of an operation or of a transaction's step.
     pub(crate) fn template(&self, op: &Op) -> Result<&'a T, Failure> {
-        self.templates.get(op.name()).ok_or_else(|| Failure::definite(format_args!("not-declared: {}", op.name())))
+        self.declared(op.name()).ok_or_else(|| Failure::definite(format_args!("not-declared: {}", op.name())))
     }
 
     /// Whether this is a probe without a template, for which a client sends a request of its own.
     pub(crate) fn is_ping(&self) -> bool {
-        self.op.is_probe() && self.templates.get(self.op.name()).is_none()
+        self.op.is_probe() && self.declared(self.op.name()).is_none()
     }
 
     pub(crate) fn shape(&self, op: &Op) -> ResultShape {

@@ -4,12 +4,19 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use duress_core::history::Host;
+use nix::sys::socket::{setsockopt, sockopt};
 use tokio::io::BufReader;
 use tokio::net::{TcpStream, lookup_host};
 
 use crate::config::Sentinel;
 use crate::net::Stream;
+use crate::placeholders::group;
 use crate::tls::Tls;
+
+/// The silence before each keepalive probe.
+const KEEPALIVE_SECONDS: u32 = 1;
+/// The number of unanswered keepalive probes that end a connection.
+const KEEPALIVE_PROBES: u32 = 3;
 
 /// The names and addresses of all nodes, in the order of their ids.
 #[derive(Clone, Debug)]
@@ -22,6 +29,13 @@ impl Nodes {
 
     pub(crate) fn index(&self, address: IpAddr) -> Option<usize> {
         self.0.iter().position(|(_, known)| *known == address)
+    }
+
+    /// The node that comes `steps` after `node` in its group, wrapping around.
+    pub(crate) fn successor(&self, node: usize, steps: usize) -> Option<usize> {
+        let own = group(&self.0.get(node)?.0);
+        let peers: Vec<_> = (node..self.0.len()).chain(0..node).filter(|peer| group(&self.0[*peer].0) == own).collect();
+        Some(peers[steps % peers.len()])
     }
 
     /// The address of a node's name, of an address in text form, or of another host name.
@@ -42,6 +56,8 @@ pub(crate) struct Endpoint<'a> {
     pub(crate) login: &'a str,
     pub(crate) tls: Option<&'a Tls>,
     pub(crate) sentinel: Option<&'a Sentinel>,
+    /// Whether to use TCP keepalive. A connection that only receives cannot otherwise notice that its peer is gone.
+    pub(crate) keepalive: bool,
 }
 
 impl Endpoint<'_> {
@@ -49,6 +65,12 @@ impl Endpoint<'_> {
     pub(crate) async fn connect_plain(&self) -> io::Result<Stream> {
         let stream = TcpStream::connect(self.address).await?;
         stream.set_nodelay(true)?;
+        if self.keepalive {
+            setsockopt(&stream, sockopt::TcpKeepIdle, &KEEPALIVE_SECONDS)?;
+            setsockopt(&stream, sockopt::TcpKeepInterval, &KEEPALIVE_SECONDS)?;
+            setsockopt(&stream, sockopt::TcpKeepCount, &KEEPALIVE_PROBES)?;
+            setsockopt(&stream, sockopt::KeepAlive, &true)?;
+        }
         Ok(BufReader::new(Box::new(stream)))
     }
 

@@ -5,6 +5,7 @@ use std::os::unix::net::UnixStream;
 use std::time::Duration;
 
 use duress_core::history::{Host, Op};
+use duress_core::plugin::WorkloadScope;
 use duress_runtime::client_host::{ClientHostError, TargetClient, run_client_host_with};
 use duress_target_api::client::Outcome;
 use duress_target_api::{NodeId, Reply, RequestOrigin};
@@ -14,6 +15,7 @@ use tokio::time::timeout;
 use crate::answer::{ClientReply, with_backoff};
 use crate::endpoint::Nodes;
 use crate::json_lines;
+use crate::padding::Padding;
 use crate::plan::{ClientPlan, ClientProtocol};
 use crate::sessions::SessionPool;
 
@@ -29,6 +31,7 @@ struct ClientDispatcher {
     client: ProtocolClient,
     timeout: Duration,
     probe_ports: Option<Vec<u16>>,
+    workloads: Vec<WorkloadScope>,
 }
 
 #[derive(Debug)]
@@ -48,37 +51,62 @@ enum ProtocolClient {
     Amqp(SessionPool<crate::amqp::Amqp>),
     #[cfg(feature = "nats")]
     Nats(SessionPool<crate::nats::Nats>),
+    #[cfg(feature = "mongodb")]
+    Mongodb(SessionPool<crate::mongodb::Mongodb>),
 }
 
 impl ClientDispatcher {
     fn new(clients: ClientPlan) -> ClientDispatcher {
-        let ClientPlan { nodes, protocol, timeout, probe_ports, workload } = clients;
+        let ClientPlan { nodes, protocol, timeout, probe_ports, workloads } = clients;
         let all = Nodes(nodes.clone());
         let client = match protocol {
             ClientProtocol::Programs(commands) => {
                 let names = nodes.iter().map(|(name, _)| name.clone()).collect();
-                ProtocolClient::Programs(json_lines::ClientPrograms::new(commands, names, timeout))
+                ProtocolClient::Programs(
+                    json_lines::ClientPrograms::new(commands, names, timeout).for_workloads(&workloads),
+                )
             }
             #[cfg(feature = "http")]
-            ClientProtocol::Http(config) => ProtocolClient::Http(SessionPool::new(config, all, &workload, timeout)),
+            ClientProtocol::Http(config) => ProtocolClient::Http(SessionPool::new(config, all, timeout)),
             #[cfg(feature = "redis")]
-            ClientProtocol::Redis(config) => ProtocolClient::Redis(SessionPool::new(config, all, &workload, timeout)),
+            ClientProtocol::Redis(config) => ProtocolClient::Redis(SessionPool::new(config, all, timeout)),
             #[cfg(feature = "postgres")]
-            ClientProtocol::Postgres(config) => {
-                ProtocolClient::Postgres(SessionPool::new(config, all, &workload, timeout))
-            }
+            ClientProtocol::Postgres(config) => ProtocolClient::Postgres(SessionPool::new(config, all, timeout)),
             #[cfg(feature = "mysql")]
-            ClientProtocol::Mysql(config) => ProtocolClient::Mysql(SessionPool::new(config, all, &workload, timeout)),
+            ClientProtocol::Mysql(config) => ProtocolClient::Mysql(SessionPool::new(config, all, timeout)),
             #[cfg(feature = "zookeeper")]
-            ClientProtocol::Zookeeper(config) => {
-                ProtocolClient::Zookeeper(SessionPool::new(config, all, &workload, timeout))
-            }
+            ClientProtocol::Zookeeper(config) => ProtocolClient::Zookeeper(SessionPool::new(config, all, timeout)),
             #[cfg(feature = "amqp")]
-            ClientProtocol::Amqp(config) => ProtocolClient::Amqp(SessionPool::new(config, all, &workload, timeout)),
+            ClientProtocol::Amqp(config) => ProtocolClient::Amqp(SessionPool::new(config, all, timeout)),
             #[cfg(feature = "nats")]
-            ClientProtocol::Nats(config) => ProtocolClient::Nats(SessionPool::new(config, all, &workload, timeout)),
+            ClientProtocol::Nats(config) => ProtocolClient::Nats(SessionPool::new(config, all, timeout)),
+            #[cfg(feature = "mongodb")]
+            ClientProtocol::Mongodb(config) => ProtocolClient::Mongodb(SessionPool::new(config, all, timeout)),
         };
-        ClientDispatcher { nodes, client, timeout, probe_ports }
+        ClientDispatcher { nodes, client, timeout, probe_ports, workloads }
+    }
+
+    async fn dispatch(&self, origin: RequestOrigin, op: &Op, workload: &str, node: usize) -> ClientReply {
+        match (&self.probe_ports, &self.client) {
+            (Some(ports), _) if op.is_probe() => self.probe_tcp(node, ports).await,
+            (_, ProtocolClient::Programs(programs)) => programs.invoke(origin, op, node).await,
+            #[cfg(feature = "http")]
+            (_, ProtocolClient::Http(http)) => http.invoke(op, workload, node).await,
+            #[cfg(feature = "redis")]
+            (_, ProtocolClient::Redis(redis)) => redis.invoke(op, workload, node).await,
+            #[cfg(feature = "postgres")]
+            (_, ProtocolClient::Postgres(postgres)) => postgres.invoke(op, workload, node).await,
+            #[cfg(feature = "mysql")]
+            (_, ProtocolClient::Mysql(mysql)) => mysql.invoke(op, workload, node).await,
+            #[cfg(feature = "zookeeper")]
+            (_, ProtocolClient::Zookeeper(zookeeper)) => zookeeper.invoke(op, workload, node).await,
+            #[cfg(feature = "amqp")]
+            (_, ProtocolClient::Amqp(amqp)) => amqp.invoke(op, workload, node).await,
+            #[cfg(feature = "nats")]
+            (_, ProtocolClient::Nats(nats)) => nats.invoke(op, workload, node).await,
+            #[cfg(feature = "mongodb")]
+            (_, ProtocolClient::Mongodb(mongodb)) => mongodb.invoke(op, workload, node).await,
+        }
     }
 
     async fn probe_tcp(&self, node: usize, ports: &[u16]) -> ClientReply {
@@ -96,24 +124,12 @@ impl TargetClient for ClientDispatcher {
     async fn invoke(&self, origin: RequestOrigin, op: &Op, first: NodeId) -> Outcome<Reply> {
         let node = usize::from(first.0);
         let answer = async {
-            match (&self.probe_ports, &self.client) {
-                (Some(ports), _) if op.is_probe() => self.probe_tcp(node, ports).await,
-                (_, ProtocolClient::Programs(programs)) => programs.invoke(origin, op, node).await,
-                #[cfg(feature = "http")]
-                (_, ProtocolClient::Http(http)) => http.invoke(op, node).await,
-                #[cfg(feature = "redis")]
-                (_, ProtocolClient::Redis(redis)) => redis.invoke(op, node).await,
-                #[cfg(feature = "postgres")]
-                (_, ProtocolClient::Postgres(postgres)) => postgres.invoke(op, node).await,
-                #[cfg(feature = "mysql")]
-                (_, ProtocolClient::Mysql(mysql)) => mysql.invoke(op, node).await,
-                #[cfg(feature = "zookeeper")]
-                (_, ProtocolClient::Zookeeper(zookeeper)) => zookeeper.invoke(op, node).await,
-                #[cfg(feature = "amqp")]
-                (_, ProtocolClient::Amqp(amqp)) => amqp.invoke(op, node).await,
-                #[cfg(feature = "nats")]
-                (_, ProtocolClient::Nats(nats)) => nats.invoke(op, node).await,
-            }
+            let scope = WorkloadScope::find(&self.workloads, op);
+            let padding = Padding::of(scope, op);
+            let mut answer =
+                self.dispatch(origin, &padding.pad(op), scope.map_or("", |scope| &scope.workload), node).await;
+            padding.verify(op, &mut answer.reply.result);
+            answer
         };
         with_backoff(answer, first).await
     }

@@ -1,14 +1,17 @@
 //! Runs a user's client program over JSON Lines. `docs/clients.md` describes the protocol.
 //!
 //! Each process talks to one node and executes one operation at a time. A process is reused unless it times out or
-//! violates the protocol. It is then killed, so that a late reply cannot be attributed to another operation.
+//! violates the protocol. It is then killed, so that a late reply cannot be attributed to another operation. Each
+//! subscriber of the watch workload has a process of its own, which can therefore keep a stream open.
 
+use std::collections::HashMap;
 use std::os::fd::{AsFd, OwnedFd};
 use std::process::Stdio;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use duress_core::history::{Function, Host, Op, Outcome, Value};
+use duress_core::plugin::WorkloadScope;
 use duress_target_api::{NodeId, RequestOrigin};
 use serde::{Deserialize, Deserializer, Serialize};
 use smol_str::{SmolStr, format_smolstr};
@@ -17,7 +20,11 @@ use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::answer::ClientReply;
+use crate::failure::one_line;
+use crate::net::MAX_REPLY;
+use crate::operations::{CUSTOM, OPERATIONS};
 use crate::plan;
+use crate::subscription::Poll;
 use crate::values::boolean;
 
 /// Extra time for a new process's first reply.
@@ -25,7 +32,7 @@ const STARTUP_GRACE: Duration = Duration::from_secs(3);
 /// The extended startup allowance while the process has not read its first request. Killing it would not help, because
 /// a replacement would start no faster.
 const MAX_STARTUP_GRACE: Duration = Duration::from_secs(30);
-/// Maximum reply size, in bytes.
+/// Maximum reply size in bytes, unless values are padded.
 const MAX_REPLY_BYTES: u64 = 16 << 20;
 
 /// A request line.
@@ -49,6 +56,8 @@ struct ReplyLine {
     node: Option<SmolStr>,
     #[serde(default)]
     term: Option<u64>,
+    #[serde(flatten)]
+    fields: serde_json::Map<String, serde_json::Value>,
 }
 
 /// Distinguishes an explicit null from a missing field.
@@ -62,6 +71,11 @@ pub(crate) struct ClientPrograms {
     nodes: Vec<ProcessPool>,
     names: Vec<Host>,
     timeout: Duration,
+    /// The idle process of each subscriber, and its node.
+    subscribers: Mutex<HashMap<u64, (ClientProgram, usize)>>,
+    /// The user-defined operations, whose replies need no `value`.
+    user_operations: Vec<SmolStr>,
+    max_reply_bytes: u64,
 }
 
 /// The client processes for one node.
@@ -83,17 +97,44 @@ impl ClientPrograms {
     /// Takes a command and extra environment variables for each node. Processes start on demand.
     pub(crate) fn new(programs: Vec<plan::Command>, names: Vec<Host>, timeout: Duration) -> ClientPrograms {
         let node = |(command, environment)| ProcessPool { command, environment, idle: Mutex::default() };
-        ClientPrograms { nodes: programs.into_iter().map(node).collect(), names, timeout }
+        ClientPrograms {
+            nodes: programs.into_iter().map(node).collect(),
+            names,
+            timeout,
+            subscribers: Mutex::default(),
+            user_operations: Vec::new(),
+            max_reply_bytes: MAX_REPLY_BYTES,
+        }
+    }
+
+    /// Allows the replies that these workloads need.
+    pub(crate) fn for_workloads(mut self, scopes: &[WorkloadScope]) -> ClientPrograms {
+        let custom = scopes.iter().filter(|scope| scope.workload == CUSTOM).flat_map(|scope| &scope.functions);
+        self.user_operations = custom.filter(|name| !OPERATIONS.contains(&name.as_str())).cloned().collect();
+        if scopes.iter().any(|scope| scope.value_size.is_some()) {
+            self.max_reply_bytes = MAX_REPLY as u64;
+        }
+        self
+    }
+
+    fn subscribers(&self) -> MutexGuard<'_, HashMap<u64, (ClientProgram, usize)>> {
+        self.subscribers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) async fn invoke(&self, origin: RequestOrigin, op: &Op, node: usize) -> ClientReply {
-        let Some(node) = self.nodes.get(node) else { return ClientReply::failed("no-such-node") };
-        let idle = node.idle().pop();
+        let Some(pool) = self.nodes.get(node) else { return ClientReply::failed("no-such-node") };
+        let subscriber = Poll::from_op(op).map(|poll| poll.subscriber);
+        let idle = match subscriber.map(|subscriber| self.subscribers().remove(&subscriber)) {
+            // The process may have buffered events, so its replacement must be visible to the checker.
+            Some(Some((_, previous))) if previous != node => return ClientReply::unknown("client-reassigned"),
+            Some(own) => own.map(|(program, _)| program),
+            None => pool.idle().pop(),
+        };
         let (new, began) = (idle.is_none(), Instant::now());
-        let mut program = match idle.map_or_else(|| node.start(), Ok) {
+        let mut program = match idle.map_or_else(|| pool.start(), Ok) {
             Ok(program) => program,
             Err(e) => {
-                eprintln!("cannot start the client {:?}: {e}", node.command);
+                eprintln!("cannot start the client {:?}: {e}", pool.command);
                 return ClientReply::failed(format_smolstr!("client-not-started: {e}"));
             }
         };
@@ -111,9 +152,9 @@ impl ClientPrograms {
         };
         let exchanged = tokio::select! {
             biased;
-            exchanged = program.exchange(&line) => exchanged,
+            exchanged = program.exchange(&line, self.max_reply_bytes) => exchanged,
             () = overdue => {
-                eprintln!("no reply to {op} within {} ms; killing the client", began.elapsed().as_millis());
+                eprintln!("no reply to {} within {} ms; killing the client", one_line(op), began.elapsed().as_millis());
                 return ClientReply::unknown("client-silent");
             }
         };
@@ -122,14 +163,17 @@ impl ClientPrograms {
                 let status = timeout(Duration::from_millis(200), program.child.wait()).await;
                 let cause =
                     status.map_or(e.to_string(), |status| status.map_or_else(|e| e.to_string(), |s| s.to_string()));
-                eprintln!("the client exited ({cause}) without replying to {op}");
+                eprintln!("the client exited ({cause}) without replying to {}", one_line(op));
                 return ClientReply::unknown("client-died");
             }
             Ok(answer) => answer,
         };
         match self.parse_reply(op, &answer) {
             Ok(answer) => {
-                node.idle().push(program);
+                match subscriber {
+                    Some(subscriber) => drop(self.subscribers().insert(subscriber, (program, node))),
+                    None => pool.idle().push(program),
+                }
                 answer
             }
             Err(reason) => {
@@ -141,7 +185,7 @@ impl ClientPrograms {
     }
 
     fn parse_reply(&self, op: &Op, line: &[u8]) -> Result<ClientReply, String> {
-        let ReplyLine { outcome, value, error, node, term } =
+        let ReplyLine { outcome, value, error, node, term, mut fields } =
             serde_json::from_slice(line).map_err(|e| e.to_string())?;
         let by = match node {
             Some(name) => {
@@ -150,16 +194,20 @@ impl ClientPrograms {
             }
             None => None,
         };
+        let is_user_defined = self.user_operations.iter().any(|name| name == op.name());
         let answer = match (outcome, value) {
             // An omitted value must not be mistaken for nil.
-            (Outcome::Ok, None) if !op.is_write_only() && op.name() != "remove" => {
-                return Err(format!("the reply to {op} has no `value`"));
+            (Outcome::Ok, None) if !op.is_write_only() && op.name() != "remove" && !is_user_defined => {
+                return Err(format!("the reply to {} has no `value`", one_line(op)));
             }
             (Outcome::Ok, value) => ClientReply::ok(result(op, value.unwrap_or_default())),
             (Outcome::Fail, _) => ClientReply::failed(error.unwrap_or("refused".into())),
             (Outcome::Info, _) => ClientReply::unknown(error.unwrap_or("unknown".into())),
         };
-        Ok(answer.with_origin(by, term))
+        // Many programs reply with the request and their additions to it.
+        fields.retain(|name, _| !matches!(name.as_str(), "f" | "key" | "process"));
+        let fields = if fields.is_empty() { Ok(Value::Nil) } else { serde_json::from_value(fields.into()) };
+        Ok(answer.with_origin(by, term).with_fields(fields.map_err(|e| e.to_string())?))
     }
 }
 
@@ -208,10 +256,10 @@ impl ProcessPool {
 }
 
 impl ClientProgram {
-    async fn exchange(&mut self, line: &[u8]) -> std::io::Result<Vec<u8>> {
+    async fn exchange(&mut self, line: &[u8], max_bytes: u64) -> std::io::Result<Vec<u8>> {
         self.stdin.write_all(line).await?;
         let mut answer = Vec::new();
-        (&mut self.stdout).take(MAX_REPLY_BYTES).read_until(b'\n', &mut answer).await?;
+        (&mut self.stdout).take(max_bytes).read_until(b'\n', &mut answer).await?;
         if answer.is_empty() { Err(std::io::ErrorKind::UnexpectedEof.into()) } else { Ok(answer) }
     }
 }

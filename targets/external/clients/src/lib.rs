@@ -6,12 +6,13 @@
 //! - `options` and `plan` declare and validate `target.client`.
 //! - `json_lines` runs a user's program.
 //! - `sessions` pools the connections of the built-in clients, and `call` is one operation on a connection.
+//! - `subscription` holds the streams of the watch workload.
 //! - `template` builds requests, and `values` decodes results.
 //! - [`placeholders`] and [`settings`] expand the texts of a scenario, for clients and nodes alike.
 //!
 //! Each protocol is a cargo feature, and `all` enables every one. A scenario that uses a disabled protocol is refused
-//! during validation. The Redis, NATS and ZooKeeper clients are implemented here, because a library's hidden retries
-//! would falsify histories.
+//! during validation. The MongoDB, Redis, NATS and ZooKeeper clients are implemented here, because a library's hidden
+//! retries would falsify histories.
 
 #![cfg_attr(not(feature = "all"), allow(unused, reason = "each protocol uses only a part of the shared code"))]
 
@@ -26,14 +27,18 @@ mod host;
 #[cfg(feature = "http")]
 mod http;
 mod json_lines;
+mod mongodb;
 #[cfg(feature = "mysql")]
 mod mysql;
 #[cfg(feature = "nats")]
 mod nats;
 mod net;
+mod operations;
 mod options;
+mod padding;
 pub mod placeholders;
 mod plan;
+mod pointers;
 #[cfg(feature = "postgres")]
 mod postgres;
 #[cfg(feature = "redis")]
@@ -42,6 +47,7 @@ mod sessions;
 pub mod settings;
 #[cfg(any(feature = "mysql", feature = "postgres"))]
 mod sql;
+mod subscription;
 mod template;
 #[cfg(test)]
 mod test_servers;
@@ -52,5 +58,6 @@ mod zookeeper;
 
 pub use answer::{ClientReply, with_backoff};
 pub use host::run;
+pub use mongodb::{check_mongodb_command, mongodb_command};
 pub use options::CLIENT;
 pub use plan::{ClientPlan, clients, clients_with_ports};

@@ -2,6 +2,14 @@
 
 use duress_core::plugin::Opt;
 
+const FIELDS: Opt = Opt::pairs("fields", "Parts of the reply to keep in the history: `revision: /header/revision`.");
+
+const MONGODB: &[Opt] = &[
+    Opt::phrase("command", "The database command as JSON, with placeholders. `$db` defaults to `test`."),
+    Opt::phrase("value", "The location of the result in the reply, as in `/cursor/firstBatch/0/value`."),
+    FIELDS,
+];
+
 const REQUEST: &[Opt] = &[
     Opt::phrase(
         "request",
@@ -27,6 +35,10 @@ const REQUEST: &[Opt] = &[
         "done",
         "The location of a flag that says whether the operation was applied: a JSON pointer, or `body` for the whole response.",
     ),
+    FIELDS,
+    Opt::phrase("events", "For `watch`: the list of events in a line of the response. By default a line is one event."),
+    Opt::phrase("revision", "For `watch`: the location of the revision in an event. The request resumes at `{from}`."),
+    Opt::phrase("compacted", "For `watch`: the oldest available revision, in a line that reports a compaction."),
 ];
 
 const TLS: &[Opt] = &[
@@ -58,6 +70,7 @@ pub const CLIENT: &[Opt] = &[
         "The SQL for each operation, for PostgreSQL and compatible servers. A transaction runs `begin`, then `read`, `write` or `append` for each step, then `commit`.",
     ),
     Opt::pairs("mysql", "The SQL for each operation, for MySQL, MariaDB and compatible servers."),
+    Opt::groups("mongodb", MONGODB, "The MongoDB command for each operation, by its name."),
     Opt::pairs(
         "zookeeper",
         "The ZooKeeper command for each operation: `read: sync get /{key}`, `write: set /{key} {value}`, `cas: cas /{key} {from} {to}`.",
@@ -74,7 +87,7 @@ pub const CLIENT: &[Opt] = &[
         "login",
         "The credentials: `user=me password=secret dbname=test` for PostgreSQL and MySQL, `guest guest` for RabbitMQ and NATS, a command such as `AUTH secret` for Redis.",
     ),
-    Opt::group("tls", TLS, "Connect with TLS, for HTTP, PostgreSQL, MySQL and Redis."),
+    Opt::group("tls", TLS, "Connect with TLS, for HTTP, PostgreSQL, MySQL, MongoDB and Redis."),
     Opt::group("sentinel", SENTINEL, "Find the Redis master through Sentinel."),
     Opt::integer("port", 1..=65_535, 1, "The port to which clients connect, if it is not the target's `port`.").unset(),
     Opt::flag("cas", false, "Whether your client program supports `cas`, compare-and-set."),

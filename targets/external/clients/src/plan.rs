@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use duress_core::history::{Function, Host, Op};
-use duress_core::plugin::{OptionError, Opts};
+use duress_core::plugin::{OptionError, Opts, WorkloadScope};
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
@@ -16,11 +16,15 @@ use crate::call::Templates;
 use crate::config::{Config, Sentinel, TlsOptions};
 #[cfg(feature = "http")]
 use crate::http::Request;
+#[cfg(feature = "mongodb")]
+use crate::mongodb;
 #[cfg(feature = "mysql")]
 use crate::mysql;
 #[cfg(feature = "nats")]
 use crate::nats;
+use crate::operations::{self, OPERATIONS};
 use crate::placeholders::{self, NodePlaceholders, SERVER_PREFIX, group};
+use crate::pointers::Invalid;
 #[cfg(feature = "postgres")]
 use crate::postgres;
 #[cfg(feature = "redis")]
@@ -33,45 +37,11 @@ use crate::tls::Tls;
 #[cfg(feature = "zookeeper")]
 use crate::zookeeper;
 
-/// The operations that workloads invoke on a client.
-const OPERATIONS: &[&str] = &[
-    "read",
-    "write",
-    "cas",
-    "add",
-    "remove",
-    "contains",
-    "get",
-    "put",
-    "append",
-    "enqueue",
-    "dequeue",
-    "drain",
-    "acquire",
-    "renew",
-    "release",
-    "txn",
-    "transfer",
-    "generate",
-    "increment",
-    "decrement",
-    "assign",
-    "send",
-    "poll",
-    "list",
-    "echo",
-    "propose",
-    "delete",
-];
-
-/// The templates that delimit a transaction.
-const TRANSACTION_CONTROL: &[&str] = &["begin", "commit", "rollback"];
-
 /// The options of `client` that only some kinds of client use, with those kinds.
 const APPLIES_TO: &[(&str, &[&str])] = &[
     ("environment", &["command"]),
     ("login", &["redis", "postgres", "mysql", "amqp", "nats"]),
-    ("tls", &["http", "redis", "postgres", "mysql"]),
+    ("tls", &["http", "redis", "postgres", "mysql", "mongodb"]),
     ("sentinel", &["redis"]),
 ];
 
@@ -85,6 +55,8 @@ pub(crate) enum ClientProtocol {
     Programs(Vec<Command>),
     #[cfg(feature = "http")]
     Http(Config<Request>),
+    #[cfg(feature = "mongodb")]
+    Mongodb(Config<mongodb::Template>),
     #[cfg(feature = "redis")]
     Redis(Config<String>),
     #[cfg(feature = "postgres")]
@@ -108,25 +80,30 @@ pub struct ClientPlan {
     pub timeout: Duration,
     /// The port of each node, if probes only open a TCP connection.
     pub(crate) probe_ports: Option<Vec<u16>>,
-    /// The name of the workload, or empty if it is not known.
-    pub workload: String,
+    /// The workloads of the run. Empty if they are not known.
+    pub workloads: Vec<WorkloadScope>,
 }
 
 impl ClientPlan {
     /// The operations that the client supports, and whether it may support others too.
     pub fn operations(&self, options: &Opts) -> (Cow<'static, [&'static str]>, bool) {
-        let declared = |has: &dyn Fn(&str) -> bool| {
-            (OPERATIONS.iter().copied().filter(|name| has(name)).collect::<Cow<'static, [_]>>(), false)
+        let declared = |mut names: Vec<&'static str>| {
+            names.sort_by_key(|name| (OPERATIONS.iter().position(|known| known == name), *name));
+            names.dedup();
+            (Cow::Owned(names), false)
         };
         let without_transactions =
-            |config: &Config<String>| declared(&|name| name != "txn" && config.templates.get(name).is_some());
+            |config: &Config<String>| declared(config.templates.operations().filter(|name| *name != "txn").collect());
         let with_transactions = |config: &Config<String>| {
-            let has = |name: &str| config.templates.get(name).is_some();
-            declared(&|name| has(name) || (name == "txn" && has("read") && (has("write") || has("append"))))
+            let has = |name: &str| config.templates.operations().any(|declared| declared == name);
+            let implied = (has("read") && (has("write") || has("append"))).then_some("txn");
+            declared(config.templates.operations().chain(implied).collect())
         };
         match &self.protocol {
             #[cfg(feature = "http")]
-            ClientProtocol::Http(config) => declared(&|name| config.templates.get(name).is_some()),
+            ClientProtocol::Http(config) => declared(config.templates.operations().collect()),
+            #[cfg(feature = "mongodb")]
+            ClientProtocol::Mongodb(config) => declared(config.templates.operations().collect()),
             #[cfg(feature = "zookeeper")]
             ClientProtocol::Zookeeper(config) => without_transactions(config),
             #[cfg(feature = "amqp")]
@@ -161,7 +138,11 @@ pub fn clients_with_ports(options: &Opts, nodes: &[(Host, Ipv4Addr)], ports: &[u
             ClientProtocol::Programs((0..nodes.len()).map(|node| planner.program(node)).collect::<SettingResult<_>>()?)
         }
         #[cfg(feature = "http")]
-        "http" => ClientProtocol::Http(planner.http()?),
+        "http" => ClientProtocol::Http(planner.requests(Request::parse)?),
+        #[cfg(feature = "mongodb")]
+        "mongodb" => {
+            ClientProtocol::Mongodb(planner.requests(|_, options, invalid| mongodb::Template::parse(options, invalid))?)
+        }
         #[cfg(feature = "redis")]
         "redis" => {
             let login = |login: &str| if login.is_empty() { Ok(Vec::new()) } else { placeholders::words(login) };
@@ -190,7 +171,7 @@ pub fn clients_with_ports(options: &Opts, nodes: &[(Host, Ipv4Addr)], ports: &[u
         protocol,
         timeout: client.duration("timeout"),
         probe_ports,
-        workload: String::new(),
+        workloads: Vec::new(),
     })
 }
 
@@ -214,12 +195,12 @@ fn invalid(path: &str, reason: impl std::fmt::Display) -> OptionError {
 fn kind(client: &Opts) -> SettingResult<&'static str> {
     let is_given = |name: &str| match name {
         "command" => !client.words(name).is_empty(),
-        "http" => !client.groups(name).is_empty(),
+        "http" | "mongodb" => !client.groups(name).is_empty(),
         "login" => client.maybe_text(name).is_some_and(|login| !login.is_empty()),
         "tls" | "sentinel" => client.group(name).is_some(),
         _ => !client.pairs(name).is_empty(),
     };
-    let kinds = ["command", "http", "redis", "postgres", "mysql", "zookeeper", "amqp", "nats"];
+    let kinds = ["command", "http", "redis", "postgres", "mysql", "mongodb", "zookeeper", "amqp", "nats"];
     let mut given = kinds.into_iter().filter(|kind| is_given(kind));
     let kind = given.next().ok_or_else(missing)?;
     if let Some(other) = given.next() {
@@ -248,7 +229,14 @@ struct Planner<'a> {
 impl Planner<'_> {
     fn placeholders(&self, node: usize) -> NodePlaceholders<'_> {
         let port = self.ports.get(node).copied().or(port(self.options));
-        NodePlaceholders { nodes: self.nodes, node, here: self.options.text("here"), port, directories: None }
+        NodePlaceholders {
+            nodes: self.nodes,
+            node,
+            here: self.options.text("here"),
+            port,
+            directories: None,
+            membership: None,
+        }
     }
 
     /// A text with its placeholders replaced, for each node.
@@ -283,12 +271,14 @@ impl Planner<'_> {
         Ok((command, expand_map(&self.placeholders(node), self.client, "environment", "client.environment")?))
     }
 
-    #[cfg(feature = "http")]
-    fn http(&self) -> SettingResult<Config<Request>> {
-        let parse = |(name, options): &(SmolStr, Opts)| {
-            Ok((name.to_string(), Request::parse(options, &format!("client.http.{name}"))?))
+    /// The settings of a client whose templates are groups of options.
+    fn requests<T>(&self, parse: fn(Function, &Opts, Invalid<'_>) -> SettingResult<T>) -> SettingResult<Config<T>> {
+        let template = |(name, options): &(SmolStr, Opts)| {
+            let invalid =
+                |option: &str, reason: String| invalid(&format!("client.{}.{name}.{option}", self.kind), reason);
+            Ok((name.to_string(), parse(operations::split(name).1, options, &invalid)?))
         };
-        self.config(self.client.groups("http").iter().map(parse).collect::<SettingResult<_>>()?)
+        self.config(self.client.groups(self.kind).iter().map(template).collect::<SettingResult<_>>()?)
     }
 
     /// The settings of a client whose templates are texts. The two functions validate templates and logins.
@@ -300,7 +290,9 @@ impl Planner<'_> {
         let templates = self.client.pairs(self.kind).iter();
         let config = self.config(templates.map(|(name, text)| (name.to_string(), text.to_string())).collect())?;
         for (name, template) in &config.templates.0 {
-            at_option(format!("client.{}.{name}", self.kind), render(template, &sample()))?;
+            let function = operations::split(name).1;
+            let op = if function.name() == operations::WATCH { Op { f: function, ..sample() } } else { sample() };
+            at_option(format!("client.{}.{name}", self.kind), render(template, &op))?;
         }
         for login in &config.logins {
             at_option("client.login", parse_login(login))?;
@@ -309,19 +301,14 @@ impl Planner<'_> {
     }
 
     fn config<T>(&self, templates: Vec<(String, T)>) -> SettingResult<Config<T>> {
-        let has_transactions = matches!(self.kind, "redis" | "postgres" | "mysql");
         let mut seen = Vec::new();
         for (name, _) in &templates {
-            let (function, path) = (Function::named(name), format!("client.{}.{name}", self.kind));
-            let name = function.name();
-            if !(OPERATIONS.contains(&name) || (has_transactions && TRANSACTION_CONTROL.contains(&name))) {
-                let problem = invalid(&path, "no workload has this operation");
-                return Err(problem.suggest(format!("the operations are {}", OPERATIONS.join(", "))));
+            let (declared, path) = (operations::split(name), format!("client.{}.{name}", self.kind));
+            operations::check(name, self.kind).map_err(|(reason, remedy)| invalid(&path, reason).suggest(remedy))?;
+            if seen.contains(&declared) {
+                return Err(invalid(&path, format_args!("`{}` is declared twice", declared.1)));
             }
-            if seen.contains(&function) {
-                return Err(invalid(&path, format_args!("`{name}` is declared twice")));
-            }
-            seen.push(function);
+            seen.push(declared);
         }
         Ok(Config {
             port: self.port(&format!("client.{}", self.kind))?,

@@ -10,13 +10,14 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use duress_core::history::{Op, Value};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use crate::answer::ClientReply;
 use crate::call::Call;
 use crate::config::Config;
 use crate::endpoint::{Endpoint, Nodes};
 use crate::failure::Failure;
+use crate::subscription::{Poll, Subscriber, Subscription};
 use crate::tls::Tls;
 
 /// The maximum number of redirects that one operation follows.
@@ -38,6 +39,11 @@ pub(crate) trait Session: Sized + Send {
     /// Executes the call's operation and returns its result.
     async fn run(&mut self, call: &mut Call<'_, Self::Template>) -> Result<Value, Failure>;
 
+    /// Sends the request of a `watch` operation, and dedicates the connection to its events.
+    async fn subscribe(self, _call: &mut Call<'_, Self::Template>) -> Result<Subscription, Failure> {
+        Err(Failure::unsendable("this client cannot subscribe"))
+    }
+
     /// The server at the other end. It differs from `requested` if the client chooses its own server.
     fn peer(&self, requested: IpAddr) -> Option<IpAddr> {
         Some(requested)
@@ -53,11 +59,11 @@ pub(crate) trait Session: Sized + Send {
 pub(crate) struct SessionPool<S: Session> {
     config: Config<S::Template>,
     nodes: Nodes,
-    workload: String,
     timeout: Duration,
     /// An error here fails every operation with the reason.
     tls: Result<Option<Tls>, String>,
     idle: Mutex<HashMap<SocketAddr, Vec<S>>>,
+    subscribers: Mutex<HashMap<u64, Subscriber>>,
     logged: Mutex<HashMap<(String, bool), usize>>,
 }
 
@@ -72,25 +78,30 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl<S: Session> SessionPool<S> {
-    pub(crate) fn new(config: Config<S::Template>, nodes: Nodes, workload: &str, timeout: Duration) -> SessionPool<S> {
+    pub(crate) fn new(config: Config<S::Template>, nodes: Nodes, timeout: Duration) -> SessionPool<S> {
         let tls = config.tls.as_ref().map(Tls::load).transpose();
-        let (idle, logged) = Default::default();
-        SessionPool { config, nodes, workload: workload.into(), timeout, tls, idle, logged }
+        let (idle, subscribers, logged) = Default::default();
+        SessionPool { config, nodes, timeout, tls, idle, subscribers, logged }
     }
 
     /// Executes an operation, starting at `node`. The answer names the node that handled it last.
-    pub(crate) async fn invoke(&self, op: &Op, node: usize) -> ClientReply {
+    pub(crate) async fn invoke(&self, op: &Op, workload: &str, node: usize) -> ClientReply {
         let mut call = Call {
             op,
             templates: &self.config.templates,
-            workload: &self.workload,
+            workload,
             redirect: None,
             may_take_effect: false,
             transcript: self.should_log(op).then(Vec::new),
+            fields: Value::Nil,
         };
         let mut answered_by = Some(node);
-        let result = timeout(self.timeout, self.follow_redirects(&mut call, node, &mut answered_by)).await;
-        let result = result.unwrap_or_else(|_| Err(Failure::indeterminate("timeout")));
+        let result = match Poll::from_op(op) {
+            Some(poll) => self.watch(&mut call, poll, node, &mut answered_by).await,
+            None => timeout(self.timeout, self.follow_redirects(&mut call, node, &mut answered_by))
+                .await
+                .unwrap_or_else(|_| Err(Failure::indeterminate("timeout"))),
+        };
         if let Some(transcript) = call.transcript.take().filter(|transcript| !transcript.is_empty()) {
             eprintln!("{}\n  {}", super::failure::one_line(op), transcript.join("\n  "));
         }
@@ -99,7 +110,7 @@ impl<S: Session> SessionPool<S> {
             Err(failure) if failure.definite || !call.may_take_effect => ClientReply::failed(failure.message),
             Err(failure) => ClientReply::unknown(failure.message),
         };
-        answer.answered_by(answered_by)
+        answer.answered_by(answered_by).with_fields(call.fields)
     }
 
     fn should_log(&self, op: &Op) -> bool {
@@ -109,13 +120,59 @@ impl<S: Session> SessionPool<S> {
         *count <= LOGGED_CALLS
     }
 
+    fn port(&self, node: usize) -> u16 {
+        self.config.node_ports.get(node).copied().unwrap_or(self.config.port)
+    }
+
+    /// Collects a subscriber's events, after subscribing if it has no stream.
+    async fn watch(
+        &self,
+        call: &mut Call<'_, S::Template>,
+        poll: Poll,
+        node: usize,
+        answered_by: &mut Option<usize>,
+    ) -> Result<Value, Failure> {
+        let started = Instant::now();
+        let mut subscriber = lock(&self.subscribers).remove(&poll.subscriber).unwrap_or_default();
+        let stream = match subscriber.resume(poll.from) {
+            Some(stream) => Ok(Ok(stream)),
+            None => timeout(self.timeout, self.subscribe(call, node, &mut subscriber)).await,
+        };
+        // The effect of the operation is to consume events.
+        call.may_take_effect = matches!(stream, Ok(Ok(_)));
+        let wait = poll.wait.min(self.timeout.saturating_sub(started.elapsed()));
+        let result = match stream {
+            Ok(Ok(stream)) => subscriber.poll(stream, Poll { wait, ..poll }).await,
+            Ok(Err(failure)) => Err(failure),
+            Err(_) => Err(Failure::definite("timeout")),
+        };
+        *answered_by = subscriber.node;
+        lock(&self.subscribers).insert(poll.subscriber, subscriber);
+        result
+    }
+
+    async fn subscribe(
+        &self,
+        call: &mut Call<'_, S::Template>,
+        assigned: usize,
+        subscriber: &mut Subscriber,
+    ) -> Result<Subscription, Failure> {
+        subscriber.node = self.nodes.successor(assigned, subscriber.attempts);
+        subscriber.attempts += 1;
+        let server = subscriber.node.and_then(|node| Some((node, self.nodes.address(node)?)));
+        let (node, address) = server.ok_or_else(|| Failure::definite("no-such-node"))?;
+        let session = self.open(node, SocketAddr::new(address, self.port(node)), true).await?;
+        subscriber.node = session.peer(address).and_then(|peer| self.nodes.index(peer));
+        session.subscribe(call).await
+    }
+
     async fn follow_redirects(
         &self,
         call: &mut Call<'_, S::Template>,
         mut node: usize,
         answered_by: &mut Option<usize>,
     ) -> Result<Value, Failure> {
-        let mut port = self.config.node_ports.get(node).copied().unwrap_or(self.config.port);
+        let mut port = self.port(node);
         for _ in 0..=MAX_REDIRECTS {
             *answered_by = Some(node);
             let address = self.nodes.address(node).ok_or_else(|| Failure::definite("no-such-node"))?;
@@ -127,7 +184,7 @@ impl<S: Session> SessionPool<S> {
                 self.check_in(address, session);
             }
             let Err(Failure { redirect: Some(redirect), message, .. }) = result else { return result };
-            call.may_take_effect = false;
+            (call.may_take_effect, call.fields) = (false, Value::Nil);
             if !redirect.host.is_empty() {
                 let target = self.nodes.resolve(&redirect.host).await.and_then(|address| self.nodes.index(address));
                 node =
@@ -145,6 +202,10 @@ impl<S: Session> SessionPool<S> {
                 return Ok(session);
             }
         }
+        self.open(node, address, false).await
+    }
+
+    async fn open(&self, node: usize, address: SocketAddr, keepalive: bool) -> Result<S, Failure> {
         let endpoint = Endpoint {
             node,
             address,
@@ -152,6 +213,7 @@ impl<S: Session> SessionPool<S> {
             login: self.config.logins.get(node).map_or("", String::as_str),
             tls: self.tls.as_ref().map_err(Failure::unsendable)?.as_ref(),
             sentinel: self.config.sentinel.as_ref(),
+            keepalive,
         };
         S::open(&endpoint).await.map_err(|e| Failure::definite(format_args!("unreachable: {e}")))
     }

@@ -6,6 +6,7 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use duress_core::history::{Function, Op, Value};
+use serde_json::json;
 
 use crate::placeholders::{Context, fill_in_context, words};
 use crate::values;
@@ -43,6 +44,24 @@ pub(crate) fn verbatim(argument: &Argument, _: Context<'_>) -> Result<String, St
     Ok(argument.text.clone())
 }
 
+/// Inside a JSON string an argument is its content, and elsewhere it is a JSON value.
+pub(crate) fn json_content(argument: &Argument, context: Context<'_>) -> Result<String, String> {
+    let (mut characters, mut in_string) = (context.before.chars(), false);
+    while let Some(c) = characters.next() {
+        match c {
+            '\\' => drop(characters.next()),
+            '"' => in_string = !in_string,
+            _ => {}
+        }
+    }
+    let string = json!(argument.text).to_string();
+    Ok(match argument.kind {
+        _ if in_string => string[1..string.len() - 1].to_owned(),
+        Kind::Text => string,
+        _ => argument.text.clone(),
+    })
+}
+
 /// Replaces the placeholders of `template` with the parts of `op`.
 pub(crate) fn render(template: &str, op: &Op, escape: Escape<'_>) -> Result<String, String> {
     fill_in_context(template, &mut |placeholder, context| escape(&argument(placeholder, op)?, context))
@@ -55,7 +74,12 @@ pub(crate) fn render_words(template: &str, op: &Op, escape: Escape<'_>) -> Resul
 
 /// An operation for validating templates before a run.
 pub(crate) fn sample() -> Op {
-    Op::on(Function::Cas, "k", vec![Value::Int(1), Value::Int(2)])
+    Op::on(Function::Cas, "sample", vec![Value::Int(1), Value::Int(2)])
+}
+
+/// A field of a map, or an element of a list by its index.
+fn part<'a>(value: &'a Value, name: &str) -> Option<&'a Value> {
+    value.get(name).or_else(|| value.as_sequence()?.get(name.parse::<usize>().ok()?))
 }
 
 fn argument(placeholder: &str, op: &Op) -> Result<Argument, String> {
@@ -67,10 +91,16 @@ fn argument(placeholder: &str, op: &Op) -> Result<Argument, String> {
         ("to", Some([_, to])) => Some(to),
         ("token", _) if op.f == Function::Release => Some(&op.value),
         ("from" | "to" | "amount" | "token" | "lease-ms", _) => op.value.get(name),
+        _ if name.starts_with("value.") => match name.split('.').skip(1).try_fold(&op.value, part) {
+            None if op.key != sample().key && !op.is_probe() => {
+                return Err(format!("{} has no `{{{name}}}`", op.value));
+            }
+            found => found,
+        },
         _ => {
             return Err(format!(
                 "unknown placeholder `{{{placeholder}}}`; available here: {{key}}, {{value}}, {{from}}, {{to}}, \
-                 {{amount}}, {{token}} and {{lease-ms}}. Write `{{{{…}}}}` for literal braces"
+                 {{amount}}, {{token}}, {{lease-ms}} and {{value.FIELD}}. Write `{{{{…}}}}` for literal braces"
             ));
         }
     };
@@ -110,7 +140,8 @@ mod tests {
         let amounts = Value::record([("amount", 5.into()), ("from", 0.into()), ("to", 1.into())]);
         let lease = Value::record([("lease-ms", 500.into()), ("token", 3.into())]);
         for (template, op, expected) in [
-            ("{key} {value} {from} {to}", sample(), "k [1,2] 1 2"),
+            ("{key} {value} {from} {to}", sample(), "sample [1,2] 1 2"),
+            ("{value.1.to}", Op::new(Function::other("move"), vec![Value::Nil, amounts.clone()]), "1"),
             ("{key:base64} {value:json} {key:sql}", write.clone(), r#"aXQncw== "a b" 'it''s'"#),
             ("{from} {to} {amount}", Op::new(Function::Transfer, amounts), "0 1 5"),
             ("{token} {lease-ms}", Op::on(Function::other("renew"), "l", lease), "3 500"),

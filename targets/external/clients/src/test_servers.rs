@@ -88,7 +88,8 @@ impl Server {
     /// Opens one connection.
     pub(crate) async fn open<S: Session>(&self, login: &str) -> std::io::Result<S> {
         let nodes = &nodes(&[self]);
-        S::open(&Endpoint { node: 0, address: self.address, nodes, login, tls: None, sentinel: None }).await
+        S::open(&Endpoint { node: 0, address: self.address, nodes, login, tls: None, sentinel: None, keepalive: false })
+            .await
     }
 }
 
@@ -178,8 +179,8 @@ pub(crate) fn config<T: Clone>(server: &Server, login: &str, templates: &[(&str,
     }
 }
 
-/// A built-in client that sends every operation to the first node.
-pub(crate) struct Client<S: Session>(SessionPool<S>);
+/// A built-in client that sends every operation to the first node, and the name of its workload.
+pub(crate) struct Client<S: Session>(SessionPool<S>, String);
 
 impl<S: Session<Template = String>> Client<S> {
     pub(crate) fn new(server: &Server, login: &str, workload: &str, templates: &[(&str, &str)]) -> Client<S> {
@@ -189,7 +190,7 @@ impl<S: Session<Template = String>> Client<S> {
 
 impl<S: Session> Client<S> {
     pub(crate) fn with_config(servers: &[&Server], workload: &str, config: Config<S::Template>) -> Client<S> {
-        Client(SessionPool::new(config, nodes(servers), workload, Duration::from_secs(30)))
+        Client(SessionPool::new(config, nodes(servers), Duration::from_secs(30)), workload.into())
     }
 
     /// Executes `NAME [KEY [JSON]]`, where the key `-` means none. Compares the outcome with `ok [JSON]`, or with
@@ -198,7 +199,8 @@ impl<S: Session> Client<S> {
         let mut parts = op.splitn(3, ' ');
         let f = Function::named(parts.next().unwrap());
         let key = parts.next().filter(|key| *key != "-").map(Value::from);
-        let reply = self.0.invoke(&Op { f, key, value: parts.next().map(json).unwrap_or_default() }, 0).await.reply;
+        let reply =
+            self.0.invoke(&Op { f, key, value: parts.next().map(json).unwrap_or_default() }, &self.1, 0).await.reply;
         let (outcome, detail) = expected.split_once(' ').unwrap_or((expected, ""));
         let has_error = reply.error.as_ref().is_some_and(|error| error.starts_with(detail));
         let matches = match (outcome, reply.disposition) {

@@ -70,7 +70,7 @@ pub(crate) enum ResultShape {
 }
 
 /// The bundled workloads in which a read of a key returns one value. This includes `duress kv get`.
-const SCALAR_READS: &[&str] = &[
+pub(crate) const SCALAR_READS: &[&str] = &[
     "bank",
     "consensus",
     "counter",
@@ -85,6 +85,7 @@ const SCALAR_READS: &[&str] = &[
     "set",
     "set-removes",
     "unique-ids",
+    "watch",
     "write-skew",
 ];
 
@@ -130,7 +131,8 @@ impl ResultShape {
     }
 }
 
-fn scalar(reply: &Value) -> Option<Value> {
+/// Decodes a reply that consists of at most one value.
+pub(crate) fn scalar(reply: &Value) -> Option<Value> {
     match reply {
         Value::Text(text) => Some(decode(text)),
         Value::Vector(items) => match &items[..] {
@@ -184,7 +186,7 @@ fn map(entries: impl Iterator<Item = (Value, Value)>) -> Option<Value> {
 }
 
 /// Parses integers, booleans, JSON and PostgreSQL arrays (`{1,2}`) in the texts of a reply.
-fn structured(reply: &Value) -> Value {
+pub(crate) fn structured(reply: &Value) -> Value {
     let text = match reply {
         Value::Text(text) => text.trim(),
         Value::Vector(items) => return Value::Vector(items.iter().map(structured).collect()),

@@ -150,7 +150,14 @@ impl Target for Maelstrom {
         let nodes = dummy_hosts(&groups);
         command(
             options,
-            &NodePlaceholders { nodes: &nodes, node: 0, here: options.text("here"), port: None, directories: None },
+            &NodePlaceholders {
+                nodes: &nodes,
+                node: 0,
+                here: options.text("here"),
+                port: None,
+                directories: None,
+                membership: None,
+            },
         )?;
         names(options)?;
         let serves = MaelstromWorkload::named(options.choice("serves"));
@@ -183,8 +190,14 @@ impl ProgramAdapter for Maelstrom {
     /// A shell connects the pipes and then executes the program.
     fn node(&self, options: &Opts, placement: &NodePlacement<'_>) -> Result<Program, String> {
         let nodes = placement.hosts.nodes;
-        let placeholders =
-            NodePlaceholders { nodes, node: placement.node, here: options.text("here"), port: None, directories: None };
+        let placeholders = NodePlaceholders {
+            nodes,
+            node: placement.node,
+            here: options.text("here"),
+            port: None,
+            directories: None,
+            membership: None,
+        };
         let command = command(options, &placeholders).map_err(|problem| problem.message)?;
         let directory = placement.data.parent().unwrap_or(placement.data);
         let pipes = directory.join("pipes");

@@ -4,27 +4,30 @@ mod request;
 mod response;
 #[cfg(test)]
 mod tests;
+mod watch;
 
 use std::io;
 use std::time::Duration;
 
 use duress_core::history::Value;
 use http_body_util::{BodyExt, Full, Limited};
-use hyper::body::Bytes;
+use hyper::body::{Bytes, Incoming};
 use hyper::client::conn::http1::{SendRequest, handshake};
 use hyper::header::{HOST, HeaderValue, LOCATION};
 use hyper::http::response::Parts;
-use hyper::{StatusCode, Uri};
+use hyper::{Response, StatusCode, Uri};
 use hyper_util::rt::TokioIo;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
 pub(crate) use self::request::Request;
+use self::watch::EventStream;
 use crate::call::Call;
 use crate::endpoint::Endpoint;
 use crate::failure::{Failure, Redirect, with_causes};
 use crate::net::MAX_REPLY;
 use crate::sessions::Session;
+use crate::subscription::Subscription;
 
 /// The time limit of the TCP handshake.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
@@ -57,17 +60,11 @@ impl Session for Http {
 
     async fn run(&mut self, call: &mut Call<'_, Request>) -> Result<Value, Failure> {
         let (op, template) = (call.op, call.template(call.op)?);
-        let mut request = template.build(op).map_err(Failure::unsendable)?;
-        if let Some(path) = call.redirect.as_ref().and_then(|redirect| redirect.path.as_ref()) {
-            *request.uri_mut() = path.parse().map_err(Failure::unsendable)?;
+        let (head, body) = self.send(call).await?.into_parts();
+        let (status, body) = (head.status.as_u16(), read_body(body).await?);
+        if !template.fields.is_empty() {
+            call.fields = template.fields.extract(&serde_json::from_str(&body).unwrap_or_default());
         }
-        request.headers_mut().entry(HOST).or_insert_with(|| self.host.clone());
-        if call.transcript.is_some() {
-            let (body, _) = template.render_body(op).unwrap_or_default();
-            call.log_request(format_args!("{} {} {body}", request.method(), request.uri()));
-        }
-        let (head, body) = self.exchange(request, &mut call.may_take_effect).await?;
-        let (status, body) = (head.status.as_u16(), String::from_utf8_lossy(&body));
         call.log_reply(format_args!("{status} {body}"));
         match redirect(&head, op.f.is_read()).filter(|_| !template.rules.fails.contains(&status)) {
             Some(redirect) => {
@@ -78,30 +75,51 @@ impl Session for Http {
         }
     }
 
+    async fn subscribe(mut self, call: &mut Call<'_, Request>) -> Result<Subscription, Failure> {
+        let (head, body) = self.send(call).await?.into_parts();
+        let status = head.status.as_u16();
+        call.log_reply(status);
+        if !head.status.is_success() {
+            let body = read_body(body).await?;
+            return Err(Failure::definite(format_args!("status-{status}: {body}")));
+        }
+        Ok(Subscription::start(EventStream::new(self, body, call.template(call.op)?.events.clone())))
+    }
+
     fn is_closed(&mut self) -> bool {
         self.sender.is_closed()
     }
 }
 
 impl Http {
-    async fn exchange(
-        &mut self,
-        request: hyper::Request<Full<Bytes>>,
-        sent: &mut bool,
-    ) -> Result<(Parts, Bytes), Failure> {
-        let lost = |error: &dyn std::error::Error| {
-            Failure::indeterminate(format_args!("connection-lost: {}", with_causes(error))).closing()
-        };
+    /// Sends the call's request and waits for the head of the response.
+    async fn send(&mut self, call: &mut Call<'_, Request>) -> Result<Response<Incoming>, Failure> {
+        let (op, template) = (call.op, call.template(call.op)?);
+        let mut request = template.build(op).map_err(Failure::unsendable)?;
+        if let Some(path) = call.redirect.as_ref().and_then(|redirect| redirect.path.as_ref()) {
+            *request.uri_mut() = path.parse().map_err(Failure::unsendable)?;
+        }
+        request.headers_mut().entry(HOST).or_insert_with(|| self.host.clone());
+        if call.transcript.is_some() {
+            let (body, _) = template.render_body(op).unwrap_or_default();
+            call.log_request(format_args!("{} {} {body}", request.method(), request.uri()));
+        }
         self.sender.ready().await.map_err(|e| lost(&e))?;
-        *sent = true;
-        let response = self.sender.try_send_request(request).await.map_err(|mut error| {
+        call.may_take_effect = true;
+        self.sender.try_send_request(request).await.map_err(|mut error| {
             // hyper returns the request only if it has not written any of it.
             Failure { definite: error.take_message().is_some(), ..lost(&error.into_error()) }
-        })?;
-        let (head, body) = response.into_parts();
-        let body = Limited::new(body, MAX_REPLY).collect().await.map_err(|e| lost(&*e))?;
-        Ok((head, body.to_bytes()))
+        })
     }
+}
+
+fn lost(error: &dyn std::error::Error) -> Failure {
+    Failure::indeterminate(format_args!("connection-lost: {}", with_causes(error))).closing()
+}
+
+async fn read_body(body: Incoming) -> Result<String, Failure> {
+    let body = Limited::new(body, MAX_REPLY).collect().await.map_err(|e| lost(&*e))?;
+    Ok(String::from_utf8_lossy(&body.to_bytes()).into_owned())
 }
 
 /// The redirect in a response, if it is safe to follow. Only 307 and 308 promise that a change was not executed.

@@ -1,6 +1,6 @@
 //! The HTTP request that a scenario declares for an operation.
 
-use duress_core::history::{Op, Value};
+use duress_core::history::{Function, Op, Value};
 use duress_core::plugin::{OptionError, Opts};
 use http_body_util::Full;
 use hyper::Method;
@@ -8,11 +8,13 @@ use hyper::body::Bytes;
 use hyper::header::{CONTENT_TYPE, HeaderName, HeaderValue};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::{Deserialize, Serialize};
-use serde_json::json;
 
 use super::response::ResponseRules;
+use super::watch::EventRules;
+use crate::operations::WATCH;
 use crate::placeholders::Context;
-use crate::template::{Argument, Escape, Kind, render, sample, verbatim};
+use crate::pointers::{Fields, Invalid};
+use crate::template::{Argument, Escape, json_content, render, sample, verbatim};
 
 /// The templates of a request, and the rules for reading its response.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -22,14 +24,14 @@ pub(crate) struct Request {
     pub(super) body: Option<String>,
     pub(super) headers: Vec<(String, String)>,
     pub(super) rules: ResponseRules,
+    pub(super) fields: Fields,
+    /// Replaces `rules` for `watch`.
+    pub(super) events: EventRules,
 }
 
 impl Request {
-    /// Validates the options of one operation, which are at `path` in the scenario.
-    pub(crate) fn parse(options: &Opts, path: &str) -> Result<Request, OptionError> {
-        let invalid = |name: &str, reason: String| {
-            OptionError::at(format!("{path}.{name}"), format!("target.{path}.{name}: {reason}"))
-        };
+    /// Validates the options of one operation.
+    pub(crate) fn parse(function: Function, options: &Opts, invalid: Invalid<'_>) -> Result<Request, OptionError> {
         let example = "write it like `GET /kv/{key}`";
         let line = options
             .maybe_text("request")
@@ -46,7 +48,15 @@ impl Request {
         request.build(&sample()).map_err(|reason| invalid("headers", reason))?;
         request.body = options.maybe_text("body").map(ToString::to_string);
         request.build(&sample()).map_err(|reason| invalid("body", reason))?;
-        request.rules = ResponseRules::parse(options, &invalid)?;
+        if function.name() == WATCH {
+            let mut texts = request.headers.iter().map(|(_, text)| text).chain(&request.body).chain([&request.path]);
+            let resumes = texts.any(|text| text.contains("{from"));
+            request.events = EventRules::parse(options, resumes, invalid)?;
+        } else {
+            EventRules::refuse(options, invalid)?;
+            request.rules = ResponseRules::parse(options, invalid)?;
+            request.fields = Fields::parse(options, invalid)?;
+        }
         Ok(request)
     }
 
@@ -105,24 +115,6 @@ fn header_content(argument: &Argument, _: Context<'_>) -> Result<String, String>
     }
 }
 
-/// Inside a JSON string an argument is its content, and elsewhere it is a JSON value.
-fn json_content(argument: &Argument, context: Context<'_>) -> Result<String, String> {
-    let (mut characters, mut in_string) = (context.before.chars(), false);
-    while let Some(c) = characters.next() {
-        match c {
-            '\\' => drop(characters.next()),
-            '"' => in_string = !in_string,
-            _ => {}
-        }
-    }
-    let string = json!(argument.text).to_string();
-    Ok(match argument.kind {
-        _ if in_string => string[1..string.len() - 1].to_owned(),
-        Kind::Text => string,
-        _ => argument.text.clone(),
-    })
-}
-
 fn xml_content(argument: &Argument, _: Context<'_>) -> Result<String, String> {
     let escaped = |c: char| if "&<>\"'\r".contains(c) { format!("&#{};", u32::from(c)) } else { c.to_string() };
     Ok(argument.text.chars().map(escaped).collect())
@@ -130,8 +122,6 @@ fn xml_content(argument: &Argument, _: Context<'_>) -> Result<String, String> {
 
 #[cfg(test)]
 mod tests {
-    use duress_core::history::Function;
-
     use super::*;
 
     #[test]

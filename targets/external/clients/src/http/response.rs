@@ -8,6 +8,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
 use crate::failure::Failure;
+use crate::operations::OPERATIONS;
+use crate::pointers::Invalid;
 use crate::values::{ResultShape, boolean};
 
 /// In place of a JSON pointer, the whole body.
@@ -31,11 +33,8 @@ pub(super) struct ResponseRules {
 }
 
 impl ResponseRules {
-    /// Validates the options. `invalid` makes the error for the option of a name.
-    pub(super) fn parse(
-        options: &Opts,
-        invalid: &dyn Fn(&str, String) -> OptionError,
-    ) -> Result<ResponseRules, OptionError> {
+    /// Validates the options.
+    pub(super) fn parse(options: &Opts, invalid: Invalid<'_>) -> Result<ResponseRules, OptionError> {
         let location = |name| match options.maybe_text(name) {
             Some(text) if text != BODY && !text.starts_with('/') => {
                 Err(invalid(name, format!("{text:?} is not a JSON pointer"))
@@ -81,6 +80,7 @@ impl ResponseRules {
             (_, ResultShape::Nothing) => return Ok(Value::Nil),
             (None, ResultShape::Boolean) => return Ok(true.into()),
             (None, _) if op.is_probe() || op.is_write_only() || op.name() == "assign" => return Ok(Value::Nil),
+            (None, _) if !OPERATIONS.contains(&op.name()) => return Ok(Value::Nil),
             (None, _) => return Err(Failure::indeterminate("no-value: the request does not declare `value`")),
             (Some(BODY), _) if status == NO_CONTENT && op.f == Function::Dequeue => Json::Null,
             (Some(BODY), _) => body.into(),
@@ -116,13 +116,13 @@ fn check_done(location: &str, body: &str) -> Result<(), Failure> {
 }
 
 /// Some servers report an error with status 200. A field that is missing from such a body proves nothing.
-fn reports_error(body: &str) -> bool {
+pub(super) fn reports_error(body: &str) -> bool {
     let json: Json = serde_json::from_str(body).unwrap_or_default();
     let is_empty = |error: &Json| error.is_null() || error == false || error == "" || *error == Json::Array(Vec::new());
     ["error", "errors"].iter().any(|name| !is_empty(&json[name]))
 }
 
-fn from_base64(reply: Value) -> Result<Value, Failure> {
+pub(super) fn from_base64(reply: Value) -> Result<Value, Failure> {
     match reply {
         Value::Text(text) => {
             let decoded = STANDARD.decode(text.trim()).ok().and_then(|bytes| String::from_utf8(bytes).ok());

@@ -49,7 +49,7 @@ fn store(folder: &Path, host: u8, port: u16) -> Server {
 }
 
 fn post(body: &str, rules: ResponseRules) -> Request {
-    Request { method: "POST".into(), path: "/{key}".into(), body: Some(body.into()), headers: Vec::new(), rules }
+    Request { method: "POST".into(), path: "/{key}".into(), body: Some(body.into()), rules, ..Request::default() }
 }
 
 #[duress_testkit::requires("python3")]

@@ -4,6 +4,7 @@ use duress_core::history::{Function, Op, Value};
 
 use super::resp::Reply;
 use crate::failure::{Failure, Redirect};
+use crate::operations::WATCH;
 use crate::placeholders::{Context, words};
 use crate::template::{Argument, Kind, render, verbatim};
 use crate::values::{ResultShape, boolean, is_conditional};
@@ -36,6 +37,10 @@ pub(crate) struct Command(pub(super) Vec<String>);
 impl Command {
     pub(crate) fn render(template: &str, op: &Op) -> Result<Command, String> {
         let words = words(template)?;
+        let subscribes = matches!(words[0].to_ascii_uppercase().as_str(), "SUBSCRIBE" | "PSUBSCRIBE" | "SSUBSCRIBE");
+        if op.name() == WATCH && !(subscribes && words.len() == 2) {
+            return Err("expected SUBSCRIBE, PSUBSCRIBE or SSUBSCRIBE with one channel".into());
+        }
         let has_source = matches!(words[0].to_ascii_uppercase().as_str(), "EVAL" | "EVAL_RO");
         let word =
             |(index, word): (usize, &String)| render(word, op, if has_source && index == 1 { &lua } else { &verbatim });

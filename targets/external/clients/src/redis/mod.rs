@@ -4,6 +4,7 @@
 //! master that has been replaced without noticing still receives requests.
 
 mod command;
+mod pubsub;
 mod resp;
 mod sentinel;
 #[cfg(test)]
@@ -21,6 +22,7 @@ use crate::endpoint::Endpoint;
 use crate::failure::Failure;
 use crate::net;
 use crate::sessions::Session;
+use crate::subscription::Subscription;
 
 /// A connection to one server.
 pub(crate) struct Redis {
@@ -48,6 +50,11 @@ impl Session for Redis {
             }
             result => result,
         }
+    }
+
+    async fn subscribe(mut self, call: &mut Call<'_, String>) -> Result<Subscription, Failure> {
+        self.send(&command(call.template(call.op)?, call.op)?, call).await?;
+        Ok(Subscription::start(self.connection))
     }
 
     fn peer(&self, requested: IpAddr) -> Option<IpAddr> {
@@ -79,7 +86,7 @@ impl Redis {
         if call.redirect.as_ref().is_some_and(|redirect| redirect.asking) {
             self.send(&command("ASKING", op)?, call).await?;
         }
-        if op.f == Function::Txn && call.templates.get("txn").is_none() {
+        if op.f == Function::Txn && call.declared("txn").is_none() {
             return self.transaction(call).await;
         }
         let command = command(call.template(op)?, op)?;
@@ -89,12 +96,12 @@ impl Redis {
     }
 
     async fn transaction(&mut self, call: &mut Call<'_, String>) -> Result<Value, Failure> {
-        let (op, templates) = (call.op, call.templates);
+        let op = call.op;
         let steps = steps(op)?;
         let commands = steps.iter().map(|step| command(call.template(step)?, step)).collect::<Result<Vec<_>, _>>()?;
         let (begin, commit) =
-            (command(templates.or("begin", "MULTI"), op)?, command(templates.or("commit", "EXEC"), op)?);
-        let rollback = command(templates.or("rollback", "DISCARD"), op)?;
+            (command(call.control("begin", "MULTI"), op)?, command(call.control("commit", "EXEC"), op)?);
+        let rollback = command(call.control("rollback", "DISCARD"), op)?;
         // After any other command, the server may execute each step as it arrives.
         let queued = begin.is(&["MULTI"]);
         self.send(&begin, call).await?;

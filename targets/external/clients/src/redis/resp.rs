@@ -51,6 +51,11 @@ impl Connection {
             request += &format!("${}\r\n{word}\r\n", word.len());
         }
         send(&mut self.0, request.as_bytes()).await?;
+        self.receive().await
+    }
+
+    /// Reads a reply, or a message that the server pushes.
+    pub(super) async fn receive(&mut self) -> io::Result<Reply> {
         self.reply(MAX_DEPTH, &mut { MAX_REPLY }).await
     }
 

@@ -93,7 +93,7 @@ impl<D: Database> Execution<'_, '_, D> {
         if self.call.is_ping() {
             return self.send("SELECT 1").await.map(|_| Value::Nil);
         }
-        if op.f == Function::Txn && self.call.templates.get("txn").is_none() {
+        if op.f == Function::Txn && self.call.declared("txn").is_none() {
             return self.transaction().await;
         }
         let result = self.step(op).await?;
@@ -105,14 +105,14 @@ impl<D: Database> Execution<'_, '_, D> {
     }
 
     async fn transaction(&mut self) -> Result<Value, Failure> {
-        let (op, templates) = (self.call.op, self.call.templates);
+        let op = self.call.op;
         let steps = steps(op)?;
-        self.send(&self.render(templates.or("begin", "BEGIN"), op)?).await?;
+        self.send(&self.render(self.call.control("begin", "BEGIN"), op)?).await?;
         let mut results = Vec::new();
         for step in &steps {
             results.push(self.step(step).await?);
         }
-        self.send(&self.render(templates.or("commit", "COMMIT"), op)?).await?;
+        self.send(&self.render(self.call.control("commit", "COMMIT"), op)?).await?;
         if self.in_transaction {
             return Err(Failure::indeterminate("uncommitted: the `commit` statement left the transaction open"));
         }
@@ -212,7 +212,7 @@ impl<D: Database> Execution<'_, '_, D> {
         }
         // A timeout from here on must not turn a definite failure into an indeterminate one.
         self.call.may_take_effect &= !failure.definite;
-        match self.database.query(self.call.templates.or("rollback", "ROLLBACK")).await {
+        match self.database.query(self.call.control("rollback", "ROLLBACK")).await {
             // MySQL warns if tables without transactions, such as MyISAM's, have kept their changes.
             Ok(Batch { error: None, warned: true, .. }) => {
                 self.call.may_take_effect = true;

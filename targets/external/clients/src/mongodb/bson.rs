@@ -1,0 +1,198 @@
+//! Converts between JSON and BSON (<https://bsonspec.org/spec.html>).
+
+use std::fmt;
+
+use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
+use serde_json::{Value as Json, json};
+
+const DOUBLE: u8 = 0x01;
+const STRING: u8 = 0x02;
+const DOCUMENT: u8 = 0x03;
+const ARRAY: u8 = 0x04;
+const BINARY: u8 = 0x05;
+const OBJECT_ID: u8 = 0x07;
+const BOOLEAN: u8 = 0x08;
+const DATE: u8 = 0x09;
+const NULL: u8 = 0x0a;
+const INT32: u8 = 0x10;
+const TIMESTAMP: u8 = 0x11;
+const INT64: u8 = 0x12;
+
+/// The maximum nesting of documents in a reply.
+const MAX_DEPTH: u8 = 100;
+
+/// Encodes a JSON object. Keys keep their order, because the first one names the command.
+pub(super) fn encode(json: &str) -> Result<Vec<u8>, String> {
+    match serde_json::from_str(json).map_err(|e| e.to_string())? {
+        Element(DOCUMENT, bytes) => Ok(bytes),
+        _ => Err("expected a JSON object".into()),
+    }
+}
+
+/// A type and an encoded value.
+struct Element(u8, Vec<u8>);
+
+impl Element {
+    fn document(kind: u8, entries: Vec<(String, Element)>) -> Element {
+        let mut bytes = vec![0; 4];
+        for (name, Element(kind, value)) in entries {
+            for part in [&[kind], name.as_bytes(), &[0], &value] {
+                bytes.extend_from_slice(part);
+            }
+        }
+        bytes.push(0);
+        let length = bytes.len() as u32;
+        bytes[..4].copy_from_slice(&length.to_le_bytes());
+        Element(kind, bytes)
+    }
+}
+
+impl<'de> Deserialize<'de> for Element {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Element, D::Error> {
+        deserializer.deserialize_any(Encoder)
+    }
+}
+
+struct Encoder;
+
+impl<'de> Visitor<'de> for Encoder {
+    type Value = Element;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a JSON value")
+    }
+
+    fn visit_unit<E>(self) -> Result<Element, E> {
+        Ok(Element(NULL, Vec::new()))
+    }
+
+    fn visit_bool<E>(self, flag: bool) -> Result<Element, E> {
+        Ok(Element(BOOLEAN, vec![flag.into()]))
+    }
+
+    fn visit_i64<E>(self, number: i64) -> Result<Element, E> {
+        Ok(match i32::try_from(number) {
+            Ok(small) => Element(INT32, small.to_le_bytes().into()),
+            Err(_) => Element(INT64, number.to_le_bytes().into()),
+        })
+    }
+
+    fn visit_u64<E: Error>(self, number: u64) -> Result<Element, E> {
+        self.visit_i64(number.try_into().map_err(E::custom)?)
+    }
+
+    fn visit_f64<E>(self, number: f64) -> Result<Element, E> {
+        Ok(Element(DOUBLE, number.to_le_bytes().into()))
+    }
+
+    fn visit_str<E>(self, text: &str) -> Result<Element, E> {
+        Ok(Element(STRING, [&(text.len() as u32 + 1).to_le_bytes(), text.as_bytes(), &[0]].concat()))
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<Element, A::Error> {
+        let mut entries = Vec::new();
+        while let Some(item) = items.next_element()? {
+            entries.push((entries.len().to_string(), item));
+        }
+        Ok(Element::document(ARRAY, entries))
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Element, A::Error> {
+        let mut entries = Vec::new();
+        while let Some((name, value)) = map.next_entry::<String, _>()? {
+            if name.contains('\0') {
+                return Err(A::Error::custom("a key contains a null character"));
+            }
+            entries.push((name, value));
+        }
+        Ok(Element::document(DOCUMENT, entries))
+    }
+}
+
+/// Decodes a document. Dates and timestamps become integers, and IDs and binary data hexadecimal text. Returns `None`
+/// for malformed input and for other types that JSON lacks.
+pub(super) fn decode(bytes: &[u8]) -> Option<Json> {
+    Decoder(bytes).value(DOCUMENT, MAX_DEPTH)
+}
+
+/// The unread input.
+struct Decoder<'a>(&'a [u8]);
+
+impl<'a> Decoder<'a> {
+    fn take(&mut self, length: usize) -> Option<&'a [u8]> {
+        let (taken, rest) = self.0.split_at_checked(length)?;
+        self.0 = rest;
+        Some(taken)
+    }
+
+    fn fixed<const N: usize>(&mut self) -> Option<[u8; N]> {
+        self.take(N)?.try_into().ok()
+    }
+
+    fn length(&mut self) -> Option<usize> {
+        i32::from_le_bytes(self.fixed()?).try_into().ok()
+    }
+
+    /// Text whose length includes a terminating zero.
+    fn text(&mut self, length: usize) -> Option<String> {
+        Some(String::from_utf8_lossy(self.take(length)?.strip_suffix(&[0])?).into_owned())
+    }
+
+    fn entries(&mut self, depth: u8) -> Option<Vec<(String, Json)>> {
+        let length = self.length()?.checked_sub(4)?;
+        let mut body = Decoder(self.take(length)?.strip_suffix(&[0])?);
+        let mut entries = Vec::new();
+        while let Some([kind]) = body.fixed() {
+            let name = body.text(body.0.iter().position(|byte| *byte == 0)? + 1)?;
+            entries.push((name, body.value(kind, depth.checked_sub(1)?)?));
+        }
+        Some(entries)
+    }
+
+    fn value(&mut self, kind: u8, depth: u8) -> Option<Json> {
+        let hex = |bytes: &[u8]| Json::String(bytes.iter().map(|byte| format!("{byte:02x}")).collect());
+        Some(match kind {
+            // The server treats 1.0 and 1 as equal, and returns either.
+            DOUBLE => match f64::from_le_bytes(self.fixed()?) {
+                whole if whole as i64 as f64 == whole => json!(whole as i64),
+                other if other.is_finite() => json!(other),
+                other => other.to_string().into(),
+            },
+            STRING => self.length().and_then(|length| self.text(length))?.into(),
+            DOCUMENT => Json::Object(self.entries(depth)?.into_iter().collect()),
+            ARRAY => self.entries(depth)?.into_iter().map(|(_, item)| item).collect(),
+            // A subtype precedes the data.
+            BINARY => hex(&self.length().and_then(|length| self.take(length + 1))?[1..]),
+            OBJECT_ID => hex(self.take(12)?),
+            BOOLEAN => (self.fixed::<1>()? != [0]).into(),
+            NULL => Json::Null,
+            INT32 => i32::from_le_bytes(self.fixed()?).into(),
+            DATE | INT64 => i64::from_le_bytes(self.fixed()?).into(),
+            TIMESTAMP => u64::from_le_bytes(self.fixed()?).into(),
+            _ => return None,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keys_keep_their_order() {
+        assert_eq!(encode(r#"{"z": true, "a": null}"#).unwrap(), b"\x0c\0\0\0\x08z\0\x01\x0aa\0\0");
+    }
+
+    #[test]
+    fn documents_round_trip_and_damaged_ones_do_not_panic() {
+        let document = json!({"a": [1, -5_000_000_000i64, 0.5, "ü\0"], "b": {"c": null, "d": false}});
+        let bytes = encode(&document.to_string()).unwrap();
+        assert_eq!(decode(&bytes), Some(document));
+        for at in 0..bytes.len() {
+            assert_eq!(decode(&bytes[..at]), None);
+            for byte in [0, BINARY, 0x7f, 0xff] {
+                decode(&[&bytes[..at], &[byte], &bytes[at + 1..]].concat());
+            }
+        }
+    }
+}

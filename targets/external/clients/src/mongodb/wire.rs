@@ -1,0 +1,58 @@
+//! Commands as `OP_MSG` messages (<https://www.mongodb.com/docs/manual/reference/mongodb-wire-protocol/>).
+
+use std::io;
+
+use serde_json::{Map, Value as Json};
+use tokio::io::AsyncReadExt;
+
+use super::bson;
+use crate::net::{MAX_REPLY, Stream, malformed, send};
+
+const OP_MSG: u32 = 2013;
+/// The bytes before the document: the length, two message IDs, the opcode, the flags and the kind of section.
+const HEADER: usize = 21;
+/// The database of a command without `$db`.
+const DEFAULT_DATABASE: &str = "test";
+
+/// An encoded command.
+pub(super) struct Command {
+    message: Vec<u8>,
+    /// Whether the command can write several documents, so that an error may follow a partial effect.
+    pub(super) is_batch: bool,
+}
+
+impl Command {
+    pub(super) fn parse(text: &str) -> Result<Command, String> {
+        let fields: Map<String, Json> =
+            serde_json::from_str(text).map_err(|e| format!("the command is not a JSON object: {e}"))?;
+        let document = match text.trim_end().strip_suffix('}') {
+            _ if fields.is_empty() => return Err("the command is empty".into()),
+            Some(open) if !fields.contains_key("$db") => {
+                bson::encode(&format!(r#"{open}, "$db": "{DEFAULT_DATABASE}"}}"#))?
+            }
+            _ => bson::encode(text)?,
+        };
+        let header = [(HEADER + document.len()) as u32, 1, 0, OP_MSG, 0].map(u32::to_le_bytes);
+        let is_batch = fields.iter().any(|(name, value)| match (name.as_str(), value.as_array().map(Vec::as_slice)) {
+            ("documents" | "updates" | "deletes", Some([only])) => only["multi"] == true || only["limit"] == 0,
+            ("pipeline", Some([.., last])) => last.get("$merge").or(last.get("$out")).is_some(),
+            (name, _) => matches!(name, "documents" | "updates" | "deletes" | "bulkWrite" | "applyOps" | "mapReduce"),
+        });
+        Ok(Command { message: [header.as_flattened(), &[0], &document].concat(), is_batch })
+    }
+
+    /// Sends the command and reads its reply.
+    pub(super) async fn send(&self, stream: &mut Stream) -> io::Result<Json> {
+        send(stream, &self.message).await?;
+        let length = stream.read_u32_le().await? as usize;
+        if !(HEADER..=MAX_REPLY).contains(&length) {
+            return Err(malformed("the reply's length is invalid or too large"));
+        }
+        let mut reply = vec![0; length];
+        stream.read_exact(&mut reply[4..]).await?;
+        if reply[12..16] != OP_MSG.to_le_bytes() || reply[HEADER - 1] != 0 {
+            return Err(malformed("the reply is not an OP_MSG with one document"));
+        }
+        bson::decode(&reply[HEADER..]).ok_or_else(|| malformed("the reply is invalid BSON or has an unsupported type"))
+    }
+}

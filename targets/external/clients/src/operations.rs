@@ -1,0 +1,80 @@
+//! The names under which a scenario declares templates: `NAME`, or `WORKLOAD/NAME` for one workload only.
+
+use duress_core::history::Function;
+use duress_core::plugin::{USER_NAME, is_user_name};
+
+use crate::values::SCALAR_READS;
+
+/// The operation that collects the events of a subscription.
+pub(crate) const WATCH: &str = "watch";
+/// The workload whose operations the scenario defines.
+pub(crate) const CUSTOM: &str = "custom";
+
+/// The operations that the bundled workloads invoke on a client.
+pub(crate) const OPERATIONS: &[&str] = &[
+    "read",
+    "write",
+    "cas",
+    "add",
+    "remove",
+    "contains",
+    "get",
+    "put",
+    "append",
+    "enqueue",
+    "dequeue",
+    "drain",
+    "acquire",
+    "renew",
+    "release",
+    "txn",
+    "transfer",
+    "generate",
+    "increment",
+    "decrement",
+    "assign",
+    "send",
+    "poll",
+    "list",
+    "echo",
+    "propose",
+    "delete",
+    WATCH,
+];
+
+/// The templates that delimit a transaction.
+const TRANSACTION_CONTROL: &[&str] = &["begin", "commit", "rollback"];
+
+/// The bundled workloads that are not in [`SCALAR_READS`].
+const OTHER_WORKLOADS: &[&str] = &["append-log", "broadcast", CUSTOM, "list-append"];
+
+/// The workload to which a template is restricted, and its operation.
+pub(crate) fn split(name: &str) -> (Option<&str>, Function) {
+    match name.split_once('/') {
+        Some((workload, name)) => (Some(workload), Function::named(name)),
+        None => (None, Function::named(name)),
+    }
+}
+
+/// Validates the name of a template for this kind of client. An error is a reason and a suggestion.
+pub(crate) fn check(name: &str, kind: &str) -> Result<(), (&'static str, String)> {
+    let (workload, function) = split(name);
+    let has_transactions = matches!(kind, "redis" | "postgres" | "mysql");
+    let workloads = [SCALAR_READS, OTHER_WORKLOADS].concat();
+    match (workload, function.name()) {
+        (Some(workload), _) if !workloads.contains(&workload) => {
+            Err(("there is no such workload", format!("the workloads are {}", workloads.join(", "))))
+        }
+        (Some(CUSTOM), WATCH) => Err(("`watch` belongs to the watch workload", "choose another name".into())),
+        (_, WATCH) if !matches!(kind, "http" | "redis") => {
+            Err(("this client cannot subscribe", "use `http`, `redis` or a client program".into()))
+        }
+        (Some(CUSTOM), name) if is_user_name(name) => Ok(()),
+        (Some(CUSTOM), _) => Err(("this is not a valid name", format!("use {USER_NAME}"))),
+        (_, name) if OPERATIONS.contains(&name) || (has_transactions && TRANSACTION_CONTROL.contains(&name)) => Ok(()),
+        (_, name) => Err((
+            "no workload has this operation",
+            format!("the operations are {}; declare your own as `{CUSTOM}/{name}`", OPERATIONS.join(", ")),
+        )),
+    }
+}
