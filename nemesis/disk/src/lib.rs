@@ -12,10 +12,13 @@
 //! Limits: 64 MiB of unsynced bytes, beyond which files are made durable; no device nodes and no extended attributes.
 //! The backing directory itself is never synced, so it does not survive a real power loss.
 //!
+//! [`change_data`] wipes, restores or damages a data directory, with or without a mount.
+//!
 //! This crate must not depend on targets or fault schedules.
 
 mod backing;
 mod content;
+mod data;
 mod delay;
 mod error;
 mod intercept;
@@ -27,6 +30,7 @@ mod tree;
 mod volume;
 mod wire;
 
+pub use data::change_data;
 pub use error::DiskError;
 pub use intercept::intercept_syncs;
 pub use isolated_thread::on_isolated_thread;

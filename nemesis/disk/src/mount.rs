@@ -17,7 +17,7 @@ use crate::delay::Delays;
 use crate::server::{Server, Shared};
 use crate::tree::ROOT;
 use crate::volume::{DiskConditions, DiskCounters, FlippedBit, LossReport, LossTotals, Model, PowerCut, Volume};
-use crate::{DiskError, wire};
+use crate::{DiskError, on_isolated_thread, wire};
 
 /// How long to wait for the server threads after unmounting.
 const UNMOUNT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -115,6 +115,32 @@ impl FuseDisk {
         }
         if reads_begin_to_fail {
             self.drop_cached_pages();
+        }
+    }
+
+    /// Runs `work`, which accesses the mount for the harness: its calls meet no faults and are not counted. The programs
+    /// that use the disk must be stopped meanwhile.
+    pub fn without_faults<T: Send>(&self, work: impl FnOnce() -> T + Send) -> T {
+        let conditions = self.conditions();
+        // Lying syncs also suspend background writeback, which must not catch up now.
+        self.set_maintenance(true);
+        self.set(|now| *now = DiskConditions::default());
+        // Changes to mapped files are part of the data.
+        self.drop_cached_pages();
+        let counts = (self.counters(), self.modifications());
+        let result = on_isolated_thread(work);
+        self.drop_cached_pages();
+        if let Some(volume) = self.shared.lock().as_mut() {
+            (volume.counters, volume.modifications) = counts;
+            volume.conditions = conditions;
+        }
+        self.set_maintenance(false);
+        result
+    }
+
+    fn set_maintenance(&self, maintenance: bool) {
+        if let Some(volume) = self.shared.lock().as_mut() {
+            volume.maintenance = maintenance;
         }
     }
 

@@ -53,6 +53,8 @@ pub(crate) struct Volume {
     pub(crate) model: Model,
     /// Attempts of programs to write, resize, create, rename or remove a file.
     pub(crate) modifications: u64,
+    /// Whether the harness is accessing the files. Background writeback waits meanwhile.
+    pub(crate) maintenance: bool,
     pending: Pending,
     /// The latest unsynced writes of programs, oldest first.
     recent: VecDeque<Write>,
@@ -110,6 +112,7 @@ impl Volume {
             epoch: 0,
             model: Model::default(),
             modifications: 0,
+            maintenance: false,
             pending: Pending::default(),
             recent: VecDeque::new(),
             unsynced: 0,

@@ -66,7 +66,7 @@ impl Prober {
                 let datagram = encode(number, burst.from, burst.to, sequence, size);
                 burst.sent_at.push(since_epoch());
                 let address = self.hosts[burst.to].address();
-                if let Err(error) = self.hosts[burst.from].socket.send_to(&datagram, address) {
+                if let Err(error) = self.hosts[burst.from].send_to(&datagram, address) {
                     tracing::debug!(from = self.hosts()[burst.from], %error, "cannot send a datagram of a probe burst");
                 }
                 unread += 1;

@@ -4,7 +4,9 @@
 //! frames that are delayed, modified or captured.
 
 mod apply;
+mod flows;
 
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,9 +21,10 @@ use nix::sys::timerfd::{ClockId, Expiration, TimerFd, TimerFlags, TimerSetTimeFl
 use crate::counter::add;
 use crate::delay::{DelayQueue, DelayedFrame};
 use crate::frame::{Destination, MacTable, OFFLOAD_HEADER};
-use crate::links::{ActiveRule, Shared, monotonic};
+use crate::links::{ActiveFlow, ActiveRule, Shared, monotonic};
 use crate::options::FabricOptions;
 use crate::priority::request_short_time_slice;
+use crate::quota::Quotas;
 use crate::shaper::Shaper;
 use crate::socket::{BatchSender, PacketSocket, ReceiveBatch};
 
@@ -72,8 +75,12 @@ pub(crate) struct Forwarder {
     /// The thread's copy of the rules, by link, and its generation.
     rules: Vec<ActiveRule>,
     rules_seen: u64,
-    /// The rate limiter of each link.
-    shapers: Vec<Shaper>,
+    /// The thread's copy of the flow rules, by link.
+    flows: Vec<Vec<ActiveFlow>>,
+    /// The byte counts of connections under a limit, by link.
+    quotas: Vec<Quotas>,
+    /// The rate limiters, by link and TCP or UDP port.
+    shapers: BTreeMap<(usize, Option<u16>), Shaper>,
     /// The number of frames seen on each link, which keys the random decisions.
     frame_numbers: Vec<u64>,
     ports: Vec<PortState>,
@@ -118,7 +125,9 @@ impl Forwarder {
             wakeups,
             rules: vec![ActiveRule::default(); ports * ports],
             rules_seen: 0,
-            shapers: vec![Shaper::default(); ports * ports],
+            flows: vec![Vec::new(); ports * ports],
+            quotas: vec![Quotas::default(); ports * ports],
+            shapers: BTreeMap::new(),
             frame_numbers: vec![0; ports * ports],
             ports: (0..ports)
                 .map(|_| PortState { outbox: Vec::with_capacity(BATCH), ..PortState::default() })
@@ -170,7 +179,7 @@ impl Forwarder {
             Err(error) => return self.read_failed(from, &error),
         };
         self.note_pressure(from, received == buffers.batch.size());
-        self.shared.refresh(&mut self.rules_seen, &mut self.rules);
+        self.refresh_rules();
         for i in 0..received {
             match self.mac_table.destination(from, buffers.batch.frame(i)) {
                 Destination::Port(to) => self.apply_rule(from, to, i, &buffers.batch),
@@ -197,7 +206,7 @@ impl Forwarder {
     fn release(&mut self, buffers: &mut Buffers) {
         let Some(mut next_due) = self.queue.next_due() else { return };
         let now = monotonic();
-        self.shared.refresh(&mut self.rules_seen, &mut self.rules);
+        self.refresh_rules();
         let ports = self.sockets.len();
         while next_due <= now {
             while buffers.released.len() < BATCH

@@ -8,6 +8,7 @@
 //!
 //! - [`Fabric`] starts and stops the switch. [`FabricLinks`] sets rules and reads [`LinkCounters`]. [`decide`] is the pure
 //!   per-frame decision.
+//! - A [`FlowRule`] adds faults to one TCP or UDP port of a link, or resets connections at a byte limit.
 //! - [`FabricOptions::capture`] writes every frame to a pcapng file, annotated with injected faults and rule changes.
 //! - A [`Tunnel`] tunnels an interface's frames to or from another machine.
 //! - [`Prober`] measures connectivity and link quality ([`BurstResult`]), as evidence that a rule took effect.
@@ -37,19 +38,22 @@ mod packet;
 mod port;
 mod priority;
 mod probe;
+mod quota;
 mod rule;
 mod shaper;
 mod socket;
+mod source_port;
 mod switch;
 mod tunnel;
 
 pub use burst::{BurstResult, BurstSpec};
 pub use capture::CaptureStats;
-pub use links::{FabricLinks, LinkCounters};
+pub use links::{FabricLinks, FlowRule, LinkCounters};
 pub use matrix::{ConnectivityMatrix, LinkMismatch};
 pub use options::FabricOptions;
 pub use port::PortId;
 pub use probe::{PROBE_PORT, PROBE_WAIT, Prober};
 pub use rule::{ALL, DelayDistribution, Delivery, DropCause, FrameAction, FrameInfo, Link, PayloadFlip, Rule, decide};
+pub use source_port::SourcePort;
 pub use switch::{Fabric, FabricError, PortSpec};
 pub use tunnel::{Tunnel, destination_address};

@@ -4,9 +4,10 @@
 //! is the only writer of the counters.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+pub use duress_deploy_api::flows::FlowRule;
 pub use duress_deploy_api::links::LinkCounters;
 
 use crate::capture::{CaptureStats, Tap};
@@ -51,7 +52,8 @@ counters! {
 pub(crate) struct Shared {
     names: Vec<String>,
     rules: Mutex<Vec<ActiveRule>>,
-    /// Counts changes of `rules`; written with the mutex held.
+    flows: Mutex<Vec<Vec<ActiveFlow>>>,
+    /// Counts changes of `rules` and `flows`; written with their mutex held.
     generation: AtomicU64,
     counters: Vec<AtomicCounters>,
     /// Frames lost before the switch saw them, by port of entry.
@@ -72,8 +74,16 @@ pub(crate) struct ActiveRule {
     pub(crate) needs_queue: bool,
 }
 
+/// An active flow rule.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct ActiveFlow {
+    pub(crate) flow: FlowRule,
+    /// When the rule was set, in monotonic nanoseconds.
+    pub(crate) since: u64,
+}
+
 impl ActiveRule {
-    fn change(&mut self, rule: Rule, now: u64) {
+    pub(crate) fn change(&mut self, rule: Rule, now: u64) {
         if self.rule.flap != rule.flap {
             self.since = now;
         }
@@ -100,6 +110,7 @@ impl Shared {
         Shared {
             names,
             rules: Mutex::new(vec![ActiveRule::default(); links]),
+            flows: Mutex::new(vec![Vec::new(); links]),
             generation: AtomicU64::new(0),
             counters: (0..links).map(|_| AtomicCounters::default()).collect(),
             missed: (0..ports).map(|_| AtomicU64::new(0)).collect(),
@@ -133,14 +144,20 @@ impl Shared {
         self.tap.as_ref()
     }
 
-    /// Brings `copy` up to date with the rules if they have changed since generation `seen`.
-    pub(crate) fn refresh(&self, seen: &mut u64, copy: &mut [ActiveRule]) {
+    /// The flow rules, by link.
+    pub(crate) fn flows(&self) -> MutexGuard<'_, Vec<Vec<ActiveFlow>>> {
+        self.flows.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Brings `copy` up to date with the rules. Returns whether any rule has changed since generation `seen`.
+    pub(crate) fn refresh(&self, seen: &mut u64, copy: &mut [ActiveRule]) -> bool {
         if self.generation.load(Ordering::Acquire) == *seen {
-            return;
+            return false;
         }
         let rules = self.rules.lock().unwrap_or_else(PoisonError::into_inner);
         copy.copy_from_slice(&rules);
-        *seen = self.generation.load(Ordering::Relaxed);
+        *seen = self.generation.load(Ordering::Acquire);
+        true
     }
 
     fn change(&self, changes: impl IntoIterator<Item = (Link, Rule)>) {
@@ -219,8 +236,25 @@ impl FabricLinks {
         self.shared.rules.lock().unwrap_or_else(PoisonError::into_inner)[link_index].rule
     }
 
+    /// Replaces the flow rules of several links atomically. A rule that stays keeps its flap phase and byte counts.
+    pub fn set_flows(&self, changes: &[(Link, &[FlowRule])]) {
+        let (now, mut all) = (monotonic(), self.shared.flows());
+        for (link, flows) in changes {
+            let current = &mut all[self.shared.link_index(*link)];
+            let since = |flow| current.iter().find(|old| old.flow == flow).map_or(now, |old| old.since);
+            *current = flows.iter().map(|&flow| ActiveFlow { flow, since: since(flow) }).collect();
+        }
+        self.shared.generation.fetch_add(1, Ordering::Release);
+    }
+
+    /// The flow rules of one directed link.
+    pub fn flows(&self, link: Link) -> Vec<FlowRule> {
+        self.shared.flows()[self.shared.link_index(link)].iter().map(|active| active.flow).collect()
+    }
+
     /// Opens every link. Frames that are already delayed keep their due times.
     pub fn heal_all(&self) {
+        self.shared.flows().fill(Vec::new());
         self.shared.change(self.all().map(|link| (link, Rule::OPEN)));
     }
 

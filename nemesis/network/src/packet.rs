@@ -4,6 +4,8 @@
 //! field holds only the sum of the pseudo header. With segmentation offload, a frame holds many segments, whose size is
 //! in the header. ARP, IPv6, fragments and other protocols are never modified.
 
+pub(crate) mod stream;
+
 use crate::frame::OFFLOAD_HEADER;
 use crate::rule::PayloadFlip;
 
@@ -235,8 +237,9 @@ pub(crate) fn can_be_reset(frame: &[u8]) -> bool {
 }
 
 /// Forges the resets for a segment. A reset is accepted only with the exact next expected sequence number (RFC 5961).
-/// For the sender that is the segment's acknowledgement number, and for the receiver its sequence number.
-pub(crate) fn resets(frame: &[u8]) -> Option<Resets> {
+/// For the sender that is the segment's acknowledgement number, and for the receiver its sequence number plus the
+/// `delivered` part of its payload.
+pub(crate) fn resets(frame: &[u8], delivered: u32) -> Option<Resets> {
     let layout = layout(frame).filter(|layout| layout.protocol == TCP)?;
     let tcp = layout.transport;
     let (sequence, acknowledged, flags) = (double_word(frame, tcp + 4), double_word(frame, tcp + 8), frame[tcp + 13]);
@@ -247,7 +250,7 @@ pub(crate) fn resets(frame: &[u8]) -> Option<Resets> {
     let end = sequence.wrapping_add(occupied);
     let first = flags & ACK == 0;
     let to_sender = forge(frame, tcp, true, if first { 0 } else { acknowledged }, end);
-    let to_receiver = (!first).then(|| forge(frame, tcp, false, sequence, acknowledged));
+    let to_receiver = (!first).then(|| forge(frame, tcp, false, sequence.wrapping_add(delivered), acknowledged));
     Some(Resets { to_sender, to_receiver })
 }
 

@@ -6,7 +6,7 @@
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::os::fd::{AsFd, AsRawFd};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use nix::errno::Errno;
@@ -15,6 +15,7 @@ use nix::sys::socket::{ControlMessageOwned, MsgFlags, recvmsg, setsockopt, socko
 use nix::sys::time::TimeSpec;
 
 use crate::matrix::ConnectivityMatrix;
+use crate::source_port::SourcePort;
 
 /// The UDP port the sockets given to a [`Prober`] should be bound to.
 pub const PROBE_PORT: u16 = 9471;
@@ -37,16 +38,25 @@ pub struct Prober {
     names: Vec<String>,
     pub(crate) hosts: Vec<ProbedHost>,
     /// The number of the last round, which distinguishes late probes. The lock serializes rounds.
-    round: Mutex<u64>,
+    round: Arc<Mutex<u64>>,
 }
 
 #[derive(Debug)]
 pub(crate) struct ProbedHost {
     pub(crate) socket: UdpSocket,
     address: Mutex<SocketAddr>,
+    /// Sends in place of `socket`, if set.
+    sender: Option<SourcePort>,
 }
 
 impl ProbedHost {
+    pub(crate) fn send_to(&self, payload: &[u8], to: SocketAddr) -> io::Result<usize> {
+        match &self.sender {
+            Some(sender) => sender.send_to(payload, to),
+            None => self.socket.send_to(payload, to),
+        }
+    }
+
     /// The address of the host's probe socket.
     pub(crate) fn address(&self) -> SocketAddr {
         *self.address.lock().unwrap_or_else(PoisonError::into_inner)
@@ -67,11 +77,27 @@ impl Prober {
             setsockopt(&socket, ReceiveTimestampns, &true)?;
             let address = SocketAddr::from((address, socket.local_addr()?.port()));
             names.push(name);
-            hosts.push(ProbedHost { socket, address: Mutex::new(address) });
+            hosts.push(ProbedHost { socket, address: Mutex::new(address), sender: None });
         }
         // Avoid the round numbers of any earlier prober on the same hosts.
         let first = since_epoch().as_nanos() as u64;
-        Ok(Prober { names, hosts, round: Mutex::new(first) })
+        Ok(Prober { names, hosts, round: Arc::new(Mutex::new(first)) })
+    }
+
+    /// A prober for the same hosts that sends from another port. `senders` has one entry for each host, in order.
+    ///
+    /// # Errors
+    /// If a socket cannot be duplicated.
+    pub fn sending_from(&self, senders: Vec<SourcePort>) -> io::Result<Prober> {
+        let host = |(host, sender): (&ProbedHost, SourcePort)| {
+            Ok(ProbedHost {
+                socket: host.socket.try_clone()?,
+                address: Mutex::new(host.address()),
+                sender: Some(sender),
+            })
+        };
+        let hosts = self.hosts.iter().zip(senders).map(host).collect::<io::Result<_>>()?;
+        Ok(Prober { names: self.names.clone(), hosts, round: self.round.clone() })
     }
 
     /// The names of the hosts, in the order given.
@@ -129,7 +155,7 @@ impl Prober {
     fn send(&self, round: &mut Round, from: usize, to: usize, attempt: usize) {
         let datagram = Datagram { round: round.number, from, to, attempt };
         round.sent(&datagram, since_epoch());
-        if let Err(error) = self.hosts[from].socket.send_to(&datagram.encode(), self.hosts[to].address()) {
+        if let Err(error) = self.hosts[from].send_to(&datagram.encode(), self.hosts[to].address()) {
             tracing::debug!(from = self.names[from], to = self.names[to], %error, "cannot send a probe");
         }
     }

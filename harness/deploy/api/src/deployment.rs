@@ -2,12 +2,14 @@
 
 use std::fmt;
 use std::net::Ipv4Addr;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
 use crate::clocks::Clocks;
+use crate::data::{DataOperation, DataReport};
 use crate::disks::Disks;
 use crate::links::Links;
 use crate::{Error, Process, ProcessSpec, UnsupportedFamily};
@@ -52,6 +54,15 @@ pub trait Deployment: Send + Sync + fmt::Debug {
     /// # Errors
     /// If the backend does not support them.
     fn disks(&self) -> Result<&dyn Disks, UnsupportedFamily>;
+
+    /// Wipes, copies, restores or damages a host's data directory, regardless of active disk faults. A later power loss
+    /// does not undo the change.
+    ///
+    /// # Errors
+    /// If the operation is unsupported, fails, or finds no file to damage.
+    fn change_data(&self, _host: &str, _directory: &Path, _operation: &DataOperation) -> Result<DataReport, Error> {
+        Err(Error::failed("this backend cannot change data directories"))
+    }
 
     /// The interface for suspending entire hosts, kernels included, if supported.
     fn machines(&self) -> Option<&dyn SuspendableHosts> {

@@ -21,9 +21,11 @@
 mod backend;
 mod capability;
 pub mod clocks;
+pub mod data;
 mod deployment;
 pub mod disks;
 mod error;
+pub mod flows;
 mod hosts;
 pub mod links;
 mod process;

@@ -6,6 +6,7 @@ use std::time::Duration;
 pub use duress_core::seed::DelayDistribution;
 use serde::{Deserialize, Serialize};
 
+use crate::flows::Flows;
 use crate::{Error, Host};
 
 /// A directed link: from the first host to the second.
@@ -45,6 +46,11 @@ pub trait Links: Send + Sync {
     /// # Errors
     /// If connecting fails.
     fn connect(&self, link: &Link) -> Result<Box<dyn ProbeConnection>, Error>;
+
+    /// The interface for faults on single ports and connections, if supported.
+    fn flows(&self) -> Option<&dyn Flows> {
+        None
+    }
 }
 
 /// A TCP connection between two hosts, used to verify a fault. Dropping it closes it.

@@ -7,11 +7,13 @@ mod process;
 
 use std::ffi::OsString;
 use std::net::Ipv4Addr;
+use std::path::Path;
 use std::process::ExitStatus;
 use std::sync::Arc;
 use std::time::Duration;
 
 use duress_deploy_api::clocks::Clocks;
+use duress_deploy_api::data::{DataOperation, DataReport};
 use duress_deploy_api::disks::Disks;
 use duress_deploy_api::links::Links;
 use duress_deploy_api::{
@@ -153,6 +155,10 @@ impl Deployment for LocalDeployment {
 
     fn disks(&self) -> Result<&dyn Disks, UnsupportedFamily> {
         Ok(DISKS)
+    }
+
+    fn change_data(&self, host: &str, directory: &Path, operation: &DataOperation) -> Result<DataReport, Error> {
+        disks::change_data(host, directory, operation)
     }
 
     fn note(&self, text: &str) {

@@ -26,7 +26,7 @@ mod pidfd;
 mod preflight;
 pub mod sandbox;
 
-pub use backend::disks::with_disk_of;
+pub use backend::disks::{change_data, with_disk_of};
 pub use backend::{BACKEND, DISKS, deploy_with_proxies};
 pub use cluster::{AgentHost, HostNamespace, LocalCluster, LocalProcess, PeerHost, cpu_time_self, is_proxy_address};
 pub use duress_network::{PROBE_PORT, Tunnel, destination_address};

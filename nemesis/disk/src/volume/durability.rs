@@ -150,7 +150,7 @@ impl Volume {
     /// Does the background work that ext4 would have done by `now`. Called before every request and power loss,
     /// which is equivalent to a timer because nothing changes in between.
     pub(crate) fn tick(&mut self, now: Instant) -> nix::Result<()> {
-        if self.model != Model::Ext4 || self.conditions.syncs != SyncBehavior::Work {
+        if self.maintenance || self.model != Model::Ext4 || self.conditions.syncs != SyncBehavior::Work {
             return Ok(());
         }
         if self.pending.next_scan.is_none_or(|scan| scan <= now) {

@@ -4,10 +4,12 @@ use std::borrow::Cow;
 use std::fmt::Write as _;
 
 use super::Forwarder;
+use super::flows::FrameRule;
 use crate::capture::Direction;
 use crate::counter::add;
 use crate::delay::DelayedFrame;
 use crate::links::monotonic;
+use crate::packet::stream::{Segment, shortened};
 use crate::packet::{can_be_reset, damaged, resets, wire_size};
 use crate::port::PortId;
 use crate::rule::{Delivery, DropCause, FrameAction, FrameInfo, Link, decide};
@@ -23,7 +25,8 @@ impl Forwarder {
         let number = self.frame_numbers[link_index];
         self.frame_numbers[link_index] += 1;
         let frame = batch.frame(i);
-        let active = self.rules[link_index];
+        let rule = self.rule_for(link_index, frame);
+        let active = rule.active;
         if !active.is_faulty {
             self.ports[to].outbox.push(i);
             return self.record(from, Direction::Sent, frame, || Cow::Borrowed(""));
@@ -37,17 +40,27 @@ impl Forwarder {
             is_tcp: active.rule.reset && can_be_reset(frame),
             age: active.age(now),
         };
-        match decide(&active.rule, self.seed, link, &info) {
+        let action = decide(&active.rule, self.seed, link, &info);
+        let within_limit =
+            rule.reset_after.and_then(|limit| self.quotas[link_index].exceeds(Segment::parse(frame)?, limit));
+        if let (FrameAction::Deliver(delivery), Some(length)) = (action, within_limit) {
+            for part in shortened(frame, length) {
+                self.deliver(from, to, now, &part, delivery, &rule);
+            }
+            let delay = u64::try_from(delivery.after.as_nanos()).unwrap_or(u64::MAX);
+            return self.reset(from, to, now.saturating_add(delay), frame, length);
+        }
+        match action {
             FrameAction::Drop(cause) => {
                 add(self.counter(link_index, cause), 1);
                 self.record(from, Direction::Sent, frame, || cause.comment().into());
             }
-            FrameAction::Reset => self.reset(from, to, now, frame),
+            FrameAction::Reset => self.reset(from, to, now, frame, 0),
             FrameAction::Deliver(_) if !active.needs_queue => {
                 self.ports[to].outbox.push(i);
                 self.record(from, Direction::Sent, frame, || Cow::Borrowed(""));
             }
-            FrameAction::Deliver(delivery) => self.deliver(from, to, now, frame, delivery),
+            FrameAction::Deliver(delivery) => self.deliver(from, to, now, frame, delivery, &rule),
         }
     }
 
@@ -63,7 +76,7 @@ impl Forwarder {
 
     /// Queues a frame for delivery, often with no delay. On a link that may delay frames, all frames take this path so
     /// that they stay in order.
-    fn deliver(&mut self, from: usize, to: usize, now: u64, frame: &[u8], delivery: Delivery) {
+    fn deliver(&mut self, from: usize, to: usize, now: u64, frame: &[u8], delivery: Delivery, rule: &FrameRule) {
         let link_index = from * self.sockets.len() + to;
         let shared = self.shared.clone();
         let counters = shared.counters(link_index);
@@ -72,21 +85,23 @@ impl Forwarder {
         let mut frames = damaged.unwrap_or_else(|| vec![frame.into()]);
         let after = u64::try_from(delivery.after.as_nanos()).unwrap_or(u64::MAX);
         let (mut waited, mut queued) = (0, 0);
-        let mut full = None;
+        let (bytes, mut full) = (wire_size(frame).bytes, None);
         for copy in 0..=u8::from(delivery.twice) {
-            let leaves = match self.rules[link_index].rule.rate {
+            let leaves = match rule.active.rule.rate {
                 None => now,
-                Some(rate) => match self.shapers[link_index].admit(now, wire_size(frame).bytes, rate) {
-                    Some(leaves) => {
-                        add(&counters.shaped, 1);
-                        leaves
+                Some(rate) => {
+                    match self.shapers.entry((link_index, rule.shaper)).or_default().admit(now, bytes, rate) {
+                        Some(leaves) => {
+                            add(&counters.shaped, 1);
+                            leaves
+                        }
+                        None => {
+                            add(&counters.tail_dropped, 1);
+                            full = Some("the link's queue is full");
+                            continue;
+                        }
                     }
-                    None => {
-                        add(&counters.tail_dropped, 1);
-                        full = Some("the link's queue is full");
-                        continue;
-                    }
-                },
+                }
             };
             waited = leaves - now;
             let last = copy == u8::from(delivery.twice);
@@ -131,16 +146,16 @@ impl Forwarder {
         });
     }
 
-    /// Answers a TCP segment with resets to both ends.
-    fn reset(&mut self, from: usize, to: usize, now: u64, frame: &[u8]) {
+    /// Answers a TCP segment with resets to both ends, after the first `delivered` bytes of its payload.
+    fn reset(&mut self, from: usize, to: usize, due: u64, frame: &[u8], delivered: u32) {
         let shared = self.shared.clone();
         add(&shared.counters(from * self.sockets.len() + to).reset, 1);
         self.record(from, Direction::Sent, frame, || Cow::Borrowed("dropped: connection reset"));
-        let Some(resets) = resets(frame) else { return };
+        let Some(resets) = resets(frame, delivered) else { return };
         let both = [Some((to, from, resets.to_sender)), resets.to_receiver.map(|reset| (from, to, reset))];
         for (source, target, reset) in both.into_iter().flatten() {
             self.record(target, Direction::Received, &reset, || Cow::Borrowed("forged: reset"));
-            if !self.queue.push(now, source, target, reset) {
+            if !self.queue.push(due, source, target, reset) {
                 add(&shared.counters(source * self.sockets.len() + target).overflowed, 1);
             }
         }
@@ -149,7 +164,7 @@ impl Forwarder {
     /// Whether a delayed frame must be dropped because its link has since been cut. A partition also affects frames in
     /// flight.
     pub(super) fn drop_if_cut(&self, link_index: usize, now: u64, held: &DelayedFrame) -> bool {
-        let active = &self.rules[link_index];
+        let active = self.rule_for(link_index, &held.frame).active;
         if !active.is_faulty || !active.rule.is_cut_at(active.age(now)) {
             return false;
         }

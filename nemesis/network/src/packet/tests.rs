@@ -138,7 +138,7 @@ fn unsupported_packets_are_not_modified() {
     ];
     for (name, frame) in cases {
         assert_eq!((damaged(&frame, flip(3, true)), damaged(&frame, flip(3, false))), (None, None), "{name}");
-        let _ = (wire_size(&frame), resets(&frame), can_be_reset(&frame));
+        let _ = (wire_size(&frame), resets(&frame, 0), can_be_reset(&frame));
     }
 }
 
@@ -154,7 +154,7 @@ fn random_frames_never_panic() {
         if length > IP + 9 {
             frame[IP + 9] = if seed % 2 == 0 { TCP } else { UDP };
         }
-        let _ = (wire_size(&frame), resets(&frame), can_be_reset(&frame));
+        let _ = (wire_size(&frame), resets(&frame, 0), can_be_reset(&frame));
         let _ = damaged(&frame, flip(seed, seed % 3 == 0));
     }
 }
@@ -197,7 +197,7 @@ fn a_large_frame_is_damaged_in_segments() {
 
 #[test]
 fn resets_have_the_expected_sequence_numbers() {
-    let found = resets(&packet(TCP, ACK, b"four")).expect("a segment");
+    let found = resets(&packet(TCP, ACK, b"four"), 0).expect("a segment");
     let read = |frame: &ResetFrame| {
         assert!(has_valid_checksum(frame) && fold(u64::from(sum(&frame[IP..IP + 20]))) == 0xffff);
         assert_eq!(frame[IP + 33], RST | ACK);
@@ -211,12 +211,12 @@ fn resets_have_the_expected_sequence_numbers() {
     assert_eq!(read(&found.to_sender), (1, 2, (2000, 1000), (2000, 1004)));
     assert_eq!(read(&found.to_receiver.unwrap()), (2, 1, (1000, 2000), (1000, 2000)));
 
-    let first = resets(&packet(TCP, SYN, b"")).expect("the first segment of a connection");
+    let first = resets(&packet(TCP, SYN, b""), 0).expect("the first segment of a connection");
     assert_eq!(read(&first.to_sender).3, (0, 1001), "the reset must acknowledge the SYN");
     assert_eq!(first.to_receiver, None, "the receiver has no connection to reset");
 
     let reset = packet(TCP, RST, b"");
-    assert_eq!(resets(&reset), None, "resets are not answered");
+    assert_eq!(resets(&reset, 0), None, "resets are not answered");
     assert!(!can_be_reset(&reset) && can_be_reset(&packet(TCP, FIN | ACK, b"")));
     assert!(!can_be_reset(&packet(UDP, 0, b"x")));
 }

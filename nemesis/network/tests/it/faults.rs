@@ -168,7 +168,7 @@ fn large_packets_vanish() {
 }
 
 /// A connection from the first host to the second.
-fn connect(hosts: &[Host], port: u16) -> (TcpStream, TcpStream) {
+pub(crate) fn connect(hosts: &[Host], port: u16) -> (TcpStream, TcpStream) {
     let listener = hosts[1].listen(port);
     let client = hosts[0].on(|| TcpStream::connect((hosts[1].address, port))).expect("the server listens");
     let (server, _) = listener.accept().expect("the client has connected");

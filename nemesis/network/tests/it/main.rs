@@ -13,6 +13,7 @@ use duress_network::{FabricLinks, FabricOptions, Link, LinkCounters, PROBE_WAIT,
 use duress_testkit::Case;
 
 mod faults;
+mod flows;
 mod network;
 
 use network::{Host, TIMEOUT, fabric, hosts, prober};
@@ -40,8 +41,12 @@ fn main() -> ExitCode {
             Ok(())
         })
     };
-    let mut cases: Vec<Case> =
-        TESTS.iter().chain(faults::TESTS).map(|test| case(*test).lacking(no_namespaces.clone())).collect();
+    let mut cases: Vec<Case> = TESTS
+        .iter()
+        .chain(faults::TESTS)
+        .chain(flows::TESTS)
+        .map(|test| case(*test).lacking(no_namespaces.clone()))
+        .collect();
     let path = std::env::var_os("PATH").unwrap_or_default();
     let has_tshark = std::env::split_paths(&path).any(|directory| directory.join("tshark").is_file());
     let no_tshark = (!has_tshark).then(|| "tshark is not installed".to_owned());

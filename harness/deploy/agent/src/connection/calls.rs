@@ -63,7 +63,9 @@ impl EncodedCall {
                 operation: DiskRequest::Set(_) | DiskRequest::Counters | DiskRequest::IsDamaged,
                 ..
             } => ("control a disk", base),
-            AgentRequest::Disk { .. } | AgentRequest::Sync => ("access a disk", base * DISK_FACTOR),
+            AgentRequest::Disk { .. } | AgentRequest::Data { .. } | AgentRequest::Sync => {
+                ("access a disk", base * DISK_FACTOR)
+            }
             _ => ("handle a request", base),
         };
         Ok(EncodedCall { body: postcard::to_stdvec(request).map_err(Error::failed)?, action, timeout })

@@ -10,6 +10,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use duress_deploy_api::clocks::{Change, Clock, ClockSamples, ClockScope, ClockState, Clocks, SamplingGoal};
+use duress_deploy_api::data::{DataOperation, DataReport};
 use duress_deploy_api::disks::{Disk, Disks};
 use duress_deploy_api::links::Links;
 use duress_deploy_api::{
@@ -186,6 +187,12 @@ impl Deployment for RemoteDeployment {
 
     fn disks(&self) -> Result<&dyn Disks, UnsupportedFamily> {
         Ok(self)
+    }
+
+    fn change_data(&self, host: &str, directory: &Path, operation: &DataOperation) -> Result<DataReport, Error> {
+        let Some(connection) = self.connection(host) else { return self.local.change_data(host, directory, operation) };
+        connection
+            .call(&AgentRequest::Data { directory: connection.remote_path(directory), operation: operation.clone() })
     }
 
     fn machines(&self) -> Option<&dyn SuspendableHosts> {

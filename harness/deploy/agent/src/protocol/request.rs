@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use duress_deploy_api::clocks::{Change, Clock, SamplingGoal};
+use duress_deploy_api::data::DataOperation;
 use duress_deploy_api::disks::{DiskConditions, FlippedBit};
 use duress_deploy_api::{DutyCycle, Error, ProcessSpec, Resource};
 use duress_local::PeerHost;
@@ -49,6 +50,8 @@ pub(crate) enum AgentRequest {
     Network(NetworkRequest),
     /// Operates on a disk.
     Disk { number: usize, operation: DiskRequest },
+    /// Operates on a data directory.
+    Data { directory: PathBuf, operation: DataOperation },
 }
 
 /// The calls of [`Process`](duress_deploy_api::Process).

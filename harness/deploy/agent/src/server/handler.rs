@@ -218,6 +218,9 @@ impl Agent {
                 disks.push(disk);
                 encode_reply(&(disks.len() - 1))
             }
+            AgentRequest::Data { directory, operation } => {
+                encode_reply(&duress_local::change_data("", &directory, &operation)?)
+            }
             AgentRequest::Sync => encode_reply(&nix::unistd::sync()),
             AgentRequest::Network(operation) => self.host_network.handle(operation, &self.folder),
             AgentRequest::Disk { number, operation } => {

@@ -11,6 +11,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use duress_core::seed::Seed;
 use duress_deploy_api::Error;
+use duress_deploy_api::data::{DataOperation, DataReport};
 use duress_deploy_api::disks::{
     Disk, DiskConditions, DiskCounters, DiskProbe, Disks, FlippedBit, LossReport, LossTotals, Model, PowerCut,
 };
@@ -25,13 +26,31 @@ static MOUNTED: Mutex<BTreeMap<String, Weak<duress_disk::FuseDisk>>> = Mutex::ne
 /// Calls `spawn`, which starts a process. If a faulty disk was mounted for `host`, the `sync` and `syncfs` calls of
 /// that process and its descendants reach it.
 pub fn with_disk_of<T: Send>(host: &str, spawn: impl FnOnce() -> T + Send) -> T {
-    let disk = MOUNTED.lock().unwrap_or_else(PoisonError::into_inner).get(host).and_then(Weak::upgrade);
-    let Some(disk) = disk else { return spawn() };
+    let Some(disk) = disk_of(host) else { return spawn() };
     let (spawned, intercepted) = duress_disk::intercept_syncs(&disk, spawn);
     if let Err(error) = intercepted {
         tracing::warn!(host, "sync and syncfs will have no effect: cannot install a seccomp listener: {error}");
     }
     spawned
+}
+
+fn disk_of(host: &str) -> Option<Arc<duress_disk::FuseDisk>> {
+    MOUNTED.lock().unwrap_or_else(PoisonError::into_inner).get(host).and_then(Weak::upgrade)
+}
+
+/// Implements [`Deployment::change_data`](duress_deploy_api::Deployment::change_data) on this machine.
+///
+/// # Errors
+/// If the operation fails.
+pub fn change_data(host: &str, directory: &Path, operation: &DataOperation) -> Result<DataReport, Error> {
+    let change = || duress_disk::change_data(directory, operation).map_err(Error::failed);
+    // Copies are stored outside the disk, and are discarded while the node runs.
+    let Some(disk) = disk_of(host).filter(|_| !matches!(operation, DataOperation::Discard(_))) else { return change() };
+    let report = disk.without_faults(change)?;
+    if matches!(operation, DataOperation::Wipe | DataOperation::Restore(_)) {
+        disk.checkpoint().map_err(Error::failed)?;
+    }
+    Ok(report)
 }
 
 /// Mounts disks on this machine, for any host.

@@ -5,7 +5,9 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::time::Duration;
 
 use duress_deploy_api::Error;
+use duress_deploy_api::flows::{FlowRule, Flows};
 use duress_deploy_api::links::{BurstResult, BurstSpec, Link, LinkCounters, LinkProbe, Links, ProbeConnection, Rule};
+use duress_network::{Prober, SourcePort};
 
 use super::LocalDeployment;
 
@@ -21,6 +23,44 @@ impl LocalDeployment {
             (Some(from), Some(to)) if from != to => Ok(duress_network::Link { from, to }),
             _ => Err(Error::failed(format!("unknown link {from} -> {to}"))),
         }
+    }
+
+    fn indices(&self, links: &[Link]) -> Result<Vec<(usize, usize)>, Error> {
+        links.iter().map(|link| self.link(link).map(|link| (link.from.index(), link.to.index()))).collect()
+    }
+
+    /// A prober whose datagrams match the rules of `port`.
+    fn port_prober(&self, port: u16) -> Result<Prober, Error> {
+        let failed = |error| Error::failed(format!("cannot probe port {port}: {error}"));
+        let open = |host| self.0.in_host(host, || SourcePort::open(port))?.map_err(failed);
+        self.0.prober().sending_from(self.0.hosts().map(open).collect::<Result<_, Error>>()?).map_err(failed)
+    }
+}
+
+fn probe_all(prober: &Prober, wait: Duration) -> Vec<LinkProbe> {
+    let matrix = prober.matrix(wait);
+    let host = |index: usize| matrix.hosts()[index].as_str().into();
+    let probed = |(from, to)| LinkProbe { link: (host(from), host(to)), latency: matrix.latency(from, to) };
+    matrix.links().map(probed).collect()
+}
+
+impl Flows for LocalDeployment {
+    fn set_flow_rules(&self, rules: &[(Link, Vec<FlowRule>)]) -> Result<(), Error> {
+        let rules = rules.iter().map(|(link, flows)| Ok((self.link(link)?, flows.as_slice())));
+        self.0.links().set_flows(&rules.collect::<Result<Vec<_>, Error>>()?);
+        Ok(())
+    }
+
+    fn flow_rules(&self, link: &Link) -> Result<Vec<FlowRule>, Error> {
+        Ok(self.0.links().flows(self.link(link)?))
+    }
+
+    fn probe_port(&self, port: u16, wait: Duration) -> Result<Vec<LinkProbe>, Error> {
+        Ok(probe_all(&self.port_prober(port)?, wait))
+    }
+
+    fn burst_on_port(&self, port: u16, links: &[Link], spec: &BurstSpec) -> Result<Vec<BurstResult>, Error> {
+        Ok(self.port_prober(port)?.send_burst(&self.indices(links)?, spec))
     }
 }
 
@@ -41,16 +81,15 @@ impl Links for LocalDeployment {
     }
 
     fn probe(&self, wait: Duration) -> Result<Vec<LinkProbe>, Error> {
-        let matrix = self.0.prober().matrix(wait);
-        let host = |index: usize| matrix.hosts()[index].as_str().into();
-        let probed = |(from, to)| LinkProbe { link: (host(from), host(to)), latency: matrix.latency(from, to) };
-        Ok(matrix.links().map(probed).collect())
+        Ok(probe_all(self.0.prober(), wait))
     }
 
     fn volley(&self, links: &[Link], spec: &BurstSpec) -> Result<Vec<BurstResult>, Error> {
-        let indices = |link| self.link(link).map(|link| (link.from.index(), link.to.index()));
-        let indices = links.iter().map(indices).collect::<Result<Vec<_>, _>>()?;
-        Ok(self.0.prober().send_burst(&indices, spec))
+        Ok(self.0.prober().send_burst(&self.indices(links)?, spec))
+    }
+
+    fn flows(&self) -> Option<&dyn Flows> {
+        Some(self)
     }
 
     fn connect(&self, link: &Link) -> Result<Box<dyn ProbeConnection>, Error> {
