@@ -13,7 +13,7 @@ use duress_deploy_api::disks::{
     Disk, DiskConditions, DiskCounters, DiskProbe, FlippedBit, LossReport, MAX_PROBE_DELAY, PowerCut, SyncBehavior,
     SyscallResult,
 };
-use duress_fault::{DiskFault, Effect, HostFault, ResolvedFault};
+use duress_fault::{AdminFault, DiskFault, Effect, HostFault, ResolvedFault};
 use tokio::time::Instant;
 
 use super::{FaultFindings, InjectedFault, Nemesis, blocking};
@@ -130,16 +130,25 @@ impl Nemesis {
         state: &super::FaultState,
     ) -> Result<Vec<Host>, RunError> {
         use HostFault::{Kill, NewAddress, PowerLoss, Stop};
-        let signals = matches!(resolved.effect, Effect::Hosts(Kill | NewAddress | PowerLoss { .. } | Stop));
+        let signals = match &resolved.effect {
+            Effect::Admin(AdminFault::Data(fault)) => super::data::kills(fault),
+            effect => matches!(effect, Effect::Hosts(Kill | NewAddress | PowerLoss { .. } | Stop)),
+        };
         let mut lifted = Vec::new();
         for host in resolved.hosts.iter().filter(|_| signals) {
-            let conditions = state.disks.conditions(host);
-            if conditions.slow > MAX_PROBE_DELAY && !self.disk(host)?.is_off() {
-                self.set_conditions(host, DiskConditions { slow: MAX_PROBE_DELAY, ..conditions }).await?;
-                lifted.push(host.clone());
-            }
+            lifted.extend(self.lift_stall(host, state).await?);
         }
         Ok(lifted)
+    }
+
+    /// Lifts the stall of one node. Returns the node if its disk was stalled.
+    pub(super) async fn lift_stall(&self, host: &Host, state: &super::FaultState) -> Result<Option<Host>, RunError> {
+        let conditions = state.disks.conditions(host);
+        if conditions.slow <= MAX_PROBE_DELAY || self.disk(host)?.is_off() {
+            return Ok(None);
+        }
+        self.set_conditions(host, DiskConditions { slow: MAX_PROBE_DELAY, ..conditions }).await?;
+        Ok(Some(host.clone()))
     }
 
     /// Undoes [`lift_stalls`](Self::lift_stalls).
@@ -158,7 +167,7 @@ impl Nemesis {
     }
 
     /// The seed for one fault's random decisions on one disk.
-    fn seed_of(&self, label: &str, number: u64, host: &Host) -> Seed {
+    pub(super) fn seed_of(&self, label: &str, number: u64, host: &Host) -> Seed {
         let node = self.cluster.node_index(host).unwrap_or_default() as u64;
         Seed(self.seed.derive(label).decide(&[number, node]).bits())
     }

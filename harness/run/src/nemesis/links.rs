@@ -3,15 +3,17 @@
 //! There are three measurements. Small probes on all links distinguish cut links from open ones and measure latency.
 //! Bursts of numbered datagrams on a fault's own links give statistics ([`evidence`]). TCP connections opened
 //! beforehand show resets. A fault that another one masks, such as loss on a cut link, can't be measured, so we only
-//! check that the backend reports its rule.
+//! check that the backend reports its rule. The probes and bursts for a fault of one port are sent from that port.
 
 mod evidence;
+mod flows;
+mod state;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
-use duress_core::history::{Host, Stage};
+use duress_core::history::Stage;
 use duress_deploy_api::links::{BurstResult, BurstSpec, Link, LinkCounters, LinkProbe, Links, ProbeConnection, Rule};
 use duress_fault::{Effect, LinkFault, ResolvedFault};
 
@@ -19,8 +21,11 @@ use super::{FaultFindings, InjectedFault, Nemesis, blocking};
 use crate::RunError;
 use evidence::{
     PROBE_TIMEOUT, affected_count, check_bursts, is_masked, latency_lower_bound, latency_upper_bound, passes_probes,
-    plan_bursts, rule_of,
+    plan_bursts,
 };
+use flows::is_selective_reset;
+pub(super) use state::LinkFaultState;
+use state::flow_rule;
 
 /// The extra wait for each attempt at a measurement. Failed measurements are retried, because on a busy machine several
 /// probes in a row may be late.
@@ -28,42 +33,6 @@ pub(super) const EXTRA_WAITS: [Duration; 4] =
     [Duration::ZERO, Duration::from_millis(100), Duration::from_millis(500), Duration::from_secs(2)];
 /// The maximum number of links tested with bursts or connections. Larger sets are sampled evenly.
 const MAX_SAMPLED_LINKS: usize = 24;
-
-/// The state of the active link faults.
-#[derive(Default)]
-pub(super) struct LinkFaultState {
-    faults: BTreeMap<Link, Vec<LinkFault>>,
-    /// Connections opened before a reset fault, to observe the reset.
-    connections: Mutex<Vec<Box<dyn ProbeConnection>>>,
-}
-
-impl LinkFaultState {
-    /// The combined rule that the link should have.
-    fn rule(&self, link: &Link) -> Rule {
-        let faults = self.faults.get(link).into_iter().flatten();
-        faults.map(rule_of).fold(Rule::OPEN, Rule::combine)
-    }
-
-    /// Whether both directions between two hosts are free of faults.
-    pub(super) fn is_open_between(&self, a: &Host, b: &Host) -> bool {
-        [(a, b), (b, a)].into_iter().all(|(from, to)| self.rule(&(from.clone(), to.clone())).is_open())
-    }
-
-    fn rules(&self) -> BTreeMap<Link, Rule> {
-        self.faults.keys().map(|link| (link.clone(), self.rule(link))).collect()
-    }
-
-    fn release(&mut self, link: &Link, fault: LinkFault) {
-        if let Some(faults) = self.faults.get_mut(link) {
-            if let Some(at) = faults.iter().position(|other| *other == fault) {
-                faults.swap_remove(at);
-            }
-            if faults.is_empty() {
-                self.faults.remove(link);
-            }
-        }
-    }
-}
 
 impl Nemesis {
     pub(super) async fn inject_link_fault(
@@ -73,15 +42,15 @@ impl Nemesis {
         state: &mut super::FaultState,
         real: bool,
     ) -> Result<(), RunError> {
-        if fault == LinkFault::Reset {
+        if fault == LinkFault::Reset && resolved.port.is_none() {
             let links = connectable(resolved, &state.links);
             let connections = self.connect(links).await?.into_iter().flatten().collect();
             *state.links.connections.lock().unwrap_or_else(PoisonError::into_inner) = connections;
         }
         for link in &resolved.links {
-            state.links.faults.entry(link.clone()).or_default().push(fault);
+            state.links.add(link, fault, resolved.port);
         }
-        if real { self.set_rules(&state.links, &resolved.links).await } else { Ok(()) }
+        if real { self.set_rules(&state.links, resolved, fault).await } else { Ok(()) }
     }
 
     pub(super) async fn heal_link_fault(
@@ -91,19 +60,28 @@ impl Nemesis {
         state: &mut super::FaultState,
     ) -> Result<(), RunError> {
         for link in &resolved.links {
-            state.links.release(link, fault);
+            state.links.release(link, fault, resolved.port);
         }
-        self.set_rules(&state.links, &resolved.links).await
+        self.set_rules(&state.links, resolved, fault).await
     }
 
     fn links(&self) -> Result<&dyn Links, RunError> {
         Ok(self.cluster.site.links().map_err(duress_deploy_api::Error::from)?)
     }
 
-    /// Atomically installs the current rules of the changed links.
-    async fn set_rules(self: &Arc<Self>, state: &LinkFaultState, changed: &BTreeSet<Link>) -> Result<(), RunError> {
-        let rules: Vec<_> = changed.iter().map(|link| (link.clone(), state.rule(link))).collect();
-        let nemesis = self.clone();
+    /// Atomically installs the current rules of a fault's links.
+    async fn set_rules(
+        self: &Arc<Self>,
+        state: &LinkFaultState,
+        resolved: &ResolvedFault,
+        fault: LinkFault,
+    ) -> Result<(), RunError> {
+        let (nemesis, links) = (self.clone(), resolved.links.iter());
+        if flow_rule(fault, resolved.port).is_some() {
+            let rules: Vec<_> = links.map(|link| (link.clone(), state.flow_rules(link))).collect();
+            return blocking(move || Ok(nemesis.flows()?.set_flow_rules(&rules)?)).await?;
+        }
+        let rules: Vec<_> = links.map(|link| (link.clone(), state.rule(link, None))).collect();
         blocking(move || Ok(nemesis.links()?.set(&rules)?)).await?
     }
 
@@ -122,7 +100,7 @@ impl Nemesis {
 
     /// Probes all links and lists those that don't behave as expected.
     pub(super) async fn link_problems(self: &Arc<Self>, state: &super::FaultState) -> Result<Vec<String>, RunError> {
-        Ok(self.probe(&state.links).await?.problems)
+        Ok(self.probe(&state.links, None).await?.problems)
     }
 
     /// Lists problems on a fault's links before injection or after the heal. Links without other faults must deliver
@@ -132,11 +110,21 @@ impl Nemesis {
         resolved: &ResolvedFault,
         state: &super::FaultState,
     ) -> Result<Vec<String>, RunError> {
-        let links = open_links(resolved, &state.links);
+        self.unclean_links(resolved, &state.links, resolved.port).await
+    }
+
+    /// Lists a fault's links that should be open on `port`, but do not deliver a burst faithfully.
+    async fn unclean_links(
+        self: &Arc<Self>,
+        resolved: &ResolvedFault,
+        state: &LinkFaultState,
+        port: Option<u16>,
+    ) -> Result<Vec<String>, RunError> {
+        let links = open_links(resolved, state, port);
         let mut problems = Vec::new();
         for longer in EXTRA_WAITS.map(|wait| self.cluster.scaled(wait)) {
             let specs = BurstSpec { count: 10, size: 1400, every: Duration::ZERO, wait: PROBE_TIMEOUT + longer };
-            let bursts = self.send_bursts(links.clone(), vec![specs]).await?;
+            let bursts = self.send_bursts(links.clone(), vec![specs], port).await?;
             let affected = |v: &BurstResult| v.arrived() < v.sent || v.copies + v.damaged + v.overtaken > 0;
             problems = links
                 .iter()
@@ -163,7 +151,10 @@ impl Nemesis {
         stage: Stage,
     ) -> Result<FaultFindings, RunError> {
         let resolved = &active.resolved;
-        let probed = self.probe(&state.links).await?;
+        if is_selective_reset(resolved) {
+            return self.measure_selective_reset(active, state, stage).await;
+        }
+        let probed = self.probe(&state.links, resolved.port).await?;
         let mut findings = FaultFindings { problems: probed.problems, ..FaultFindings::default() };
         for (name, value) in [
             ("links", resolved.links.len() as f64),
@@ -176,12 +167,16 @@ impl Nemesis {
         match stage {
             Stage::Start => {
                 let (silent, arrived) = (probed.silent, probed.arrived);
-                findings.confirmed.push(format!("{silent} links blocked, {arrived} open"));
+                let scope = resolved.port.map(|port| format!("port {port}: ")).unwrap_or_default();
+                findings.confirmed.push(format!("{scope}{silent} links blocked, {arrived} open"));
                 let counts = match fault {
                     LinkFault::Cut => true,
                     LinkFault::Reset => self.verify_resets(resolved, &state.links, &mut findings).await?,
                     _ => self.verify_with_bursts(resolved, fault, &state.links, &mut findings).await?,
                 };
+                if resolved.port.is_some() {
+                    self.verify_other_ports(resolved, &state.links, &mut findings).await?;
+                }
                 if counts && self.affected_frames(resolved).await? == active.affected_before {
                     findings.problems.push(format!("no frame was {verb} on the faulty links"));
                 }
@@ -191,12 +186,7 @@ impl Nemesis {
                 match fault {
                     LinkFault::Cut => {}
                     LinkFault::Reset => {
-                        let made = self.connect(connectable(resolved, &state.links)).await?;
-                        findings
-                            .problems
-                            .extend(made.into_iter().filter_map(|made| {
-                                made.and_then(|made| made.carry().map_err(|e| e.to_string())).err()
-                            }));
+                        findings.problems.extend(self.connection_problems(resolved, &state.links).await?)
                     }
                     _ => findings.problems.extend(self.burst_problems(resolved, state).await?),
                 }
@@ -218,7 +208,7 @@ impl Nemesis {
         let resolved = &active.resolved;
         let frames = self.affected_frames(resolved).await?.saturating_sub(active.affected_before);
         let hidden = matches!(resolved.effect, Effect::Links(fault)
-            if fault != LinkFault::Cut && resolved.links.iter().all(|link| is_masked(&fault, &state.links.rule(link))));
+            if fault != LinkFault::Cut && resolved.links.iter().all(|link| is_masked(&fault, &state.links.rule(link, resolved.port))));
         if (frames == 0 && !hidden) || !self.rule_problems(resolved, &state.links).await?.is_empty() {
             return Ok(None);
         }
@@ -236,8 +226,14 @@ impl Nemesis {
         state: &LinkFaultState,
     ) -> Result<Vec<String>, RunError> {
         let seen = self.read_links(&resolved.links).await?;
-        let unset = resolved.links.iter().zip(seen).filter(|(link, (rule, _))| *rule != state.rule(link));
-        Ok(unset.map(|((from, to), _)| format!("a different rule is active on the link {from} -> {to}")).collect())
+        let mut problems = Vec::new();
+        for (link, (rule, _)) in resolved.links.iter().zip(seen) {
+            let flows = self.links()?.flows().map(|flows| flows.flow_rules(link)).transpose()?.unwrap_or_default();
+            if rule != state.rule(link, None) || flows != state.flow_rules(link) {
+                problems.push(format!("a different rule is active on the link {} -> {}", link.0, link.1));
+            }
+        }
+        Ok(problems)
     }
 
     /// Verifies that the connections opened beforehand were reset. Returns false if other faults prevented opening any.
@@ -276,13 +272,13 @@ impl Nemesis {
     ) -> Result<bool, RunError> {
         findings.problems.extend(self.rule_problems(resolved, state).await?);
         let (hidden, seen): (Vec<&Link>, Vec<&Link>) =
-            resolved.links.iter().partition(|link| is_masked(&fault, &state.rule(link)));
+            resolved.links.iter().partition(|link| is_masked(&fault, &state.rule(link, resolved.port)));
         if seen.is_empty() {
             findings.confirmed.push(format!("{} links have the rule, but other faults mask its effect", hidden.len()));
             return Ok(false);
         }
         let links = sample_evenly(seen);
-        let rules: Vec<Rule> = links.iter().map(|link| state.rule(link)).collect();
+        let rules: Vec<Rule> = links.iter().map(|link| state.rule(link, resolved.port)).collect();
         let max_latency = rules.iter().map(latency_upper_bound).max().unwrap_or_default();
         let mut problems = String::new();
         for longer in EXTRA_WAITS.map(|wait| self.cluster.scaled(wait)) {
@@ -290,7 +286,7 @@ impl Nemesis {
             if specs.is_empty() {
                 return Ok(false);
             }
-            let bursts = self.send_bursts(links.clone(), specs.clone()).await?;
+            let bursts = self.send_bursts(links.clone(), specs.clone(), resolved.port).await?;
             let (good, description, metrics) = check_bursts(&fault, &rules, &specs, &bursts);
             findings.metrics.extend(metrics.into_iter().map(|(name, value)| (name.into(), value)));
             if good {
@@ -308,12 +304,16 @@ impl Nemesis {
         self: &Arc<Self>,
         links: Vec<Link>,
         specs: Vec<BurstSpec>,
+        port: Option<u16>,
     ) -> Result<Vec<Vec<BurstResult>>, RunError> {
         let nemesis = self.clone();
         blocking(move || {
             let _guard = nemesis.probing.lock().unwrap_or_else(PoisonError::into_inner);
-            let site = nemesis.links()?;
-            specs.iter().map(|specs| Ok(site.volley(&links, specs)?)).collect()
+            let send = |spec| match port {
+                Some(port) => Ok(nemesis.flows()?.burst_on_port(port, &links, spec)?),
+                None => Ok(nemesis.links()?.volley(&links, spec)?),
+            };
+            specs.iter().map(send).collect()
         })
         .await?
     }
@@ -332,12 +332,12 @@ impl Nemesis {
     }
 
     /// Probes every link and compares the result with its rule.
-    async fn probe(self: &Arc<Self>, state: &LinkFaultState) -> Result<ProbeSummary, RunError> {
+    async fn probe(self: &Arc<Self>, state: &LinkFaultState, port: Option<u16>) -> Result<ProbeSummary, RunError> {
         let mut measured = ProbeSummary::default();
-        let rules = Arc::new(state.rules());
+        let rules = Arc::new(state.rules(port));
         for longer in EXTRA_WAITS.map(|wait| self.cluster.scaled(wait)) {
             let (nemesis, rules) = (self.clone(), rules.clone());
-            measured = blocking(move || nemesis.probe_links(&rules, PROBE_TIMEOUT + longer)).await??;
+            measured = blocking(move || nemesis.probe_links(&rules, port, PROBE_TIMEOUT + longer)).await??;
             if measured.problems.is_empty() {
                 break;
             }
@@ -345,11 +345,20 @@ impl Nemesis {
         Ok(measured)
     }
 
-    fn probe_links(&self, rules: &BTreeMap<Link, Rule>, timeout: Duration) -> Result<ProbeSummary, RunError> {
+    fn probe_links(
+        &self,
+        rules: &BTreeMap<Link, Rule>,
+        port: Option<u16>,
+        timeout: Duration,
+    ) -> Result<ProbeSummary, RunError> {
         let _guard = self.probing.lock().unwrap_or_else(PoisonError::into_inner);
         let longest = rules.values().map(latency_upper_bound).max().unwrap_or_default();
         let mut measured = ProbeSummary::default();
-        for LinkProbe { link, latency } in self.links()?.probe(timeout + longest)? {
+        let probes = match port {
+            Some(port) => self.flows()?.probe_port(port, timeout + longest)?,
+            None => self.links()?.probe(timeout + longest)?,
+        };
+        for LinkProbe { link, latency } in probes {
             let reached = latency.is_some();
             *(if reached { &mut measured.arrived } else { &mut measured.silent }) += 1;
             let rule = rules.get(&link).copied().unwrap_or(Rule::OPEN);
@@ -372,8 +381,8 @@ impl Nemesis {
 }
 
 /// Up to [`MAX_SAMPLED_LINKS`] of a fault's links that are currently open.
-fn open_links(resolved: &ResolvedFault, state: &LinkFaultState) -> Vec<Link> {
-    sample_evenly(resolved.links.iter().filter(|link| state.rule(link).is_open()).collect())
+fn open_links(resolved: &ResolvedFault, state: &LinkFaultState, port: Option<u16>) -> Vec<Link> {
+    sample_evenly(resolved.links.iter().filter(|link| state.rule(link, port).is_open()).collect())
 }
 
 /// Like [`open_links`], but open in both directions, as a connection requires.

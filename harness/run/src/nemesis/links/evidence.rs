@@ -35,6 +35,8 @@ pub(super) fn rule_of(fault: &LinkFault) -> Rule {
         LinkFault::Corrupt { share, checksum: Checksum::Right } => Rule { corrupt_unnoticed: share.parts(), ..open },
         LinkFault::Bandwidth { rate } => Rule { rate: Some(rate), ..open },
         LinkFault::BlackHole { above } => Rule { black_hole: Some(above), ..open },
+        // The limit is part of a flow rule.
+        LinkFault::ResetAfter { .. } => open,
         LinkFault::Reset => Rule { reset: true, ..open },
         LinkFault::Flap { every } => Rule { flap: Some(every), ..open },
     }
@@ -51,7 +53,7 @@ pub(super) fn affected_count(fault: &LinkFault, counters: &LinkCounters) -> u64 
         LinkFault::Corrupt { .. } => counters.corrupted,
         LinkFault::Bandwidth { .. } => counters.shaped + counters.tail_dropped,
         LinkFault::BlackHole { .. } => counters.black_holed,
-        LinkFault::Reset => counters.reset,
+        LinkFault::Reset | LinkFault::ResetAfter { .. } => counters.reset,
         LinkFault::Flap { .. } => counters.flapped,
     }
 }
@@ -105,7 +107,7 @@ pub(super) fn plan_bursts(fault: &LinkFault, links: usize, latency: Duration) ->
         BurstSpec { count: all.div_ceil(links.max(1) as u64) as u32, ..base }
     };
     match *fault {
-        LinkFault::Cut | LinkFault::Reset => Vec::new(),
+        LinkFault::Cut | LinkFault::Reset | LinkFault::ResetAfter { .. } => Vec::new(),
         LinkFault::Delay { jitter, .. } if jitter.is_zero() => Vec::new(),
         LinkFault::Delay { .. } => vec![BurstSpec { count: 200, ..base }],
         LinkFault::Loss(share) | LinkFault::Duplicate(share) | LinkFault::Corrupt { share, .. } => {
@@ -185,7 +187,9 @@ pub(super) fn check_bursts(
     let mut metrics = vec![("datagrams_sent", f64::from(total.sent)), ("datagrams_arrived", f64::from(total.arrived))];
     let sent = total.sent;
     let (good, description) = match *fault {
-        LinkFault::Cut | LinkFault::Reset => (false, "datagram probes cannot detect this fault".to_owned()),
+        LinkFault::Cut | LinkFault::Reset | LinkFault::ResetAfter { .. } => {
+            (false, "datagram probes cannot detect this fault".to_owned())
+        }
         LinkFault::Loss(_) | LinkFault::Corrupt { checksum: Checksum::Wrong, .. } => {
             let good = matches_probability(missing, sent, 1.0 - spared * intact);
             (good, format!("{missing} of {sent} datagrams were lost or corrupted"))
