@@ -1,5 +1,6 @@
 //! Minimizes an invalid history.
 
+mod projection;
 mod reduction;
 mod rename;
 
@@ -114,7 +115,12 @@ mod tests {
 
     #[test]
     fn no_step_makes_a_valid_history_invalid() {
-        let others = [("queue", "total-queue"), ("counter", "counter-bounds"), ("register", "sequential")];
+        let others = [
+            ("queue", "total-queue"),
+            ("queue", "exactly-once-queue"),
+            ("counter", "counter-bounds"),
+            ("register", "sequential"),
+        ];
         for (model, checker) in duress_synth::models().into_iter().map(|model| (model, model)).chain(others) {
             let (checker, time) = (&Model::named(checker).unwrap(), Duration::from_secs(60));
             let mut valid = 0;
@@ -130,6 +136,39 @@ mod tests {
                 }
             }
             assert!(valid > 0, "{}", checker.name());
+        }
+    }
+
+    #[test]
+    fn collections_and_transactions_shrink_to_a_few_elements() {
+        for model in ["set", "queue", "stack", "list-append", "rw-register"] {
+            let mut invalid = 0;
+            for (anomaly, _) in duress_synth::anomalies(model).unwrap() {
+                let request =
+                    HistoryRequest { operations: 120, anomaly: Some(anomaly.into()), ..HistoryRequest::default() };
+                let history = duress_synth::imported(model, Seed(1), &request).unwrap().history;
+                let options = MinimizeOptions { model: Model::named(model).ok(), ..MinimizeOptions::default() };
+                let Some(small) = minimize(&history, &options).unwrap().counterexample else { continue };
+                let left = small.history.operations.len();
+                assert!(left <= 10, "{model}, {anomaly}: {left} operations");
+                invalid += 1;
+            }
+            assert!(invalid > 0, "{model}");
+        }
+    }
+
+    #[test]
+    fn a_stale_read_is_not_turned_into_a_loss() {
+        let call = |f, argument: &str, result: &str| line(0, "invoke", f, argument) + &line(0, "ok", f, result);
+        let adds: String = ["1", "2", "3", "4"].map(|element| call("add", element, element)).concat();
+        // Only 3 is lost.
+        let text = adds + &call("read", "nil", "[3 4]") + &call("read", "nil", "[1 2 4]");
+        let history = read(text.as_bytes(), &Options::default()).unwrap();
+        for model in ["set-final", "set-full"] {
+            let options = MinimizeOptions { model: Model::named(model).ok(), ..MinimizeOptions::default() };
+            let small = minimize(&history, &options).unwrap().counterexample.unwrap().history;
+            let left: Vec<_> = small.operations.iter().map(|one| one.result.as_ref().unwrap().to_string()).collect();
+            assert_eq!(left, ["3", "[]"], "{model}");
         }
     }
 

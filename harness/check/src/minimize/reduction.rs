@@ -2,7 +2,8 @@
 //!
 //! A removal must never make a valid history invalid, or the counterexample would show a violation that did not happen.
 //! Safe removals are: all operations on a key; a suffix; a read-only or failed operation; and, if values are opaque, a
-//! write that no remaining operation observed. Models that check the final state keep the suffix and the reads.
+//! write that no remaining operation observed. Models that check the final state keep the suffix and the final reads.
+//! Collections and transactions also lose whole elements; see [`Projection`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -10,6 +11,7 @@ use std::time::{Duration, Instant};
 use duress_checker_api::{Budget, Run, Settings, Verdict};
 use duress_core::history::{EventKind, FailureSemantics, Imported, Operation, Outcome, Value};
 
+use super::projection::{Projection, Removable};
 use crate::Model;
 
 /// Models that only compare values for equality.
@@ -37,6 +39,7 @@ pub(super) struct Reduction<'a> {
     kept: Vec<bool>,
     /// Completions at or after this entry index are dropped.
     cut: u64,
+    projection: Option<Projection<'a>>,
     deadline: Instant,
     pub(super) tries: u64,
 }
@@ -45,14 +48,25 @@ impl<'a> Reduction<'a> {
     pub(super) fn new(model: &'a Model, original: &'a Imported, time: Duration) -> Self {
         let (opaque, kept) =
             (model.built_in_name().is_some_and(|name| OPAQUE.contains(&name)), vec![true; original.operations.len()]);
-        Reduction { model, original, opaque, kept, cut: u64::MAX, deadline: Instant::now() + time, tries: 0 }
+        let projection = model.built_in_name().and_then(|name| Projection::new(name, &original.operations));
+        Reduction {
+            model,
+            original,
+            opaque,
+            kept,
+            cut: u64::MAX,
+            projection,
+            deadline: Instant::now() + time,
+            tries: 0,
+        }
     }
 
     /// Runs all reduction passes. Returns whether they finished before the deadline.
     pub(super) fn run(&mut self) -> bool {
         self.keys();
+        self.project();
         if EVENTUAL.contains(&self.model.name()) {
-            return true;
+            return Instant::now() < self.deadline;
         }
         self.truncate_suffix();
         let count = self.kept.len();
@@ -97,6 +111,33 @@ impl<'a> Reduction<'a> {
             }
             keys = half;
         }
+    }
+
+    /// Removes reads and then elements, in chunks of decreasing size.
+    fn project(&mut self) {
+        let Some(projection) = &self.projection else { return };
+        for mut left in projection.removable(&self.kept) {
+            let mut size = left.len();
+            while size > 0 && Instant::now() < self.deadline {
+                let needed: Vec<_> = left.rchunks(size).filter(|chunk| !self.try_project(chunk)).collect();
+                left = needed.into_iter().rev().flatten().copied().collect();
+                size = if size == 1 { 0 } else { size.div_ceil(2) };
+            }
+        }
+    }
+
+    /// Removes `parts`, provided that the history stays invalid.
+    fn try_project(&mut self, parts: &[Removable<'a>]) -> bool {
+        let Some(projection) = self.projection.as_mut().filter(|_| Instant::now() < self.deadline) else {
+            return false;
+        };
+        projection.removed.extend(parts);
+        let kept = self.kept.iter().enumerate().map(|(at, kept)| *kept && projection.keeps(at)).collect();
+        let invalid = self.attempt(kept, self.cut);
+        if let (false, Some(projection)) = (invalid, &mut self.projection) {
+            parts.iter().for_each(|part| _ = projection.removed.remove(part));
+        }
+        invalid
     }
 
     /// Removes the suffix after the violation.
@@ -177,27 +218,42 @@ impl<'a> Reduction<'a> {
 
     /// The reduced history.
     pub(super) fn history(&self) -> Imported {
-        let cut = |operation: &Operation| {
-            let mut operation = operation.clone();
+        let project = |at: usize, value: &mut Value| self.projection.iter().for_each(|one| one.apply(at, value));
+        // The operation that each remaining entry belongs to.
+        let mut owners = BTreeMap::new();
+        let reduced = |at: usize| {
+            let mut operation = self.original.operations[at].clone();
+            project(at, &mut operation.op.value);
+            operation.result.iter_mut().for_each(|result| project(at, result));
             if operation.completed.is_some_and(|completion| completion.index >= self.cut) {
                 (operation.completed, operation.outcome, operation.result) = (None, Outcome::Info, None);
             }
+            owners.extend([operation.invoked].into_iter().chain(operation.completed).map(|moment| (moment.index, at)));
             operation
         };
-        let kept = self.original.operations.iter().zip(&self.kept).filter(|(_, kept)| **kept);
-        let operations: Vec<Operation> = kept.map(|(operation, _)| cut(operation)).collect();
-        let indices =
-            operations.iter().flat_map(|o| [Some(o.invoked), o.completed]).flatten().map(|moment| moment.index);
-        let indices: BTreeSet<u64> = indices.collect();
-        let stays = |(at, event): (usize, &duress_core::history::Event)| {
-            let is_operation = matches!(event.kind, EventKind::Invoke(_) | EventKind::Complete(_));
-            let stays = if is_operation {
-                indices.contains(&(at as u64))
-            } else {
-                matches!(event.kind, EventKind::Header(_) | EventKind::Phase { .. })
-            };
-            stays.then(|| event.clone())
+        let mut operations: Vec<Operation> = (0..self.kept.len()).filter(|at| self.kept[*at]).map(reduced).collect();
+        let stays = |(index, event): (usize, &duress_core::history::Event)| {
+            if matches!(event.kind, EventKind::Header(_) | EventKind::Phase { .. }) {
+                return Some((index as u64, event.clone()));
+            }
+            let (at, mut event) = (*owners.get(&(index as u64))?, event.clone());
+            match &mut event.kind {
+                EventKind::Invoke(invocation) => project(at, &mut invocation.op.value),
+                EventKind::Complete(completion) => {
+                    project(at, &mut completion.op.value);
+                    project(at, &mut completion.result);
+                }
+                _ => return None,
+            }
+            Some((index as u64, event))
         };
+        let (indices, events): (Vec<u64>, Vec<_>) = self.original.events.iter().enumerate().filter_map(stays).unzip();
+        // Checkers compare the positions of operations with those of phases, so both must count the remaining events.
+        for operation in operations.iter_mut().filter(|_| !events.is_empty()) {
+            for moment in [&mut operation.invoked].into_iter().chain(&mut operation.completed) {
+                moment.index = indices.partition_point(|index| *index < moment.index) as u64;
+            }
+        }
         Imported {
             format: self.original.format,
             conventions: self.original.conventions,
@@ -205,7 +261,7 @@ impl<'a> Reduction<'a> {
             nemesis: Vec::new(),
             entries: self.original.entries,
             independent: self.original.independent,
-            events: self.original.events.iter().enumerate().filter_map(stays).collect(),
+            events,
             truncated: self.original.truncated,
             account: self.original.account.clone(),
         }
