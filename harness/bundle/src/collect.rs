@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use duress_engine::replay::{ReproHeader, finding_in};
 use duress_engine::simulation::{simulator, trace};
 use duress_engine::{Engine, Failure, RunDir, assemble, check, files, node_logs, program, scenario};
 use duress_hunt::{BUDGET, Case, Repro, check_run};
@@ -40,6 +41,15 @@ pub(crate) fn run_directory(from: &Path) -> Result<RunDir, Failure> {
 /// Whether this is a run of the simulator.
 pub(crate) fn is_simulated(from: &Path) -> bool {
     from.is_dir() && run_directory(from).is_ok_and(|directory| directory.is_simulated())
+}
+
+/// The failing run behind a finding on real processes, given its repro or its hunt. `None` for other paths.
+pub(crate) fn real_finding_run(from: &Path) -> Result<Option<PathBuf>, Failure> {
+    let repro = if from.join(RunDir::HUNT_RUNS).is_dir() { finding_in(from)? } else { from.to_owned() };
+    let Some(header) = ReproHeader::read(&repro) else { return Ok(None) };
+    let missing =
+        || Failure::Usage(format!("the run of {} is gone; replay it, and bundle the new run", repro.display()));
+    Ok(Some(header.stored_run(&repro).ok_or_else(missing)?.path().to_owned()))
 }
 
 type Gathered = (String, Vec<Part>, Option<Repro>);

@@ -10,7 +10,7 @@ use duress_hunt::Repro;
 use duress_scenario::Scenario;
 
 use crate::archive::{BundleEntry, Contents};
-use crate::collect::{Part, PartSource, gather, is_simulated, run_directory};
+use crate::collect::{Part, PartSource, gather, is_simulated, real_finding_run, run_directory};
 use crate::issue::Issue;
 use crate::mask::{HostDetails, Mask};
 use crate::portable::PortableScenario;
@@ -28,6 +28,7 @@ pub struct BundleSource {
 impl BundleSource {
     /// Reads the directory of a run or a hunt, or a repro file.
     pub fn open(engine: &Engine, path: &Path) -> Result<BundleSource, Failure> {
+        let path = &real_finding_run(path)?.unwrap_or_else(|| path.to_owned());
         let (name, parts, repro) = gather(engine, path)?;
         let scenario = match &repro {
             Some(repro) => repro.case.scenario.clone(),

@@ -41,6 +41,10 @@ impl PortableScenario {
         let mut scenario: Value = duress_yaml::from_str(yaml)?;
         let here = scenario.get_mut("target").and_then(|target| target.get_mut("here")).map(std::mem::take);
         let here = here.as_ref().and_then(Value::as_str);
+        // As a plain path, a program's working directory would be packed as a whole.
+        for directory in program_directories(&mut scenario).filter(|directory| directory.as_str() == here) {
+            *directory = Value::Null;
+        }
         let (mut texts, mut credentials) = (Vec::new(), Vec::new());
         secrets::visit(&mut scenario, &mut |text, found| {
             credentials.extend(found.into_iter().map(|found| (texts.len(), found)));
@@ -81,6 +85,9 @@ impl PortableScenario {
         });
         if here.is_some() {
             scenario["target"]["here"] = files.here_name().into();
+            for directory in program_directories(&mut scenario).filter(|directory| directory.is_null()) {
+                *directory = files.here_name().into();
+            }
         }
         let pack = |(path, input): (&PathBuf, &files::Input)| {
             let rewritten = input.text().map(|text| rewrite(text, &find(path, text)));
@@ -106,6 +113,17 @@ impl PortableScenario {
             self.scenario.contains(&token) || self.files.iter().any(in_file)
         })
     }
+}
+
+/// The working directories of the scenario's generator and checker programs.
+fn program_directories(scenario: &mut Value) -> impl Iterator<Item = &mut Value> {
+    let sections = scenario.as_mapping_mut().into_iter().flatten();
+    let sections = sections.filter(|(key, _)| matches!(key.as_str(), Some("workload" | "checkers")));
+    let plugins = sections.flat_map(|(_, section)| match section {
+        Value::Sequence(items) => items.as_mut_slice(),
+        single => std::slice::from_mut(single),
+    });
+    plugins.filter_map(|plugin| plugin.get_mut("here"))
 }
 
 /// The credentials in a file. A Compose secret, or one word in a file such as `password.txt`, is one as a whole.

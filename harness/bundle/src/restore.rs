@@ -34,7 +34,7 @@ pub fn restore(
     if !archive.is_portable() {
         let upgraded = |error| scenario::upgraded(engine, yaml).ok_or(error).and_then(|text| parse(text.as_bytes()));
         let scenario = parse(yaml).or_else(upgraded)?;
-        return match allow_programs || engine.target_of(&scenario)?.programs().is_none() {
+        return match allow_programs || !duress_engine::replay::runs_programs(engine, &scenario) {
             true => Ok(scenario),
             false => Err(refusal(&archive, yaml)),
         };

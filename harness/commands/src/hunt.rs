@@ -2,6 +2,8 @@
 
 mod coverage;
 pub(crate) mod live;
+mod real;
+mod real_report;
 mod report;
 
 use std::io::IsTerminal;
@@ -14,8 +16,8 @@ use duress_artifacts::caveats::fault_model_caveat;
 use duress_checker_api::{Class, Verdict};
 use duress_engine::files::write;
 use duress_engine::hunt::{Finding, Hunt, HuntEvent, HuntOptions, HuntReport};
-use duress_engine::scenario::{describe, duration};
-use duress_engine::{Failure, program};
+use duress_engine::scenario::{describe, duration, fresh_seed, resolve};
+use duress_engine::{Failure, SIM, program};
 use duress_fault::Kind;
 use duress_hunt::{Divergence, ExtraFaults, HuntProgress, HuntSummary, statistics};
 use duress_report::text::shell_path;
@@ -24,7 +26,7 @@ use duress_scenario::Scenario;
 use crate::args::{ReportArgs, ScenarioArgs};
 use crate::frontend::engine;
 use crate::json;
-use crate::{console, options, reports};
+use crate::{backends, console, reports};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -35,8 +37,10 @@ Examples:
   duress hunt --set target.reads=lease --also clock-jump,clock-rate
   # Confirm that a planted bug is detected
   duress hunt --bug off-by-one-majority --nodes 4
+  # Real processes, several clusters at once
+  duress hunt examples/systems/redis.yaml --faults partition,kill,pause
 
-Each seed varies the faults, their timing, the network, and the numbers of clients and keys. A failing run
+Each seed varies the faults and their timing; the simulator also varies the network and the load. A failing run
 is shrunk and saved as a *.repro.yaml file for `duress replay`. Ctrl-C stops the hunt and reports the results
 so far. Add -v for coverage tables.
 
@@ -51,25 +55,33 @@ fn seeds(text: &str) -> Result<u64, String> {
 pub(crate) struct HuntArgs {
     #[command(flatten)]
     pub(crate) scenario_args: ScenarioArgs,
+    /// Where to run (see `list backends`) [default: sim, or local for targets that run real programs]
+    #[arg(long, value_name = "NAME", value_parser = backends::worlds())]
+    backend: Option<String>,
+    /// Duration of each run's workload; simulated runs may be shorter [default: the scenario's]
+    #[arg(long, value_name = "DURATION")]
+    duration: Option<String>,
     /// Number of runs, each with its own seed
     #[arg(long = "runs", alias = "seeds", value_name = "N", value_parser = seeds)]
     pub(crate) seeds: Option<u64>,
-    /// Time limit for the search [default: 60s, or none with --runs]
+    /// Time limit for the search [default: 60s, 10m on real processes, or none with --runs]
     #[arg(long = "time-limit", alias = "time", value_name = "DURATION")]
     pub(crate) time: Option<String>,
-    /// Number of threads [default: one per core]
+    /// Number of threads, or of real clusters at once [default: one thread per core, or clusters up to 80 % CPU load]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=512))]
     pub(crate) jobs: Option<u16>,
     /// Continue after the first finding, and group findings by violated property
     #[arg(long)]
     pub(crate) keep_going: bool,
     /// Fault kinds to add to the scenario's (`duress list faults`): power-loss, slow-disk, clock-rate, slow, …, or none
-    /// [default: those implied by the scenario's faults]
+    /// [default: in the simulator, those implied by the scenario's faults]
     #[arg(long, value_name = "KINDS", value_delimiter = ',')]
     pub(crate) also: Option<Vec<String>>,
-    /// Time limit for shrinking each finding
-    #[arg(long, value_name = "DURATION", default_value = "30s")]
-    pub(crate) shrink: String,
+    /// Time limit for shrinking each finding [default: 30s, or 5m on real processes]
+    #[arg(long, value_name = "DURATION")]
+    pub(crate) shrink: Option<String>,
+    #[command(flatten)]
+    real: real::RealHuntArgs,
     #[command(flatten)]
     pub(crate) reports: ReportArgs,
 }
@@ -85,7 +97,7 @@ impl HuntArgs {
             jobs: self.jobs.map(usize::from),
             keep_going: self.keep_going,
             also: self.also.clone(),
-            shrink: duration("--shrink", &self.shrink)?,
+            shrink: duration("--shrink", self.shrink.as_deref().unwrap_or("30s"))?,
             out: Some(self.scenario_args.out.clone()),
             regressions: Some(PathBuf::from(REGRESSIONS)).filter(|folder| folder.is_dir()),
         })
@@ -95,7 +107,19 @@ impl HuntArgs {
 pub(crate) fn hunt(args: &HuntArgs) -> Result<ExitCode, Failure> {
     crate::report_files::begin(&args.reports, None);
     let scenario_args = &args.scenario_args;
-    let scenario = options::scenario(scenario_args, None)?;
+    let scenario =
+        resolve(engine(), scenario_args.scenario.as_deref(), &scenario_args.options(args.duration.as_deref()))?;
+    let default = if engine().target_of(&scenario)?.machines().is_some() { SIM } else { backends::default() };
+    match args.backend.as_deref().unwrap_or(default) {
+        SIM => simulated(args, scenario),
+        backend => real::hunt(args, &scenario, backend),
+    }
+}
+
+fn simulated(args: &HuntArgs, mut scenario: Scenario) -> Result<ExitCode, Failure> {
+    args.real.refuse()?;
+    scenario.seed.get_or_insert_with(fresh_seed);
+    let scenario_args = &args.scenario_args;
     let progress = Arc::new(HuntProgress::default());
     live::stop_on_signal(progress.clone())?;
     live::show_one_panic();
@@ -232,6 +256,7 @@ fn results(report: &HuntReport, assumption: Option<&str>) -> json::HuntOutput {
         first_unknown_repro: report.undecided.as_ref().map(|file| file.to_string_lossy()).map(String::from),
         nondeterminism,
         report: None,
+        real: None,
     }
 }
 

@@ -8,8 +8,8 @@ use std::process::ExitCode;
 use clap::Args;
 use duress_bundle::BundleContent;
 use duress_deploy_api::Backend;
-use duress_engine::replay::{ReproSource, cluster, finding_in, stored_simulation};
-use duress_engine::scenario::describe;
+use duress_engine::replay::{ReproHeader, ReproSource, cluster, finding_in, stored_simulation};
+use duress_engine::scenario::{describe, fresh_seed};
 use duress_engine::{Failure, RunDir, SIM, assemble, exit, files, program, real, replay};
 use duress_hunt::{Property, Repro};
 use duress_scenario::Scenario;
@@ -33,10 +33,10 @@ pub(crate) struct ReplayArgs {
     #[arg(long)]
     pub(crate) trace: bool,
     /// Use sim for an exact replay, or a backend such as local to inject the faults on a real cluster [default: sim, or
-    /// the default backend for a bundle of a real run]
+    /// the default backend for a finding on real processes]
     #[arg(long = "backend", alias = "world", value_name = "NAME", value_parser = backends::worlds())]
     pub(crate) world: Option<String>,
-    /// Allow a bundle's scenario to run arbitrary programs
+    /// Allow the scenario of a repro or a bundle to run arbitrary programs
     #[arg(long)]
     pub(crate) allow_programs: bool,
     /// Number of repetitions
@@ -61,6 +61,27 @@ pub(crate) struct ReplayArgs {
 const DEFAULT_STRETCH: u32 = 3;
 
 impl ReplayArgs {
+    /// The backend for an `input` that comes from real processes.
+    fn real_backend(&self, input: &str) -> Result<&'static dyn Backend, Failure> {
+        match self.world.as_deref().unwrap_or(backends::default()) {
+            SIM => Err(Failure::Usage(format!(
+                "the {input} holds a run on real processes, which cannot be simulated; remove --backend sim"
+            ))),
+            world => real::backend(engine(), world),
+        }
+    }
+
+    /// Refuses a scenario that runs programs, unless the user has allowed that. Repros are passed between people.
+    fn authorize(&self, scenario: &mut Scenario) -> Result<(), Failure> {
+        if self.allow_programs {
+            assemble::allow_programs(scenario);
+        } else if replay::runs_programs(engine(), scenario) {
+            let message = "this repro runs programs with your permissions. Read it, then pass --allow-programs";
+            return Err(Failure::Usage(message.into()));
+        }
+        Ok(())
+    }
+
     /// Refuses `--stretch` in a replay that keeps the stored times.
     fn require_stored_times(&self) -> Result<(), Failure> {
         match self.stretch {
@@ -85,20 +106,24 @@ pub(crate) fn replay(args: &ReplayArgs) -> Result<ExitCode, Failure> {
             }
             (BundleContent::Simulation(scenario, failed_checkers), _) => {
                 return replay_finding(
-                    &stored_simulation(engine(), &scenario, &failed_checkers)?,
+                    stored_simulation(engine(), &scenario, &failed_checkers)?,
                     ReproSource::StoredRun,
                     args,
                 );
             }
         },
     };
+    if let Some(header) = ReproHeader::parse(&bytes) {
+        return replay_real_finding(&bytes, &file, &header, args);
+    }
     let (repro, source) = replay::parse(engine(), &bytes, &file, &path)?;
-    replay_finding(&repro, source, args)
+    replay_finding(repro, source, args)
 }
 
-fn replay_finding(repro: &Repro, source: ReproSource, args: &ReplayArgs) -> Result<ExitCode, Failure> {
-    // An untrusted repro must not run programs, and its target must support simulation.
+fn replay_finding(mut repro: Repro, source: ReproSource, args: &ReplayArgs) -> Result<ExitCode, Failure> {
     assemble::require_simulatable(engine(), &repro.case.scenario)?;
+    args.authorize(&mut repro.case.scenario)?;
+    let repro = &repro;
     match args.world.as_deref().unwrap_or(SIM) {
         SIM => simulated::replay(repro, source, args),
         world => replay_on_backend(real::backend(engine(), world)?, repro, source, args),
@@ -112,29 +137,43 @@ fn replay_bundled_run(
     version: &str,
     args: &ReplayArgs,
 ) -> Result<ExitCode, Failure> {
-    let world = match args.world.as_deref() {
-        Some(SIM) => {
-            return Err(Failure::Usage(
-                "the bundle holds a run on real processes, which cannot be simulated; remove --backend sim".into(),
-            ));
-        }
-        Some(world) => world,
-        None => backends::default(),
-    };
-    let scenario = duress_bundle::restore(engine(), &args.file, scenario, args.allow_programs, &args.out)?;
+    let backend = args.real_backend("bundle")?;
+    let mut scenario = duress_bundle::restore(engine(), &args.file, scenario, args.allow_programs, &args.out)?;
+    args.authorize(&mut scenario)?;
     if !args.json && version != env!("CARGO_PKG_VERSION") {
         println!("The bundle was written by Duress {version}; this is {}", program::version());
     }
-    args.require_stored_times()?;
     let property = Property::stored(failed_checkers.first().map_or("linearizable", String::as_str), &scenario);
-    let backend = real::backend(engine(), world)?;
+    repeat_unchanged(backend, &scenario, &property, args)
+}
+
+/// Repeats the shrunk scenario of a hunt on real processes.
+fn replay_real_finding(bytes: &[u8], file: &str, header: &ReproHeader, args: &ReplayArgs) -> Result<ExitCode, Failure> {
+    let backend = args.real_backend("repro")?;
+    let (text, plugins) = (String::from_utf8_lossy(bytes), engine().definitions());
+    let usage = |error: duress_scenario::Error| Failure::Usage(error.to_string());
+    // Full validation reads the files that the scenario names, so it waits for consent too.
+    args.authorize(&mut Scenario::parse_stored(&text, file, &plugins).map_err(usage)?)?;
+    let mut scenario = Scenario::parse(&text, file, &[], &plugins).map_err(usage)?;
+    args.authorize(&mut scenario)?;
+    scenario.seed.get_or_insert_with(fresh_seed);
+    repeat_unchanged(backend, &scenario, &Property::Checker(header.checker.as_str().into()), args)
+}
+
+fn repeat_unchanged(
+    backend: &dyn Backend,
+    scenario: &Scenario,
+    property: &Property,
+    args: &ReplayArgs,
+) -> Result<ExitCode, Failure> {
+    args.require_stored_times()?;
     if !args.json {
         println!(
             "{}\nReplaying the same schedule on a real cluster; the outcome depends on timing.\n",
-            describe(&scenario)
+            describe(scenario)
         );
     }
-    repeat_and_report(backend, &scenario, &property, args)
+    repeat_and_report(backend, scenario, property, args)
 }
 
 /// Runs a repro's schedule on a real cluster. The repro fixes the inputs, but the outcome depends on real timing.

@@ -3,6 +3,8 @@
 mod driver;
 mod finding;
 mod options;
+#[cfg(feature = "run")]
+pub mod real;
 mod report;
 mod seeds;
 

@@ -3,9 +3,11 @@
 #[cfg(feature = "run")]
 pub mod cluster;
 mod exact;
+mod header;
 mod report;
 mod source;
 
 pub use exact::{ReplayOptions, replay};
+pub use header::ReproHeader;
 pub use report::{NearbyReport, ReplayReport};
-pub use source::{ReproSource, finding_in, parse, stored_simulation};
+pub use source::{ReproSource, finding_in, parse, runs_programs, stored_simulation};

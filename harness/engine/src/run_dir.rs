@@ -98,6 +98,27 @@ impl RunDir {
         }
     }
 
+    /// Deletes the data and temporary directories of the nodes. The history, logs and configuration files remain.
+    pub fn discard_node_data(&self, engine: &Engine) {
+        let nodes = std::fs::read_dir(self.path.join("nodes")).into_iter().flatten().flatten();
+        let is_folder = |entry: &std::fs::DirEntry| entry.file_type().is_ok_and(|kind| kind.is_dir());
+        let entries = nodes.filter(is_folder).flat_map(|node| std::fs::read_dir(node.path())).flatten().flatten();
+        for folder in entries.filter(|entry| is_folder(entry) && entry.file_name() != "files") {
+            if let Err(error) = std::fs::remove_dir_all(folder.path()) {
+                engine.warn(&format!("warning: cannot delete {}: {error}", folder.path().display()));
+            }
+        }
+    }
+
+    /// The folder in which a hunt on real processes stores its runs.
+    pub const HUNT_RUNS: &str = "runs";
+
+    /// A run of the hunt in this directory. The name may come from a file, so it cannot lead anywhere else.
+    pub fn hunted_run(&self, name: &str) -> Option<RunDir> {
+        let runs = self.path.join(RunDir::HUNT_RUNS);
+        RunDir::open(&runs.join(name)).ok().filter(|run| run.path.parent() == Some(&runs))
+    }
+
     /// Opens an existing run directory.
     pub fn open(path: &Path) -> io::Result<RunDir> {
         let path = path.canonicalize()?;

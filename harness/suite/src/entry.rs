@@ -90,8 +90,7 @@ fn run(entry: &Entry, out: &Path, running: &RunningChildren) -> ChildOutput {
         .arg(out);
     let time = entry.hunt.as_ref().map_or(("--duration", entry.time.as_ref()), |limit| ("--time-limit", Some(limit)));
     let seed = entry.seed.map(|seed| seed.to_string());
-    let world = entry.world.as_ref().filter(|_| entry.hunt.is_none());
-    for (flag, value) in [time, ("--backend", world), ("--seed", seed.as_ref())] {
+    for (flag, value) in [time, ("--backend", entry.world.as_ref()), ("--seed", seed.as_ref())] {
         command.args(value.into_iter().flat_map(|value| [flag, value]));
     }
     command.args(entry.set.iter().flat_map(|one| ["--set", one]));
@@ -146,10 +145,13 @@ fn evaluate(entry: &Entry, child: &ChildOutput) -> EntryResult {
             result.broken = findings.iter().filter_map(|found| text(&found["property"])).collect();
             let first =
                 findings.first().map(|found| (text(&found["summary"]).unwrap_or_default(), list(&found["story"])));
-            let (summary, steps) = first.unwrap_or_else(|| (text(&json["statistics"]).unwrap_or_default(), Vec::new()));
+            let doubt = text(&json["real"]["headline"]).filter(|_| json["verdict"] == "unknown");
+            let (summary, steps) =
+                first.unwrap_or_else(|| (doubt.or(text(&json["statistics"])).unwrap_or_default(), Vec::new()));
             result.story = steps;
             if let Some(file) = findings.first().and_then(|found| text(&found["repro"])) {
-                result.again = format!("{} replay {}", program::name(), shell_word(&file));
+                let simulated = || format!("{} replay {}", program::name(), shell_word(&file));
+                result.again = text(&findings[0]["real"]["replay"]).unwrap_or_else(simulated);
             }
             let class = serde_json::from_value(json["class"].clone()).ok();
             (serde_json::from_value(json["verdict"].clone()).ok(), class, summary)

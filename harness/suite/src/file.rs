@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use duress_engine::{Engine, Failure, SIM, assemble, files};
+use duress_engine::{Engine, Failure, assemble, files};
 use duress_scenario::{Override, Scenario};
 use serde::Deserialize;
 use serde_yaml::Value;
@@ -43,17 +43,13 @@ impl Entry {
     /// a suite reports that before it starts.
     pub(crate) fn resolve(&self, engine: &Engine) -> Result<Scenario, Failure> {
         let invalid = |message: String| Failure::Usage(format!("{}: {message}", self.name));
-        if let (Some(_), Some(world)) = (&self.hunt, self.world.as_deref().filter(|world| *world != SIM)) {
-            return Err(invalid(format!(
-                "a hunt runs in the simulator, not on the {world} backend; remove `hunt` or `backend`"
-            )));
-        }
         let time = self.time.iter().map(|time| format!("time={time}"));
         let changes = self.set.iter().cloned().chain(time).map(|change| Override::set(&change));
         let changes: Vec<_> = changes.collect::<Result<_, _>>().map_err(|e| invalid(e.to_string()))?;
         let (bytes, name) = (files::read(&self.scenario)?, self.scenario.display().to_string());
-        let scenario = Scenario::parse_bytes(&bytes, &name, &changes, &engine.definitions())
+        let mut scenario = Scenario::parse_bytes(&bytes, &name, &changes, &engine.definitions())
             .map_err(|e| invalid(e.to_string()))?;
+        assemble::allow_programs(&mut scenario);
         let Expect::Invalid(Some(checker)) = &self.expect else { return Ok(scenario) };
         let checkers = assemble::checkers(engine, &scenario, None);
         let checkers: Vec<&str> = checkers.iter().map(|checker| checker.name()).chain(EXTRA_PROPERTIES).collect();
@@ -68,7 +64,7 @@ impl Entry {
 }
 
 /// Properties that can be violated in addition to those of the scenario's checkers.
-const EXTRA_PROPERTIES: [&str; 5] = ["log-patterns", "unavailable", "convergence", "panic", "limit"];
+const EXTRA_PROPERTIES: [&str; 6] = ["log-patterns", "final-checks", "unavailable", "convergence", "panic", "limit"];
 
 /// The expected result of an entry.
 #[derive(Clone, Debug, PartialEq, Eq)]

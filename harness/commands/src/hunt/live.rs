@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use duress_engine::{Failure, signals};
+use duress_engine::{Failure, Interrupt, Interruption, signals};
 use duress_hunt::{HuntProgress, statistics};
 use indicatif::{ProgressBar, ProgressStyle};
 
@@ -19,6 +19,15 @@ pub(crate) fn stop_on_signal(progress: Arc<HuntProgress>) -> Result<(), Failure>
         if count > 1 {
             exit_interrupted("the hunt was aborted, and its findings were not saved".into());
         }
+    })
+}
+
+/// The first Ctrl-C stops all clusters gracefully, and the second kills them. The third exits without a verdict.
+pub(crate) fn interrupt_on_signal(runs: Arc<dyn Interrupt>) -> Result<(), Failure> {
+    signals::watch(move |count| match runs.interrupt() {
+        Interruption::Stopping => eprintln!("\nStopping the clusters. Press Ctrl-C again to kill them."),
+        _ if count > 2 => exit_interrupted("aborted before the results were reported".into()),
+        _ => {}
     })
 }
 

@@ -40,6 +40,57 @@ pub(crate) struct HuntOutput {
     pub(crate) nondeterminism: Option<DivergenceRow>,
     /// The HTML report. `hunt.json` omits this field.
     pub(crate) report: Option<String>,
+    /// Present for a hunt on real processes, which leaves `events`, `simulated_s`, `facts` and `coverage` empty.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) real: Option<RealHuntRow>,
+}
+
+/// The details of a hunt on real processes.
+#[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct RealHuntRow {
+    pub(crate) backend: String,
+    pub(crate) directory: String,
+    /// The verdict and its reason.
+    pub(crate) headline: String,
+    /// The number of runs that could not be carried out. They are not part of `unknown`.
+    pub(crate) infrastructure: u64,
+    pub(crate) undecided: Vec<UndecidedRow>,
+    /// The number of injected faults of each kind.
+    pub(crate) faults: BTreeMap<String, u64>,
+}
+
+/// Real runs that have no verdict for the same reason.
+#[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct UndecidedRow {
+    pub(crate) class: Class,
+    pub(crate) reason: String,
+    pub(crate) seeds: Vec<u64>,
+    /// The directory of the first run.
+    pub(crate) run: Option<String>,
+}
+
+/// The details of a finding on real processes.
+#[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct RealFindingRow {
+    /// The kind of failure, if the checker distinguishes several.
+    pub(crate) signature: String,
+    pub(crate) seeds: Vec<u64>,
+    /// The faults after shrinking.
+    pub(crate) schedule: Vec<String>,
+    /// The number of runs that reject a smaller schedule.
+    pub(crate) tries: usize,
+    /// The number of `reruns` that showed the violation.
+    pub(crate) reproduced: usize,
+    pub(crate) reruns: usize,
+    /// The directory of the first seed's run.
+    pub(crate) first_run: Option<String>,
+    /// The directory of a failing run of the shrunk schedule.
+    pub(crate) run: Option<String>,
+    /// The command that replays the repro.
+    pub(crate) replay: String,
 }
 
 /// The number of operations by outcome.
@@ -110,6 +161,9 @@ pub(crate) struct FindingRow {
     pub(crate) repeatable: bool,
     /// The history file of a violation that is not repeatable.
     pub(crate) history: Option<String>,
+    /// Present for a finding on real processes, whose `trace_hash` is empty.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) real: Option<RealFindingRow>,
 }
 
 /// The size of a case before or after shrinking.
@@ -276,6 +330,7 @@ impl From<&Finding> for FindingRow {
             trace_hash: format!("{:016x}", run.trace_hash),
             repro: finding.path.as_ref().map(|path| path.to_string_lossy()).map(String::from),
             repeatable: finding.repeatable,
+            real: None,
             history: finding.history_path.as_ref().map(|path| path.to_string_lossy()).map(String::from),
         }
     }

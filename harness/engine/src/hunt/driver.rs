@@ -44,6 +44,9 @@ impl<'a> Hunt<'a> {
     pub fn new(engine: &'a Engine, scenario: &'a Scenario, options: &HuntOptions) -> Result<Hunt<'a>, Failure> {
         assemble::require_simulatable(engine, scenario)?;
         let resolved = options.resolve(scenario)?;
+        if let Some(refusal) = duress_hunt::unsupported_fault(scenario, &resolved.extras.kinds) {
+            return Err(Failure::Usage(refusal));
+        }
         assemble::require_supported(engine, scenario, &Vec::from_iter(resolved.extras.kinds.iter().copied()))?;
         if let Some(missing) = options.regressions.as_ref().filter(|folder| !folder.is_dir()) {
             return Err(Failure::Usage(format!("the regression directory {} does not exist", missing.display())));

@@ -12,7 +12,7 @@ use duress_scenario::Scenario;
 use duress_sim::RandomizedMessages;
 
 use crate::simulation::{simulator, write_history};
-use crate::{Engine, Failure, RunDir, files, program};
+use crate::{Engine, Failure, RunDir, files, program, replay};
 
 const NOT_SHRUNK: &str =
     "The violation did not occur again with the same seed, so this is the original run, not shrunk.";
@@ -125,7 +125,8 @@ impl Finding {
 
     /// The shell command that replays the repro file. Empty if there is no file.
     pub fn replay(&self, engine: &Engine) -> String {
-        self.path.as_ref().map(|path| engine.frontend().command_line("replay", path)).unwrap_or_default()
+        let consent = if replay::runs_programs(engine, &self.shrunk.case.scenario) { " --allow-programs" } else { "" };
+        self.path.as_ref().map(|path| engine.frontend().command_line("replay", path) + consent).unwrap_or_default()
     }
 
     /// Whether the violation is one of safety or of availability.

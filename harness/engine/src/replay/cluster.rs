@@ -149,7 +149,8 @@ pub fn stretched(engine: &Engine, repro: &Repro, source: ReproSource, stretch: u
         let fault = by_role(&timed.fault, timed.number, &run.events);
         let number = faults.len() as u64 + 1;
         renumbered.insert(timed.number, number);
-        let (at, lasts) = (timed.at * stretch, (timed.lasts * stretch).max(Duration::from_millis(1)));
+        let shortest = Duration::from_millis((fault.kind().needs_duration() || !timed.lasts.is_zero()).into());
+        let (at, lasts) = (timed.at * stretch, (timed.lasts * stretch).max(shortest));
         faults.push(TimedFault { when: timed.when.clone(), ..TimedFault::new(number, at, lasts, fault) });
     }
     for fault in &mut faults {

@@ -37,6 +37,13 @@ pub fn finding_in(directory: &Path) -> Result<PathBuf, Failure> {
     }
 }
 
+/// Whether running a scenario would start programs that it names, so that one from a repro or a bundle needs consent.
+pub fn runs_programs(engine: &Engine, scenario: &Scenario) -> bool {
+    !engine.target_of(scenario).is_ok_and(|target| target.machines().is_some())
+        || scenario.target.administration().commands
+        || scenario.checkers.iter().flatten().any(|checker| checker.is_program())
+}
+
 /// Parses a repro that was read from `path`. Errors call it `name`, which differs from the path inside a bundle.
 pub fn parse(engine: &Engine, bytes: &[u8], name: &str, path: &Path) -> Result<(Repro, ReproSource), Failure> {
     let definitions = engine.definitions();

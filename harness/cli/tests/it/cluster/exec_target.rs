@@ -132,7 +132,7 @@ fn rejects_invalid_options_and_simulation() {
     assert!(tokens.contains("shell.yaml:7") && tokens.contains("unknown placeholder `{nodse}`"), "{tokens}");
     let text = printed(&finish(duress(&["schedule", KV, "--set", "target.sidecars.a.command=['{typo}']"])));
     assert!(text.contains("target.sidecars.a.command.0: unknown placeholder"), "{text}");
-    for command in [&["hunt", KV][..], &["run", KV, "--world", "sim"]] {
+    for command in [&["hunt", KV, "--backend", "sim"][..], &["run", KV, "--world", "sim"]] {
         let output = finish(duress(command));
         let tokens = String::from_utf8_lossy(&output.stderr).into_owned();
         assert_eq!(output.status.code(), Some(255), "{tokens}");

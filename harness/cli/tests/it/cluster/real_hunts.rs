@@ -1,0 +1,68 @@
+//! Hunts on real processes. The engine's unit tests cover the search and the shrinker.
+
+use duress_testkit::requires;
+use serde_json::json;
+
+use crate::support::{Workspace, assert_matches_schema, share_machine};
+
+/// A Redis without persistence: the kill loses writes, and the pause is harmless.
+const VOLATILE: &str = r#"
+target:
+  kind: exec
+  nodes: 1
+  command: [redis-server, --bind, "{address}", --protected-mode, "no"]
+  port: 6379
+  client: {redis: {add: "SADD all {value}", read: SMEMBERS all}}
+workload: {kind: set, rate: 100, concurrency: 2}
+clients: 1
+duration: 2s
+faults: [{at: 300ms, duration: 200ms, pause: one}, {at: 1s, duration: 200ms, kill: one}]
+"#;
+
+#[requires("userns", "redis-server")]
+#[test]
+fn a_loss_is_found_then_shrunk_after_resuming_and_replayed() {
+    let (_machine, workspace) = (share_machine(), Workspace::new());
+    workspace.write("kv.yaml", VOLATILE);
+    std::fs::create_dir(workspace.path("duress-seeds")).unwrap();
+    let (code, found) = workspace.run("hunt kv.yaml --json --seed 7 --runs 1 --shrink 0s --confirm 0");
+    assert_eq!((code, &found["findings"][0]["faults"]), (1, &json!(2)), "{found}");
+    assert!(workspace.read("duress-seeds/kv.real.txt").contains("\n7 set-replicas"));
+    assert_eq!(workspace.run("hunt kv.yaml --resume --rate 5").0, 255);
+
+    let (code, shrunk) = workspace.run("hunt kv.yaml --json --resume --runs 1 --tries 1 --confirm 1 --jobs 1");
+    assert_matches_schema(&shrunk);
+    let (finding, real) = (&shrunk["findings"][0], &shrunk["findings"][0]["real"]);
+    assert_eq!(
+        json!([code, shrunk["runs"], finding["property"], real["signature"], finding["faults"], real["reproduced"]]),
+        json!([1, 1, "set-replicas", "lost", 1, 1])
+    );
+    assert_eq!(real["first_run"], found["findings"][0]["real"]["first_run"]);
+
+    assert_eq!(workspace.run("replay duress-runs/kv-hunt/latest").0, 255);
+    let (code, replayed) = workspace.run("replay duress-runs/kv-hunt/latest --allow-programs --json");
+    assert_eq!((code, &replayed["counts"]["shown"]), (1, &json!(1)));
+    assert_eq!(workspace.run("schedule duress-runs/kv-hunt/latest/set-replicas.repro.yaml").0, 0);
+    assert_eq!(workspace.run("bundle duress-runs/kv-hunt/latest").0, 0);
+}
+
+#[requires("userns", "redis-server")]
+#[test]
+fn valid_runs_leave_no_files() {
+    let (_machine, workspace) = (share_machine(), Workspace::new());
+    workspace.write("kv.yaml", VOLATILE);
+    let (code, hunt) = workspace.run("hunt kv.yaml --json --faults none --duration 1s --runs 2 --jobs 2");
+    assert_eq!((code, &hunt["clean"]), (0, &json!(2)), "{hunt}");
+    assert_eq!(std::fs::read_dir(workspace.path("duress-runs/kv-hunt/latest/runs")).unwrap().count(), 0);
+}
+
+#[test]
+fn options_that_do_not_apply_are_refused() {
+    let workspace = Workspace::new();
+    workspace.write("kv.yaml", VOLATILE);
+    for arguments in
+        ["--tries 2", "--confirm 2", "--resume", "kv.yaml --backend sim", "kv.yaml --also upgrade", "kv.yaml --resume"]
+    {
+        assert_eq!(workspace.run(&format!("hunt {arguments} --runs 1")).0, 255, "{arguments}");
+    }
+}

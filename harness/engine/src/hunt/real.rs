@@ -1,0 +1,24 @@
+//! Hunts on real processes, where a seed fixes the schedule but not the outcome.
+//!
+//! The search and the shrinker see runs only through an `Executor`, so they work on any backend and are tested without
+//! processes. Every result goes to a journal. A resumed hunt starts from the beginning and finds its earlier runs there.
+
+mod driver;
+mod executor;
+mod journal;
+mod outcome;
+mod pin;
+mod report;
+mod search;
+mod shrink;
+mod swarm;
+#[cfg(test)]
+mod tests;
+mod trials;
+
+pub use driver::{RealHunt, RealHuntOptions};
+pub use outcome::{Anomaly, RunOutcome};
+pub use report::{RealFinding, RealHuntReport};
+pub use search::{Totals, UndecidedRuns};
+pub use shrink::ShrunkSchedule;
+pub use trials::RealHuntEvent;

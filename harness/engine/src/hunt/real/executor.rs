@@ -1,0 +1,95 @@
+//! Executes the runs of a hunt on a backend, and decides which of their files to keep.
+
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use duress_checker_api::{Class, Verdict};
+use duress_scenario::Scenario;
+
+use super::journal::Purpose;
+use super::outcome::{RunOutcome, without_numbers};
+use super::trials::Executor;
+use crate::real::Batch;
+use crate::real::pool::lock;
+use crate::{Engine, Failure, RunDir, files};
+
+/// The number of searched runs with the same result that keep their histories and logs.
+const MAX_KEPT: usize = 10;
+
+pub(super) struct ClusterExecutor<'a> {
+    engine: &'a Engine,
+    pub(super) batch: Batch<'a>,
+    /// The number of runs with each result.
+    seen: Mutex<BTreeMap<String, usize>>,
+    /// Whether any run got as far as its checkers.
+    has_worked: AtomicBool,
+    /// An error in the scenario that only a running cluster reveals, such as a failed self-test of the client.
+    pub(super) misconfigured: Mutex<Option<Failure>>,
+}
+
+impl<'a> ClusterExecutor<'a> {
+    pub(super) fn new(engine: &'a Engine, batch: Batch<'a>) -> Self {
+        ClusterExecutor {
+            engine,
+            batch,
+            seen: Mutex::default(),
+            has_worked: false.into(),
+            misconfigured: Mutex::default(),
+        }
+    }
+
+    /// Deletes the files that add nothing to earlier runs. Returns the name of the directory if it remains.
+    fn prune(&self, directory: &RunDir, outcome: &RunOutcome, purpose: Purpose) -> Option<String> {
+        let result =
+            outcome.undecided.as_ref().map_or_else(|| outcome.to_string(), |(_, reason)| without_numbers(reason));
+        let count = *lock(&self.seen).entry(result).and_modify(|count| *count += 1).or_insert(1);
+        let blames_target = matches!(outcome.undecided, None | Some((Class::Unavailable, _)));
+        if count > 1 || !blames_target {
+            directory.discard_node_data(self.engine);
+        }
+        let keep = match purpose {
+            Purpose::Regression | Purpose::Search => count <= MAX_KEPT,
+            // Any failing candidate may become the finding's example.
+            Purpose::Shrink => count == 1 || !outcome.failed.is_empty(),
+            Purpose::Confirm => count == 1,
+        };
+        if !keep {
+            directory.discard();
+            return None;
+        }
+        directory.path().file_name().map(|name| name.to_string_lossy().into_owned())
+    }
+}
+
+impl Executor for ClusterExecutor<'_> {
+    fn execute(&self, scenario: &Scenario, purpose: Purpose, wanted: &dyn Fn() -> bool) -> Option<RunOutcome> {
+        let run =
+            self.batch.run_if(scenario, RunDir::HUNT_RUNS, &|| wanted() && lock(&self.misconfigured).is_none())?;
+        let mut outcome = match run.outcome {
+            Ok(checked) if !checked.interrupted || checked.results.verdict == Verdict::Invalid => {
+                self.has_worked.store(true, Ordering::SeqCst);
+                RunOutcome::new(&checked.results, &checked.stored.events)
+            }
+            Ok(_) | Err(Failure::Interrupted(_)) => {
+                run.directory.inspect(RunDir::discard);
+                return None;
+            }
+            Err(failure @ Failure::Usage(_)) if !self.has_worked.load(Ordering::SeqCst) => {
+                lock(&self.misconfigured).get_or_insert(failure);
+                return None;
+            }
+            Err(failure) => {
+                RunOutcome::infrastructure(run.directory.as_ref().and_then(logged_error).unwrap_or(failure.to_string()))
+            }
+        };
+        outcome.run = run.directory.and_then(|directory| self.prune(&directory, &outcome, purpose));
+        Some(outcome)
+    }
+}
+
+/// The error with which the controller ended.
+fn logged_error(directory: &RunDir) -> Option<String> {
+    let log = files::read(&directory.log()).ok()?;
+    Some(String::from_utf8_lossy(&log).rsplit_once("the run failed: ")?.1.lines().next()?.to_owned())
+}

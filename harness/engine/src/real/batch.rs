@@ -1,0 +1,195 @@
+//! Executes many runs side by side, each in its own sandbox.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use duress_checker_api::Verdict;
+use duress_deploy_api::Backend;
+use duress_scenario::Scenario;
+
+use super::admission::{Admission, default_jobs, shares_hosts};
+use super::launch::{LaunchOptions, execute};
+use super::pool::{self, lock};
+use super::preflight::check;
+use crate::{Engine, Failure, Frontend, Interrupt, Interruption, RunDir, RunResults, files};
+
+/// The files that a [`Batch`] keeps. Runs that are not valid always keep all of theirs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Keep {
+    /// Valid runs lose only the data directories of their nodes.
+    Histories,
+    /// Valid runs are deleted.
+    Failures,
+}
+
+/// A finished run of a [`Batch`].
+pub struct BatchRun {
+    /// The run's directory, unless it was deleted or never created.
+    pub directory: Option<RunDir>,
+    /// The history and the results.
+    pub outcome: Result<RunResults, Failure>,
+    /// The time for deploying, running and checking.
+    pub elapsed: Duration,
+}
+
+/// A progress notification of [`Batch::run_all`].
+pub enum BatchEvent<'a> {
+    /// A run has started.
+    Started {
+        /// The position of its scenario.
+        index: usize,
+    },
+    /// A run has been checked, or has failed.
+    Finished {
+        /// The position of its scenario.
+        index: usize,
+        /// The result.
+        run: &'a BatchRun,
+    },
+}
+
+/// Runs scenarios on one backend, several at a time.
+pub struct Batch<'a> {
+    engine: Engine,
+    backend: &'a dyn Backend,
+    out: PathBuf,
+    jobs: Option<usize>,
+    keep: Keep,
+    admission: Admission,
+    active: Arc<ActiveRuns>,
+}
+
+impl<'a> Batch<'a> {
+    /// A batch that stores its runs under `out`. Without `jobs`, the machine's load limits the number of clusters.
+    pub fn new(engine: &Engine, backend: &'a dyn Backend, out: &Path, jobs: Option<usize>, keep: Keep) -> Batch<'a> {
+        let active = Arc::new(ActiveRuns { parent: engine.clone(), stops: 0.into(), runs: Mutex::default() });
+        let engine = engine.clone().with_frontend(active.clone());
+        Batch { engine, backend, out: out.into(), jobs, keep, admission: Admission::new(jobs.is_none()), active }
+    }
+
+    /// A handle that stops all active runs and prevents new ones.
+    pub fn interrupter(&self) -> Arc<dyn Interrupt> {
+        self.active.clone()
+    }
+
+    /// Whether the batch was interrupted.
+    pub fn is_stopped(&self) -> bool {
+        self.active.stops.load(Ordering::SeqCst) > 0
+    }
+
+    /// Validates all scenarios, and then runs them. The results are in the same order; `None` stands for a run that an
+    /// interruption prevented.
+    pub fn run_all(
+        &self,
+        scenarios: &[Scenario],
+        notify: &(dyn Fn(BatchEvent<'_>) + Sync),
+    ) -> Result<Vec<Option<BatchRun>>, Failure> {
+        let mut jobs = scenarios.len();
+        for scenario in scenarios {
+            check(&self.engine, self.backend, scenario)?;
+            jobs = jobs.min(max_jobs(self.backend, scenario, self.jobs)?);
+        }
+        let finished = Mutex::new(BTreeMap::new());
+        pool::for_each(jobs, scenarios.len(), &|index| {
+            let Some(_permit) = self.admission.wait(&|| !self.is_stopped()) else { return false };
+            notify(BatchEvent::Started { index });
+            let run = self.launch(&scenarios[index], &scenarios[index].name);
+            notify(BatchEvent::Finished { index, run: &run });
+            lock(&finished).insert(index, run);
+            true
+        });
+        Ok((0..scenarios.len()).map(|index| lock(&finished).remove(&index)).collect())
+    }
+
+    /// Runs one scenario that has passed [`check`]. Several threads may call this at once.
+    pub fn run(&self, scenario: &Scenario) -> BatchRun {
+        self.run_if(scenario, &scenario.name, &|| true).unwrap_or_else(|| BatchRun {
+            directory: None,
+            outcome: Err(Failure::Interrupted("interrupted before the run started".into())),
+            elapsed: Duration::ZERO,
+        })
+    }
+
+    /// Runs a scenario in `out/folder`, provided that it is still `wanted` when the machine has room for it.
+    pub(crate) fn run_if(&self, scenario: &Scenario, folder: &str, wanted: &dyn Fn() -> bool) -> Option<BatchRun> {
+        let _permit = self.admission.wait(&|| !self.is_stopped() && wanted())?;
+        Some(self.launch(scenario, folder))
+    }
+
+    fn launch(&self, scenario: &Scenario, folder: &str) -> BatchRun {
+        let began = Instant::now();
+        let directory = match RunDir::create_unlinked(&self.engine, &self.out, folder) {
+            Ok(directory) => directory,
+            Err(failure) => return BatchRun { directory: None, outcome: Err(failure), elapsed: began.elapsed() },
+        };
+        // A sandbox dies with the thread that started it, so this thread waits for it.
+        let outcome = files::write(&directory.scenario(), scenario.to_yaml().as_bytes())
+            .and_then(|()| execute(&self.engine, self.backend, &directory, scenario, LaunchOptions::QUIET, |_| {}));
+        lock(&self.active.runs).remove(directory.path());
+        if outcome.as_ref().is_ok_and(|run| run.results.verdict == Verdict::Valid) {
+            directory.discard_node_data(&self.engine);
+            if self.keep == Keep::Failures {
+                directory.discard();
+                return BatchRun { directory: None, outcome, elapsed: began.elapsed() };
+            }
+        }
+        BatchRun { directory: Some(directory), outcome, elapsed: began.elapsed() }
+    }
+}
+
+/// The maximum number of clusters at once. Refuses a request for several where they would collide.
+pub(crate) fn max_jobs(backend: &dyn Backend, scenario: &Scenario, requested: Option<usize>) -> Result<usize, Failure> {
+    match requested {
+        Some(jobs) if jobs > 1 && shares_hosts(backend, scenario) => Err(Failure::Usage(format!(
+            "--jobs {jobs}: clusters on the same hosts would disturb each other; use --jobs 1"
+        ))),
+        Some(jobs) => Ok(jobs.max(1)),
+        None => Ok(default_jobs(backend, scenario)),
+    }
+}
+
+/// The typical time of a run outside its main phase: start-up, recovery and checking.
+const OVERHEAD: Duration = Duration::from_secs(5);
+
+/// The approximate time that running these scenarios takes, `jobs` at a time.
+pub fn estimate(scenarios: &[Scenario], jobs: usize) -> Duration {
+    let mut workers = vec![Duration::ZERO; jobs.min(scenarios.len()).max(1)];
+    for scenario in scenarios {
+        workers[0] += scenario.time + OVERHEAD;
+        workers.sort_unstable();
+    }
+    workers.pop().unwrap_or_default()
+}
+
+/// The frontend of a batch's runs. It collects their handles, so that one signal handler reaches all of them.
+struct ActiveRuns {
+    parent: Engine,
+    /// The number of interruptions. It changes only while `runs` is locked, so each run receives each exactly once.
+    stops: AtomicU32,
+    runs: Mutex<BTreeMap<PathBuf, Arc<dyn Interrupt>>>,
+}
+
+impl Frontend for ActiveRuns {
+    fn warn(&self, message: &str) {
+        self.parent.warn(message);
+    }
+
+    fn run_started(&self, directory: &Path, run: Arc<dyn Interrupt>) -> Result<(), Failure> {
+        let mut runs = lock(&self.runs);
+        (0..self.stops.load(Ordering::SeqCst)).for_each(|_| _ = run.interrupt());
+        runs.insert(directory.into(), run);
+        Ok(())
+    }
+}
+
+impl Interrupt for ActiveRuns {
+    fn interrupt(&self) -> Interruption {
+        let runs = lock(&self.runs);
+        let is_first = self.stops.fetch_add(1, Ordering::SeqCst) == 0;
+        runs.values().for_each(|run| _ = run.interrupt());
+        if is_first { Interruption::Stopping } else { Interruption::Killed }
+    }
+}
