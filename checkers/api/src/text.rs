@@ -14,6 +14,9 @@ pub fn describe_fact(Fact { node, what, value }: &Fact) -> String {
     let phrase = what.replace('-', " ");
     match (what.as_str(), value) {
         (_, Value::Nil) => format!("{node} {phrase}"),
+        ("cluster-member", Value::Bool(true)) => format!("{node} is added to the cluster"),
+        ("cluster-member", _) => format!("{node} is not a member"),
+        ("members", Value::Text(_)) => format!("{node} now has the members {shown}"),
         ("goes-on-without", _) => format!("{node} removes {shown} from its in-sync backups"),
         ("takes-over-snapshot", _) => format!("{node} installs a snapshot at index {shown}"),
         ("starts-from-snapshot", _) => format!("{node} recovers from a snapshot at index {shown}"),

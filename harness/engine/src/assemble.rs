@@ -1,5 +1,10 @@
 //! Chooses the generator, client policy and checkers of a scenario. Simulated and real runs share these.
 
+mod program_checker;
+mod program_generator;
+mod user_program;
+mod workload_checkers;
+
 use std::time::Duration;
 
 use duress_adapter::TargetAdapter;
@@ -9,17 +14,32 @@ use duress_core::seed::Seed;
 use duress_fault::Kind;
 use duress_health::crashes::UnexpectedExits;
 use duress_health::service_level::ServiceLevel;
-use duress_scenario::{Faults, Limits, Scenario};
+use duress_scenario::{CheckerConfig, Faults, Limits, Scenario, Workload};
+use duress_standard_workloads::custom;
 use duress_target_api::client::RetryPolicy;
-use duress_workload_api::{ConfiguredWorkload, Generator, WorkloadSize};
+use duress_workload_api::{CombinedGenerator, ConfiguredWorkload, Generator, WorkloadSize};
 
+pub use self::program_checker::ProgramChecker;
+use self::program_generator::ProgramGenerator;
+use self::user_program::UserCommand;
+pub(crate) use self::workload_checkers::generator_failure;
+use self::workload_checkers::{Unchecked, restrict};
 use crate::steps::{self, StepGenerator};
 use crate::{Engine, Failure};
+
+/// Permits the scenario's checker programs to run. Call this only for a scenario that the user has asked to run or has
+/// declared trusted: stored runs, repro files and bundles may come from anyone.
+pub fn allow_programs(scenario: &mut Scenario) {
+    scenario.checkers.iter_mut().flatten().for_each(|checker| checker.may_run = true);
+}
 
 /// Refuses a scenario that cannot be simulated, such as one with external programs.
 pub fn require_simulatable(engine: &Engine, scenario: &Scenario) -> Result<(), Failure> {
     if engine.target_of(scenario)?.machines().is_some() {
         require_plugins(engine, scenario)?;
+        if let Some(refusal) = duress_hunt::unsupported_fault(scenario, &[]) {
+            return Err(Failure::Usage(refusal));
+        }
         return require_supported(engine, scenario, &fault_kinds(scenario));
     }
     Err(Failure::Usage(format!(
@@ -31,11 +51,13 @@ pub fn require_simulatable(engine: &Engine, scenario: &Scenario) -> Result<(), F
 
 /// Refuses a scenario that was parsed by another engine and names a workload or checker that this one lacks.
 fn require_plugins(engine: &Engine, scenario: &Scenario) -> Result<(), Failure> {
-    let workload = scenario.workload.kind();
-    if engine.workload(workload).is_none() {
+    if let Some(workload) =
+        scenario.workload.parts().iter().map(Workload::kind).find(|name| engine.workload(name).is_none())
+    {
         return Err(Failure::Usage(format!("the {workload} workload is not registered")));
     }
-    match scenario.checkers.iter().flatten().find(|chosen| engine.checker(chosen.name(), &chosen.options).is_none()) {
+    let mut plugins = scenario.checkers.iter().flatten().filter(|chosen| !chosen.is_program());
+    match plugins.find(|chosen| engine.checker(chosen.name(), &chosen.options).is_none()) {
         Some(missing) => Err(Failure::Usage(format!("the {} checker is not registered", missing.name()))),
         None => Ok(()),
     }
@@ -74,11 +96,16 @@ pub(crate) fn policy(scenario: &Scenario) -> RetryPolicy {
     }
 }
 
-/// The scenario's workload with its options.
+/// The scenario's workload with its options. Of several, this is the register workload or else the first.
 pub(crate) fn workload(engine: &Engine, scenario: &Scenario) -> ConfiguredWorkload {
+    let parts = scenario.workload.parts();
+    configure(engine, parts.iter().find(|part| part.kind() == "register").unwrap_or(&scenario.workload))
+}
+
+fn configure(engine: &Engine, part: &Workload) -> ConfiguredWorkload {
     // The scenario was parsed with this engine's plugins.
-    let workload = engine.workload(scenario.workload.kind()).expect("the workload is registered");
-    ConfiguredWorkload { workload, options: scenario.workload.options.clone() }
+    let workload = engine.workload(part.kind()).expect("the workload is registered");
+    ConfiguredWorkload { workload, options: part.options.clone() }
 }
 
 /// The scenario's operations, every choice drawn from the run's seed.
@@ -99,12 +126,33 @@ pub(crate) fn unpaced_generator(engine: &Engine, scenario: &Scenario, seed: Seed
 }
 
 fn workload_generator(engine: &Engine, scenario: &Scenario, seed: Seed) -> Box<dyn Generator> {
+    if !scenario.workload.is_combined() {
+        return single_generator(engine, scenario, &scenario.workload, seed);
+    }
+    let mut combined = CombinedGenerator::default();
+    for (part, scope) in scenario.workload.parts().iter().zip(scenario.workload.scopes()) {
+        let generator = single_generator(engine, scenario, part, seed.derive(part.kind()));
+        combined.push(generator, part.concurrency().into(), scope);
+    }
+    Box::new(combined)
+}
+
+fn single_generator(engine: &Engine, scenario: &Scenario, part: &Workload, seed: Seed) -> Box<dyn Generator> {
     let size = WorkloadSize {
         nodes: scenario.target.facts().serving_nodes().into(),
-        concurrency: scenario.workload.concurrency().into(),
+        concurrency: part.concurrency().into(),
         time: scenario.time,
     };
-    workload(engine, scenario).generator(&size, seed)
+    let (workload, options) = (configure(engine, part), &part.options);
+    let has_program =
+        part.kind() == custom::NAME && options.has(custom::GENERATOR) && !options.words(custom::GENERATOR).is_empty();
+    // Stored scenarios are not validated, and replaying one with a bundled target must not start a program.
+    if !has_program || !engine.target_of(scenario).is_ok_and(runs_programs) {
+        return workload.generator(&size, seed);
+    }
+    let (command, seed) =
+        (UserCommand::new(options.words(custom::GENERATOR), options.text("here")), seed.derive("generator"));
+    workload.limit(Box::new(ProgramGenerator::new(command, part.plugin.functions(options), &size, seed)), &size, seed)
 }
 
 /// The workloads whose operations can be invoked manually.
@@ -145,6 +193,9 @@ pub(crate) fn is_deletion(op: &Op) -> bool {
 /// Refuses a manual operation that the target does not serve, or whose result could not be checked.
 pub fn validate_manual_op(engine: &Engine, scenario: &Scenario, op: &Op) -> Result<(), String> {
     let (function, facts) = (op.f.name(), scenario.target.facts());
+    if scenario.workload.is_combined() && !op.is_probe() {
+        return Err("manual operations cannot be checked together with several workloads; use `load start`".into());
+    }
     if is_deletion(op) && !facts.serves("delete") {
         return Err(format!(
             "this {} target cannot delete keys; that requires a bundled key-value target, or an HTTP, Redis or SQL \
@@ -186,28 +237,47 @@ fn manual_checkers(engine: &Engine, scenario: &Scenario, is_used: impl Fn(&[&str
     all
 }
 
+/// The checkers of a workload for which the scenario selects none.
+fn default_checkers(
+    engine: &Engine,
+    scenario: &Scenario,
+    part: &Workload,
+    manual_run: Option<&Run<'_>>,
+) -> Vec<Box<dyn Checker>> {
+    match manual_run.filter(|_| !scenario.workload.is_combined()) {
+        Some(run) => manual_checkers(engine, scenario, |functions| {
+            let matches = |one: &Operation| functions.contains(&one.op.name()) && !one.op.is_probe();
+            run.operations.iter().any(matches)
+        }),
+        None if scenario.has_scripted_operations() && part.kind() != "register" => {
+            let own = part.plugin.functions(&part.options);
+            manual_checkers(engine, scenario, |functions| {
+                functions.contains(&"write") || steps::has_load(scenario) && functions.starts_with(&own)
+            })
+        }
+        None => configure(engine, part).checkers_for(scenario.target.facts()),
+    }
+}
+
 /// The checkers of a scenario. Pass `manual_run` for the run of a long-running cluster.
 pub fn checkers(engine: &Engine, scenario: &Scenario, manual_run: Option<&Run<'_>>) -> Vec<Box<dyn Checker>> {
-    let own = match &scenario.checkers {
-        None => match manual_run {
-            Some(run) => manual_checkers(engine, scenario, |functions| {
-                let matches = |one: &Operation| functions.contains(&one.op.name()) && !one.op.is_probe();
-                run.operations.iter().any(matches)
-            }),
-            None if scenario.has_scripted_operations() && scenario.workload.kind() != "register" => {
-                let own = scenario.workload.plugin.functions(&scenario.workload.options);
-                manual_checkers(engine, scenario, |functions| {
-                    functions.contains(&"write") || steps::has_load(scenario) && functions.starts_with(&own)
-                })
-            }
-            None => workload(engine, scenario).checkers_for(scenario.target.facts()),
-        },
+    let (programs, plugins): (Vec<_>, Vec<_>) = scenario.checkers.iter().flatten().partition(|one| one.is_program());
+    let mut own = Vec::new();
+    for part in scenario.workload.parts() {
+        let applies = |one: &&CheckerConfig| one.workload.is_none_or(|name| name == part.kind());
         // The scenario was parsed with this engine's plugins.
-        Some(chosen) => chosen
-            .iter()
-            .map(|one| engine.checker(one.name(), &one.options).expect("the checker is registered"))
-            .collect(),
-    };
+        let plugin = |one: &CheckerConfig| engine.checker(one.name(), &one.options).expect("the checker is registered");
+        let mut chosen: Vec<_> = plugins.iter().copied().filter(applies).map(plugin).collect();
+        if chosen.is_empty() {
+            chosen = default_checkers(engine, scenario, &part, manual_run);
+            if part.kind() == custom::NAME && !programs.iter().any(applies) {
+                chosen.push(Box::new(Unchecked));
+            }
+        }
+        own.extend(chosen.into_iter().map(|checker| restrict(checker, Some(part.kind()), scenario)));
+    }
+    // Programs come after the searches, so that one that hangs cannot use up their time.
+    own.extend(programs.iter().map(|one| restrict(Box::new(ProgramChecker::from_config(one)), one.workload, scenario)));
     let mut checkers = duress_catalog::for_run(own, scenario.target.has_leader(), scenario.limits.min_ok);
     let Limits { min_available, max_latency, max_messages, .. } = scenario.limits;
     if min_available.is_some() || max_latency.is_some() || max_messages.is_some() {

@@ -5,12 +5,12 @@ mod recheck;
 
 use std::io::BufReader;
 
-use duress_checker_api::{Budget, Checker, Results, Run, Settings, check_all};
+use duress_checker_api::{Budget, Checker, Report, Results, Run, Settings, check_all};
 use duress_core::history::jsonl::{self, StoredHistory};
 use duress_scenario::Scenario;
 
 #[cfg(feature = "check")]
-pub use self::recheck::{CheckedRun, check_run, find_run};
+pub use self::recheck::{CheckedRun, check_run, check_trusted_run, find_run};
 use crate::{Engine, Failure, RunDir, assemble, node_logs, steps};
 
 /// A run's history and results.
@@ -68,12 +68,21 @@ pub fn check(
     let mut reports = check_all(&run, &checkers, settings).reports;
     // The logs get a time budget of their own, so that a slow linearizability search cannot hide a crash.
     reports.extend(node_logs::check(directory, scenario, &run, settings.budget.time));
+    reports.extend(assemble::generator_failure(&run));
+    reports.extend(final_checks(scenario, &run));
     // A long-running cluster does not execute its scenario's steps.
     if !directory.manual_log().exists() {
         reports.extend(steps::check(scenario, &run));
     }
     drop(run);
     Ok(RunResults { results: Results::from_reports(reports), facts: facts(directory), stored, interrupted: false })
+}
+
+/// The report on the commands that the target declares as `final_checks`, if any.
+fn final_checks(scenario: &Scenario, run: &Run<'_>) -> Option<Report> {
+    let options = Some(scenario.target.options()).filter(|options| options.has("final_checks"))?;
+    let names: Vec<&str> = options.groups("final_checks").iter().map(|(name, _)| name.as_str()).collect();
+    (!names.is_empty()).then(|| duress_health::final_checks::check(run, &names))
 }
 
 /// Reads a run's history.

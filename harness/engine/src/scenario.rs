@@ -20,7 +20,7 @@ pub fn load(engine: &Engine, file: Option<&Path>, options: &Options) -> Result<S
 /// The scenario in `file`, or else the default scenario, with `options` applied.
 pub fn resolve(engine: &Engine, file: Option<&Path>, options: &Options) -> Result<Scenario, Failure> {
     let definitions = engine.definitions();
-    let Some(file) = file else { return Scenario::from_options(options, &definitions).map_err(usage) };
+    let Some(file) = file else { return Scenario::from_options(options, &definitions).map(trusted).map_err(usage) };
     let overrides = options.overrides().map_err(usage)?;
     let (bytes, name) = (read(file)?, file.display().to_string());
     let parse = |bytes: &[u8]| Scenario::parse_bytes(bytes, &name, &overrides, &definitions);
@@ -28,7 +28,7 @@ pub fn resolve(engine: &Engine, file: Option<&Path>, options: &Options) -> Resul
         let upgraded = if belongs_to_a_run(file) { upgraded(engine, &bytes) } else { None };
         upgraded.and_then(|text| parse(text.as_bytes()).ok()).ok_or(error)
     });
-    parsed.map_err(|error| {
+    parsed.map(trusted).map_err(|error| {
         if Repro::parse(&bytes, &name, &definitions).is_err() {
             return usage(error);
         }
@@ -40,7 +40,15 @@ pub fn resolve(engine: &Engine, file: Option<&Path>, options: &Options) -> Resul
 /// The scenario in a YAML text, with `options` applied.
 pub fn parse(engine: &Engine, yaml: &str, options: &Options) -> Result<Scenario, Failure> {
     let overrides = options.overrides().map_err(usage)?;
-    Scenario::parse_bytes(yaml.as_bytes(), "scenario.yaml", &overrides, &engine.definitions()).map_err(usage)
+    Scenario::parse_bytes(yaml.as_bytes(), "scenario.yaml", &overrides, &engine.definitions())
+        .map(trusted)
+        .map_err(usage)
+}
+
+/// A scenario that the user supplies may run its checker programs.
+fn trusted(mut scenario: Scenario) -> Scenario {
+    crate::assemble::allow_programs(&mut scenario);
+    scenario
 }
 
 /// A duration of the command line.
@@ -103,7 +111,7 @@ pub fn describe_with(scenario: &Scenario, faults: &str) -> String {
         scenario.target.nodes(),
         scenario.target.kind(),
         if scenario.target.nodes() == 1 { "node" } else { "nodes" },
-        scenario.workload.kind(),
+        scenario.workload.label(),
         scenario.workload.concurrency(),
         if scenario.clients == 1 { "1 host".to_owned() } else { format!("{} hosts", scenario.clients) },
         faults,

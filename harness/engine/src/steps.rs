@@ -169,4 +169,14 @@ impl Generator for StepGenerator {
     fn follow_up(&mut self, node: usize, completion: &Completion) -> Option<Op> {
         self.workload.follow_up(node, completion)
     }
+
+    fn reply_fields(&mut self, slot: Slot, fields: &Value) {
+        if !self.is_scripted(slot) {
+            self.workload.reply_fields(slot, fields);
+        }
+    }
+
+    fn failure(&self) -> Option<String> {
+        self.workload.failure()
+    }
 }

@@ -5,10 +5,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use duress_core::history::{Completion, EventKind, Function, Op, Value};
+use duress_core::history::{Completion, EventKind, Fact, Function, Op, Value, reply_fields};
 use duress_lifecycle::{Done, MIN_SLOT_WAIT, Session, Sessions, lock_holder};
 use duress_workload_api::client::{Resource, ResourceWrite};
-use duress_workload_api::{Generator, Next, Slot};
+use duress_workload_api::{GENERATOR_FAILED, Generator, Next, Slot};
 use smol_str::SmolStr;
 use tokio::sync::{mpsc, oneshot, watch};
 
@@ -83,21 +83,41 @@ impl Clients {
     /// Performs one operation and records its invocation and completion. After an indeterminate outcome the session
     /// continues as a new process.
     pub(crate) async fn perform(&self, session: &mut Session, op: Op) -> Completion {
+        self.perform_with_fields(session, op).await.0
+    }
+
+    /// Like [`perform`](Clients::perform), and also returns the extra fields of the reply.
+    async fn perform_with_fields(&self, session: &mut Session, op: Op) -> (Completion, Option<Value>) {
+        self.cluster.avoid_non_members(session);
         let began = Instant::now();
         let invocation = session.invocation(op.clone(), &self.cluster.client_names, &self.cluster.node_names);
         self.recorder.record(EventKind::Invoke(invocation));
-        let completion = self.call(session, op).await;
+        let (completion, fields) = self.call_with_fields(session, op).await;
         if let Some(error) = &completion.error {
             *lock(&self.last_error) = Some(error.clone());
         }
-        self.recorder.record(EventKind::Complete(completion.clone()));
+        let node = completion.node.as_ref().unwrap_or(&self.cluster.node_names[session.node]);
+        let fact = fields.clone().map(|fields| reply_fields::event(node.clone(), fields));
+        self.recorder.record_pair(EventKind::Complete(completion.clone()), fact);
         self.progress.operation(completion.outcome, began.elapsed());
         self.sessions().renew_if_indeterminate(session, completion.outcome);
-        completion
+        (completion, fields)
+    }
+
+    /// Records the generator's failure, if it has failed.
+    pub(crate) fn record_generator_failure(&self, generator: &SharedGenerator) {
+        if let Some(reason) = lock(generator).failure() {
+            let (node, value) = (self.cluster.client_names[0].clone(), reason.as_str().into());
+            self.recorder.record(EventKind::Fact(Fact { node, what: GENERATOR_FAILED.into(), value }));
+        }
     }
 
     /// Sends one operation to the session's client host and waits for the outcome. Records nothing.
     pub(crate) async fn call(&self, session: &mut Session, op: Op) -> Completion {
+        self.call_with_fields(session, op).await.0
+    }
+
+    async fn call_with_fields(&self, session: &mut Session, op: Op) -> (Completion, Option<Value>) {
         let call = self.next_call.fetch_add(1, Ordering::Relaxed);
         let (done, end) = oneshot::channel();
         session.begin();
@@ -105,12 +125,13 @@ impl Clients {
         lock(&self.calls)
             .insert(call, PendingCall { op: op.clone(), since: Instant::now(), client: session.client, done });
         self.cluster.send_to_client(session.client, frame);
-        let done = match tokio::time::timeout(self.call_timeout, end).await {
+        let mut done = match tokio::time::timeout(self.call_timeout, end).await {
             Ok(Ok(done)) => done,
             _ => Done::client_timeout(),
         };
         lock(&self.calls).remove(&call);
-        session.complete(op, done, self.cluster.target.sticky(), &self.cluster.node_names)
+        let fields = reply_fields::detach(&mut done.result);
+        (session.complete(op, done, self.cluster.target.sticky(), &self.cluster.node_names), fields)
     }
 
     /// The error of the most recent unsuccessful operation.
@@ -183,9 +204,13 @@ pub(crate) async fn run_slot(
                     session.client = client;
                     session.assign(node);
                 }
-                let completion = clients.perform(&mut session, op).await;
+                let (completion, fields) = clients.perform_with_fields(&mut session, op).await;
                 clients.cluster.scheduler.operation();
-                lock(&generator).completed(caller, &completion, began.elapsed());
+                let mut generator = lock(&generator);
+                if let Some(fields) = &fields {
+                    generator.reply_fields(caller, fields);
+                }
+                generator.completed(caller, &completion, began.elapsed());
             }
         }
     }

@@ -102,16 +102,24 @@ impl Recorder {
 
     /// Records an event as happening now. After [`finish`](Recorder::finish) it is dropped.
     pub fn record(&self, kind: EventKind) -> Time {
+        self.record_pair(kind, None)
+    }
+
+    /// Records an event and optionally a second one, which directly follows it and has the same time.
+    pub(crate) fn record_pair(&self, kind: EventKind, second: Option<EventKind>) -> Time {
+        let count = 1 + usize::from(second.is_some());
         let mut queue = self.shared.queue.lock().unwrap_or_else(PoisonError::into_inner);
         let time = self.now();
-        if queue.is_some() && self.shared.queued.fetch_add(1, Ordering::Relaxed) >= self.shared.max_queued {
+        if queue.is_some() && self.shared.queued.fetch_add(count, Ordering::Relaxed) >= self.shared.max_queued {
             // Closing the queue leaves a history without gaps, which only ends early.
             *queue = None;
             self.shared.broken.send_replace(true);
         }
         if let Some(sender) = &*queue {
             // A writer that is gone has met an error, which `finish` reports.
-            let _ = sender.send(Event { time, kind });
+            for kind in std::iter::once(kind).chain(second) {
+                let _ = sender.send(Event { time, kind });
+            }
         }
         time
     }

@@ -45,7 +45,8 @@ impl SelfTest {
         let mut furthest: Option<(usize, String)> = None;
         for attempt in 0..ATTEMPTS_PER_NODE * nodes {
             let key = format!("selftest{attempt}");
-            let session = clients.sessions().unrecorded(attempt);
+            let mut session = clients.sessions().unrecorded(attempt);
+            clients.cluster.avoid_non_members(&mut session);
             let mut pass = Pass { clients, session, key, transcript: Vec::new() };
             match self.sequence(&mut pass).await {
                 Ok(()) => return Ok(()),

@@ -1,22 +1,35 @@
-//! The `workload` key: a plugin and its options.
+//! The `workload` key: a plugin and its options, or a list of them.
 
 use std::fmt;
+use std::path::Path;
 
-use duress_core::plugin::{CONCURRENCY, OPS, OptionKind, Opts, PluginCatalog, RATE, Shrink, Value};
+use duress_core::plugin::{
+    CONCURRENCY, OPS, OptionKind, Opts, PluginCatalog, RATE, Shrink, VALUE_SIZE, Value, WorkloadScope,
+};
 
-use crate::Target;
 use crate::error::Problem;
 use crate::fields::{Field, Fields};
 use crate::origin::Origin;
 use crate::plugin_options::{self, OptionReader};
+use crate::{Target, document};
 
-/// A workload selected by a scenario, with its options.
+const MAX_WORKLOADS: usize = 8;
+
+/// The options that only the clients of external programs obey.
+const CLIENT_OPTIONS: [&str; 2] = [VALUE_SIZE, "generator"];
+
+/// The workloads selected by a scenario, with their options.
+///
+/// If there are several, the fields and [`kind`](Workload::kind) describe the first. Concurrency, rate and the number
+/// of operations are totals.
 #[derive(Clone)]
 pub struct Workload {
     /// The workload plugin.
     pub plugin: &'static dyn duress_core::plugin::Workload,
     /// The configured options.
     pub options: Opts,
+    /// The workloads that run alongside. Invariant: their own `others` are empty.
+    others: Vec<Workload>,
 }
 
 impl Workload {
@@ -25,52 +38,112 @@ impl Workload {
         self.plugin.name()
     }
 
-    /// The number of concurrent clients.
-    pub fn concurrency(&self) -> u16 {
-        self.options.integer(CONCURRENCY) as u16
+    /// The names of all workloads, joined by `+`.
+    pub fn label(&self) -> String {
+        self.each().map(Workload::kind).collect::<Vec<_>>().join("+")
     }
 
-    /// Sets the concurrency, clamped to its bounds. Rates are unchanged.
+    /// Whether several workloads run at once.
+    pub fn is_combined(&self) -> bool {
+        !self.others.is_empty()
+    }
+
+    /// Each workload on its own.
+    pub fn parts(&self) -> Vec<Workload> {
+        let single =
+            |part: &Workload| Workload { plugin: part.plugin, options: part.options.clone(), others: Vec::new() };
+        self.each().map(single).collect()
+    }
+
+    /// The operations of each workload, in the order of [`parts`](Workload::parts).
+    pub fn scopes(&self) -> Vec<WorkloadScope> {
+        self.each().map(Workload::scope).collect()
+    }
+
+    fn scope(&self) -> WorkloadScope {
+        // Lock holders also access the protected resource, which is outside the target.
+        let functions = self.plugin.functions(&self.options).into_iter().chain(self.plugin.holds().then_some("access"));
+        WorkloadScope {
+            workload: self.kind().into(),
+            functions: functions.map(Into::into).collect(),
+            keys: self.plugin.key_space(&self.options),
+            value_size: self.optional_integer(VALUE_SIZE).map(|size| size as usize),
+        }
+    }
+
+    fn each(&self) -> impl Iterator<Item = &Workload> {
+        std::iter::once(self).chain(&self.others)
+    }
+
+    fn update_each(&mut self, update: impl Fn(&mut Workload)) {
+        update(self);
+        self.others.iter_mut().for_each(update);
+    }
+
+    fn optional_integer(&self, name: &str) -> Option<u64> {
+        self.options.has(name).then(|| self.options.maybe_integer(name)).flatten()
+    }
+
+    /// The number of concurrent clients.
+    pub fn concurrency(&self) -> u16 {
+        self.each().map(|part| part.options.integer(CONCURRENCY) as u16).sum()
+    }
+
+    /// Sets the concurrency, clamped to its bounds. Several workloads keep their proportions, rounded down. Rates are
+    /// unchanged.
     pub fn set_concurrency(&mut self, count: u16) {
-        self.set_clamped(CONCURRENCY, count.into());
+        let (count, total) = (u64::from(count), u64::from(self.concurrency().max(1)));
+        self.update_each(|part| part.set_clamped(CONCURRENCY, count * part.options.integer(CONCURRENCY) / total));
+    }
+
+    /// The rates of the workloads that have the option.
+    fn rates(&self) -> impl Iterator<Item = Option<f64>> {
+        self.each().filter(|part| part.options.has(RATE)).map(|part| part.options.maybe_number(RATE))
     }
 
     /// Whether the workload paces itself and so has no rate option.
     pub fn has_own_pace(&self) -> bool {
-        !self.options.has(RATE)
+        self.rates().next().is_none()
     }
 
     /// Operations per second in all; `None` is as fast as possible, or at the workload's own pace.
     pub fn rate(&self) -> Option<f64> {
-        self.options.has(RATE).then(|| self.options.maybe_number(RATE)).flatten()
+        if self.has_own_pace() { None } else { self.rates().sum() }
     }
 
-    /// Sets the rate, clamped to its bounds, if the workload has one.
+    /// Sets the rate, clamped to its bounds, if the workload has one. Several workloads keep their proportions, or get
+    /// equal shares if one was unlimited.
     pub fn set_rate(&mut self, rate: Option<f64>) {
-        let kind = self.options.iter().find(|(option, _)| option.name == RATE).map(|(option, _)| option.kind);
-        if let Some(OptionKind::Number { least: min, most: max }) = kind {
-            // This fails only if the workload requires a rate and gets `None`. It then keeps its rate.
-            let _ = self.options.set(RATE, rate.map_or(Value::Nothing, |rate| Value::Number(rate.clamp(min, max))));
-        }
+        let (total, equal_share) = (self.rate(), 1.0 / self.rates().count() as f64);
+        self.update_each(|part| {
+            let kind = part.options.iter().find(|(option, _)| option.name == RATE).map(|(option, _)| option.kind);
+            if let Some(OptionKind::Number { least: min, most: max }) = kind {
+                let share = part.options.maybe_number(RATE).zip(total).map_or(equal_share, |(own, total)| own / total);
+                let rate = rate.map_or(Value::Nothing, |rate| Value::Number((rate * share).clamp(min, max)));
+                // This fails only if the workload requires a rate and gets `None`. It then keeps its rate.
+                let _ = part.options.set(RATE, rate);
+            }
+        });
     }
 
     /// Operations in all; `None` is as many as time allows.
     pub fn ops(&self) -> Option<u64> {
-        self.options.has(OPS).then(|| self.options.maybe_integer(OPS)).flatten()
+        self.each().map(|part| part.optional_integer(OPS)).sum()
     }
 
     /// Caps the total number of operations.
     pub fn limit_ops(&mut self, max: u64) {
-        if self.options.has(OPS) {
-            self.set_clamped(OPS, self.ops().map_or(max, |ops| ops.min(max)));
-        }
+        let max = max / self.each().count() as u64;
+        self.update_each(|part| part.set_clamped(OPS, part.optional_integer(OPS).map_or(max, |ops| ops.min(max))));
     }
 
     /// Removes the operation limit or, if the workload requires one, raises it to at least `min`.
     pub fn unlimit_ops(&mut self, min: u64) {
-        if self.options.has(OPS) && self.options.set(OPS, Value::Nothing).is_err() {
-            self.set_clamped(OPS, self.ops().unwrap_or_default().max(min));
-        }
+        self.update_each(|part| {
+            if part.options.has(OPS) && part.options.set(OPS, Value::Nothing).is_err() {
+                part.set_clamped(OPS, part.optional_integer(OPS).unwrap_or_default().max(min));
+            }
+        });
     }
 
     /// The total number of registers, locks or similar objects; 1 if that is not configurable.
@@ -90,7 +163,12 @@ impl Workload {
 
     /// Whether locks are protected by fencing tokens.
     pub fn fencing(&self) -> bool {
-        self.plugin.fences(&self.options)
+        self.each().any(|part| part.plugin.fences(&part.options))
+    }
+
+    /// Whether clients hold a resource, so that a fault can target the holder.
+    pub fn holds(&self) -> bool {
+        self.each().any(|part| part.plugin.holds())
     }
 
     /// Sets an integer option, clamped to its bounds.
@@ -106,13 +184,21 @@ impl Workload {
         field: Option<&Field<'_>>,
         target: &Target,
         plugins: &PluginCatalog<'_>,
+        base: &Path,
         origin: Origin,
     ) -> Result<Workload, Problem> {
-        let from_fields = |plugin, fields: Fields<'_>| Workload::from_fields(plugin, fields, target, plugins, origin);
+        let from_fields =
+            |plugin, fields: Fields<'_>| Workload::from_fields(plugin, fields, target, plugins, base, origin);
         match (field, plugins.workloads.first()) {
             (Some(field), _) => {
                 let known: Vec<_> = plugins.workloads.iter().map(|plugin| (plugin.name(), *plugin)).collect();
-                plugin_options::named(field, &known, "the name of a workload or a map", from_fields)
+                let read = |field: &Field<'_>| {
+                    plugin_options::named(field, &known, "the name of a workload or a map", from_fields)
+                };
+                let document::Value::List(_) = field.node.value else { return read(field) };
+                let items = field.list("a list of workloads", MAX_WORKLOADS)?;
+                let (first, others) = items.split_first().ok_or_else(|| field.problem("workload is empty"))?;
+                others.iter().try_fold(read(first)?, |all, item| all.combine(read(item)?, item))
             }
             (None, Some(first)) => {
                 // Default to the first workload that the target supports.
@@ -124,17 +210,34 @@ impl Workload {
         }
     }
 
+    fn combine(mut self, other: Workload, field: &Field<'_>) -> Result<Workload, Problem> {
+        let added = other.scope();
+        for earlier in self.scopes() {
+            let (first, second) = (&earlier.workload, &added.workload);
+            if first == second {
+                return Err(field.problem(format!("{}: {second} is listed twice", field.path)));
+            }
+            if let Some(shared) = earlier.conflict(&added) {
+                let problem = field.problem(format!("the {first} and {second} workloads both use {shared}"));
+                return Err(problem.suggest("combine workloads with different keys or different operations"));
+            }
+        }
+        self.others.push(other);
+        Ok(self)
+    }
+
     fn from_fields(
         plugin: &'static dyn duress_core::plugin::Workload,
         mut fields: Fields<'_>,
         target: &Target,
         plugins: &PluginCatalog<'_>,
+        base: &Path,
         origin: Origin,
     ) -> Result<Workload, Problem> {
         let name = plugin.name();
         let facts = Some(target.facts());
         let reader = OptionReader { plugin: name, options: plugin.options(), facts, bugs: Vec::new(), plugins, origin };
-        let options = reader.read(&mut fields)?;
+        let mut options = reader.read(&mut fields)?;
         for (absent, instead) in plugin.lacks() {
             if fields.has(absent) {
                 return Err(fields.problem(absent, format!("the {name} workload has no {absent}")).suggest(*instead));
@@ -142,10 +245,16 @@ impl Workload {
         }
         fields.finish(&format!("workload ({name})"))?;
         if origin == Origin::Stored {
-            return Ok(Workload { plugin, options });
+            return Ok(Workload { plugin, options, others: Vec::new() });
         }
-        plugin
-            .check(&options, target.kind(), target.facts())
+        let is_set = |name: &&str| options.has(name) && *options.get(name) != Value::Nothing;
+        if let Some(name) = CLIENT_OPTIONS.into_iter().find(is_set).filter(|_| !target.options().has("client")) {
+            let problem = fields.problem(name, format!("the {} target does not support `{name}`", target.kind()));
+            return Err(problem.suggest("use an exec or compose target"));
+        }
+        options
+            .resolve_paths(base)
+            .and_then(|()| plugin.check(&options, target.kind(), target.facts()))
             .map_err(|problem| plugin_options::located(problem, &fields, plugin.options()))?;
         let is_unsupported = |function: &&str| !target.facts().open && !target.facts().serves(function);
         if let Some(function) = plugin.functions(&options).into_iter().find(is_unsupported) {
@@ -156,22 +265,31 @@ impl Workload {
             );
             return Err(problem.suggest(format!("supported operations: {}", target.facts().functions.join(", "))));
         }
-        Ok(Workload { plugin, options })
+        Ok(Workload { plugin, options, others: Vec::new() })
     }
 
     pub(crate) fn write(&self) -> serde_yaml::Value {
-        plugin_options::write(self.kind(), &self.options)
+        let write = |part: &Workload| {
+            let mut yaml = plugin_options::write(part.kind(), &part.options);
+            // Without the unset option, earlier versions can read the file and its fingerprint stays the same.
+            if let Some(map) = yaml.as_mapping_mut() {
+                map.retain(|key, value| key != VALUE_SIZE || !value.is_null());
+            }
+            yaml
+        };
+        if self.is_combined() { self.each().map(write).collect() } else { write(self) }
     }
 }
 
 impl PartialEq for Workload {
     fn eq(&self, other: &Workload) -> bool {
-        self.kind() == other.kind() && self.options == other.options
+        self.kind() == other.kind() && self.options == other.options && self.others == other.others
     }
 }
 
 impl fmt::Debug for Workload {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {:?}", self.kind(), self.options)
+        write!(f, "{} {:?}", self.kind(), self.options)?;
+        self.others.iter().try_for_each(|other| write!(f, " + {other:?}"))
     }
 }

@@ -13,7 +13,7 @@ use std::fmt;
 use std::time::Duration;
 
 use duress_checker_api::LockOp;
-use duress_core::history::{Op, Outcome, Value};
+use duress_core::history::{Op, Outcome, Value, reply_fields};
 use smol_str::SmolStr;
 
 /// The maximum number of leases per client host. The lease that expires first is evicted.
@@ -151,6 +151,8 @@ impl ClientMachine for Leases {
     fn learn(&mut self, op: &Op, outcome: Outcome, result: &Value, sent: Duration) {
         match (lease_op(op), outcome) {
             (LeaseOp::Acquire { lock, lease }, Outcome::Ok) => {
+                let mut result = result.clone();
+                reply_fields::detach(&mut result);
                 if let Some(token) = result.as_u64() {
                     self.set_expiry(lock, token, sent.saturating_add(lease));
                 }

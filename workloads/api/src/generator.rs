@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
-use duress_core::history::{Completion, Op, Process};
+use duress_core::history::{Completion, Op, Process, Value};
+
+/// The name of the fact that records a [`Generator::failure`].
+pub const GENERATOR_FAILED: &str = "generator-failed";
 
 /// One of the concurrent clients. It gets a new process after an indeterminate operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -49,6 +52,9 @@ pub trait Generator: Send {
         None
     }
 
+    /// Receives the map of extra fields in a client's reply, directly before [`completed`](Generator::completed).
+    fn reply_fields(&mut self, _slot: Slot, _fields: &Value) {}
+
     /// Records a completion. `slot` has the process that invoked the operation.
     fn completed(&mut self, slot: Slot, completion: &Completion, now: Duration);
 
@@ -60,6 +66,12 @@ pub trait Generator: Send {
     /// The operation that continues a final operation on the same `node`, for reads that take several requests.
     /// Called with each completion of the final phase. Every such chain must end with `None`.
     fn follow_up(&mut self, _node: usize, _completion: &Completion) -> Option<Op> {
+        None
+    }
+
+    /// The reason why the generator stopped early, with details on further lines. Real runs ask after
+    /// [`finale`](Generator::finale), and a failure makes them unknown.
+    fn failure(&self) -> Option<String> {
         None
     }
 }
@@ -83,5 +95,13 @@ impl<G: Generator + ?Sized> Generator for Box<G> {
 
     fn follow_up(&mut self, node: usize, completion: &Completion) -> Option<Op> {
         (**self).follow_up(node, completion)
+    }
+
+    fn reply_fields(&mut self, slot: Slot, fields: &Value) {
+        (**self).reply_fields(slot, fields);
+    }
+
+    fn failure(&self) -> Option<String> {
+        (**self).failure()
     }
 }

@@ -6,12 +6,14 @@
 //! bounds the rate, count and duration of operations. [`client`] holds the client-side logic, such as leases.
 
 pub mod client;
+mod combined;
 mod generator;
 pub mod limit;
 mod model_check;
 mod workload;
 
+pub use combined::CombinedGenerator;
 pub use duress_core::history::PROBE_KEY_PREFIX;
-pub use generator::{FinalOp, Generator, Next, Slot};
+pub use generator::{FinalOp, GENERATOR_FAILED, Generator, Next, Slot};
 pub use model_check::ModelWorkload;
 pub use workload::{ConfiguredWorkload, Workload, WorkloadSize, probe};

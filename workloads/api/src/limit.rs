@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use duress_core::history::{Completion, Op};
+use duress_core::history::{Completion, Op, Value};
 use duress_core::seed::Seed;
 
 use crate::{FinalOp, Generator, Next, Slot};
@@ -69,6 +69,14 @@ impl<G: Generator> Generator for Stagger<G> {
     fn follow_up(&mut self, node: usize, completion: &Completion) -> Option<Op> {
         self.inner.follow_up(node, completion)
     }
+
+    fn reply_fields(&mut self, slot: Slot, fields: &Value) {
+        self.inner.reply_fields(slot, fields);
+    }
+
+    fn failure(&self) -> Option<String> {
+        self.inner.failure()
+    }
 }
 
 /// Ends every slot at a given time.
@@ -105,6 +113,14 @@ impl<G: Generator> Generator for TimeLimit<G> {
 
     fn follow_up(&mut self, node: usize, completion: &Completion) -> Option<Op> {
         self.inner.follow_up(node, completion)
+    }
+
+    fn reply_fields(&mut self, slot: Slot, fields: &Value) {
+        self.inner.reply_fields(slot, fields);
+    }
+
+    fn failure(&self) -> Option<String> {
+        self.inner.failure()
     }
 }
 
@@ -147,5 +163,13 @@ impl<G: Generator> Generator for OpLimit<G> {
 
     fn follow_up(&mut self, node: usize, completion: &Completion) -> Option<Op> {
         self.inner.follow_up(node, completion)
+    }
+
+    fn reply_fields(&mut self, slot: Slot, fields: &Value) {
+        self.inner.reply_fields(slot, fields);
+    }
+
+    fn failure(&self) -> Option<String> {
+        self.inner.failure()
     }
 }

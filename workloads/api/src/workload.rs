@@ -63,9 +63,13 @@ impl ConfiguredWorkload {
 
     /// Creates the generator, with its rate, count and time limits.
     pub fn generator(&self, size: &WorkloadSize, seed: Seed) -> Box<dyn Generator> {
-        let (options, slots) = (&self.options, size.concurrency);
         let seed = seed.derive("workload");
-        let mut generator = self.workload.generator(options, size, seed);
+        self.limit(self.workload.generator(&self.options, size, seed), size, seed)
+    }
+
+    /// Applies the workload's rate, count and time limits to a generator.
+    pub fn limit(&self, mut generator: Box<dyn Generator>, size: &WorkloadSize, seed: Seed) -> Box<dyn Generator> {
+        let (options, slots) = (&self.options, size.concurrency);
         if let Some(ops) = options.has(OPS).then(|| options.maybe_integer(OPS)).flatten() {
             generator = Box::new(OpLimit::new(generator, ops, slots));
         }

@@ -2,7 +2,7 @@
 
 use duress_checker_api::Checker;
 use duress_core::history::{Function, Op};
-use duress_core::plugin::{Opt, Opts, Shrink};
+use duress_core::plugin::{KeySpace, Opt, Opts, Shrink};
 use duress_core::seed::{Decision, Seed};
 use duress_workload_api::{Generator, Workload, WorkloadSize};
 use smol_str::{SmolStr, format_smolstr};
@@ -33,6 +33,10 @@ impl duress_core::plugin::Workload for ConsensusWorkload {
 
     fn options(&self) -> &'static [Opt] {
         OPTIONS
+    }
+
+    fn key_space(&self, _options: &Opts) -> KeySpace {
+        KeySpace::Numbered("d".into())
     }
 
     fn functions(&self, _options: &Opts) -> Vec<&'static str> {

@@ -2,7 +2,7 @@
 
 use duress_checker_api::Checker;
 use duress_core::history::{Function, Op, Value};
-use duress_core::plugin::{Opt, OptionError, Opts, Shrink, TargetFacts};
+use duress_core::plugin::{KeySpace, Opt, OptionError, Opts, Shrink, TargetFacts};
 use duress_core::seed::{Decision, Seed};
 use duress_workload_api::{Generator, Workload, WorkloadSize};
 use smol_str::{SmolStr, format_smolstr};
@@ -38,6 +38,10 @@ impl duress_core::plugin::Workload for CounterWorkload {
 
     fn check(&self, options: &Opts, _target: &str, _facts: &TargetFacts) -> Result<(), OptionError> {
         check_mix(options)
+    }
+
+    fn key_space(&self, _options: &Opts) -> KeySpace {
+        KeySpace::Numbered("c".into())
     }
 
     fn functions(&self, _options: &Opts) -> Vec<&'static str> {

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use duress_checker_api::Checker;
 use duress_core::history::{Completion, Function, Op, Outcome, Process, Value};
-use duress_core::plugin::{Opt, Opts, Shrink};
+use duress_core::plugin::{KeySpace, Opt, Opts, Shrink};
 use duress_core::seed::Seed;
 use duress_invariants::kafka::KafkaReadBack;
 use duress_workload_api::{FinalOp, Generator, Next, Slot, Workload, WorkloadSize};
@@ -53,6 +53,10 @@ impl duress_core::plugin::Workload for KafkaWorkload {
 
     fn options(&self) -> &'static [Opt] {
         OPTIONS
+    }
+
+    fn key_space(&self, _options: &Opts) -> KeySpace {
+        KeySpace::Unkeyed
     }
 
     fn functions(&self, _options: &Opts) -> Vec<&'static str> {

@@ -6,6 +6,7 @@ pub mod broadcast;
 mod checkers;
 pub mod consensus;
 pub mod counter;
+pub mod custom;
 pub mod echo;
 pub mod idle;
 pub mod kafka;

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use duress_checker_api::{Checker, LockOp};
 use duress_core::history::{Completion, Outcome, Process};
-use duress_core::plugin::{Opt, OptionError, Opts, Shrink, TargetFacts};
+use duress_core::plugin::{KeySpace, Opt, OptionError, Opts, Shrink, TargetFacts};
 use duress_core::seed::Seed;
 use duress_invariants::locks::MutualExclusion;
 use duress_workload_api::{Generator, ModelWorkload, Next, Slot, Workload, WorkloadSize};
@@ -96,6 +96,10 @@ impl duress_core::plugin::Workload for LockWorkload {
             );
         }
         Ok(())
+    }
+
+    fn key_space(&self, _options: &Opts) -> KeySpace {
+        KeySpace::Numbered("l".into())
     }
 
     fn functions(&self, _options: &Opts) -> Vec<&'static str> {

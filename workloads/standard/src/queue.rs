@@ -5,7 +5,7 @@
 
 use duress_checker_api::Checker;
 use duress_core::history::{Completion, Function, Op, Outcome, Value};
-use duress_core::plugin::{Opt, OptionError, Opts, Shrink, TargetFacts};
+use duress_core::plugin::{KeySpace, Opt, OptionError, Opts, Shrink, TargetFacts};
 use duress_core::seed::{Decision, Seed};
 use duress_workload_api::{Generator, Workload, WorkloadSize};
 use smol_str::{SmolStr, format_smolstr};
@@ -21,6 +21,7 @@ static OPTIONS: &[Opt] = &[
     Opt::integer("ops_per_key", 1..=1_000, 200, "Operations on a queue before it is replaced by a fresh one."),
     Opt::integer("depth", 1..=1_000, 10, "Maximum queue length; a queue that may have reached it gets only dequeues."),
     Opt::weights(MIX, &["enqueue", "dequeue"], 1_000, &[50, 50], "Relative weight of each operation."),
+    Opt::value_size(),
 ];
 
 /// The workload.
@@ -41,6 +42,10 @@ impl duress_core::plugin::Workload for QueueWorkload {
 
     fn check(&self, options: &Opts, _target: &str, _facts: &TargetFacts) -> Result<(), OptionError> {
         check_mix(options)
+    }
+
+    fn key_space(&self, _options: &Opts) -> KeySpace {
+        KeySpace::Numbered("q".into())
     }
 
     fn functions(&self, _options: &Opts) -> Vec<&'static str> {

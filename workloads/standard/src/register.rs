@@ -2,7 +2,7 @@
 
 use duress_checker_api::{Checker, RegisterOp};
 use duress_core::history::{Completion, Op, Outcome, Value};
-use duress_core::plugin::{Opt, OptionError, Opts, Shrink, TargetFacts, Value as Setting};
+use duress_core::plugin::{KeySpace, Opt, OptionError, Opts, Shrink, TargetFacts, Value as Setting};
 use duress_core::seed::{Decision, Seed};
 use duress_linearizability::models::register;
 use duress_linearizability::registers::Linearizable;
@@ -60,10 +60,11 @@ static OPTIONS: &[Opt] = &[
     .or("read 50, write 30, cas 20 if supported", |draft| {
         Setting::Weights(vec![50, 30, if draft.serves("cas") { 20 } else { 0 }])
     }),
+    Opt::value_size(),
 ];
 
 /// Whether the text is a valid key prefix.
-fn is_prefix(text: &str) -> bool {
+pub(crate) fn is_prefix(text: &str) -> bool {
     let fits = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
     !text.is_empty() && text.len() <= 16 && text.chars().all(fits)
 }
@@ -109,6 +110,10 @@ impl duress_core::plugin::Workload for RegisterWorkload {
             return Err(OptionError::new(&["mix.cas"], message).suggest("set it to 0 or remove it"));
         }
         check_mix(options)
+    }
+
+    fn key_space(&self, options: &Opts) -> KeySpace {
+        KeySpace::Numbered(options.text("prefix").clone())
     }
 
     fn functions(&self, options: &Opts) -> Vec<&'static str> {

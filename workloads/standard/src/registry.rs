@@ -5,8 +5,8 @@ use std::sync::LazyLock;
 use duress_workload_api::Workload;
 
 use crate::{
-    append_log, bank, broadcast, consensus, counter, echo, idle, kafka, lock, multi_register, pn_counter, queue,
-    register, set, set_removes, transactions, unique_ids,
+    append_log, bank, broadcast, consensus, counter, custom, echo, idle, kafka, lock, multi_register, pn_counter,
+    queue, register, set, set_removes, transactions, unique_ids,
 };
 
 /// All standard workloads. The first is the default.
@@ -30,6 +30,7 @@ pub static ALL: &[&'static dyn Workload] = &[
     &consensus::ConsensusWorkload,
     &broadcast::BroadcastWorkload,
     &idle::IdleWorkload,
+    &custom::CustomWorkload,
 ];
 
 /// The workload of this name.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use duress_checker_api::Checker;
 use duress_core::history::{Completion, Function, Op, Value};
-use duress_core::plugin::{Opt, OptionDefault, Opts, TargetFacts};
+use duress_core::plugin::{KeySpace, Opt, OptionDefault, Opts, TargetFacts};
 use duress_core::seed::Seed;
 use duress_workload_api::{FinalOp, Generator, Next, Slot, Workload, WorkloadSize};
 
@@ -24,6 +24,10 @@ impl duress_core::plugin::Workload for SetWorkload {
 
     fn options(&self) -> &'static [Opt] {
         OPTIONS
+    }
+
+    fn key_space(&self, _options: &Opts) -> KeySpace {
+        KeySpace::Unkeyed
     }
 
     fn functions(&self, _options: &Opts) -> Vec<&'static str> {

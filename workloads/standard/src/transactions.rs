@@ -7,7 +7,7 @@
 use duress_checker_api::Checker;
 use duress_checker_api::isolation::{ISOLATION, Level};
 use duress_core::history::{Function, Op, Value};
-use duress_core::plugin::{Opt, OptionError, Opts, Shrink, TargetFacts, Value as Chosen};
+use duress_core::plugin::{KeySpace, Opt, OptionError, Opts, Shrink, TargetFacts, Value as Chosen};
 use duress_core::seed::{Decision, Seed};
 use duress_isolation::TransactionKind;
 use duress_isolation::checker::TransactionChecker;
@@ -96,6 +96,10 @@ impl duress_core::plugin::Workload for TransactionWorkload {
     fn check(&self, options: &Opts, _target: &str, _facts: &TargetFacts) -> Result<(), OptionError> {
         further_levels(options)?;
         if options.has(MIX) { check_mix(options) } else { Ok(()) }
+    }
+
+    fn key_space(&self, _options: &Opts) -> KeySpace {
+        KeySpace::Unkeyed
     }
 
     fn functions(&self, _options: &Opts) -> Vec<&'static str> {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use duress_checker_api::Checker;
 use duress_core::history::{Completion, Function, Op, Value};
-use duress_core::plugin::{Opt, Opts};
+use duress_core::plugin::{KeySpace, Opt, Opts};
 use duress_core::seed::Seed;
 use duress_workload_api::{Generator, Next, Slot, Workload, WorkloadSize};
 
@@ -26,6 +26,10 @@ impl duress_core::plugin::Workload for UniqueIdsWorkload {
 
     fn options(&self) -> &'static [Opt] {
         OPTIONS
+    }
+
+    fn key_space(&self, _options: &Opts) -> KeySpace {
+        KeySpace::Unkeyed
     }
 
     fn functions(&self, _options: &Opts) -> Vec<&'static str> {

@@ -16,7 +16,7 @@ use duress_check::{Input, Model, check_detailed};
 use duress_checker_api::Results;
 use duress_checker_api::isolation::{Level, Levels, model_names};
 use duress_engine::Failure;
-use duress_engine::check::check_run;
+use duress_engine::check::{check_run, check_trusted_run};
 
 use self::options::Options;
 use self::output::Output;
@@ -38,6 +38,8 @@ Examples:
   duress check kv.edn --initial x=0,y=0
   # Transactions, with one anomaly allowed
   duress check txns.edn --level snapshot-isolation --allow internal
+  # Your own checker, in any language
+  duress check history.jsonl --checker python3 check.py
 
 The format is detected from the content. Duress reads its own histories and those of Jepsen, Maelstrom, Elle,
 Porcupine, Plume, PolySI, AWDIT, DBCop and Cobra, optionally compressed with gzip, zstd or xz. See
@@ -55,7 +57,7 @@ pub(crate) struct CheckArgs {
     #[arg(long, conflicts_with_all = [
         "paths", "model", "format", "nil_read", "failed", "keys", "map", "order", "excerpt", "max_bytes", "budget_time",
         "budget_memory", "certify", "permits", "initial", "level", "anomalies", "allow", "wfr_keys", "sequential_keys",
-        "linearizable_keys", "explain", "json", "html", "junit", "sarif", "markdown",
+        "linearizable_keys", "explain", "json", "html", "junit", "sarif", "markdown", "checker", "allow_programs",
     ])]
     list_models: bool,
     #[command(flatten)]
@@ -75,11 +77,15 @@ pub(crate) fn check(args: &CheckArgs) -> Result<ExitCode, Failure> {
         [path] => input::find(path)?,
         _ => Input::Merged(paths.iter().map(|path| input::find(path)).collect::<Result<_, _>>()?),
     };
-    let options = options.resolve()?;
+    let (allow_programs, options) = (options.allow_programs, options.resolve()?);
     if let Some(directory) = input.run_directory().filter(|_| options.models.is_empty()) {
-        let run = check_run(engine(), &directory, &options)?;
+        let check = if allow_programs { check_trusted_run } else { check_run };
+        let run = check(engine(), &directory, &options)?;
         warn_if_uncertified(options.certify, &run.checked.results);
         return Ok(output.run(&run, options.follow_scenario()));
+    }
+    if allow_programs {
+        return Err(Failure::Usage("--allow-programs applies to run directories; for a history, use --checker".into()));
     }
     // Freeing millions of operations would only delay the end of the process.
     let history = ManuallyDrop::new(check_detailed(input, &options)?);
@@ -90,7 +96,7 @@ pub(crate) fn check(args: &CheckArgs) -> Result<ExitCode, Failure> {
 /// Warns if `--certify` had no effect. This is not an error, so that one command line can check every kind of history.
 fn warn_if_uncertified(certify: bool, results: &Results) {
     let checkers: Vec<&str> = results.reports.iter().map(|report| report.checker.as_ref()).collect();
-    if certify && !checkers.iter().copied().any(duress_catalog::certifies) {
+    if certify && !checkers.iter().any(|name| *name != "program" && duress_catalog::certifies(name)) {
         eprintln!("warning: --certify confirmed nothing: there is no independent verifier for {}", checkers.join(", "));
     }
 }

@@ -3,9 +3,11 @@
 use std::time::Duration;
 
 use clap::Args;
+use duress_check::Model;
 use duress_checker_api::Initial;
 use duress_checker_api::isolation::{AnomalyName, KeyOrder, Levels};
 use duress_engine::Failure;
+use duress_engine::assemble::ProgramChecker;
 
 use super::input::InputArgs;
 use super::{consistency_model, input, model};
@@ -17,6 +19,13 @@ pub(super) struct Options {
     /// from the operations]
     #[arg(long, value_name = "MODEL", value_delimiter = ',')]
     model: Vec<String>,
+    /// Check with this program, which reads operations as JSON Lines; write an argument that starts with - as
+    /// --checker=-x
+    #[arg(long, value_name = "COMMAND", num_args = 1..)]
+    checker: Vec<String>,
+    /// Execute the checker programs that a run directory's scenario names
+    #[arg(long, conflicts_with_all = ["model", "checker"])]
+    pub(super) allow_programs: bool,
     #[command(flatten)]
     reading: InputArgs,
     /// Time limit for checking [default: 60s, or the scenario's limit]
@@ -88,8 +97,9 @@ impl Options {
                 "--level none checks nothing by itself; add --anomalies or name a level".into(),
             ));
         }
+        let program = (!self.checker.is_empty()).then(|| Model::new(ProgramChecker::new("program", &self.checker)));
         Ok(duress_check::Options {
-            models: self.model.iter().map(|name| model(name)).collect::<Result<_, _>>()?,
+            models: self.model.iter().map(|name| model(name)).chain(program.map(Ok)).collect::<Result<_, _>>()?,
             reading: self.reading.options(),
             budget_time: self.budget_time,
             budget_memory: self.budget_memory,

@@ -20,11 +20,26 @@ pub struct CheckedRun {
 }
 
 /// Checks a stored run with the checkers of its scenario, and writes nothing. Options that those checkers would ignore
-/// are refused.
+/// are refused. Checker programs are not executed, and report `unknown`.
 pub fn check_run(engine: &Engine, path: &Path, options: &duress_check::Options) -> Result<CheckedRun, Failure> {
+    recheck(engine, path, options, |_| ())
+}
+
+/// Like [`check_run`], but executes the checker programs that the run's scenario names.
+pub fn check_trusted_run(engine: &Engine, path: &Path, options: &duress_check::Options) -> Result<CheckedRun, Failure> {
+    recheck(engine, path, options, crate::assemble::allow_programs)
+}
+
+fn recheck(
+    engine: &Engine,
+    path: &Path,
+    options: &duress_check::Options,
+    prepare: fn(&mut Scenario),
+) -> Result<CheckedRun, Failure> {
     let directory = open(path)?;
     options.require_whole_run(&directory.history())?;
-    let scenario = crate::scenario::stored(engine, &directory)?;
+    let mut scenario = crate::scenario::stored(engine, &directory)?;
+    prepare(&mut scenario);
     let checked = check(engine, &directory, &scenario, &options.settings(budget_of(&scenario)), |checkers| {
         let checkers: Vec<&dyn Checker> = checkers.iter().map(Box::as_ref).collect();
         Ok(options.require_obeyed_by(&checkers)?)

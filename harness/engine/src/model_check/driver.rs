@@ -60,7 +60,7 @@ impl ModelCheck {
 
 /// The model checker's version of the scenario's workload.
 fn small(engine: &Engine, scenario: &Scenario) -> Result<ModelWorkload, Failure> {
-    let name = scenario.workload.kind();
+    let name = &*scenario.workload.label();
     if let Some(bug) = scenario.target.bug()
         && let Some(other) = bug.workload.filter(|other| *other != name)
     {

@@ -7,6 +7,7 @@ mod sessions;
 use std::borrow::Cow;
 use std::io::{self, Write};
 
+use duress_core::history::reply_fields::ReplyFields;
 use duress_core::history::syntax::is_token;
 use duress_core::history::{
     Conventions, Format, Function, Imported, KnownEffect, Moment, NemesisEntry, Operation, Outcome, Value,
@@ -104,6 +105,12 @@ fn write_counting(history: &Imported, format: Format, to: &mut dyn Write, losses
         let mut last = history.operations.iter().filter(is_final).peekable();
         if let Some(first) = last.peek().map(|operation| operation.invoked.line) {
             losses.add_many("markers of final operations (:final?)", last.count(), first, true);
+        }
+    }
+    if !matches!(format, Format::Edn | Format::Json | Format::JsonLines) {
+        let fields = ReplyFields::new(&history.events);
+        for operation in history.operations.iter().filter(|operation| fields.of(operation).is_some()) {
+            losses.add("extra fields of replies", operation.invoked.line, false);
         }
     }
     match format {
@@ -262,7 +269,9 @@ fn name(name: &str) -> Value {
 }
 
 fn maps(history: &Imported, format: Format, stated: &FileDirectives, to: &mut dyn Write) -> io::Result<()> {
+    let reply_fields = ReplyFields::new(&history.events);
     for (index, entry) in entries(history).iter().enumerate() {
+        let fields = if let Entry::Complete(operation) = entry { reply_fields.of(operation) } else { None };
         let row = row(history, entry, history.independent);
         if format == Format::Edn {
             write!(to, "{{:index {index}, :type :{}, :process {}, :f {}", row.kind, row.process, name(row.function))?;
@@ -278,6 +287,9 @@ fn maps(history: &Imported, format: Format, stated: &FileDirectives, to: &mut dy
             }
             if let Some(error) = row.error {
                 write!(to, ", :error {error}")?;
+            }
+            if let Some(fields) = fields {
+                write!(to, ", :fields {fields}")?;
             }
             if row.is_final {
                 write!(to, ", :final? true")?;
@@ -304,6 +316,9 @@ fn maps(history: &Imported, format: Format, stated: &FileDirectives, to: &mut dy
             }
             if let Some(error) = row.error {
                 write!(to, ",\"error\":{}", Json(error))?;
+            }
+            if let Some(fields) = fields {
+                write!(to, ",\"fields\":{}", Json(fields))?;
             }
             if row.is_final {
                 write!(to, ",\"final?\":true")?;

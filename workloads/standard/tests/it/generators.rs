@@ -146,7 +146,9 @@ fn locks() -> impl FnMut(&Op, Duration) -> (Outcome, Value, Duration) {
 
 #[test]
 fn a_seed_fixes_the_operations() {
-    for workload in duress_standard_workloads::ALL.iter().filter(|workload| workload.name() != "idle") {
+    for workload in
+        duress_standard_workloads::ALL.iter().filter(|workload| !matches!(workload.name(), "idle" | "custom"))
+    {
         let options = ConfiguredWorkload::new(*workload, &[]);
         let go = |seed| match workload.name() {
             "lock" => run(config(options.clone()), seed, locks()),
