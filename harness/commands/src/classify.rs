@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use clap::Args;
-use duress_engine::{Failure, scenario};
+use duress_engine::{Failure, RunDir, scenario};
 use duress_validate::classify;
 use duress_validate::classify::{Classification, RUNS};
 
@@ -11,6 +11,7 @@ use crate::args::ScenarioArgs;
 use crate::console;
 use crate::frontend::engine;
 use crate::json;
+use crate::validate::real::{BackendArgs, RunPlan, needs_real_runs};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -19,18 +20,40 @@ Examples:
   # PC/EL
   duress classify --target paxos --set target.reads=local
 
-Two experiments run in the simulator: a partition into halves with clients on both sides, and slow links
-without a partition.
+There are two experiments: a partition into halves with clients on both sides, and slow links without a
+partition. A target that cannot be simulated runs on real processes.
 
-Exit codes: 0 classified, 254 harness failure, 255 usage error.";
+Exit codes: 0 classified, 2 inconclusive, 254 harness failure, 255 usage error.";
 
 #[derive(Debug, Args)]
 pub(crate) struct ClassifyArgs {
     #[command(flatten)]
     scenario_args: ScenarioArgs,
+    #[command(flatten)]
+    backend: BackendArgs,
+    /// Number of real runs per experiment [default: 2]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
+    runs: Option<u16>,
 }
 
 pub(crate) fn classify(args: &ClassifyArgs) -> Result<ExitCode, Failure> {
+    let common = &args.scenario_args;
+    let (file, options) = (common.scenario.as_deref(), common.options(None));
+    let backend = args.backend.select(&[scenario::load(engine(), file, &options)?])?;
+    let scenarios = &classify::experiments(engine(), file, &options, backend.is_some())?;
+    let real = match backend {
+        Some(backend) => {
+            let directory = RunDir::create(engine(), &common.out, &format!("{}-classify", scenarios[0].name))?;
+            let (runs, jobs) = (args.runs.unwrap_or(2), args.backend.jobs(backend, &scenarios[0]));
+            Some(
+                RunPlan { backend, scenarios, runs, rounds: 1, jobs, json: common.json, reports: true }
+                    .start(&directory)?,
+            )
+        }
+        None if args.runs.is_some() => return Err(needs_real_runs("--runs")),
+        None => None,
+    };
+    let runs = real.as_ref().map_or(RUNS, |real| real.runs.into());
     let Classification {
         class,
         available,
@@ -39,11 +62,11 @@ pub(crate) fn classify(args: &ClassifyArgs) -> Result<ExitCode, Failure> {
         round_trips: (read, write),
         slow_link_violations,
         scenario,
-    } = classify::classify(engine(), args.scenario_args.scenario.as_deref(), &args.scenario_args.options(None))?;
+    } = classify::classify(engine(), scenarios, real.as_ref())?;
     if args.scenario_args.json {
         let result = json::ClassifyOutput {
             class: class.to_string(),
-            runs: RUNS,
+            runs,
             cut: json::PartitionedRow {
                 reads_served: reads,
                 changes_served: writes,
@@ -68,11 +91,11 @@ pub(crate) fn classify(args: &ClassifyArgs) -> Result<ExitCode, Failure> {
     println!("During a partition, the target favours {preserved}");
     println!("  worst client host: {:.0} % of reads and {:.0} % of writes succeeded", reads * 100.0, writes * 100.0);
     println!(
-        "  {partition_violations} of {RUNS} runs were inconsistent\nWithout a partition, the target favours {}",
+        "  {partition_violations} of {runs} runs were inconsistent\nWithout a partition, the target favours {}",
         if slow_link_violations > 0 { "latency" } else { "consistency" }
     );
     println!(
-        "  a read takes {read:.1} round trips, a write {write:.1}\n  {slow_link_violations} of {RUNS} runs were inconsistent"
+        "  a read takes {read:.1} round trips, a write {write:.1}\n  {slow_link_violations} of {runs} runs were inconsistent"
     );
     Ok(ExitCode::SUCCESS)
 }

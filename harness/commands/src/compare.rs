@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use std::sync::{Mutex, PoisonError};
 
 use clap::Args;
-use duress_engine::{Failure, assemble, scenario};
+use duress_engine::{Failure, RunDir, scenario};
 use duress_hunt::statistics;
 use duress_report::terminal;
 use duress_scenario::Scenario;
@@ -17,6 +17,7 @@ use tabled::builder::Builder;
 use crate::args::ScenarioArgs;
 use crate::frontend::engine;
 use crate::json;
+use crate::validate::real::{BackendArgs, RunPlan, run_json};
 use crate::{console, options};
 
 pub(crate) const EXAMPLES: &str = "\
@@ -25,9 +26,10 @@ Examples:
   duress compare examples/paxos-crashes.yaml examples/quorum-r2w2.yaml
 
 Configuration A is SCENARIO with the options. Configuration B is OTHER, or A with the overrides of --with.
-Both are simulated with the same seeds. Each difference has a 95 % confidence interval.
+Both run with the same seeds, on real processes if they cannot be simulated.
+Each difference has a 95 % confidence interval.
 
-Exit codes: 0 compared, 254 harness failure, 255 usage error.";
+Exit codes: 0 compared, 2 too few conclusive runs, 254 harness failure, 255 usage error.";
 
 #[derive(Debug, Args)]
 pub(crate) struct CompareArgs {
@@ -38,20 +40,28 @@ pub(crate) struct CompareArgs {
     /// Override a key for configuration B, such as target.replication=async; may be repeated
     #[arg(long, value_name = "KEY=VALUE")]
     with: Vec<String>,
-    /// Number of runs per configuration
-    #[arg(long, value_name = "N", default_value_t = 40, value_parser = clap::value_parser!(u16).range(2..))]
-    runs: u16,
+    /// Number of runs per configuration [default: 40 simulated or 5 real]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(2..))]
+    runs: Option<u16>,
+    /// Duration of each run's workload [default: the scenario's]
+    #[arg(long, value_name = "DURATION")]
+    duration: Option<String>,
+    #[command(flatten)]
+    backend: BackendArgs,
 }
 
 pub(crate) fn compare(args: &CompareArgs) -> Result<ExitCode, Failure> {
     if args.other.is_none() && args.with.is_empty() {
         return Err(Failure::Usage("nothing to compare; add --with KEY=VALUE or a second scenario file".into()));
     }
-    let one = options::scenario(&args.scenario_args, None)?;
+    let one = options::scenario(&args.scenario_args, args.duration.as_deref())?;
     let set = args.scenario_args.set.iter().chain(&args.with).cloned().collect();
     let scenario = args.other.clone().or_else(|| args.scenario_args.scenario.clone());
-    let other = options::scenario(&ScenarioArgs { scenario, set, seed: one.seed, ..args.scenario_args.clone() }, None)?;
-    [&one, &other].into_iter().try_for_each(|scenario| assemble::require_simulatable(engine(), scenario))?;
+    let other = options::scenario(
+        &ScenarioArgs { scenario, set, seed: one.seed, ..args.scenario_args.clone() },
+        args.duration.as_deref(),
+    )?;
+    let backend = args.backend.select(&[one.clone(), other.clone()])?;
     if !args.scenario_args.json {
         for (name, scenario) in [("A", &one), ("B", &other)] {
             println!("{name}  {}\n   Guarantees: {}", scenario::describe(scenario), scenario.target.facts().promises);
@@ -60,7 +70,21 @@ pub(crate) fn compare(args: &CompareArgs) -> Result<ExitCode, Failure> {
             println!("   Overrides: {}", args.with.join(", "));
         }
     }
-    let Comparison { metrics, violations: [a, b] } = compare_with_progress(&one, &other, args);
+    let Comparison { metrics, runs, real_runs, violations: [a, b] } = match backend {
+        None => compare_with_progress(&one, &other, args),
+        Some(backend) => {
+            let directory = RunDir::create(engine(), &args.scenario_args.out, &format!("{}-compare", one.name))?;
+            let (runs, jobs, json) =
+                (args.runs.unwrap_or(5), args.backend.jobs(backend, &one), args.scenario_args.json);
+            if !json {
+                console::print_path("Runs", directory.path());
+            }
+            let scenarios =
+                &[("A", &one), ("B", &other)].map(|(name, side)| Scenario { name: name.into(), ..side.clone() });
+            let plan = RunPlan { backend, scenarios, runs, rounds: 1, jobs, json, reports: true };
+            compare::compare_real(&plan.start(&directory)?, scenarios)?
+        }
+    };
     let mut builder = Builder::default();
     builder.push_record(["metric", "A", "B", "B - A"]);
     let mut rows = Vec::new();
@@ -71,7 +95,6 @@ pub(crate) fn compare(args: &CompareArgs) -> Result<ExitCode, Failure> {
         builder.push_record([name.to_owned(), with_unit(a), with_unit(b), difference]);
         rows.push(json::MetricRow { name: name.to_string(), unit: unit.to_string(), a, b, difference: delta, bound });
     }
-    let runs = u64::from(args.runs);
     let share = |violations: u64| format!("{violations} of {runs}");
     builder.push_record(["runs with a violation".to_owned(), share(a), share(b), String::new()]);
     if args.scenario_args.json {
@@ -80,11 +103,21 @@ pub(crate) fn compare(args: &CompareArgs) -> Result<ExitCode, Failure> {
             promises: scenario.target.facts().promises.to_string(),
             broke: violations,
         };
-        let result = json::CompareOutput { runs, a: side(&one, a), b: side(&other, b), figures: rows };
+        let result = json::CompareOutput {
+            runs,
+            a: side(&one, a),
+            b: side(&other, b),
+            figures: rows,
+            real_runs: backend.map(|_| real_runs.iter().map(run_json).collect()),
+        };
         console::json(Some(&one), &result);
         return Ok(ExitCode::SUCCESS);
     }
     println!("\n{}", terminal::rendered(builder, console::options()));
+    let seeds = real_runs.len() as u64 / 2;
+    if seeds > runs {
+        println!("Left out {} of {seeds} seeds, because a run had no verdict.", seeds - runs);
+    }
     println!("Means over {runs} runs each; ± is the 95 % confidence interval.\n");
     for (name, violations) in [("A", a), ("B", b)] {
         println!("{name}: {}", statistics::describe(violations, runs));
@@ -94,13 +127,14 @@ pub(crate) fn compare(args: &CompareArgs) -> Result<ExitCode, Failure> {
 
 /// Runs the comparison with progress on standard error: a bar on a terminal, and otherwise a line per quarter.
 fn compare_with_progress(a: &Scenario, b: &Scenario, args: &CompareArgs) -> Comparison {
-    let total = 2 * u64::from(args.runs);
+    let runs = args.runs.unwrap_or(40);
+    let total = 2 * u64::from(runs);
     let style = ProgressStyle::with_template("Simulated {pos} of {len} runs {bar:30} {eta} left");
     let bar = ProgressBar::new(total).with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()));
     // With `--json`, programs expect only an error object on standard error.
     let prints_lines = bar.is_hidden() && !args.scenario_args.json;
     let finished = Mutex::new(0);
-    let comparison = compare::compare(engine(), a, b, args.runs, &|| {
+    let comparison = compare::compare(engine(), a, b, runs, &|| {
         let mut finished = finished.lock().unwrap_or_else(PoisonError::into_inner);
         *finished += 1;
         bar.set_position(*finished);

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::str::FromStr;
 
+use crate::redis::syntax::Directive;
 use crate::{Location, Product};
 
 /// The limit on the findings of one impact that an analysis keeps.
@@ -106,9 +107,38 @@ pub struct Analysis {
     pub default_guarantees: Vec<Guarantee>,
     /// The settings that the files set, by canonical name.
     pub settings: BTreeMap<String, Setting>,
+    /// The directives of a Redis server, in order.
+    pub(crate) server_directives: Vec<Directive>,
+    /// The directives of a Sentinel, in order.
+    pub(crate) sentinel_directives: Option<Vec<Directive>>,
+    /// Whether the file is Patroni's dynamic configuration, and not a node's local one.
+    pub(crate) is_dynamic: bool,
 }
 
 impl Analysis {
+    /// Combines the analyses of a Redis server and its Sentinel, in either order. `None` for any other pair.
+    pub fn combine(self, other: Analysis) -> Option<Analysis> {
+        let (mut server, sentinel) = match (self.product, other.product) {
+            (Product::Redis, Product::Sentinel) => (self, other),
+            (Product::Sentinel, Product::Redis) => (other, self),
+            _ => return None,
+        };
+        // The server's file determines durability, and Sentinel's finding on failover replaces the general one.
+        if sentinel.has(Impact::Violates(Guarantee::Failover)) {
+            server.findings.retain(|one| one.impact != Impact::Violates(Guarantee::Failover) || one.location.is_some());
+        }
+        let findings = sentinel.findings.into_iter();
+        server.findings.extend(findings.filter(|one| one.impact != Impact::Undetermined(Guarantee::Durability)));
+        server.omitted_findings += sentinel.omitted_findings;
+        for (key, setting) in sentinel.settings {
+            server.settings.insert(format!("sentinel {}", key.trim_start_matches("sentinel ")), setting);
+        }
+        server.sentinel_directives = sentinel.sentinel_directives;
+        server.mark_replicated();
+        let files = [server.files.clone(), sentinel.files].concat();
+        Some(server.finish(files))
+    }
+
     /// Whether the product refuses to start with this configuration.
     pub fn rejected(&self) -> bool {
         self.has(Impact::Rejected)
@@ -137,6 +167,9 @@ impl Analysis {
             omitted_findings: 0,
             default_guarantees: vec![Guarantee::Durability],
             settings: BTreeMap::new(),
+            server_directives: Vec::new(),
+            sentinel_directives: None,
+            is_dynamic: false,
         }
     }
 

@@ -3,6 +3,7 @@
 //!
 //! Each product has a module that parses the product's own grammar and applies rules to the effective settings. A
 //! setting that the file omits has the product's default. Nothing is executed and no host name is resolved.
+//! [`sandbox`] translates the settings into a target that can be run.
 
 mod analysis;
 mod catalog;
@@ -11,6 +12,7 @@ mod etcd;
 mod patroni;
 mod postgresql;
 mod redis;
+pub mod sandbox;
 mod sentinel;
 mod shared_rules;
 mod source;

@@ -59,7 +59,7 @@ pub(crate) const DYNAMIC_KEYS: [&str; 19] = [
 ];
 
 /// The prefix of the effective PostgreSQL parameters among the settings.
-const PARAMETER: &str = "postgresql.parameters.";
+pub(crate) const PARAMETER: &str = "postgresql.parameters.";
 
 pub(crate) fn analyze(file: &Source, _: &mut Loader, analysis: &mut Analysis) -> Result<(), Error> {
     analysis.mark_replicated();
@@ -69,6 +69,7 @@ pub(crate) fn analyze(file: &Source, _: &mut Loader, analysis: &mut Analysis) ->
     }
     let root = &*document.root;
     let local = root.entries().iter().any(|entry| LOCAL_KEYS.contains(&&*entry.key));
+    analysis.is_dynamic = !local;
     let mut reader = Reader { file, analysis };
     let dynamic = if local { section(root, &["bootstrap", "dcs"]) } else { Some(root) };
     let prefix = if local { "bootstrap.dcs." } else { "" };

@@ -30,8 +30,10 @@ fn signature(subcommand: &str) -> Option<(bool, &'static [usize])> {
 }
 
 pub(crate) fn analyze(file: &Source, loader: &mut Loader, analysis: &mut Analysis) -> Result<(), Error> {
+    let directives = syntax::read(file, loader, analysis)?;
+    analysis.sentinel_directives = Some(directives.clone());
     let (mut own, server): (Vec<_>, Vec<_>) =
-        syntax::read(file, loader, analysis)?.into_iter().partition(|directive| directive.name == "sentinel");
+        directives.into_iter().partition(|directive| directive.name == "sentinel");
     redis::apply_all(&server, analysis);
     // Sentinel processes `monitor` lines before the lines that refer to them, wherever they are in the file.
     own.sort_by_key(|directive| !directive.arguments.first().is_some_and(|word| word.eq_ignore_ascii_case("monitor")));

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use duress_checker_api::text;
 use duress_core::plugin::Rule;
 use duress_engine::{Failure, model_check};
 use duress_hunt::statistics;
@@ -57,11 +58,22 @@ pub fn assess(
     for scenario in workloads {
         progress(Progress::TrialStarted(scenario));
         let trial = trials.run(scenario, scenario.workload.kind(), true)?;
+        if let Some(real) = trials.real.as_ref().filter(|_| trial.real_runs.iter().all(|run| run.results.is_err())) {
+            return Err(real.failure(&trial.real_runs));
+        }
         progress(Progress::TrialFinished(&trial));
         completed.push(trial);
     }
-    let model_result = model_check::check_small_cluster(&trials.engine, scenario, MODEL_CHECK_BUDGET);
-    let levels = service_levels::measure(&trials.engine, scenario, levels, needs);
+    let (model_result, levels) = if trials.real.is_some() {
+        let runs = completed.iter().take(1).flat_map(|trial| &trial.real_runs);
+        let samples: Vec<_> = runs.map(|run| run.levels.clone()).collect();
+        (None, levels.iter().map(|level| level.evaluate(&samples, needs)).collect())
+    } else {
+        (
+            model_check::check_small_cluster(&trials.engine, scenario, MODEL_CHECK_BUDGET),
+            service_levels::measure(&trials.engine, scenario, levels, needs),
+        )
+    };
     let safety = completed.iter().map(Trial::safety).max().unwrap_or(SafetyVerdict::Unknown);
     // A missed service level takes precedence over an unmeasured one.
     let safety = match levels.iter().map(|level| level.met).min_by_key(|met| (*met != Some(false), met.is_some())) {
@@ -78,7 +90,13 @@ pub fn assess(
     let by_rule = rules.iter().find(|rule| rule.breaks).map(|rule| rule.what);
     let safety = if by_rule.is_some() { SafetyVerdict::Unsafe } else { safety };
     let runs: u64 = completed.iter().map(|trial| trial.hunt_result.runs).sum();
+    let real_runs = text::count(runs as usize, "real run");
+    let real = completed.iter().filter(|_| trials.real.is_some()).map(|trial| &trial.hunt_result);
+    let (failed, unknown) = real.fold((0, 0), |(failed, unknown), one| (failed + one.failed, unknown + one.unknown));
     let summary = match (safety, completed.iter().flat_map(|trial| &trial.findings).next(), by_rule) {
+        _ if failed > 0 => format!("UNSAFE: {failed} of {real_runs} had a violation."),
+        (SafetyVerdict::Unknown, ..) if unknown > 0 => format!("UNKNOWN: {unknown} of {real_runs} had no verdict."),
+        (SafetyVerdict::Safe, ..) if trials.real.is_some() => format!("SAFE: no violation in {real_runs}."),
         (SafetyVerdict::Safe, ..) => format!("SAFE: no violation in {} simulated runs.", statistics::grouped(runs)),
         (SafetyVerdict::Unknown, ..) if completed.iter().any(|trial| trial.hunt_result.interrupted) => {
             format!("UNKNOWN: interrupted after {} runs.", statistics::grouped(runs))

@@ -7,6 +7,8 @@ use crate::trial::{LoadVariant, SafetyVerdict, Trial, TrialRunner};
 
 /// The search stops once the range has shrunk by this factor.
 const RESOLUTION: i128 = 64;
+/// The maximum number of trials: both ends, and the bisection of up to twice as many steps as the resolution.
+const MAX_TRIALS: u32 = 3 + RESOLUTION.ilog2();
 
 /// A range of whole numbers, or of durations in nanoseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,6 +61,13 @@ pub struct Boundary {
     pub counterexample: Option<usize>,
     /// The scenario of that violation, or of the range's upper end if all values are safe.
     pub scenario: Scenario,
+}
+
+/// An upper bound on the number of trials that [`search`] needs for `spec`.
+pub fn max_trials(spec: &str) -> usize {
+    let range = spec.split_once('=').and_then(|(_, range)| Range::parse(range));
+    let steps = range.map_or(1, |range| range.to.abs_diff(range.from).div_ceil(range.step().unsigned_abs()));
+    (2 + steps.next_power_of_two().ilog2()).min(MAX_TRIALS) as usize
 }
 
 /// Bisects the range `KEY=FROM..TO`. `on_trial` receives the key, the value and the verdict of each step.

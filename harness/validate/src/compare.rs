@@ -1,18 +1,23 @@
-//! Compares two configurations by simulating both with the same seeds.
+//! Compares two configurations by running both with the same seeds.
 
-use duress_engine::Engine;
+use duress_checker_api::Verdict;
 use duress_engine::simulation::simulator;
+use duress_engine::{Engine, Failure};
 use duress_hunt::{BUDGET, Case, check_run};
 use duress_scenario::Scenario;
 use rayon::prelude::*;
 
 use crate::metrics::{RunMetrics, mean};
+use crate::{RealRun, RealRunner};
 
 /// The result of comparing configuration A with configuration B.
-#[derive(Debug)]
 pub struct Comparison {
-    /// The latency, outage and message metrics.
-    pub metrics: [Difference; 4],
+    /// The latency, outage and, in the simulator, message metrics.
+    pub metrics: Vec<Difference>,
+    /// The number of pairs of runs that were compared.
+    pub runs: u64,
+    /// The real runs, alternating between A and B.
+    pub real_runs: Vec<RealRun>,
     /// The number of runs of A and of B that had a violation.
     pub violations: [u64; 2],
 }
@@ -34,6 +39,8 @@ pub struct Difference {
     pub bound: f64,
 }
 
+const OUTAGE: &str = "longest outage";
+
 /// A metric's name, unit and accessor.
 type MetricRow = (&'static str, &'static str, fn(&RunMetrics) -> f64);
 
@@ -44,24 +51,48 @@ type RunSample = (RunMetrics, bool);
 ///
 /// `on_run` is called from worker threads after each run.
 pub fn compare(engine: &Engine, a: &Scenario, b: &Scenario, runs: u16, on_run: &(dyn Fn() + Sync)) -> Comparison {
-    let (a, b) = (sample_runs(engine, a, runs, on_run), sample_runs(engine, b, runs, on_run));
+    summarize(&sample_runs(engine, a, runs, on_run), &sample_runs(engine, b, runs, on_run))
+}
+
+/// Runs both scenarios on real processes. A seed is left out if either of its runs has no verdict.
+pub fn compare_real(runner: &RealRunner, scenarios: &[Scenario; 2]) -> Result<Comparison, Failure> {
+    let real_runs = runner.run(scenarios, &mut |_, _, _| {})?;
+    let sample = |run: &RealRun| {
+        Some((run.metrics.filter(|_| run.verdict() != Verdict::Unknown)?, run.verdict() == Verdict::Invalid))
+    };
+    let (a, b): (Vec<_>, Vec<_>) = real_runs.as_chunks().0.iter().filter_map(|[a, b]| sample(a).zip(sample(b))).unzip();
+    if a.len() < 2 {
+        return Err(runner.failure(&real_runs));
+    }
+    let mut comparison = Comparison { real_runs, ..summarize(&a, &b) };
+    // Drop the metrics that were not measured: messages, and reads if the workload has none.
+    comparison.metrics.retain(|metric| metric.a > 0.0 || metric.b > 0.0 || metric.name == OUTAGE);
+    Ok(comparison)
+}
+
+fn summarize(a: &[RunSample], b: &[RunSample]) -> Comparison {
     let rows: [MetricRow; 4] = [
         ("read, median", "ms", |run_metrics| run_metrics.read_ms),
         ("write, median", "ms", |run_metrics| run_metrics.write_ms),
-        ("longest outage", "ms", |run_metrics| run_metrics.outage_ms),
+        (OUTAGE, "ms", |run_metrics| run_metrics.outage_ms),
         ("messages per operation", "", |run_metrics| run_metrics.messages),
     ];
     let count_violations = |samples: &[RunSample]| samples.iter().filter(|(_, violated)| *violated).count() as u64;
     let metrics = rows.map(|(name, unit, metric)| {
         let values =
             |samples: &[RunSample]| samples.iter().map(|(run_metrics, _)| metric(run_metrics)).collect::<Vec<f64>>();
-        let (a, b) = (values(&a), values(&b));
+        let (a, b) = (values(a), values(b));
         // Pair runs by seed, so that randomness common to both cancels out.
         let delta: Vec<f64> = a.iter().zip(&b).map(|(a, b)| b - a).collect();
         let ((a, _), (b, _), (delta, bound)) = (mean(&a), mean(&b), mean(&delta));
         Difference { name, unit, a, b, difference: delta, bound }
     });
-    Comparison { metrics, violations: [count_violations(&a), count_violations(&b)] }
+    Comparison {
+        metrics: metrics.into(),
+        runs: a.len() as u64,
+        real_runs: Vec::new(),
+        violations: [count_violations(a), count_violations(b)],
+    }
 }
 
 /// Simulates a scenario once for each seed.

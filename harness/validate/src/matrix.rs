@@ -5,7 +5,7 @@ use duress_engine::simulation::simulator;
 use duress_hunt::Case;
 
 use crate::metrics::RunMetrics;
-use crate::trial::{LoadVariant, Trial, TrialRunner};
+use crate::trial::{LoadVariant, SafetyVerdict, Trial, TrialRunner};
 
 /// Maximum number of combinations.
 const MAX_CELLS: usize = 400;
@@ -52,9 +52,10 @@ impl Cell {
     pub fn summary(&self) -> String {
         match &self.result {
             Err(reason) => reason.clone(),
-            Ok((trial, _)) => match trial.findings.first() {
-                Some(found) => found.summary(),
-                None => duress_hunt::statistics::describe(0, trial.hunt_result.clean()),
+            Ok((trial, _)) => match (trial.findings.first(), trial.worst_run()) {
+                (Some(found), _) => found.summary(),
+                (_, Some(run)) if trial.safety() != SafetyVerdict::Safe => run.summary(),
+                _ => duress_hunt::statistics::describe(0, trial.hunt_result.clean()),
             },
         }
     }
@@ -92,6 +93,11 @@ pub fn explore(axes: &[Axis], load: &LoadVariant<'_>, trials: &TrialRunner) -> R
         let result = match load(chosen.collect()) {
             Err(Failure::Usage(reason)) => Err(reason.lines().next().unwrap_or_default().to_owned()),
             Err(other) => return Err(other),
+            Ok(scenario) if trials.real.is_some() => {
+                let trial = trials.run(&scenario, &settings.join("-"), false)?;
+                let costs: Vec<_> = trial.real_runs.iter().filter_map(|run| run.metrics).collect();
+                Ok((trial, RunMetrics::average(&costs)))
+            }
             Ok(scenario) => {
                 // One run with all of the scenario's faults measures the cost.
                 let costs = RunMetrics::from_run(&simulator(&trials.engine).simulate(&Case::from_scenario(&scenario)));

@@ -1,4 +1,4 @@
-//! Service-level objectives such as `availability >= 99.9%`, `p99 < 300ms` and `recovery < 5s`, measured in simulated
+//! Service-level objectives such as `availability >= 99.9%`, `p99 < 300ms` and `recovery < 5s`, measured in
 //! runs under the scenario's faults.
 
 use std::time::Duration;
@@ -75,7 +75,7 @@ pub fn share(text: &str) -> Result<f64, String> {
 
 /// The measurements from one run.
 #[derive(Clone, Debug, Default)]
-struct LevelSample {
+pub(crate) struct LevelSample {
     availability: Option<f64>,
     /// The latencies of successful operations, in nanoseconds.
     latencies: Vec<u64>,
@@ -106,7 +106,7 @@ pub(crate) fn measure(
     levels.iter().map(|level| level.evaluate(&samples, needs)).collect()
 }
 
-fn sample_run(run: &Run<'_>) -> LevelSample {
+pub(crate) fn sample_run(run: &Run<'_>) -> LevelSample {
     let stats = Stats { min_ok: 0 }.judge(run, &Settings::default());
     let succeeded = || run.operations.iter().filter(|o| o.outcome == Outcome::Ok && !o.op.is_probe());
     let mut ends: Vec<u64> = run
@@ -126,7 +126,7 @@ fn sample_run(run: &Run<'_>) -> LevelSample {
 }
 
 impl ServiceLevelObjective {
-    fn evaluate(&self, samples: &[LevelSample], needs: &[f64]) -> LevelMeasurement {
+    pub(crate) fn evaluate(&self, samples: &[LevelSample], needs: &[f64]) -> LevelMeasurement {
         let measurement = |met, summary| LevelMeasurement { level: self.text.clone(), met, summary };
         let ms = |ns: u64| format!("{:.1} ms", ns as f64 / 1e6);
         match self.objective {

@@ -1,15 +1,17 @@
-//! A trial: one hunt on one configuration.
+//! A trial: one hunt, or one series of real runs, on one configuration.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use duress_checker_api::Verdict;
+use duress_checker_api::{Report, Verdict};
 use duress_engine::hunt::Finding;
 use duress_engine::simulation::simulator;
 use duress_engine::{Engine, Failure, RunDir, hunt};
 use duress_hunt::{HuntProgress, HuntSummary, Property, SearchOptions, statistics};
 use duress_scenario::Scenario;
+
+use crate::{RealRun, RealRunner};
 
 /// Loads the scenario under test with extra `KEY=VALUE` overrides. Every call must use the same seed.
 pub type LoadVariant<'a> = dyn Fn(Vec<String>) -> Result<Scenario, Failure> + 'a;
@@ -60,6 +62,8 @@ pub struct TrialRunner {
     pub progress: Arc<HuntProgress>,
     /// The start of the validation.
     pub started: Instant,
+    /// Replaces the simulator with real runs.
+    pub real: Option<RealRunner>,
 }
 
 /// The result of one trial.
@@ -70,6 +74,8 @@ pub struct Trial {
     pub hunt_result: HuntSummary,
     /// The minimized findings.
     pub findings: Vec<Finding>,
+    /// The real runs. Empty for a simulated trial.
+    pub real_runs: Vec<RealRun>,
     /// The names of the checkers that were applied.
     checkers: Vec<String>,
 }
@@ -90,8 +96,12 @@ const SHRINK_BUDGET: Duration = Duration::from_secs(5);
 impl TrialRunner {
     /// Hunts a scenario. With `keep_going`, the hunt continues after its first finding.
     pub(crate) fn run(&self, scenario: &Scenario, name: &str, keep_going: bool) -> Result<Trial, Failure> {
-        if self.progress.stop.load(Ordering::Relaxed) {
+        if self.progress.stop.load(Ordering::Relaxed) || self.real.as_ref().is_some_and(|real| real.batch.is_stopped())
+        {
             return Err(Failure::Interrupted("the validation was interrupted before it had a verdict".into()));
+        }
+        if let Some(real) = &self.real {
+            return Trial::run_real(real, scenario, name);
         }
         // Reset the shared counter, which the hunt uses to decide when to stop.
         self.progress.findings.store(0, Ordering::Relaxed);
@@ -120,13 +130,52 @@ impl TrialRunner {
         let findings = hunt_result.findings.iter().map(keep).collect::<Result<_, _>>()?;
         let checkers = simulator(&self.engine).checkers(scenario);
         let checkers = checkers.iter().map(|checker| checker.name().to_owned()).collect();
-        Ok(Trial { name: name.to_owned(), hunt_result, findings, checkers })
+        Ok(Trial { name: name.to_owned(), hunt_result, findings, real_runs: Vec::new(), checkers })
     }
 }
 
 impl Trial {
+    fn run_real(runner: &RealRunner, scenario: &Scenario, name: &str) -> Result<Trial, Failure> {
+        let started = Instant::now();
+        let real_runs = runner.run(std::slice::from_ref(scenario), &mut |_, _, _| {})?;
+        let count = |verdict| real_runs.iter().filter(|run| run.verdict() == verdict).count() as u64;
+        let hunt_result = HuntSummary {
+            runs: real_runs.len() as u64,
+            failed: count(Verdict::Invalid),
+            unknown: count(Verdict::Unknown),
+            elapsed: started.elapsed(),
+            ..HuntSummary::default()
+        };
+        let mut checkers: Vec<String> = Vec::new();
+        for report in real_runs.iter().flat_map(|run| &run.results).flat_map(|results| &results.reports) {
+            if !checkers.iter().any(|name| *name == report.checker) {
+                checkers.push(report.checker.to_string());
+            }
+        }
+        Ok(Trial { name: name.to_owned(), hunt_result, findings: Vec::new(), real_runs, checkers })
+    }
+
+    /// The first real run with the worst verdict.
+    pub fn worst_run(&self) -> Option<&RealRun> {
+        self.real_runs.iter().rev().max_by_key(|run| run.verdict())
+    }
+
+    /// The first of a checker's worst reports on the real runs, with its run.
+    pub fn worst_report(&self, checker: &str) -> Option<(&Report, &RealRun)> {
+        let reports = self.real_runs.iter().rev().filter_map(|run| {
+            Some((run.results.as_ref().ok()?.reports.iter().find(|report| report.checker == checker)?, run))
+        });
+        reports.max_by_key(|(report, _)| report.verdict)
+    }
+
     /// The trial's verdict.
     pub fn safety(&self) -> SafetyVerdict {
+        // Real runs are few, so each of them must be conclusive.
+        match self.worst_run().map(RealRun::verdict) {
+            Some(Verdict::Invalid) => return SafetyVerdict::Unsafe,
+            Some(Verdict::Unknown) => return SafetyVerdict::Unknown,
+            Some(Verdict::Valid) | None => {}
+        }
         let violated = self.findings.iter().any(|finding| finding.property != Property::Unavailable);
         match (violated, self.findings.is_empty()) {
             (true, _) => SafetyVerdict::Unsafe,
@@ -138,6 +187,14 @@ impl Trial {
 
     /// The result for each checked property.
     pub fn properties(&self) -> Vec<PropertyResult> {
+        if !self.real_runs.is_empty() {
+            let result = |(report, _): (&Report, _)| PropertyResult {
+                name: report.checker.to_string(),
+                held: (report.verdict != Verdict::Unknown).then_some(report.verdict == Verdict::Valid),
+                summary: report.summary.clone(),
+            };
+            return self.checkers.iter().filter_map(|name| self.worst_report(name)).map(result).collect();
+        }
         let mut names = self.checkers.clone();
         names.push(Property::Unavailable.name().to_owned());
         for other in self.findings.iter().map(|finding| finding.property.name()) {

@@ -46,6 +46,7 @@ fn the_verdict_is_about_the_stated_guarantees() {
         ("local.conf", "synchronous_standby_names = 'ANY 1 (a, b)'\nsynchronous_commit = local\n"),
         ("patroni.yml", "scope: demo\nname: a\n"),
         ("etcd.yml", "heartbeat-interval: 500\nelection-timeout: 1000\n"),
+        ("sentinel.conf", "sentinel monitor main 127.0.0.1 6379 2\n"),
         ("comments", "# appendonly yes\n"),
     ]);
     let schema = std::fs::read(root().join("docs/schema/output.json")).unwrap();
@@ -55,6 +56,8 @@ fn the_verdict_is_about_the_stated_guarantees() {
         ("durable.conf --guarantee failover", 1, "invalid", json!({ "failover": "violated" })),
         ("local.conf", 1, "invalid", json!({ "durability": "provided", "failover": "violated" })),
         ("local.conf --guarantee durability", 0, "valid", json!({ "durability": "provided" })),
+        ("sentinel.conf durable.conf", 1, "invalid", json!({ "durability": "provided", "failover": "violated" })),
+        ("etcd.yml --run", 1, "invalid", json!({ "durability": "undetermined" })),
         ("patroni.yml", 2, "unknown", json!({ "durability": "provided", "failover": "undetermined" })),
         ("etcd.yml", 1, "invalid", json!({ "durability": "undetermined" })),
         ("comments --product valkey", 1, "invalid", json!({ "durability": "violated" })),
@@ -78,6 +81,7 @@ fn unexamined_settings_are_listed_without_values_or_control_characters() {
     assert_eq!(result["examined"].as_array().unwrap().len(), 2);
     let text = String::from_utf8(validate(&directory, "redis.conf").stdout).unwrap();
     assert!(text.contains("Not examined: requirepass, module.") && !text.contains('\u{1b}'), "{text}");
+    assert!(text.contains("Nothing was run") && text.contains("validate --run redis.conf"), "{text}");
     assert!(!text.contains("hunter2") && !result.to_string().contains("hunter2"));
 }
 
@@ -117,6 +121,11 @@ fn inapplicable_options_and_unreadable_files_are_usage_errors() {
         ("redis.conf --set a=1 --out runs --time 1s", "--set, --runs-dir, --time-limit cannot be used"),
         ("redis.conf --matrix a=1..2", "--matrix cannot be used"),
         ("scenario.yaml --guarantee durability", "need a configuration file"),
+        ("scenario.yaml --run", "need a configuration file"),
+        ("scenario.yaml --runs 3", "--runs applies only to real runs"),
+        ("redis.conf --run --seed 1 --backend sim", "--backend cannot be used"),
+        ("redis.conf --guarantee crash", "add --run"),
+        ("redis.conf redis.conf", "a redis.conf and a sentinel.conf"),
         ("--product redis", "need a configuration file"),
         ("cycle.conf", "cycle.conf:2: cannot include cycle.conf: the includes form a cycle"),
         ("other.ini", "add --product"),

@@ -66,6 +66,75 @@ pub(crate) struct ValidateDetails {
     /// The settings that no rule used.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) unexamined: Option<Vec<SettingRow>>,
+    /// With `--run`, the result for each guarantee.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) tested: Option<Vec<TestedRow>>,
+    /// With `--run`, the differences from the configuration files.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) overrides: Option<Vec<OverrideRow>>,
+    /// The runs that tested a configuration file. Empty if nothing was run.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) real_runs: Option<Vec<RealRunRow>>,
+}
+
+/// The result of testing one guarantee on real servers.
+#[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct TestedRow {
+    pub(crate) name: String,
+    pub(crate) statement: String,
+    /// `held`, `violated` in a run, `unsafe` by a static rule only, `unknown` or `untested`.
+    #[cfg_attr(test, schemars(extend("enum" = ["held", "violated", "unsafe", "unknown", "untested"])))]
+    pub(crate) result: String,
+    /// Whether the guarantee decides the verdict.
+    pub(crate) required: bool,
+    /// The faults and the observation, or the reason that there is no result.
+    pub(crate) evidence: String,
+    pub(crate) writes_lost: Option<usize>,
+    pub(crate) writes_acknowledged: Option<usize>,
+    /// The longest time without an acknowledged write after the leader was killed.
+    pub(crate) failover_ms: Option<f64>,
+    pub(crate) counterexample: Vec<String>,
+    /// The command that repeats the run of the counterexample.
+    pub(crate) rerun: Option<String>,
+    /// The settings to change.
+    pub(crate) settings: Vec<CauseRow>,
+}
+
+/// A setting that breaks a guarantee.
+#[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct CauseRow {
+    pub(crate) setting: String,
+    /// The file and line, or null for a default.
+    pub(crate) place: Option<String>,
+    pub(crate) advice: String,
+}
+
+/// A setting that differs in the sandbox.
+#[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct OverrideRow {
+    pub(crate) setting: String,
+    /// The file and line, or null if the setting was added.
+    pub(crate) place: Option<String>,
+    /// The value in the sandbox, or null if the setting was removed.
+    pub(crate) value: Option<String>,
+    /// `address`, `path`, `command`, `security`, `process`, `per-node` or `unrecognized`.
+    pub(crate) reason: String,
+}
+
+/// One run on real processes.
+#[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct RealRunRow {
+    pub(crate) name: String,
+    pub(crate) seed: u64,
+    pub(crate) verdict: Verdict,
+    pub(crate) summary: String,
+    /// The stored run, with its `scenario.yaml`. Null if the run did not start.
+    pub(crate) directory: Option<String>,
+    pub(crate) elapsed_s: f64,
 }
 
 /// A finding of a static rule. The optional fields apply to configuration files.
@@ -125,6 +194,9 @@ pub(crate) struct TrialRow {
     #[cfg_attr(test, schemars(extend("enum" = ["safe", "unknown", "unavailable", "unsafe"])))]
     pub(crate) came: String,
     pub(crate) promises: Vec<PropertyRow>,
+    /// The runs, unless they were simulated.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) real_runs: Option<Vec<RealRunRow>>,
 }
 
 /// The result for one guarantee.
@@ -190,6 +262,9 @@ pub(crate) struct CompareOutput {
     pub(crate) a: SideRow,
     pub(crate) b: SideRow,
     pub(crate) figures: Vec<MetricRow>,
+    /// The runs, unless they were simulated.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) real_runs: Option<Vec<RealRunRow>>,
 }
 
 /// One of the compared configurations.

@@ -9,11 +9,12 @@ use duress_report::html::{HtmlReport, ListedRun, escape};
 use duress_report::terminal;
 use duress_scenario::{Scenario, format_duration};
 use duress_validate::matrix::{Axis, Cell, cell_count, explore, parse};
-use duress_validate::{SafetyVerdict, Trial, TrialRunner};
+use duress_validate::{RealRun, SafetyVerdict, Trial, TrialRunner};
 use tabled::builder::Builder;
 
 use super::ValidateArgs;
 use super::output::{finish, trial_json};
+use super::real::{counterexample_text, listed_run, rerun_command};
 use crate::frontend::engine;
 use crate::{console, json};
 
@@ -26,11 +27,11 @@ pub(super) fn matrix(
     let axes = parse(axes).inspect_err(|_| trials.directory.discard())?;
     let count = cell_count(&axes);
     if !args.scenario_args.json {
-        println!(
-            "{}\nTesting {count} combinations for up to {} each\n",
-            scenario::describe(scenario),
-            format_duration(trials.time)
-        );
+        let each = match &trials.real {
+            Some(real) => format!("with {}", duress_checker_api::text::count(real.runs.into(), "real run")),
+            None => format!("for up to {}", format_duration(trials.time)),
+        };
+        println!("{}\nTesting {count} combinations {each} each\n", scenario::describe(scenario));
     }
     let cells = explore(&axes, &|set| args.variant(scenario.seed, set), trials)?;
     if let Some(first) = cells.first().filter(|_| cells.iter().all(|cell| cell.result.is_err())) {
@@ -58,7 +59,7 @@ pub(super) fn matrix(
         for cell in &cells {
             match &cell.result {
                 Err(reason) => println!("{}:\n  rejected: {reason}\n", cell_name(&axes, cell)),
-                Ok((trial, _)) if trial.findings.is_empty() => {}
+                Ok((trial, _)) if findings_text(trial).is_empty() => {}
                 Ok((trial, _)) => println!("{}:\n{}", cell_name(&axes, cell), findings_text(trial)),
             }
         }
@@ -79,7 +80,7 @@ pub(super) fn matrix(
         outcome: cell.label().into(),
         summary: cell.summary(),
         seconds: cell.result.as_ref().map_or(0.0, |(trial, _)| trial.hunt_result.elapsed.as_secs_f64()),
-        page: String::new(),
+        page: worst_run(cell).map(|run| listed_run(run, &trials.directory).page).unwrap_or_default(),
     };
     let page = HtmlReport {
         name: &scenario.name,
@@ -106,6 +107,10 @@ pub(super) fn matrix(
     )
 }
 
+fn worst_run(cell: &Cell) -> Option<&RealRun> {
+    cell.result.as_ref().ok()?.0.worst_run()
+}
+
 fn cell_name(axes: &[Axis], cell: &Cell) -> String {
     let one = |(axis, value): (&Axis, &String)| format!("{}={value}", axis.name);
     axes.iter().zip(&cell.settings).map(one).collect::<Vec<_>>().join(" ")
@@ -114,6 +119,13 @@ fn cell_name(axes: &[Axis], cell: &Cell) -> String {
 /// A trial's findings, with their counterexamples under `--verbose`.
 fn findings_text(trial: &Trial) -> String {
     let mut text = String::new();
+    if let Some(run) = trial.worst_run().filter(|_| trial.safety() != SafetyVerdict::Safe) {
+        let _ = writeln!(text, "  {}", run.summary());
+        match run.results.as_ref().ok().and_then(terminal::decisive).filter(|_| console::options().verbose) {
+            Some(report) => text += &counterexample_text(report, run),
+            None => text.extend(run.directory.iter().map(|stored| format!("    Rerun: {}\n", rerun_command(stored)))),
+        }
+    }
     for one in &trial.findings {
         let _ = writeln!(text, "  {}: {}", one.property, one.summary());
         if console::options().verbose {

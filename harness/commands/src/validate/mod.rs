@@ -4,6 +4,7 @@ mod boundary;
 mod config_file;
 mod matrix;
 mod output;
+pub(crate) mod real;
 
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -12,7 +13,7 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use duress_artifacts::html::{guarantees, html_finding};
 use duress_core::plugin::Rule;
-use duress_engine::{Failure, RunDir, assemble, files, program, scenario};
+use duress_engine::{Failure, RunDir, files, program, scenario};
 use duress_report::html::HtmlReport;
 use duress_report::text::shell_path;
 use duress_scenario::{Scenario, format_duration};
@@ -21,6 +22,7 @@ use duress_validate::service_levels::ServiceLevelObjective;
 use duress_validate::{SafetyVerdict, Trial, TrialRunner, service_levels};
 
 use self::output::{finish, level_json, level_text, trial_json, trial_text};
+use self::real::{BackendArgs, MAX_RUNS, RunPlan, listed_run, needs_real_runs};
 use crate::args::{ReportArgs, ScenarioArgs};
 use crate::frontend::engine;
 use crate::json;
@@ -38,12 +40,14 @@ Examples:
     --minimize faults.1.clock-jump.by=100ms..2500ms
   # Check a database's configuration file
   duress validate postgresql.conf --guarantee durability --junit results.xml
+  # Start real servers with these settings, and test them under faults
+  duress validate --run redis.conf sentinel.conf
 
 Each workload is simulated many times under the scenario's faults. A violation is reported with a minimal
-counterexample and a replay command.
+counterexample and a replay command. A target that cannot be simulated gets a few real runs instead.
 
 SCENARIO can also be a configuration file of PostgreSQL, Patroni, Redis, Valkey, Sentinel, etcd or
-ZooKeeper. Such a file is checked against static rules, and nothing is run.
+ZooKeeper. Such a file is checked against static rules, and is run only with --run.
 
 Exit codes: 0 safe, 1 unsafe, 2 unknown, 254 harness failure, 255 usage error. --matrix exits with 0 even if
 combinations are unsafe, and with 255 if the target rejects all of them. --minimize exits with 1 only if both
@@ -53,9 +57,18 @@ ends of the range are unsafe.";
 pub(crate) struct ValidateArgs {
     #[command(flatten)]
     pub(crate) scenario_args: ScenarioArgs,
-    /// Search time per workload [default: 10s, or 2s per step of --matrix and --minimize]
+    /// Search time per workload [default: 10s, or 2s per step of --matrix and --minimize]; limits the
+    /// number of real runs
     #[arg(long = "time-limit", alias = "time", value_name = "DURATION")]
     time: Option<String>,
+    /// Duration of each run's workload [default: the scenario's]
+    #[arg(long, value_name = "DURATION")]
+    duration: Option<String>,
+    /// Number of real runs [default: 5; 3 per step of --matrix and --minimize; 1 per experiment of --run]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
+    runs: Option<u16>,
+    #[command(flatten)]
+    backend: BackendArgs,
     /// Test every combination of these target options: read_quorum=1..3,failover=timeout|vote
     #[arg(long, value_name = "OPTION=VALUES", value_delimiter = ',')]
     matrix: Option<Vec<String>>,
@@ -78,7 +91,33 @@ impl ValidateArgs {
     /// The requested scenario with this seed and these extra overrides.
     fn variant(&self, seed: Option<u64>, overrides: Vec<String>) -> Result<Scenario, Failure> {
         let set = [self.scenario_args.set.clone(), overrides].concat();
-        options::scenario(&ScenarioArgs { set, seed, ..self.scenario_args.clone() }, None)
+        options::scenario(&ScenarioArgs { set, seed, ..self.scenario_args.clone() }, self.duration.as_deref())
+    }
+
+    /// The real runs of the validation, or `None` if it uses the simulator.
+    fn run_plan<'a>(&self, scenario: &'a Scenario, limit: Option<Duration>) -> Result<Option<RunPlan<'a>>, Failure> {
+        let scenarios = std::slice::from_ref(scenario);
+        let Some(backend) = self.backend.select(scenarios)? else {
+            return self.runs.map_or(Ok(None), |_| Err(needs_real_runs("--runs")));
+        };
+        let (rounds, default_runs) = match (&self.matrix, &self.minimize) {
+            (Some(axes), _) => (duress_validate::matrix::cell_count(&duress_validate::matrix::parse(axes)?), 3),
+            (_, Some(range)) => (duress_validate::boundary::max_trials(range), 3),
+            _ => (workloads(self, scenario).len(), 5),
+        };
+        let (jobs, each) = (self.backend.jobs(backend, scenario), duress_engine::real::estimate(scenarios, 1));
+        let fitting = limit.map(|limit| (limit.div_duration_f64(each).floor() * jobs as f64) as u16);
+        let runs = match fitting {
+            Some(0) => {
+                let message =
+                    format!("--time-limit is shorter than one real run, which takes about {} s", each.as_secs());
+                return Err(Failure::Usage(message));
+            }
+            Some(fitting) => fitting.min(self.runs.unwrap_or(MAX_RUNS)),
+            None => self.runs.unwrap_or(default_runs),
+        };
+        let (json, reports) = (self.scenario_args.json, !self.reports.no_report);
+        Ok(Some(RunPlan { backend, scenarios, runs, rounds, jobs, json, reports }))
     }
 }
 
@@ -90,19 +129,28 @@ pub(crate) fn validate(args: &ValidateArgs) -> Result<ExitCode, Failure> {
     if let Some(code) = config_file::validate(args)? {
         return Ok(code);
     }
-    let scenario =
-        options::scenario(&args.scenario_args, None).map_err(|failure| config_file::add_hint(args, failure))?;
-    assemble::require_simulatable(engine(), &scenario)?;
+    let scenario = options::scenario(&args.scenario_args, args.duration.as_deref())
+        .map_err(|failure| config_file::add_hint(args, failure))?;
     let time = args.time.as_ref().map(|text| scenario::duration("--time-limit", text)).transpose()?;
+    let plan = args.run_plan(&scenario, time)?;
     let many = args.matrix.is_some() || args.minimize.is_some();
     let time = time.unwrap_or(if many { DEFAULT_TIMES.0 } else { DEFAULT_TIMES.1 });
     let progress = Arc::new(duress_hunt::HuntProgress::default());
-    hunt::live::stop_on_signal(progress.clone())?;
-    hunt::live::show_one_panic();
+    if plan.is_none() {
+        hunt::live::stop_on_signal(progress.clone())?;
+        hunt::live::show_one_panic();
+    }
     let directory = RunDir::create(engine(), &args.scenario_args.out, &format!("{}-validate", scenario.name))?;
     files::write(&directory.scenario(), scenario.to_yaml().as_bytes())?;
-    let trials =
-        TrialRunner { engine: engine().clone(), directory: directory.clone(), time, progress, started: Instant::now() };
+    let real = plan.map(|plan| plan.start(&directory)).transpose()?;
+    let trials = TrialRunner {
+        engine: engine().clone(),
+        directory: directory.clone(),
+        time,
+        progress,
+        started: Instant::now(),
+        real,
+    };
     if let Some(axes) = &args.matrix {
         return matrix::matrix(args, &scenario, axes, &trials);
     }
@@ -114,6 +162,9 @@ pub(crate) fn validate(args: &ValidateArgs) -> Result<ExitCode, Failure> {
         Progress::Rules(rules) => {
             println!("{}\n", scenario::describe(&scenario));
             print!("{}", rules_text(rules));
+        }
+        Progress::TrialStarted(scenario) if trials.real.is_some() => {
+            println!("Running the {} workload:", scenario.workload.kind())
         }
         Progress::TrialStarted(scenario) => {
             println!("Simulating the {} workload for {}:", scenario.workload.kind(), format_duration(time));
@@ -159,7 +210,7 @@ fn workloads(args: &ValidateArgs, scenario: &Scenario) -> Vec<Scenario> {
     {
         let scenario_args =
             ScenarioArgs { workload: Some("lock".into()), seed: scenario.seed, ..args.scenario_args.clone() };
-        all.extend(options::scenario(&scenario_args, None));
+        all.extend(options::scenario(&scenario_args, args.duration.as_deref()));
     }
     all
 }
@@ -204,6 +255,7 @@ fn page<'a>(
             .iter()
             .flat_map(|trial| trial.findings.iter().map(|one| html_finding(engine(), one, trial.hunt_result.runs)))
             .collect(),
+        listed: completed.iter().flat_map(|trial| &trial.real_runs).map(|run| listed_run(run, directory)).collect(),
         facts: rules.iter().map(rule).chain(properties).collect(),
         commands: vec![(
             "Search longer",

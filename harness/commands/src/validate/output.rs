@@ -15,6 +15,7 @@ use duress_validate::service_levels::LevelMeasurement;
 use duress_validate::{PropertyResult, SafetyVerdict, Trial, TrialRunner};
 
 use super::ValidateArgs;
+use super::real::{counterexample_text, rerun_command, run_json, unknown_runs_text};
 use crate::frontend::engine;
 use crate::json;
 use crate::{console, reports};
@@ -57,6 +58,9 @@ pub(super) fn finish(
     let mut guarantees: Vec<CiCheck> = found()
         .flat_map(|violation| CiCheck::from_results(&Results::from_reports(vec![violation.report(None)])))
         .collect();
+    let failed_run = trials.iter().filter(|trial| trial.safety() == SafetyVerdict::Unsafe).find_map(Trial::worst_run);
+    guarantees.extend(failed_run.iter().flat_map(|run| &run.results).flat_map(CiCheck::from_results));
+    let rerun = failed_run.and_then(|run| run.directory.as_ref()).map(rerun_command);
     if guarantees.is_empty() {
         let (verdict, summary) = (safety.verdict(), description.to_owned());
         guarantees.push(CiCheck { name: "safe".into(), verdict, class: None, summary, explanation: Vec::new() });
@@ -69,7 +73,7 @@ pub(super) fn finish(
         summary: description.to_owned(),
         checks: guarantees,
         counterexample: found().next().map(Finding::counterexample).unwrap_or_default(),
-        replay: found().next().map(|finding| finding.replay(engine())).unwrap_or_default(),
+        replay: found().next().map(|finding| finding.replay(engine())).or(rerun).unwrap_or_default(),
         attachments: report.iter().map(|file| file.display().to_string()).collect(),
         seconds: trials.iter().map(|trial| trial.hunt_result.elapsed.as_secs_f64()).sum(),
     };
@@ -113,11 +117,15 @@ pub(super) fn trial_text(trial: &Trial) -> String {
         };
         let title = if is_liveness { "liveness" } else { &name };
         text.push_str(&format!("  {:<7}  {title:<16}  {summary}\n", result_label(held)));
+        if let Some((report, run)) = trial.worst_report(&name).filter(|_| held == Some(false)) {
+            text += &counterexample_text(report, run);
+        }
         for violation in trial.findings.iter().filter(|violation| violation.property.name() == name) {
             text += &steps_text(&violation.counterexample(), console::options().verbose);
             text.push_str(&format!("    Replay: {}\n", violation.replay(engine())));
         }
     }
+    text += &unknown_runs_text(&trial.real_runs);
     let hunt = &trial.hunt_result;
     text + &format!("  {}\n", statistics::describe(hunt.failed, hunt.failed + hunt.clean()))
 }
@@ -133,6 +141,7 @@ pub(super) fn trial_json(trial: &Trial) -> json::TrialRow {
         runs: trial.hunt_result.runs,
         came: trial.safety().label().to_string(),
         promises: trial.properties().into_iter().map(property_row).collect(),
+        real_runs: (!trial.real_runs.is_empty()).then(|| trial.real_runs.iter().map(run_json).collect()),
     }
 }
 

@@ -2,7 +2,7 @@
 
 pub(crate) mod environment;
 mod rules;
-mod urls;
+pub(crate) mod urls;
 
 use std::sync::LazyLock;
 

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use crate::source::quote;
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Url {
+pub(crate) struct Url {
     scheme: String,
     /// A name, an IP address without brackets, or the path of a Unix socket.
     host: String,
@@ -61,7 +61,7 @@ pub(super) fn parse_list(text: &str) -> Result<Vec<Url>, String> {
 }
 
 /// Parses `initial-cluster`. A name that occurs more than once is one member with several URLs.
-pub(super) fn parse_members(text: &str) -> Result<BTreeMap<String, Vec<Url>>, String> {
+pub(crate) fn parse_members(text: &str) -> Result<BTreeMap<String, Vec<Url>>, String> {
     let mut members: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for item in text.split(',').filter(|item| !item.is_empty()) {
         let (name, url) =

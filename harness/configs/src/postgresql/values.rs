@@ -85,11 +85,11 @@ fn split_number(text: &str, integer: bool) -> Option<(f64, &str)> {
 
 /// A parsed, non-empty `synchronous_standby_names`.
 #[derive(Debug, PartialEq)]
-pub(super) struct Standbys {
+pub(crate) struct Standbys {
     /// The number of standbys that a commit waits for; at least 1.
-    pub(super) required: usize,
+    pub(crate) required: usize,
     /// The listed names. `*` matches any standby.
-    pub(super) names: Vec<String>,
+    pub(crate) names: Vec<String>,
 }
 
 #[derive(Debug, PartialEq)]
@@ -102,7 +102,7 @@ enum Token {
 }
 
 /// Parses `[FIRST|ANY] N (name, ...)` or `name, ...`.
-pub(super) fn standbys(value: &str) -> Option<Standbys> {
+pub(crate) fn standbys(value: &str) -> Option<Standbys> {
     use Token::{Method, Name, Number, Punctuation};
     let tokens = tokenize(value)?;
     let (required, list) = match &tokens[..] {

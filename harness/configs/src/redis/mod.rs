@@ -21,6 +21,7 @@ const BUNDLED_MODULES: [&str; 5] = ["search-", "ts-", "bf-", "cf-", "json-"];
 pub(crate) fn analyze(file: &Source, loader: &mut Loader, analysis: &mut Analysis) -> Result<(), Error> {
     let directives = syntax::read(file, loader, analysis)?;
     apply_all(&directives, analysis);
+    analysis.server_directives = directives;
     rules::durability(analysis);
     rules::replication(analysis);
     Ok(())

@@ -8,6 +8,7 @@ use crate::source::{Loader, MAX_FILES, Source, locate, quote};
 use crate::{Analysis, Error, Location};
 
 /// One line: a name in lower case and its unquoted arguments.
+#[derive(Clone, Debug)]
 pub(crate) struct Directive {
     pub(crate) name: String,
     pub(crate) arguments: Vec<String>,

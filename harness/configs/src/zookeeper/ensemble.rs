@@ -54,7 +54,7 @@ pub(super) fn check(analysis: &mut Analysis) {
 }
 
 /// Parses `host:port:port[:role][|...][;[host:]port]`. Returns whether the server votes, or `None` if malformed.
-fn is_voter(definition: &str) -> Option<bool> {
+pub(crate) fn is_voter(definition: &str) -> Option<bool> {
     let mut parts = definition.split(';');
     let addresses = parts.next()?;
     for client in parts.filter(|client| !client.is_empty()) {

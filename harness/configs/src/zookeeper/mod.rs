@@ -3,7 +3,7 @@
 //! Keys are case-sensitive. ZooKeeper turns every key that its parser does not know into the system property
 //! `zookeeper.KEY`, which is how `forceSync` takes effect, and why a misspelled key is no error.
 
-mod ensemble;
+pub(crate) mod ensemble;
 pub(crate) mod properties;
 
 use std::collections::BTreeMap;
@@ -33,7 +33,7 @@ const INTEGERS: [&str; 14] = [
     "autopurge.snapRetainCount",
     "quorum.cnxn.threads.size",
 ];
-const BOOLEANS: [&str; 9] = [
+pub(crate) const BOOLEANS: [&str; 9] = [
     "localSessionsEnabled",
     "localSessionsUpgradingEnabled",
     "quorumListenOnAllIPs",

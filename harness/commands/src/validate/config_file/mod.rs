@@ -1,35 +1,48 @@
 //! `duress validate FILE` for a database's own configuration file. The parsers and rules are in [`duress_configs`].
 
 mod render;
+mod run;
+mod run_report;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::Args;
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
-use duress_configs::{Guarantee, Product};
-use duress_engine::{Failure, files};
+use duress_configs::{Analysis, Guarantee, Product};
+use duress_engine::{Failure, files, program};
+use duress_report::text::shell_path;
+use duress_validate::guarantees::Check;
 
 use self::render::ConfigAssessment;
 use super::ValidateArgs;
+use super::real::BackendArgs;
 use crate::args::ScenarioArgs;
 use crate::{console, reports};
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Configuration files")]
 pub(super) struct FileArgs {
-    /// The guarantees that decide the verdict [default: durability, and failover if the file allows replication]
+    /// The sentinel.conf that belongs to a redis.conf
+    #[arg(value_name = "SENTINEL_CONF")]
+    companion: Option<PathBuf>,
+    /// Start real servers with the file's settings, and test each guarantee under faults
+    #[arg(long)]
+    run: bool,
+    /// The guarantees that decide the verdict [default: durability, and failover if the file allows replication;
+    /// with --run, also all that can be tested]
     #[arg(long, value_name = "NAMES", value_delimiter = ',', value_parser = guarantee_parser())]
-    guarantee: Vec<Guarantee>,
+    guarantee: Vec<String>,
     /// The product that reads the file [default: detected from the file]
     #[arg(long, value_name = "NAME", value_parser = product_parser())]
     product: Option<Product>,
 }
 
-fn guarantee_parser() -> impl TypedValueParser<Value = Guarantee> {
+fn guarantee_parser() -> PossibleValuesParser {
     let values = Guarantee::ALL.map(|guarantee| PossibleValue::new(guarantee.id()).help(guarantee.statement()));
-    PossibleValuesParser::new(values)
-        .try_map(|id| Guarantee::ALL.into_iter().find(|guarantee| guarantee.id() == id).ok_or("unknown guarantee"))
+    let checks = Check::ALL.into_iter().filter(|check| *check != Check::Failover);
+    let checks = checks.map(|check| PossibleValue::new(check.id()).help(format!("with --run: {}", check.statement())));
+    PossibleValuesParser::new(values.into_iter().chain(checks))
 }
 
 fn product_parser() -> impl TypedValueParser<Value = Product> {
@@ -41,32 +54,61 @@ fn product_parser() -> impl TypedValueParser<Value = Product> {
 
 /// Validates the file argument if it is a configuration file. Returns `None` for a scenario.
 pub(super) fn validate(args: &ValidateArgs) -> Result<Option<ExitCode>, Failure> {
-    let FileArgs { guarantee: selected, product } = &args.file;
-    if let Some(path) = &args.scenario_args.scenario {
-        let contents = files::read(path)?;
-        if let Some(product) = product.or_else(|| duress_configs::detect(path, &contents)) {
-            refuse_scenario_options(args, path, product)?;
-            let analysis = duress_configs::analyze(product, path, &contents)
-                .map_err(|error| Failure::Usage(render::printable(&error.to_string())))?;
-            let outcome = ConfigAssessment::new(path, &analysis, selected);
-            if args.scenario_args.json {
-                console::json(None, &outcome.json());
-            } else {
-                print!("{}", outcome.text());
-            }
-            return Ok(Some(reports::publish_with_exit_code(
-                &args.reports,
-                &outcome.ci_reports(),
-                outcome.verdict,
-                args.scenario_args.json,
-            )));
+    let FileArgs { run, guarantee: selected, product, companion } = &args.file;
+    let first = args.scenario_args.scenario.as_deref().map(|path| analyze(path, *product)).transpose()?.flatten();
+    let (Some(path), Some(mut analysis)) = (&args.scenario_args.scenario, first) else {
+        if *run || product.is_some() || !selected.is_empty() || companion.is_some() {
+            let message = "--run, --guarantee, --product and a second file need a configuration file, such as \
+                           postgresql.conf or redis.conf";
+            return Err(add_hint(args, Failure::Usage(message.into())));
         }
+        return Ok(None);
+    };
+    refuse_scenario_options(args, path, analysis.product)?;
+    if let Some(companion) = companion {
+        let message = "two files must be a redis.conf and a sentinel.conf; validate other files one at a time";
+        let combined = analyze(companion, None)?.and_then(|other| analysis.combine(other));
+        analysis = combined.ok_or_else(|| Failure::Usage(message.into()))?;
     }
-    if product.is_some() || !selected.is_empty() {
-        let message = "--guarantee and --product need a configuration file, such as postgresql.conf or redis.conf";
-        return Err(add_hint(args, Failure::Usage(message.into())));
+    let path = analysis.files.first().unwrap_or(path);
+    let is_selected = |id: &str| selected.iter().any(|name| name == id);
+    if *run && !analysis.rejected() {
+        let covers =
+            |check: &Check| is_selected(check.id()) || check.guarantee().is_some_and(|one| is_selected(one.id()));
+        return run::run(args, path, &analysis, &Check::ALL.into_iter().filter(covers).collect::<Vec<_>>()).map(Some);
     }
-    Ok(None)
+    let guarantees: Vec<_> = Guarantee::ALL.into_iter().filter(|one| is_selected(one.id())).collect();
+    if let Some(name) = selected.iter().find(|name| !run && guarantees.iter().all(|one| one.id() != *name)) {
+        return Err(Failure::Usage(format!("--guarantee {name} has no static rules; add --run")));
+    }
+    let (outcome, json) = (ConfigAssessment::new(path, &analysis, &guarantees), args.scenario_args.json);
+    if json {
+        console::json(None, &outcome.json());
+    } else if analysis.rejected() {
+        println!("{}\nNothing was run. Correct the file, then test it on real servers with --run.", outcome.text());
+    } else {
+        println!("{}\nNothing was run. To test these settings on real servers under faults:", outcome.text());
+        console::print_unwrapped(&format!("  {}", run_command(args)));
+    }
+    Ok(Some(reports::publish_with_exit_code(&args.reports, &outcome.ci_reports(), outcome.verdict, json)))
+}
+
+/// Applies the static rules to a file. Returns `None` if it is not a configuration file.
+fn analyze(path: &Path, product: Option<Product>) -> Result<Option<Analysis>, Failure> {
+    let contents = files::read(path)?;
+    let product = product.or_else(|| duress_configs::detect(path, &contents));
+    let analysis = product.map(|product| duress_configs::analyze(product, path, &contents)).transpose();
+    analysis.map_err(|error| Failure::Usage(render::printable(&error.to_string())))
+}
+
+/// The current command with `--run`.
+fn run_command(args: &ValidateArgs) -> String {
+    let FileArgs { guarantee, product, companion, .. } = &args.file;
+    let mut words = vec![format!("{} validate --run", program::name())];
+    words.extend(args.scenario_args.scenario.iter().chain(companion).map(|file| shell_path(file)));
+    words.extend(product.map(|product| format!("--product {}", product.id())));
+    words.extend((!guarantee.is_empty()).then(|| format!("--guarantee {}", guarantee.join(","))));
+    words.join(" ")
 }
 
 /// Extends the error for a file that is neither a scenario nor a recognized configuration file.
@@ -88,10 +130,22 @@ pub(super) fn add_hint(args: &ValidateArgs, failure: Failure) -> Failure {
     }
 }
 
-/// Refuses the options that only apply to simulated runs.
+/// Refuses the options that only apply to scenarios.
 fn refuse_scenario_options(args: &ValidateArgs, path: &Path, product: Product) -> Result<(), Failure> {
     // No `..` in these patterns: a new option must be either used or refused here.
-    let ValidateArgs { scenario_args, time, matrix, minimize, promise, needs, file: _, reports: _ } = args;
+    let ValidateArgs {
+        scenario_args,
+        time,
+        duration,
+        runs,
+        backend: BackendArgs { backend, jobs },
+        matrix,
+        minimize,
+        promise,
+        needs,
+        file,
+        reports: _,
+    } = args;
     let ScenarioArgs {
         scenario: _,
         target,
@@ -107,32 +161,37 @@ fn refuse_scenario_options(args: &ValidateArgs, path: &Path, product: Product) -
         out,
         json: _,
     } = scenario_args;
+    // Each option, whether it was given, and whether `--run` accepts it.
     let options = [
-        ("--target", target.is_some()),
-        ("--bug", bug.is_some()),
-        ("--set", !set.is_empty()),
-        ("--workload", workload.is_some()),
-        ("--faults", faults.is_some()),
-        ("--checkers", checkers.is_some()),
-        ("--nodes", nodes.is_some()),
-        ("--concurrency", concurrency.is_some()),
-        ("--rate", rate.is_some()),
-        ("--seed", seed.is_some()),
-        ("--runs-dir", out != Path::new("duress-runs")),
-        ("--time-limit", time.is_some()),
-        ("--matrix", matrix.is_some()),
-        ("--minimize", minimize.is_some()),
-        ("--slo", !promise.is_empty()),
-        ("--dependency", !needs.is_empty()),
+        ("--target", target.is_some(), false),
+        ("--bug", bug.is_some(), false),
+        ("--set", !set.is_empty(), false),
+        ("--workload", workload.is_some(), false),
+        ("--faults", faults.is_some(), false),
+        ("--checkers", checkers.is_some(), false),
+        ("--nodes", nodes.is_some(), true),
+        ("--concurrency", concurrency.is_some(), true),
+        ("--rate", rate.is_some(), true),
+        ("--seed", seed.is_some(), true),
+        ("--runs-dir", out != Path::new("duress-runs"), true),
+        ("--time-limit", time.is_some(), false),
+        ("--duration", duration.is_some(), false),
+        ("--runs", runs.is_some(), true),
+        ("--jobs", jobs.is_some(), true),
+        ("--backend", backend.is_some(), backend.as_deref() == Some(run::BACKEND)),
+        ("--matrix", matrix.is_some(), false),
+        ("--minimize", minimize.is_some(), false),
+        ("--slo", !promise.is_empty(), false),
+        ("--dependency", !needs.is_empty(), false),
     ];
-    let given: Vec<&str> = options.into_iter().filter_map(|(name, given)| given.then_some(name)).collect();
-    if given.is_empty() {
+    let refused = options.into_iter().filter(|(_, given, accepted)| *given && !(file.run && *accepted));
+    let names: Vec<&str> = refused.map(|(name, ..)| name).collect();
+    if names.is_empty() {
         return Ok(());
     }
-    Err(Failure::Usage(format!(
-        "{} cannot be used with {}: it is a configuration file of {}, so nothing is run or stored",
-        given.join(", "),
-        path.display(),
-        product.name()
-    )))
+    let reason = match file.run {
+        true => "--run generates its own scenarios; edit a stored one and pass that instead".into(),
+        false => format!("it is a configuration file of {}, so nothing is run without --run", product.name()),
+    };
+    Err(Failure::Usage(format!("{} cannot be used with {}: {reason}", names.join(", "), path.display())))
 }

@@ -158,12 +158,7 @@ impl<'a> ConfigAssessment<'a> {
         };
         json::ValidateOutput {
             verdict: self.verdict,
-            came: match self.verdict {
-                Verdict::Valid => "safe",
-                Verdict::Unknown => "unknown",
-                Verdict::Invalid => "unsafe",
-            }
-            .to_string(),
+            came: safety_name(self.verdict).into(),
             summary: self.summary().to_string(),
             report: None,
             details: json::ValidateDetails {
@@ -174,6 +169,7 @@ impl<'a> ConfigAssessment<'a> {
                 omitted_rules: Some(analysis.omitted_findings),
                 examined: Some(analysis.settings.values().filter(|one| one.examined).map(setting).collect()),
                 unexamined: Some(self.unexamined().into_iter().map(setting).collect()),
+                real_runs: Some(Vec::new()),
                 ..Default::default()
             },
         }
@@ -209,11 +205,7 @@ impl<'a> ConfigAssessment<'a> {
         let steps: Vec<String> = findings.iter().map(describe).collect();
         let summary = printable(&sentence(findings.first().map_or(statement, |finding| &finding.message)));
         let location = findings.first().and_then(|finding| finding.location.as_ref());
-        let class = match verdict {
-            Verdict::Valid => None,
-            Verdict::Unknown => Some(Class::Inconclusive),
-            Verdict::Invalid => Some(Class::Bug),
-        };
+        let class = class_of(verdict);
         let explanation = steps.iter().cloned().chain(self.coverage().iter().map(|line| printable(line))).collect();
         CiRun {
             name: format!("{} ({name})", relative_path(self.path)),
@@ -224,6 +216,22 @@ impl<'a> ConfigAssessment<'a> {
             counterexample: steps,
             ..CiRun::default()
         }
+    }
+}
+
+pub(super) fn safety_name(verdict: Verdict) -> &'static str {
+    match verdict {
+        Verdict::Valid => "safe",
+        Verdict::Unknown => "unknown",
+        Verdict::Invalid => "unsafe",
+    }
+}
+
+pub(super) fn class_of(verdict: Verdict) -> Option<Class> {
+    match verdict {
+        Verdict::Valid => None,
+        Verdict::Unknown => Some(Class::Inconclusive),
+        Verdict::Invalid => Some(Class::Bug),
     }
 }
 
@@ -243,7 +251,7 @@ fn status_name(status: Status) -> &'static str {
     }
 }
 
-fn sentence(text: &str) -> String {
+pub(super) fn sentence(text: &str) -> String {
     if text.ends_with('?') { text.into() } else { format!("{text}.") }
 }
 

@@ -1,0 +1,68 @@
+//! `validate`, `--matrix` and `compare` on real servers.
+
+use duress_testkit::requires;
+use serde_json::{Value, json};
+
+use crate::support::{Workspace, assert_matches_schema, share_machine};
+
+/// The result of each guarantee that was tested.
+fn results(output: &Value) -> Value {
+    assert_matches_schema(output);
+    let tested = output["tested"].as_array().unwrap().iter().filter(|row| row["result"] != "untested");
+    tested.map(|row| (row["name"].as_str().unwrap(), row["result"].clone())).collect()
+}
+
+#[requires("userns", "redis-server", "fuse")]
+#[test]
+fn redis_without_fsync_survives_a_crash_but_not_a_power_loss() {
+    let (_machine, workspace) = (share_machine(), Workspace::new());
+    let production = workspace.path("production");
+    std::fs::create_dir(&production).unwrap();
+    let paths = format!("dir {0}\nlogfile {0}/log\npidfile {0}/pid\n", production.display());
+    let settings = "appendonly yes\nappendfsync no\ndaemonize yes\nproc-title-template \"{title} {port}\"\n";
+    workspace.write("redis.conf", &format!("{settings}{paths}requirepass hunter2\n"));
+    let (code, output) = workspace.run("validate --run redis.conf --guarantee durability --rate 40 --json");
+    assert_eq!((code, results(&output)), (1, json!({"crash": "held", "power-loss": "violated"})), "{output:#}");
+    assert!(output["tested"][1]["writes_lost"].as_u64() > Some(0), "{output:#}");
+    assert_eq!(output["tested"][1]["settings"][0]["place"], "redis.conf:2");
+    assert_eq!(production.read_dir().unwrap().count(), 0);
+    let scenario = workspace.read(&format!("{}/scenario.yaml", output["real_runs"][0]["directory"].as_str().unwrap()));
+    assert!(scenario.contains("appendfsync no") && !format!("{scenario}{output}").contains("hunter2"), "{scenario}");
+}
+
+#[requires("userns", "etcd")]
+#[test]
+fn etcd_fails_over_without_loss() {
+    let (_machine, workspace) = (share_machine(), Workspace::new());
+    let members = "default=http://localhost:2380,b=http://localhost:2381,c=http://localhost:2382";
+    workspace.write("etcd.conf.yml", &format!("initial-cluster: {members}\nelection-timeout: 600\n"));
+    let (code, output) =
+        workspace.run("validate --run etcd.conf.yml --guarantee failover,availability --rate 15 --no-report --json");
+    assert_eq!((code, results(&output)), (0, json!({"failover": "held", "availability": "held"})), "{output:#}");
+    assert!(output["tested"][2]["failover_ms"].as_f64() > Some(300.0), "{output:#}");
+}
+
+#[requires("userns", "redis-server")]
+#[test]
+fn exec_targets_are_validated_and_compared_with_real_runs() {
+    let (_machine, workspace) = (share_machine(), Workspace::new());
+    let scenario = r#"
+target:
+  kind: exec
+  nodes: 1
+  command: [sh, -c, "exec redis-server --protected-mode no --appendonly $AOF"]
+  environment: {AOF: "yes"}
+  port: 6379
+  client: {redis: {read: "GET {key}", write: "SET {key} {value}"}}
+workload: {kind: register, rate: 60, ops_per_key: 2}
+duration: 2s
+faults: [{at: 1s, duration: 200ms, kill: n1}]
+"#;
+    workspace.write("s.yaml", scenario);
+    let (code, output) = workspace.run("validate s.yaml --matrix environment.AOF=yes|no --runs 1 --no-report --json");
+    assert_matches_schema(&output);
+    assert_eq!(json!([code, output["cells"][0]["came"], output["cells"][1]["came"]]), json!([0, "safe", "unsafe"]));
+    let (code, output) = workspace.run("compare s.yaml --with target.environment.AOF=no --runs 2 --jobs 4 --json");
+    assert_matches_schema(&output);
+    assert_eq!(json!([code, output["a"]["broke"], output["b"]["broke"]]), json!([0, 0, 2]), "{output:#}");
+}

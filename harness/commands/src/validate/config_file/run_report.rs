@@ -1,0 +1,237 @@
+//! Renders the results of `validate --run` as text, JSON, HTML and CI reports.
+
+use std::fmt::Write;
+use std::path::Path;
+
+use duress_artifacts::ci::relative_path;
+use duress_checker_api::{Results, Verdict, text};
+use duress_configs::sandbox::{Deployment, Override};
+use duress_configs::{Analysis, Finding, Impact};
+use duress_engine::RunDir;
+use duress_report::ci::{CiCheck, CiRun};
+use duress_report::html::HtmlReport;
+use duress_report::terminal;
+use duress_validate::guarantees::{CheckResult, Counterexample, Status, TestResults};
+use tabled::builder::Builder;
+
+use super::render::{class_of, printable, safety_name, sentence};
+use crate::validate::real::{counterexample_text, listed_run, rerun_command, run_json, unknown_runs_text};
+use crate::{console, json};
+
+/// The limit on the overrides that the text lists. JSON has all of them.
+const MAX_LISTED_OVERRIDES: usize = 200;
+
+/// The files, the cluster and every override.
+pub(super) fn deployment_text(analysis: &Analysis, deployment: &Deployment) -> String {
+    let files: Vec<_> = analysis.files.iter().map(|file| file.display().to_string()).collect();
+    let mut lines = vec![
+        format!("{}: {} ({})", files.join(", "), analysis.product.name(), deployment.program),
+        deployment.description.clone(),
+        String::new(),
+        "Overrides (all other settings are used as written):".into(),
+    ];
+    let listed = || deployment.overrides.iter().take(MAX_LISTED_OVERRIDES);
+    let width = listed().map(|one| origin(one).len()).max().unwrap_or_default();
+    lines.extend(listed().map(|one| format!("  {:<width$}  {}", origin(one), change(one))));
+    if deployment.overrides.len() > MAX_LISTED_OVERRIDES {
+        lines.push("  and more (see --json)".into());
+    }
+    lines.iter().map(|line| printable(line) + "\n").collect()
+}
+
+fn origin(one: &Override) -> String {
+    let Some(at) = &one.location else { return "added".into() };
+    format!("{}:{}", at.file.file_name().unwrap_or_default().display(), at.line)
+}
+
+fn change(Override { setting, value, reason, .. }: &Override) -> String {
+    match value.as_deref() {
+        None => format!("{setting} removed ({})", reason.id()),
+        Some("") => format!("{setting} = ''"),
+        Some(value) => format!("{setting} = {value}"),
+    }
+}
+
+fn finding_text(finding: &Finding) -> String {
+    let place = finding.location.as_ref().map_or("default".into(), ToString::to_string);
+    printable(&format!("{} ({place}). {} {}", finding.setting, sentence(&finding.message), sentence(&finding.advice)))
+}
+
+/// The cells of a row of the guarantee table.
+fn row(result: &CheckResult) -> [String; 5] {
+    let status = result.status.id();
+    [
+        result.check.id().into(),
+        if result.status.verdict() == Verdict::Invalid { status.to_uppercase() } else { status.into() },
+        printable(&result.evidence),
+        result.writes.map_or("-".into(), |(lost, acknowledged)| format!("{lost} of {acknowledged}")),
+        result.failover_time.map_or("-".into(), |time| format!("{:.1} s", time.as_secs_f64())),
+    ]
+}
+
+/// A tested configuration.
+pub(super) struct RunReport<'a> {
+    pub(super) path: &'a Path,
+    pub(super) analysis: &'a Analysis,
+    pub(super) deployment: &'a Deployment,
+    pub(super) results: &'a TestResults,
+}
+
+impl RunReport<'_> {
+    fn names(&self, matches: impl Fn(&CheckResult) -> bool) -> String {
+        let matching = self.results.checks.iter().filter(|result| matches(result));
+        text::list(&matching.map(|result| result.check.id()).collect::<Vec<_>>(), self.results.checks.len())
+    }
+
+    fn summary(&self) -> String {
+        let (verdict, product) = (self.results.verdict(), self.analysis.product.name());
+        let names = self.names(|result| result.required && result.status.verdict() == verdict);
+        let summary = match (verdict, self.results.other_violations.first()) {
+            (_, Some(other)) if names.is_empty() => format!("UNSAFE: {}", other.report.summary),
+            (Verdict::Valid, _) => {
+                format!("SAFE: {names} held in {}.", text::count(self.results.runs.len(), "real run"))
+            }
+            (Verdict::Unknown, _) => format!("UNKNOWN: the runs do not determine {names}."),
+            (Verdict::Invalid, _) => format!("UNSAFE: these {product} settings fail on {names}."),
+        };
+        let untested = self.names(|result| result.status == Status::Untested);
+        if untested.is_empty() { summary } else { format!("{summary} Not tested: {untested}.") }
+    }
+
+    fn violation_text(&self, Counterexample { run, report }: &Counterexample) -> String {
+        format!("  {}\n{}", report.summary, counterexample_text(report, &self.results.runs[*run]))
+    }
+
+    pub(super) fn text(&self) -> String {
+        let mut text = String::new();
+        let mut table = Builder::default();
+        table.push_record(["guarantee", "result", "evidence", "writes lost", "failover\ntime"]);
+        for result in &self.results.checks {
+            table.push_record(row(result));
+            if result.status.verdict() != Verdict::Invalid {
+                continue;
+            }
+            let _ = writeln!(text, "\nBroken: {}", result.check.statement());
+            text.extend(result.counterexample.iter().map(|found| self.violation_text(found)));
+            text.extend(result.causes.iter().map(|cause| format!("  Setting: {}\n", finding_text(cause))));
+            if result.causes.is_empty() {
+                text += "  No known setting explains this violation.\n";
+            }
+        }
+        for other in &self.results.other_violations {
+            let _ = write!(
+                text,
+                "\nViolation in the {} run\n{}",
+                self.results.runs[other.run].name,
+                self.violation_text(other)
+            );
+        }
+        let unknown = unknown_runs_text(&self.results.runs);
+        if !unknown.is_empty() {
+            let _ = write!(text, "\nInconclusive runs\n{unknown}");
+        }
+        for warning in self.analysis.findings.iter().filter(|finding| finding.impact == Impact::Warning) {
+            let _ = writeln!(text, "\nWarning: {}", finding_text(warning));
+        }
+        format!("{text}\n{}\n\n{}\n", terminal::rendered(table, console::options()), self.summary())
+    }
+
+    fn rerun(&self, found: &Counterexample) -> Option<String> {
+        self.results.runs[found.run].directory.as_ref().map(rerun_command)
+    }
+
+    /// Extends the `details` of the static analysis.
+    pub(super) fn json(&self, details: json::ValidateDetails, page: Option<&Path>) -> json::ValidateOutput {
+        let cause = |finding: &Finding| json::CauseRow {
+            setting: finding.setting.clone(),
+            place: finding.location.as_ref().map(ToString::to_string),
+            advice: finding.advice.clone(),
+        };
+        let tested = |result: &CheckResult| json::TestedRow {
+            name: result.check.id().into(),
+            statement: result.check.statement().into(),
+            result: result.status.id().into(),
+            required: result.required,
+            evidence: result.evidence.clone(),
+            writes_lost: result.writes.map(|(lost, _)| lost),
+            writes_acknowledged: result.writes.map(|(_, acknowledged)| acknowledged),
+            failover_ms: result.failover_time.map(|time| time.as_secs_f64() * 1e3),
+            counterexample: counterexample_lines(result),
+            rerun: result.counterexample.as_ref().and_then(|found| self.rerun(found)),
+            settings: result.causes.iter().map(cause).collect(),
+        };
+        let overridden = |one: &Override| json::OverrideRow {
+            setting: one.setting.clone(),
+            place: one.location.as_ref().map(ToString::to_string),
+            value: one.value.clone(),
+            reason: one.reason.id().into(),
+        };
+        json::ValidateOutput {
+            verdict: self.results.verdict(),
+            came: safety_name(self.results.verdict()).into(),
+            summary: self.summary(),
+            report: page.map(|file| file.display().to_string()),
+            details: json::ValidateDetails {
+                tested: Some(self.results.checks.iter().map(tested).collect()),
+                overrides: Some(self.deployment.overrides.iter().map(overridden).collect()),
+                real_runs: Some(self.results.runs.iter().map(run_json).collect()),
+                ..details
+            },
+        }
+    }
+
+    pub(super) fn page(&self, directory: &RunDir) -> HtmlReport<'static> {
+        let results = self.results.checks.iter().map(|result| {
+            let [name, status, evidence, lost, time] = row(result);
+            let mut sentences = vec![format!("{status}: {evidence}.")];
+            sentences.extend(result.writes.map(|_| format!("Writes lost: {lost}.")));
+            sentences.extend(result.failover_time.map(|_| format!("Failover time: {time}.")));
+            sentences.extend(result.causes.iter().map(|cause| format!("Setting: {}", finding_text(cause))));
+            (name, sentences.join(" "))
+        });
+        let overrides = self.deployment.overrides.iter().map(|one| (format!("override, {}", origin(one)), change(one)));
+        HtmlReport {
+            name: self.analysis.product.name(),
+            verdict: self.summary(),
+            outcome: Some(self.results.verdict()),
+            subject: format!("{}: {}", self.path.display(), self.deployment.description),
+            listed: self.results.runs.iter().map(|run| listed_run(run, directory)).collect(),
+            facts: results.chain(overrides).collect(),
+            ..HtmlReport::default()
+        }
+    }
+
+    /// One report for each required guarantee, at the line of the setting to change, and one for each other violation.
+    pub(super) fn ci_reports(&self) -> Vec<CiRun> {
+        let report = |check: CiCheck, cause: Option<&Finding>, found: Option<&Counterexample>| {
+            let location = cause.and_then(|cause| cause.location.as_ref());
+            CiRun {
+                name: format!("{} ({})", relative_path(self.path), check.name),
+                file: relative_path(location.map_or(self.path, |location| &location.file)),
+                line: location.map_or(1, |location| location.line),
+                summary: check.summary.clone(),
+                counterexample: check.explanation.clone(),
+                checks: vec![check],
+                replay: found.and_then(|found| self.rerun(found)).unwrap_or_default(),
+                ..CiRun::default()
+            }
+        };
+        let mut reports = Vec::new();
+        for result in self.results.checks.iter().filter(|result| result.required) {
+            let (verdict, [name, _, summary, ..]) = (result.status.verdict(), row(result));
+            let explanation = result.causes.iter().map(finding_text).chain(counterexample_lines(result)).collect();
+            let check = CiCheck { name, verdict, class: class_of(verdict), summary, explanation };
+            reports.push(report(check, result.causes.first(), result.counterexample.as_ref()));
+        }
+        for other in &self.results.other_violations {
+            let checks = CiCheck::from_results(&Results::from_reports(vec![other.report.clone()]));
+            reports.extend(checks.into_iter().map(|check| report(check, None, Some(other))));
+        }
+        reports
+    }
+}
+
+fn counterexample_lines(result: &CheckResult) -> Vec<String> {
+    let reports = result.counterexample.iter().map(|found| &found.report);
+    reports.flat_map(|report| [&report.summary].into_iter().chain(&report.explanation)).cloned().collect()
+}

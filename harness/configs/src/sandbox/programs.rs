@@ -1,0 +1,69 @@
+//! Finds the installed servers. A configuration file never selects a program.
+
+use std::env;
+use std::path::{Path, PathBuf};
+
+use super::DeployError;
+
+/// Prefixes of the environment variables that can override a generated file, such as `PATRONI_POSTGRESQL_DATA_DIR`.
+const OVERRIDING_VARIABLES: [&str; 6] =
+    ["PG", "PATRONI", "ETCD_", "REDISCLI_", "JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS"];
+
+/// The places in which programs are looked up.
+#[derive(Debug)]
+pub struct Programs {
+    pub(super) directories: Vec<PathBuf>,
+    pub(super) zookeeper_home: Option<PathBuf>,
+    /// The inherited variables that the servers must not see.
+    pub(super) hidden_variables: Vec<String>,
+}
+
+impl Programs {
+    /// Searches `PATH`, then the directories of packaged PostgreSQL releases, newest first.
+    pub fn from_environment() -> Programs {
+        let patterns = ["/usr/lib/postgresql/[1-9][0-9]/bin", "/usr/pgsql-[1-9][0-9]/bin"];
+        let packaged: Vec<_> = patterns.into_iter().flat_map(glob::glob).flatten().flatten().collect();
+        let path = env::var_os("PATH").unwrap_or_default();
+        let names = env::vars_os().filter_map(|(name, _)| name.into_string().ok());
+        Programs {
+            directories: env::split_paths(&path)
+                .flat_map(std::path::absolute)
+                .chain(packaged.into_iter().rev())
+                .collect(),
+            zookeeper_home: env::var_os("ZOOKEEPER_HOME").and_then(|home| std::path::absolute(home).ok()),
+            hidden_variables: names
+                .filter(|name| OVERRIDING_VARIABLES.iter().any(|one| name.starts_with(one)))
+                .collect(),
+        }
+    }
+
+    /// The first directory that contains `program`.
+    pub(super) fn directory_of(&self, program: &'static str, remedy: &'static str) -> Result<String, DeployError> {
+        let found = self.directories.iter().find(|directory| directory.join(program).is_file());
+        found.map(|directory| directory.display().to_string()).ok_or(DeployError::NotInstalled { program, remedy })
+    }
+
+    pub(super) fn find(&self, program: &'static str, remedy: &'static str) -> Result<String, DeployError> {
+        Ok(format!("{}/{program}", self.directory_of(program, remedy)?))
+    }
+
+    /// The class path of a ZooKeeper release or of Debian's package, with a logger that writes to the console.
+    pub(super) fn zookeeper_class_path(&self) -> Result<String, DeployError> {
+        const PACKAGED: &str = "/usr/share/java/zookeeper.jar";
+        match &self.zookeeper_home {
+            Some(home) => Ok(format!("{}/lib/*", home.display())),
+            None if Path::new(PACKAGED).is_file() => Ok(format!("/usr/share/java/slf4j-simple.jar:{PACKAGED}")),
+            None => Err(DeployError::NotInstalled {
+                program: "ZooKeeper",
+                remedy: "install the zookeeper package, or set ZOOKEEPER_HOME",
+            }),
+        }
+    }
+
+    /// A command that runs without the hidden variables.
+    pub(super) fn command(&self, arguments: &[&str]) -> Vec<String> {
+        let wrapper = (!self.hidden_variables.is_empty()).then_some("env");
+        let unset = self.hidden_variables.iter().flat_map(|name| ["-u", name]);
+        wrapper.into_iter().chain(unset).chain(arguments.iter().copied()).map(String::from).collect()
+    }
+}

@@ -1,0 +1,101 @@
+//! The scenarios that threaten each guarantee.
+
+use std::time::Duration;
+
+use duress_configs::sandbox::{Deployment, Failover};
+use duress_scenario::format_duration;
+use serde_json::{Value, json};
+
+/// The time from the start of the workload to the first fault.
+const WARM_UP: Duration = Duration::from_millis(2_500);
+const SECOND: Duration = Duration::from_secs(1);
+
+/// One scenario. The longest come first, so that parallel runs end at about the same time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Experiment {
+    /// Isolates the leader together with half of the clients.
+    Partition,
+    /// Kills the leader.
+    LeaderDown,
+    /// Kills a minority of the nodes.
+    MinorityDown,
+    /// Isolates and kills the primary, and promotes a standby.
+    Promotion,
+    /// Cuts the power of all nodes.
+    PowerLoss,
+    /// Kills all nodes.
+    Crash,
+    /// Pauses the only server that clients use.
+    Pause,
+}
+
+impl Experiment {
+    /// The name of the scenario and of its directory.
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Experiment::Partition => "leader-isolated",
+            Experiment::LeaderDown => "leader-killed",
+            Experiment::MinorityDown => "minority-killed",
+            Experiment::Promotion => "standby-promoted",
+            Experiment::PowerLoss => "power-loss",
+            Experiment::Crash => "crash",
+            Experiment::Pause => "server-paused",
+        }
+    }
+
+    /// Whether the workload also reads. Otherwise it writes each key once, so that no later write hides a loss.
+    pub(super) fn reads(self) -> bool {
+        matches!(self, Experiment::Partition | Experiment::Pause)
+    }
+
+    /// The scenario as YAML.
+    pub(super) fn scenario(self, deployment: &Deployment) -> String {
+        let window = deployment.failover_window;
+        let (target, rejoin, promote) = match &deployment.failover {
+            Failover::Automatic { rejoin } => (&deployment.target, *rejoin, None),
+            Failover::Manual { target, promote } if self == Experiment::Promotion => (target, SECOND, Some(promote)),
+            _ => (&deployment.target, SECOND, None),
+        };
+        let fault = |delay: Duration, duration: Duration, kind: &str, value: Value| json!({"at": format_duration(WARM_UP + delay), "duration": format_duration(duration), kind: value});
+        let short = |kind, hosts: &str| (vec![fault(Duration::ZERO, SECOND, kind, hosts.into())], 2 * SECOND, 150);
+        let long = |kind, value| (vec![fault(Duration::ZERO, window, kind, value)], window + rejoin, 50);
+        let (faults, length, rate) = match self {
+            Experiment::Crash => short("kill", "all"),
+            Experiment::PowerLoss => short("power-loss", "all"),
+            Experiment::Pause => short("pause", "n1"),
+            Experiment::Partition => long("partition", json!({"grudge": "leader-alone", "clients": "split"})),
+            Experiment::LeaderDown => long("kill", json!("leader")),
+            Experiment::MinorityDown => long("kill", json!(deployment.minority)),
+            Experiment::Promotion => {
+                let nodes = target["nodes"].as_u64().unwrap_or_default();
+                let links: Vec<_> = (2..=nodes).map(|standby| json!(["n1", format!("n{standby}")])).collect();
+                let mut kill = fault(SECOND, window, "kill", json!("n1"));
+                kill["name"] = "primary".into();
+                let faults = vec![
+                    fault(Duration::ZERO, window + SECOND, "partition", json!({"links": links})),
+                    kill,
+                    json!({"when": {"starts": "primary"}, "after": "500ms", "run": {"on": "n2", "command": promote}}),
+                ];
+                (faults, window + 2 * SECOND, 50)
+            }
+        };
+        let scenario = json!({
+            "name": self.name(),
+            "target": target,
+            "workload": {
+                "kind": "register",
+                // Both client hosts have a client for every node.
+                "concurrency": 2 * target["nodes"].as_u64().unwrap_or_default().max(3),
+                "rate": rate,
+                "keys": 2,
+                "ops_per_key": if self.reads() { 6 } else { 1 },
+                "mix": {"read": u8::from(self.reads()), "write": 1},
+            },
+            "checkers": ["linearizable", "split-brain"],
+            "duration": format_duration(WARM_UP + length),
+            "faults": faults,
+            "limits": {"recovery": format_duration(window + 60 * SECOND)},
+        });
+        serde_yaml::to_string(&scenario).expect("JSON values are valid YAML")
+    }
+}
