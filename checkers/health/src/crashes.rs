@@ -4,8 +4,8 @@ use duress_checker_api::{Checker, Class, Report, Run, Settings, text};
 use duress_core::history::observed::SidecarExit;
 use duress_core::history::{EventKind, Phase, Time};
 
-/// Checks that no node or sidecar exited unexpectedly. An exit after a disk failure or under a resource limit is
-/// expected, and so is any exit if the scenario says `ends: expected`.
+/// Checks that no node or sidecar exited unexpectedly. An exit is expected after a disk failure, under a resource
+/// limit or an action with `crashes: true`, during a membership change, and if the scenario says `on_exit: expected`.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct UnexpectedExits;
 

@@ -2,7 +2,7 @@
 
 use duress_checker_api::{Checker, Class, FaultSpan, Report, Run, Settings, text};
 use duress_core::history::fault_names::standard_description;
-use duress_core::history::{Operation, Stage};
+use duress_core::history::{Operation, Phase, Stage};
 
 /// The maximum number of problems in the explanation.
 const MAX_LISTED: usize = 20;
@@ -11,6 +11,10 @@ const MAX_LISTED: usize = 20;
 const UNUSED_DISKS: &str = "unused_disks";
 /// The metric by which evidence says that it names paths that a power loss changed.
 const PATHS_LOST: &str = "paths_lost";
+
+/// The kinds of faults whose effect outlasts them.
+const LASTING: [&str; 8] =
+    ["action", "add-node", "remove-node", "replace-node", "upgrade", "wipe", "restore", "damage"];
 
 /// Checks that each fault was shown by measurement to have taken effect and to have been healed,
 /// and that the workload was exercised under them.
@@ -59,6 +63,8 @@ impl Checker for FaultsVerified {
             report.explanation.push(format!("… and {} more.", problems.len() - MAX_LISTED));
         }
         explain_losses(run, &mut report);
+        let lasting = run.faults.iter().filter(|fault| LASTING.contains(&fault.kind.as_str()));
+        report.tables.extend(crate::action_table::table(lasting));
         let scheduled: Vec<&FaultSpan> = run.faults.iter().filter(|fault| is_scheduled(fault)).collect();
         let injected = scheduled.iter().filter(|fault| fault.start.is_some() && not_injected(fault).is_none());
         report.cover("faults injected", injected.count(), scheduled.len());
@@ -142,8 +148,14 @@ fn verification_problem(fault: &FaultSpan) -> Option<String> {
 /// The number of operations that overlap an active fault. Operations in flight at the injection count: they are the
 /// most exposed, and after a crash of most nodes no client may be free to start another.
 fn exercised(run: &Run<'_>) -> usize {
+    // All later operations test the state that a lasting fault or a fault during start-up has left.
+    let main = run.phase_start(Phase::Main);
+    let end = |fault: &FaultSpan| {
+        let lasts = LASTING.contains(&fault.kind.as_str()) || is_scheduled(fault) && fault.start < main;
+        fault.end.filter(|_| !lasts).unwrap_or(run.end)
+    };
     // Faults may overlap: count on the union of their spans.
-    let mut spans: Vec<_> = run.faults.iter().filter_map(|f| Some((f.start?, f.end.unwrap_or(run.end)))).collect();
+    let mut spans: Vec<_> = run.faults.iter().filter_map(|f| Some((f.start?, end(f)))).collect();
     spans.sort_unstable();
     let mut union: Vec<(_, _)> = Vec::new();
     for (start, end) in spans {

@@ -1,8 +1,10 @@
 //! Checkers that apply to any workload: whether faults were verified, nodes crashed or logged failures, and enough
 //! operations succeeded.
 
+mod action_table;
 pub mod crashes;
 pub mod faults;
+pub mod final_checks;
 pub mod log_patterns;
 pub mod maelstrom;
 mod outages;

@@ -386,9 +386,16 @@ fn availability_table(run: &Run<'_>, availability: &Availability) -> Option<Tabl
     let percent = |share: f64| format!("{:.1} %", share * 100.0);
     let mut rows = vec![vec!["all".into(), run.confirmed().count().to_string(), percent(availability.overall?)]];
     let idle = never_leading(run, answered.keys().copied());
+    let outside = duress_core::history::admin::non_members(run.events);
     for (node, share) in &availability.by_node {
         let n = answered.get(node).copied().unwrap_or(0);
-        let share = if idle.contains(node) { "- (never leader)".into() } else { percent(*share) };
+        let share = if outside.contains(node) {
+            "- (not a member)".into()
+        } else if idle.contains(node) {
+            "- (never leader)".into()
+        } else {
+            percent(*share)
+        };
         rows.push(vec![node.to_string(), n.to_string(), share]);
     }
     let columns = ["served by", "ok", "available"].map(Into::into).into();

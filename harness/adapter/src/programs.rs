@@ -11,8 +11,11 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use duress_core::history::{Fact, Host, NodeReport};
-use duress_core::plugin::Opts;
+use duress_core::plugin::admin::{ActionPlan, FinalCheckPlan, MembershipPlan, NodeState, StepRequest};
+use duress_core::plugin::{Opts, WorkloadScope};
 use serde::{Deserialize, Serialize};
+
+const NO_STEPS: &str = "this target does not support actions";
 
 /// The hosts of a run.
 #[derive(Clone, Copy, Debug)]
@@ -111,6 +114,56 @@ pub trait ProgramAdapter: Send + Sync {
     /// If the files cannot be created.
     fn node(&self, options: &Opts, placement: &NodePlacement<'_>) -> Result<Program, String>;
 
+    /// Like [`node`](Self::node), for a target whose nodes depend on the membership or have variants.
+    ///
+    /// # Errors
+    /// If the files cannot be created.
+    fn incarnation(
+        &self,
+        options: &Opts,
+        placement: &NodePlacement<'_>,
+        _state: &NodeState,
+    ) -> Result<Program, String> {
+        self.node(options, placement)
+    }
+
+    /// The declared action with this name.
+    fn action(&self, _options: &Opts, _name: &str) -> Option<ActionPlan> {
+        None
+    }
+
+    /// The support for membership changes, if any.
+    fn membership(&self, _options: &Opts) -> Option<MembershipPlan> {
+        None
+    }
+
+    /// The checks to run on every member after the final reads.
+    fn final_checks(&self, _options: &Opts) -> Vec<FinalCheckPlan> {
+        Vec::new()
+    }
+
+    /// The configuration for [`run_step`](Self::run_step). `placement` describes the node that the step is about.
+    /// Planning a step has no side effects.
+    ///
+    /// # Errors
+    /// If the target has no such step, or the step is invalid.
+    fn step(
+        &self,
+        _options: &Opts,
+        _placement: &NodePlacement<'_>,
+        _request: &StepRequest,
+    ) -> Result<serde_json::Value, String> {
+        Err(NO_STEPS.into())
+    }
+
+    /// Executes a step on a node's host, and sends its [`StepResult`](duress_core::plugin::admin::StepResult) as JSON.
+    ///
+    /// # Errors
+    /// If the result cannot be sent.
+    fn run_step(&self, _config: serde_json::Value, _control: UnixStream) -> Result<(), String> {
+        Err(NO_STEPS.into())
+    }
+
     /// The image that each node requires. Empty if the nodes can run on any host.
     ///
     /// # Errors
@@ -125,7 +178,7 @@ pub trait ProgramAdapter: Send + Sync {
         "this target does not use container images".into()
     }
 
-    /// The configuration of client hosts that run `workload`. `hosts` has the nodes of all groups, and clients send
+    /// The configuration of client hosts that run `workloads`. `hosts` has the nodes of all groups, and clients send
     /// their operations to the first `serving` of them. The default passes those nodes to [`ProgramAdapter::clients`].
     ///
     /// # Errors
@@ -135,7 +188,7 @@ pub trait ProgramAdapter: Send + Sync {
         options: &Opts,
         hosts: &HostAddresses<'_>,
         serving: usize,
-        _workload: &str,
+        _workloads: &[WorkloadScope],
     ) -> Result<serde_json::Value, String> {
         self.clients(options, &HostAddresses { nodes: &hosts.nodes[..serving], clients: hosts.clients })
     }

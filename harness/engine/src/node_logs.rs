@@ -80,6 +80,7 @@ pub(crate) fn check(directory: &RunDir, scenario: &Scenario, run: &Run<'_>, time
         Ok(search) => search,
         Err(error) => return Some(Report::unknown(log_patterns::NAME, Class::Infrastructure, error)),
     };
+    search.expect_crashes(duress_core::history::admin::ProvokedCrash::all(run.events));
     for log in &logs {
         let opened = log.open();
         let size = opened.as_ref().map_or(0, |(_, size)| *size);

@@ -50,12 +50,22 @@ pub struct Session {
     pub node: usize,
     /// The index of the node to contact first: the assigned one, or for a sticky target the one that last served.
     pub contact: usize,
+    /// The node that the session was assigned to, even while it is [redirected](Self::redirect).
+    pub home: usize,
 }
 
 impl Session {
     /// Assigns the session to another node.
     pub fn assign(&mut self, node: usize) {
-        (self.node, self.contact) = (node, node);
+        (self.home, self.node, self.contact) = (node, node, node);
+    }
+
+    /// Keeps the session away from nodes that are not members, and returns it to its own node once that is a member.
+    /// `member` maps a member to itself, and any other node to a substitute.
+    pub fn redirect(&mut self, member: impl Fn(usize) -> usize) {
+        let node = member(self.home);
+        self.contact = if node == self.node { member(self.contact) } else { node };
+        self.node = node;
     }
 
     /// The history event for invoking `op`.
@@ -143,7 +153,7 @@ impl Sessions {
 
     fn place(&self, process: Process, client: usize, node: usize) -> Session {
         let node = node % self.nodes;
-        Session { process, sequence: 0, client: client % self.clients, node, contact: node }
+        Session { process, sequence: 0, client: client % self.clients, node, contact: node, home: node }
     }
 }
 

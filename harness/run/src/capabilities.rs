@@ -62,7 +62,8 @@ pub fn families_of(kind: Kind) -> &'static [FaultFamily] {
     match effect {
         Some(Effect::Hosts(fault)) => families(&Fault::Hosts { selector: Selector::All, effect: fault }),
         Some(Effect::Links(fault)) => link_families(&fault),
-        None => &[FaultFamily::Links],
+        _ if kind.is_admin() => &[],
+        _ => &[FaultFamily::Links],
     }
 }
 
@@ -80,6 +81,8 @@ pub fn evidence_description(family: FaultFamily) -> &'static str {
 /// it.
 fn families(fault: &Fault) -> &'static [FaultFamily] {
     match fault {
+        Fault::Admin { .. } => &[],
+        Fault::Links { port: Some(_), .. } => &[FaultFamily::Frames],
         Fault::Links { effect: action, .. } => link_families(action),
         Fault::Hosts { effect: action, .. } if action.needs_disk() => &[FaultFamily::Disks],
         Fault::Hosts { effect: action, .. } => match action {

@@ -105,6 +105,11 @@ pub struct RunStatus {
     pub faults: Vec<FaultStatus>,
 }
 
+impl LiveNodeStatus {
+    /// The state of a node that was never added to the membership, or has been removed.
+    pub const ABSENT: &str = "absent";
+}
+
 /// The status of a node.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]

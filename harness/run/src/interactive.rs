@@ -22,7 +22,7 @@ use tokio::time::{Instant, MissedTickBehavior};
 
 use crate::capabilities::{self, needs_disk};
 use crate::clients::{Clients, SharedGenerator, run_slot};
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, MemberStatus};
 use crate::control::{ControlChannel, ControlRequest, FaultEvidence, FaultStatus, LiveNodeStatus, RunStatus};
 use crate::nemesis::Nemesis;
 use crate::{Progress, RunPlan};
@@ -100,7 +100,13 @@ impl ControlHandler {
                     let handler = handler.clone();
                     tokio::spawn(async move {
                         let number = handler.nemesis.inject(fault, duration).await;
-                        let _ = reply.send(Ok(handler.evidence(number, Stage::Start).await));
+                        let mut evidence = handler.evidence(number, Stage::Start).await;
+                        // Without a duration the heal is part of the step, such as the second half of a replacement.
+                        if duration.is_zero() && evidence.proven {
+                            let end = handler.evidence(number, Stage::End).await;
+                            evidence = FaultEvidence { what: format!("{}; {}", evidence.what, end.what), ..end };
+                        }
+                        let _ = reply.send(Ok(evidence));
                     });
                 }
                 ControlRequest::Heal { faults, reply } => {
@@ -192,7 +198,8 @@ impl ControlHandler {
             if let Some(Evidence { proven, what, .. }) = self.cluster.scheduler.evidence(number, stage) {
                 return FaultEvidence { number, proven, what };
             }
-            if began.elapsed() > self.cluster.scaled(EVIDENCE_TIMEOUT) {
+            // An action or a membership change has time limits of its own.
+            if began.elapsed() > self.cluster.scaled(EVIDENCE_TIMEOUT) && !self.nemesis.is_task_busy(number) {
                 return FaultEvidence { number, proven: false, what: "timed out waiting for evidence".into() };
             }
             tokio::time::sleep(EVIDENCE_POLL_INTERVAL).await;
@@ -218,7 +225,10 @@ impl ControlHandler {
             LiveNodeStatus {
                 name: name.clone(),
                 address: self.cluster.site.address(name),
-                state: self.cluster.process_state(name).to_string(),
+                state: match self.cluster.node_index(name).map(|node| self.cluster.member_status(node)) {
+                    Some(MemberStatus::Absent) => LiveNodeStatus::ABSENT.into(),
+                    _ => self.cluster.process_state(name).to_string(),
+                },
                 role: report.and_then(|report| report.role.as_ref().map(ToString::to_string)),
                 leads: report.is_some_and(|report| report.leads),
                 term: report.and_then(|report| report.term),

@@ -15,6 +15,7 @@ mod clock_skew;
 mod cluster;
 mod control;
 mod error;
+mod final_checks;
 mod frames;
 mod interactive;
 mod nemesis;
@@ -32,6 +33,7 @@ mod target;
 
 pub use capabilities::{UnsupportedFaults, check, evidence_description, families_of};
 pub use control::{ControlChannel, ControlRequest, FaultEvidence, FaultStatus, LiveNodeStatus, RunStatus};
+pub use duress_core::plugin::admin::{MembershipPlan, NodeState};
 pub use error::RunError;
 pub use plan::{RealRunSummary, RunPlan, SelfTest, StopSignal};
 pub use progress::{Progress, Snapshot};

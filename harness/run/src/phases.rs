@@ -13,8 +13,9 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use crate::clients::{Clients, SharedGenerator, run_slot};
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, MemberStatus};
 use crate::error::LogTail;
+use crate::final_checks::run_final_checks;
 use crate::interactive::ControlHandler;
 use crate::nemesis::Nemesis;
 use crate::probes::RequiredReplies::{All, Any};
@@ -24,6 +25,8 @@ use crate::{ControlChannel, Progress, RealRunSummary, RunError, RunPlan, StopSig
 
 /// The pause between two checks of the operation limit.
 const LIMIT_POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// How long actions and membership changes may continue after the stop signal.
+const STOP_GRACE: Duration = Duration::from_secs(2);
 
 /// A run whose processes have been started.
 pub(crate) struct Driver<'a> {
@@ -74,16 +77,19 @@ impl Driver<'_> {
         mut self,
         wakeups: mpsc::UnboundedReceiver<FaultTimer>,
     ) -> Result<RealRunSummary, RunError> {
-        let booted = self.boot().await?;
+        let timer_task = tokio::spawn(self.nemesis.clone().handle_timers(wakeups));
+        let booted = self.boot_under_faults().await?;
         let mut next = self.advance(booted);
         if let Task::Finish(_) = next.task {
+            self.nemesis.cancel_tasks().await;
+            self.nemesis.end(timer_task).await;
             self.cluster.stop()?;
             self.cluster.site.down()?;
             return Ok(RealRunSummary { interrupted: true, ..self.summary });
         }
+        self.nemesis.schedule_copies(&self.plan.config.schedule).await;
         self.record(next.phase);
         let mut main = MainPhase::begin(&self.cluster);
-        let timer_task = tokio::spawn(self.nemesis.clone().handle_timers(wakeups));
         let samples = tokio::spawn(self.cluster.clone().sample_disks());
         let ending = loop {
             let milestone = self.execute(next.task, &mut main).await?;
@@ -113,12 +119,33 @@ impl Driver<'_> {
         }
     }
 
+    /// Boots the cluster. A fault that a log line triggers meanwhile runs its course, and the wait then starts again.
+    async fn boot_under_faults(&mut self) -> Result<Milestone, RunError> {
+        let mut injected = self.nemesis.injected.subscribe();
+        loop {
+            let Some(idle) = unless_stopped(&mut self.stop, self.nemesis.wait_until_idle()).await else {
+                return Ok(Milestone::Interrupted);
+            };
+            idle?;
+            let after_fault = *injected.borrow_and_update();
+            tokio::select! {
+                biased;
+                _ = injected.changed() => {}
+                booted = self.boot() => return match booted {
+                    // A node that cannot recover from the fault is a finding, so the run goes on.
+                    Err(RunError::Ended { .. }) if after_fault => Ok(Milestone::Serving),
+                    booted => booted,
+                },
+            }
+        }
+    }
+
     /// Waits until the cluster serves, and tests the network and the client. A real cluster that never serves is a
     /// setup error, not a finding.
     async fn boot(&mut self) -> Result<Milestone, RunError> {
         let Driver { plan, began, cluster, clients, nemesis, stop, summary, .. } = self;
         let ready = async {
-            for node in 0..plan.config.nodes.len() {
+            for node in (0..plan.config.nodes.len()).filter(|node| cluster.is_member(*node)) {
                 cluster.wait_ready(node, cluster.ready_timeout).await?;
             }
             Ok::<_, RunError>(())
@@ -138,7 +165,7 @@ impl Driver<'_> {
         if cluster.site.links().is_ok() {
             nemesis.check_network().await?;
         }
-        let nodes: Vec<usize> = (0..plan.config.serving_nodes).collect();
+        let nodes = cluster.serving_members();
         match unless_stopped(stop, wait_until_serving(clients, &nodes, cluster.ready_timeout, Any)).await {
             None => return Ok(Milestone::Interrupted),
             Some(false) => {
@@ -153,7 +180,8 @@ impl Driver<'_> {
             Some(true) => summary.serving = began.elapsed(),
         }
         if let Some(self_test) = plan.self_test {
-            let Some(tested) = unless_stopped(stop, self_test.run(clients, nodes.len(), cluster.ready_timeout)).await
+            let Some(tested) =
+                unless_stopped(stop, self_test.run(clients, cluster.serving_nodes, cluster.ready_timeout)).await
             else {
                 return Ok(Milestone::Interrupted);
             };
@@ -176,9 +204,14 @@ impl Driver<'_> {
                 self.nemesis.repair().await?;
                 unless_stopped(&mut self.stop, main.join_slots()).await.map(|()| Milestone::Drained)
             }
-            Task::Probe { nodes, timeout } => {
-                let served =
-                    unless_stopped(&mut self.stop, wait_until_serving(&self.clients, &nodes, timeout, All)).await;
+            Task::Probe { mut nodes, timeout } => {
+                nodes.retain(|node| self.cluster.is_member(*node));
+                let probes = wait_until_serving(&self.clients, &nodes, timeout, All);
+                let served = tokio::select! {
+                    biased;
+                    never = self.cluster.exclude_refusing_nodes() => match never {},
+                    served = unless_stopped(&mut self.stop, probes) => served,
+                };
                 served.map(|served| if served { Milestone::Serving } else { timed_out })
             }
             Task::Converge { timeout } => {
@@ -187,7 +220,10 @@ impl Driver<'_> {
             }
             Task::ReadBack => {
                 let nodes = self.plan.config.serving_nodes;
-                let reads = read_back(&self.lifecycle, self.began, &self.clients, &self.generator, nodes);
+                let reads = async {
+                    read_back(&self.lifecycle, self.began, &self.clients, &self.generator, nodes).await;
+                    run_final_checks(&self.cluster).await;
+                };
                 unless_stopped(&mut self.stop, reads).await.map(|()| Milestone::ReadBackOver)
             }
             Task::Finish(_) => unreachable!("the caller ends the run"),
@@ -238,15 +274,30 @@ impl Driver<'_> {
     }
 
     async fn heal(&mut self, main: &MainPhase, quorum_first: bool) -> Result<Milestone, RunError> {
+        // A quorum is defined only while the membership is known and no task may restart a node.
+        let is_known = |node| self.cluster.member_status(node) != MemberStatus::Unconfirmed;
+        let quorum_first = quorum_first && !self.nemesis.has_tasks() && (0..self.cluster.serving_nodes).all(is_known);
+        // A node that has lost data need not count towards a quorum.
+        let quorum_first = quorum_first && !(0..self.cluster.serving_nodes).any(|n| self.cluster.has_data_fault(n));
         // This precedes all heals, so that the nodes outside the quorum are never reachable in between.
         self.nemesis.end_main_phase(quorum_first).await;
         main.halt.send_replace(true);
         self.summary.main = main.began.elapsed();
         self.summary.harness_cpu = self.cluster.site.cpu_time().saturating_sub(main.harness_cpu);
         self.summary.clients_cpu = self.cluster.cpu_times().1.saturating_sub(main.clients_cpu);
-        self.nemesis.heal_all().await?;
+        self.heal_and_finish_tasks().await?;
         let held = self.cluster.scheduler.lock().held().cloned();
         Ok(held.map_or(Milestone::Healed, |held| Milestone::QuorumHealed(Box::new(held))))
+    }
+
+    async fn heal_and_finish_tasks(&mut self) -> Result<(), RunError> {
+        self.nemesis.heal_all().await?;
+        if unless_stopped(&mut self.stop, self.nemesis.wait_for_tasks()).await.is_none()
+            && tokio::time::timeout(STOP_GRACE, self.nemesis.wait_for_tasks()).await.is_err()
+        {
+            self.nemesis.cancel_tasks().await;
+        }
+        Ok(())
     }
 
     fn shut_down(self, ending: Ending) -> Result<RealRunSummary, RunError> {

@@ -44,7 +44,7 @@ impl RunPlan {
     pub(crate) fn disk_model(&self) -> DiskModel {
         let selected = self.config.schedule.iter().find_map(|timed| match timed.fault {
             Fault::Hosts { effect: fault, .. } => fault.disk_model(),
-            Fault::Links { .. } => None,
+            Fault::Links { .. } | Fault::Admin { .. } => None,
         });
         selected.unwrap_or_default()
     }

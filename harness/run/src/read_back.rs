@@ -27,6 +27,7 @@ pub(crate) async fn read_back(
         (0..nodes.min(2)).map(move |replica| FinalOp { node: (index + replica) % nodes, op: op.clone() })
     });
     let operations = manual.chain(generator.lock().unwrap_or_else(PoisonError::into_inner).finale());
+    clients.record_generator_failure(generator);
     let mut queue = lifecycle.read_back(operations.collect(), origin.elapsed());
     let mut running = JoinSet::new();
     loop {
@@ -72,7 +73,10 @@ pub(crate) async fn wait_for_replicas(plan: &RunPlan, cluster: &Cluster, timeout
         return true;
     }
     let timeout = cluster.scaled(timeout);
-    let reports = || cluster.reports().into_iter().take(plan.config.serving_nodes);
+    let reports = || {
+        let mut reports = cluster.reports();
+        cluster.serving_members().into_iter().map(move |node| reports[node].take())
+    };
     let agreement = async {
         while !logs_agree(reports().map(|report| report.map(|report| (report.index, report.digest)))) {
             sleep(CONVERGENCE_POLL_INTERVAL).await;

@@ -2,10 +2,11 @@
 
 use std::ffi::OsString;
 use std::net::Ipv4Addr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use duress_core::history::{Fact, NodeReport, Op, Outcome, Process, Value};
+use duress_core::plugin::admin::{ActionPlan, FinalCheckPlan, MembershipPlan, NodeState, StepRequest, StepResult};
 use duress_core::seed::Seed;
 use duress_fault::HostFault;
 use smol_str::SmolStr;
@@ -151,8 +152,64 @@ pub trait Target: Send + Sync {
     ///
     /// # Errors
     /// When its configuration can't be written.
-    fn node(&self, node: usize, addresses: &[Ipv4Addr], data_dir: &std::path::Path)
-    -> Result<ProcessPlan, TargetError>;
+    fn node(&self, node: usize, addresses: &[Ipv4Addr], data_dir: &Path) -> Result<ProcessPlan, TargetError>;
+
+    /// Like [`node`](Self::node), for a target whose nodes depend on the membership or have variants.
+    ///
+    /// # Errors
+    /// When the node's configuration can't be written.
+    fn incarnation(
+        &self,
+        node: usize,
+        addresses: &[Ipv4Addr],
+        data_dir: &Path,
+        _state: &NodeState,
+    ) -> Result<ProcessPlan, TargetError> {
+        self.node(node, addresses, data_dir)
+    }
+
+    /// The declared action with this name.
+    fn action(&self, _name: &str) -> Option<ActionPlan> {
+        None
+    }
+
+    /// The support for membership changes, if any.
+    fn membership(&self) -> Option<MembershipPlan> {
+        None
+    }
+
+    /// The idempotent operation that adds or removes a node, if the target's own client changes the membership.
+    /// `state` is the node's state after the change. Without an operation, the change is a [`step`](Self::step).
+    fn membership_op(&self, _node: usize, _add: bool, _state: &NodeState) -> Option<Op> {
+        None
+    }
+
+    /// The checks to run on every member after the final reads.
+    fn final_checks(&self) -> Vec<FinalCheckPlan> {
+        Vec::new()
+    }
+
+    /// How to start a process that executes one step and sends one frame with the result. `data_dir` belongs to the
+    /// node that the step is about.
+    ///
+    /// # Errors
+    /// If the target has no such step.
+    fn step(
+        &self,
+        _request: &StepRequest,
+        _addresses: &[Ipv4Addr],
+        _data_dir: &Path,
+    ) -> Result<ProcessPlan, TargetError> {
+        Err(TargetError("this target does not support actions".into()))
+    }
+
+    /// Decodes the frame of a [`step`](Self::step).
+    ///
+    /// # Errors
+    /// If the frame is malformed.
+    fn step_result(&self, _frame: &[u8]) -> Result<StepResult, TargetError> {
+        Err(TargetError("this target does not support actions".into()))
+    }
 
     /// How to start the process that runs the clients of one client host.
     ///
@@ -204,7 +261,7 @@ pub trait Target: Send + Sync {
 
     /// Called when a node's process has exited on its own, with status 0 if `success`. Returning true starts the node
     /// again at once and records no failure. `starting` is true until the main phase begins.
-    fn restarts(&self, _node: usize, _data_dir: &std::path::Path, _success: bool, _starting: bool) -> bool {
+    fn restarts(&self, _node: usize, _data_dir: &Path, _success: bool, _starting: bool) -> bool {
         false
     }
 

@@ -14,7 +14,7 @@ use super::signatures::{Severity, regex};
 /// Faults that make calls on the disk fail.
 const DISK_ERRORS: [&str; 4] = ["full-disk", "read-only-disk", "sync-fails", "read-error"];
 /// Faults that silently damage stored data. A program that detects the damage can abort with any message.
-const DISK_DAMAGE: [&str; 2] = ["bit-flip", "sync-lies"];
+const DISK_DAMAGE: [&str; 5] = ["bit-flip", "sync-lies", "damage", "wipe", "restore"];
 
 static DISK_ERROR: LazyLock<Regex> = LazyLock::new(|| {
     regex(concat!(

@@ -13,6 +13,7 @@ use std::io::{self, Read};
 use std::time::Duration;
 
 use duress_checker_api::{Class, Deadline, FaultSpan, Limit, Report, text};
+use duress_core::history::admin::ProvokedCrash;
 use regex_lite::Regex;
 
 use self::expected::Causes;
@@ -45,6 +46,7 @@ pub struct Search<'a> {
     added: Vec<Regex>,
     ignored: Vec<Regex>,
     faults: &'a [FaultSpan],
+    provoked: Vec<ProvokedCrash>,
     deadline: Deadline,
     tally: Tally,
 }
@@ -60,12 +62,24 @@ impl<'a> Search<'a> {
             patterns.iter().map(|text| Regex::new(text).map_err(|error| format!("`{text}`: {error}"))).collect()
         };
         let (added, ignored) = (compile(add)?, compile(ignore)?);
-        Ok(Search { added, ignored, faults, deadline: Deadline::after(time), tally: Tally::default() })
+        Ok(Search {
+            added,
+            ignored,
+            faults,
+            provoked: Vec::new(),
+            deadline: Deadline::after(time),
+            tally: Tally::default(),
+        })
+    }
+
+    /// Expects the messages of crashes that actions provoked. Messages elsewhere in the same logs still count.
+    pub fn expect_crashes(&mut self, provoked: Vec<ProvokedCrash>) {
+        self.provoked = provoked;
     }
 
     /// Searches one log from its first byte to its last.
     pub fn search(&mut self, log: Log<'_, impl Read>) {
-        let Search { added, ignored, faults, deadline, tally } = self;
+        let Search { added, ignored, faults, provoked, deadline, tally } = self;
         let causes = Causes::on(log.node, faults);
         let mut progress = Progress::default();
         let found = |found: Match<'_>| {
@@ -74,6 +88,10 @@ impl<'a> Search<'a> {
             if ignored.iter().any(|pattern| pattern.is_match(line) || !message.is_empty() && pattern.is_match(message))
             {
                 tally.ignored += 1;
+            } else if let Some(crash) =
+                provoked.iter().find(|crash| crash.node == log.name && crash.log.contains(&found.offset))
+            {
+                tally.expected.push(|| format!("Expected under the action {}: {}", crash.action, quoted()));
             } else if let Some(fault) = causes.explain(&found) {
                 tally.expected.push(|| format!("Expected under {fault}: {}", quoted()));
             } else {

@@ -18,6 +18,8 @@ const MARGIN: usize = 8 << 10;
 pub(super) struct Match<'a> {
     /// The line number, from 1.
     pub(super) number: usize,
+    /// The position of the match in the log, in bytes.
+    pub(super) offset: u64,
     pub(super) severity: Severity,
     pub(super) context: Context<'a>,
 }
@@ -71,7 +73,7 @@ pub(super) fn scan(
                 None => Severity::Defect,
             };
             last_reported = number;
-            found(Match { number, severity, context });
+            found(Match { number, offset: (progress.bytes + at - start) as u64, severity, context });
         }
         progress.bytes += end - start;
         progress.lines += line_breaks(&window[start..end]);

@@ -103,7 +103,9 @@ impl Checker for Set {
         }
         let nodes = run.header.as_ref().map_or(&[][..], |header| &header.nodes);
         let replicas = &nodes[..nodes.len().saturating_sub(self.witnesses)];
-        let unread: Vec<&Host> = replicas.iter().filter(|node| !finals.contains_key(node)).collect();
+        let outside = duress_core::history::admin::non_members(run.events);
+        let replicas: Vec<&Host> = replicas.iter().filter(|node| !outside.contains(node)).collect();
+        let unread: Vec<&Host> = replicas.iter().copied().filter(|node| !finals.contains_key(node)).collect();
         let stale_count = stale.values().flatten().collect::<BTreeSet<_>>().len();
         let findings = ReplicaFindings {
             run,

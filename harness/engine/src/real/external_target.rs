@@ -2,10 +2,14 @@
 
 use std::net::Ipv4Addr;
 use std::path::Path;
+use std::time::Duration;
 
 use duress_adapter::{HostAddresses, MonitorNotice, MonitorReport, NodePlacement, Program, ProgramAdapter};
 use duress_core::history::{Function, Host, Op, Process};
-use duress_core::plugin::Opts;
+use duress_core::plugin::admin::{
+    ActionPlan, FinalCheckPlan, MembershipPlan, NodeState, Step, StepRequest, StepResult,
+};
+use duress_core::plugin::{Opts, WorkloadScope};
 use duress_run::{ClientReport, GracefulStop, NodeMessage, ProcessPlan, Target, TargetError};
 use duress_runtime::control;
 use duress_scenario::Scenario;
@@ -23,7 +27,7 @@ pub(super) struct ExternalTarget {
     sticky: bool,
     /// Whether the client has a `delete` operation.
     deletes: bool,
-    workload: &'static str,
+    workloads: Vec<WorkloadScope>,
 }
 
 impl ExternalTarget {
@@ -39,8 +43,16 @@ impl ExternalTarget {
             serving: facts.serving_nodes().into(),
             sticky: facts.sticky,
             deletes: facts.serves("delete"),
-            workload: scenario.workload.kind(),
+            workloads: scenario.workload.scopes(),
         }
+    }
+
+    /// Checks the placeholders of a command in the schedule, before any host exists.
+    pub(super) fn check_inline(&self, command: Vec<String>) -> Result<(), TargetError> {
+        let state = NodeState { members: (0..self.names.len()).collect(), ..NodeState::default() };
+        let request =
+            StepRequest { step: Step::Inline(command), node: 0, host: 0, id: None, state, timeout: Duration::ZERO };
+        self.step(&request, &vec![Ipv4Addr::LOCALHOST; self.names.len()], Path::new("/nonexistent/data")).map(drop)
     }
 
     fn nodes(&self, addresses: &[Ipv4Addr]) -> Vec<(Host, Ipv4Addr)> {
@@ -55,9 +67,20 @@ impl ExternalTarget {
 
 impl Target for ExternalTarget {
     fn node(&self, node: usize, addresses: &[Ipv4Addr], data_dir: &Path) -> Result<ProcessPlan, TargetError> {
+        let state = NodeState { members: (0..self.names.len()).collect(), ..NodeState::default() };
+        self.incarnation(node, addresses, data_dir, &state)
+    }
+
+    fn incarnation(
+        &self,
+        node: usize,
+        addresses: &[Ipv4Addr],
+        data_dir: &Path,
+        state: &NodeState,
+    ) -> Result<ProcessPlan, TargetError> {
         let nodes = self.nodes(addresses);
         let hosts = HostAddresses { nodes: &nodes, clients: &addresses[nodes.len()..] };
-        let program = self.adapter.node(&self.options, &NodePlacement { hosts, node, data: data_dir });
+        let program = self.adapter.incarnation(&self.options, &NodePlacement { hosts, node, data: data_dir }, state);
         let Program { program, args, env, working_dir, attendant: monitor, stop, stops_within, contained } =
             program.map_err(TargetError)?;
         let stop = GracefulStop { signal: stop, timeout: stops_within };
@@ -69,11 +92,37 @@ impl Target for ExternalTarget {
         Ok(ProcessPlan { program, args, env, working_dir: Some(working_dir), monitor, stop })
     }
 
+    fn action(&self, name: &str) -> Option<ActionPlan> {
+        self.adapter.action(&self.options, name)
+    }
+
+    fn membership(&self) -> Option<MembershipPlan> {
+        self.adapter.membership(&self.options)
+    }
+
+    fn final_checks(&self) -> Vec<FinalCheckPlan> {
+        self.adapter.final_checks(&self.options)
+    }
+
+    fn step(&self, request: &StepRequest, addresses: &[Ipv4Addr], data_dir: &Path) -> Result<ProcessPlan, TargetError> {
+        let nodes = self.nodes(addresses);
+        let hosts = HostAddresses { nodes: &nodes, clients: &addresses[nodes.len()..] };
+        let placement = NodePlacement { hosts, node: request.node, data: data_dir };
+        let config = self.adapter.step(&self.options, &placement, request).map_err(TargetError)?;
+        Ok(ProcessPlan::this_program(self.internal_args("run-step", &config)))
+    }
+
+    fn step_result(&self, frame: &[u8]) -> Result<StepResult, TargetError> {
+        let text: String =
+            control::decode(frame).map_err(|e| TargetError(format!("malformed frame from a step: {e}")))?;
+        serde_json::from_str(&text).map_err(|e| TargetError(format!("malformed result of a step, {text:?}: {e}")))
+    }
+
     fn client_host(&self, addresses: &[Ipv4Addr]) -> Result<ProcessPlan, TargetError> {
         let nodes = self.nodes(addresses);
         let hosts = HostAddresses { nodes: &nodes, clients: &addresses[nodes.len()..] };
         let config =
-            self.adapter.workload_clients(&self.options, &hosts, self.serving, self.workload).map_err(TargetError)?;
+            self.adapter.workload_clients(&self.options, &hosts, self.serving, &self.workloads).map_err(TargetError)?;
         Ok(ProcessPlan::this_program(self.internal_args("clients", &config)))
     }
 

@@ -9,12 +9,31 @@ use duress_core::history::{Event, EventKind, Function, Outcome, Value, operation
 use duress_isolation::{Limits, TransactionKind, check_levels, read};
 use duress_linearizability::engine::online::{Online, State};
 use duress_run::OnlineCheck;
-use duress_scenario::Scenario;
+use duress_scenario::{Scenario, Workload};
 
-/// The online checker for a scenario's workload, if it has one.
+/// The online checker for those of a scenario's workloads that have one.
 pub fn for_scenario(scenario: &Scenario) -> Option<OnlineCheck> {
-    let options = &scenario.workload.options;
-    match scenario.workload.kind() {
+    if !scenario.workload.is_combined() {
+        return for_workload(&scenario.workload);
+    }
+    let parts = scenario.workload.parts().into_iter().zip(scenario.workload.scopes());
+    let mut checks: Vec<_> = parts.filter_map(|(part, scope)| Some((for_workload(&part)?, scope))).collect();
+    if checks.is_empty() {
+        return None;
+    }
+    Some(Box::new(move |event| {
+        let op = match &event.kind {
+            EventKind::Invoke(invocation) => &invocation.op,
+            EventKind::Complete(completion) => &completion.op,
+            _ => return false,
+        };
+        checks.iter_mut().any(|(check, scope)| scope.contains(op) && check(event))
+    }))
+}
+
+fn for_workload(workload: &Workload) -> Option<OnlineCheck> {
+    let options = &workload.options;
+    match workload.kind() {
         "register" => Some(registers()),
         kind if options.has(ISOLATION.name) => {
             let kind = if kind == "list-append" { TransactionKind::ListAppend } else { TransactionKind::Register };

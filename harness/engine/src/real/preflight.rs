@@ -2,9 +2,10 @@
 
 use duress_core::seed::Seed;
 use duress_deploy_api::{Backend, FaultFamily, HostSpec};
-use duress_fault::Kind;
+use duress_fault::{AdminFault, Fault, Kind};
 use duress_scenario::Scenario;
 
+use super::external_target::ExternalTarget;
 use super::plan;
 use crate::{Engine, Failure, assemble};
 
@@ -44,6 +45,13 @@ pub fn check(engine: &Engine, backend: &dyn Backend, scenario: &Scenario) -> Res
     }
     let placement = plan::placement(engine, scenario)?;
     if let Some(programs) = engine.target_of(scenario)?.programs() {
+        for timed in schedule.faults() {
+            if let Fault::Admin { effect: AdminFault::Run(command), .. } = &timed.fault {
+                let checked = ExternalTarget::new(scenario, programs)
+                    .check_inline(command.iter().map(ToString::to_string).collect());
+                checked.map_err(|why| Failure::Usage(format!("`run.command` of fault {}: {why}", timed.number)))?;
+            }
+        }
         programs
             .warnings(scenario.target.options())
             .iter()

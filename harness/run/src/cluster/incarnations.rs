@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 use duress_deploy_api::{Process, ProcessState, Resource};
 use tokio::sync::oneshot;
 
-use super::{Cluster, SetupState, control, data_directory, lock, spawn};
+use super::{Cluster, MemberStatus, SetupState, control, data_directory, lock, spawn};
 use crate::error::LogTail;
-use crate::{ProcessPlan, RunError, clock_skew, frames};
+use crate::{GracefulStop, ProcessPlan, RunError, clock_skew, frames};
 
 /// How often to check that a starting node is still running.
 const READY_POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -36,7 +36,7 @@ fn watch_exit(process: &Arc<dyn Process>) -> oneshot::Receiver<()> {
 }
 
 impl Cluster {
-    /// Starts a node that is not running.
+    /// Starts a node that is not running, unless it is absent or a fault holds it down.
     pub(crate) fn start_node(self: &Arc<Self>, node: usize) -> Result<(), RunError> {
         self.replace_process(node, None)
     }
@@ -49,10 +49,13 @@ impl Cluster {
         let data = data_directory(&self.directory, name);
         let _power = lock(&self.power);
         let mut state = lock(&self.nodes[node]);
-        if state.process.is_some().then_some(state.incarnation) != exited {
+        let is_blocked =
+            state.holds > 0 || state.stopping.is_some() || self.member_status(node) == MemberStatus::Absent;
+        if is_blocked || state.process.is_some().then_some(state.incarnation) != exited {
             return Ok(());
         }
-        let plan = self.target.node(node, &lock(&self.addresses), &data)?;
+        let node_state = self.node_state(node);
+        let plan = self.target.incarnation(node, &lock(&self.addresses), &data, &node_state)?;
         let failed_before = self.disk(node).map_or(0, |disk| disk.counters().failed());
         let (monitor, stop) = (plan.monitor.clone(), plan.stop);
         let prepared = self.skews.prepare(&*self.site, name);
@@ -172,16 +175,18 @@ impl Cluster {
         })
     }
 
-    pub(super) fn log(&self, node: usize) -> PathBuf {
+    /// The path of a node's log.
+    pub(crate) fn log(&self, node: usize) -> PathBuf {
         self.directory.join("nodes").join(self.node_names[node].as_str()).join("log")
     }
 
     /// Kills a node with SIGKILL and waits until it is gone.
     pub(crate) fn kill_node(&self, node: usize) -> Result<(), RunError> {
         let mut state = lock(&self.nodes[node]);
+        self.end_leadership(node, &state);
         // The monitor must outlive the node: a program whose input closes may run its shutdown code.
         let _held = (state.control.take(), state.monitor.take());
-        if let Some(process) = state.take_process() {
+        if let Some(process) = state.take_process().or_else(|| state.stopping.clone()) {
             process.kill()?;
             self.scheduler.down(node);
         }
@@ -193,12 +198,20 @@ impl Cluster {
         let name = &self.node_names[node];
         let (process, stop, _held) = {
             let mut state = lock(&self.nodes[node]);
+            self.end_leadership(node, &state);
             // The monitor must outlive the node.
             let held = (state.control.take(), state.monitor.take());
             let Some(process) = state.take_process() else { return Ok(format!("{name} was not running")) };
             self.scheduler.down(node);
+            state.stopping = Some(process.clone());
             (process, state.stop, held)
         };
+        let outcome = Self::shut_down(name, &*process, stop);
+        lock(&self.nodes[node]).stopping = None;
+        outcome
+    }
+
+    fn shut_down(name: &str, process: &dyn Process, stop: GracefulStop) -> Result<String, RunError> {
         if process.state() == ProcessState::Stopped {
             process.kill()?;
             return Ok(format!("{name} was paused and was killed"));
@@ -221,6 +234,28 @@ impl Cluster {
         lock(&self.nodes[node]).process.is_some()
     }
 
+    /// Whether a node has a process that has become ready.
+    pub(crate) fn is_ready(&self, node: usize) -> bool {
+        let ready = *self.ready[node].borrow();
+        lock(&self.nodes[node]).is_running(ready)
+    }
+
+    /// Whether a node has ever had a process.
+    pub(crate) fn has_started(&self, node: usize) -> bool {
+        lock(&self.nodes[node]).incarnation > 0
+    }
+
+    /// How often a node has exited on its own, for any reason.
+    pub(crate) fn exits(&self, node: usize) -> u64 {
+        lock(&self.nodes[node]).exits
+    }
+
+    /// Registers or unregisters a fault that keeps a node from starting.
+    pub(crate) fn set_held(&self, node: usize, held: bool) {
+        let holds = &mut lock(&self.nodes[node]).holds;
+        *holds = if held { *holds + 1 } else { holds.saturating_sub(1) };
+    }
+
     /// Registers or unregisters a fault that may kill the node. While one is active, an exit is attributed to it, and
     /// the node stays down until it is explicitly restarted.
     pub(crate) fn set_may_die(&self, node: usize, may_die: bool) {
@@ -231,7 +266,9 @@ impl Cluster {
         }
         // The node may have exited without the closed control channel being noticed yet.
         if state.process.as_ref().is_some_and(|process| process.state() == ProcessState::Gone) {
+            self.end_leadership(node, &state);
             state.take_process();
+            state.exits += 1;
             state.deaths += 1;
             self.scheduler.down(node);
         }

@@ -60,6 +60,17 @@ impl Cluster {
         }
     }
 
+    /// Records that a leader loses its process during maintenance. No fault event marks that moment, so checkers would
+    /// otherwise take the node for a leader until its next report.
+    pub(super) fn end_leadership(&self, node: usize, state: &Node) {
+        if let Some(report) =
+            state.report.as_ref().filter(|report| report.leads && self.maintenance_reason(node).is_some())
+        {
+            let report = NodeReport { role: Some("down".into()), leads: false, leader: None, ..report.clone() };
+            self.recorder.record(EventKind::Observation(report));
+        }
+    }
+
     /// Handles the end of an incarnation: restarts the node if the target asks for that, and records the exit otherwise.
     fn exited(self: &Arc<Self>, node: usize, incarnation: u64) {
         let process = Some(lock(&self.nodes[node]))
@@ -86,7 +97,9 @@ impl Cluster {
     /// Waits until some node exits without ever having been ready, which may never happen.
     pub(crate) async fn failed_start(&self) -> RunError {
         loop {
-            if let Some(node) = (0..self.nodes.len()).find(|n| !self.is_up(*n) && *self.ready[*n].borrow() == 0) {
+            if let Some(node) =
+                (0..self.nodes.len()).find(|n| self.is_member(*n) && !self.is_up(*n) && *self.ready[*n].borrow() == 0)
+            {
                 let log = self.log(node);
                 return RunError::Ended { node: self.node_names[node].clone(), end: LogTail::read(&log), log };
             }
@@ -116,7 +129,7 @@ impl Cluster {
         if !state.is_running(incarnation) {
             return;
         }
-        let provoked = state.lethal_faults > 0 || self.broken_disk(node, state.failed_before).is_some();
+        let provoked = state.lethal_faults > 0 || !self.is_member(node) || self.broken_disk(node, &state).is_some();
         let expected = status == 0 || provoked || self.target.may_end();
         let exit = SidecarExit { node: self.node_names[node].clone(), name: name.into(), status, expected };
         self.recorder.record(EventKind::Fact(exit.to_fact()));
@@ -125,7 +138,10 @@ impl Cluster {
     /// Writes each node's latest report next to its log.
     pub(crate) fn write_statuses(&self) -> io::Result<()> {
         for (name, report) in self.node_names.iter().zip(self.reports()) {
-            let path = self.directory.join("nodes").join(name.as_str()).join("status.json");
+            // An absent node may have no directory yet.
+            let directory = self.directory.join("nodes").join(name.as_str());
+            std::fs::create_dir_all(&directory)?;
+            let path = directory.join("status.json");
             let text = serde_json::to_string_pretty(&report).map_err(io::Error::other)?;
             std::fs::write(path, text + "\n")?;
         }

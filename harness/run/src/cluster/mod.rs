@@ -3,12 +3,19 @@
 //! - [`incarnations`]: starting and stopping nodes.
 //! - [`unscheduled`]: fencing, unexpected exits and repair.
 //! - [`messages`]: messages from nodes.
+//! - [`members`]: membership and variants.
+//! - [`steps`]: the commands of actions, membership changes and final checks.
+//! - [`log_triggers`]: log lines that trigger faults.
 //!
-//! Lock order: `power`, then one node, then one of `addresses`, the skews and the fault scheduler.
+//! Lock order: `power`, then one node, then one of `addresses`, `members`, the skews and the fault scheduler.
 
 mod incarnations;
+mod log_triggers;
+mod members;
 mod messages;
+mod steps;
 mod unscheduled;
+mod unusable_data;
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
@@ -30,6 +37,8 @@ use crate::clock_skew::Skews;
 use crate::frames::{self, Sender};
 use crate::scheduler::SchedulerHandle;
 use crate::{GracefulStop, ProcessPlan, Recorder, RunError, RunPlan, Tampered, Target};
+use members::Member;
+pub(crate) use members::MemberStatus;
 
 /// How often disk counters are sampled.
 const DISK_SAMPLE_INTERVAL: Duration = Duration::from_millis(250);
@@ -44,6 +53,9 @@ pub(crate) struct Cluster {
     pub(crate) skews: Skews,
     pub(crate) node_names: Vec<Host>,
     pub(crate) client_names: Vec<Host>,
+    /// The number of nodes, from the first, that serve clients while they are members.
+    pub(crate) serving_nodes: usize,
+    members: Mutex<Vec<Member>>,
     directory: PathBuf,
     /// The addresses of the nodes, followed by those of the client hosts.
     addresses: Mutex<Vec<Ipv4Addr>>,
@@ -71,6 +83,12 @@ pub(crate) struct Cluster {
 #[derive(Default)]
 struct Node {
     process: Option<Arc<dyn Process>>,
+    /// The process while it shuts down gracefully. It can still be killed, and no other can start.
+    stopping: Option<Arc<dyn Process>>,
+    /// The number of faults that keep the node from starting.
+    holds: usize,
+    /// The number of incarnations that ended on their own.
+    exits: u64,
     /// The monitor that reports for the node, if the node has no control channel itself.
     monitor: Option<Arc<dyn Process>>,
     control: Option<Sender>,
@@ -84,6 +102,8 @@ struct Node {
     setup: SetupState,
     /// The disk's count of failed calls when this incarnation started.
     failed_before: u64,
+    /// The lasting change that a fault has made to the node's data.
+    data_fault: Option<&'static str>,
     /// The number of active faults that may kill the node.
     lethal_faults: usize,
     /// The number of exits attributed to such faults.
@@ -204,6 +224,8 @@ impl Cluster {
             node_names: plan.config.nodes.clone(),
             client_names: plan.config.clients.clone(),
             directory: plan.directory.clone(),
+            serving_nodes: plan.config.serving_nodes,
+            members: Mutex::new(plan.config.nodes.iter().map(|_| Member::default()).collect()),
             addresses: Mutex::new(addresses),
             nodes: plan.config.nodes.iter().map(|_| Mutex::default()).collect(),
             clients,
@@ -216,6 +238,12 @@ impl Cluster {
             ready_timeout: plan.ready_timeout * timeout_scale,
             power: Mutex::default(),
         });
+        for node in plan.config.absent.iter().filter_map(|name| cluster.node_index(name)) {
+            cluster.set_member_status(node, MemberStatus::Absent);
+        }
+        if cluster.scheduler.lock().awaits_logs() {
+            cluster.follow_logs();
+        }
         for node in 0..cluster.nodes.len() {
             cluster.start_node(node)?;
         }
@@ -321,6 +349,11 @@ impl Cluster {
             self.nodes.iter().filter_map(|node| lock(node).process.as_ref().map(|process| process.cpu_time())).sum();
         let clients = self.clients.iter().map(|client| lock(client).process.cpu_time()).sum();
         (nodes, clients)
+    }
+
+    /// A node's data directory.
+    pub(crate) fn data_path(&self, host: &Host) -> PathBuf {
+        data_directory(&self.directory, host)
     }
 
     /// A node's disk, if the run may inject disk faults.

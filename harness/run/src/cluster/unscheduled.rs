@@ -7,7 +7,7 @@ use std::time::Duration;
 use duress_deploy_api::ProcessState;
 use duress_scheduler::{FenceDecision, OutageCause};
 
-use super::{Cluster, lock};
+use super::{Cluster, Node, lock};
 use crate::RunError;
 
 impl Cluster {
@@ -16,6 +16,9 @@ impl Cluster {
         let Some(fault) = self.scheduler.lock().outage(node) else { return Ok(()) };
         self.start_node(node)?;
         let readiness = self.wait_ready(node, timeout).await.map_err(|e| e.to_string());
+        if self.refuses_data(node) {
+            return Ok(());
+        }
         // The node may have exited again meanwhile, which is a separate fault.
         self.scheduler.notify(|scheduler, _| match scheduler.outage(node) == Some(fault) {
             true => scheduler.restarted(node, readiness),
@@ -73,6 +76,7 @@ impl Cluster {
         if state.incarnation != incarnation || state.process.is_none() {
             return;
         }
+        self.end_leadership(node, &state);
         let status = match state.take_process() {
             Some(process) => {
                 let status = process.wait(self.scaled(Duration::from_secs(2))).ok().flatten();
@@ -81,8 +85,9 @@ impl Cluster {
             }
             None => None,
         };
-        let broken = self.broken_disk(node, state.failed_before);
-        if state.lethal_faults > 0 && broken.is_none() {
+        let broken = self.broken_disk(node, &state);
+        state.exits += 1;
+        if (state.lethal_faults > 0 && broken.is_none()) || !self.is_member(node) {
             state.deaths += 1;
             drop(state);
             self.scheduler.down(node);
@@ -90,6 +95,9 @@ impl Cluster {
         }
         let name = &self.node_names[node];
         self.scheduler.down(node);
+        if state.data_fault.is_some() && self.scheduler.lock().is_halted(node) {
+            return;
+        }
         let outcome = status.map_or_else(|| "closed its control channel".into(), |status| format!("exited: {status}"));
         let log = self.log(node);
         let departure = match &broken {
@@ -102,10 +110,18 @@ impl Cluster {
         drop(state);
     }
 
-    /// Describes a disk problem that justifies the node's exit: damage, or more than `before` failed calls.
-    pub(super) fn broken_disk(&self, node: usize, before: u64) -> Option<String> {
+    /// Sets or clears the change to a node's data that justifies its exits. Returns the previous one.
+    pub(crate) fn set_data_fault(&self, node: usize, reason: Option<&'static str>) -> Option<&'static str> {
+        std::mem::replace(&mut lock(&self.nodes[node]).data_fault, reason)
+    }
+
+    /// Describes a disk problem that justifies the node's exit: damage, or calls of this incarnation that failed.
+    pub(super) fn broken_disk(&self, node: usize, state: &Node) -> Option<String> {
+        if let Some(reason) = state.data_fault {
+            return Some(reason.into());
+        }
         let disk = self.disk(node)?;
-        let failed = disk.counters().failed().saturating_sub(before);
+        let failed = disk.counters().failed().saturating_sub(state.failed_before);
         match (failed, disk.is_damaged()) {
             (0, false) => None,
             (0, true) => Some("its disk is corrupted".into()),
@@ -120,19 +136,26 @@ impl Cluster {
         state.process.is_none() && self.scheduler.lock().is_halted(node)
     }
 
-    /// The recorded reason why a node is down although no fault keeps it down: fencing, its disk or a resource limit.
-    /// An unexpected exit does not count.
+    /// The recorded reason why a node is down although no fault keeps it down: maintenance, fencing, its disk or a
+    /// resource limit. An unexpected exit does not count.
     pub(crate) fn down_reason(&self, node: usize) -> Option<&'static str> {
         // Fencing in progress has taken the process but is not recorded yet.
         let _power = lock(&self.power);
         let state = lock(&self.nodes[node]);
+        let maintenance = self.maintenance_reason(node);
         let scheduler = self.scheduler.lock();
-        if state.process.is_some() {
+        if maintenance.is_some() {
+            maintenance
+        } else if state.process.is_some() {
             None
         } else if scheduler.is_fenced(node) {
             Some("it was fenced")
         } else if scheduler.is_halted(node) {
-            Some(if self.target.may_end() { "it exited unexpectedly" } else { "its disk is faulty" })
+            Some(if self.target.may_end() {
+                "it exited unexpectedly"
+            } else {
+                state.data_fault.unwrap_or("its disk is faulty")
+            })
         } else {
             (state.lethal_faults > 0).then_some("it exceeded a resource limit")
         }

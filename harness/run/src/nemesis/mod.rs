@@ -1,8 +1,10 @@
 //! The nemesis executes the commands of the [fault scheduler](duress_scheduler): it injects, verifies and heals faults.
 
 mod addresses;
+mod admin;
 mod clocks;
 mod crash_loop;
+mod data;
 mod deadline;
 pub(crate) mod disks;
 mod links;
@@ -19,10 +21,10 @@ use duress_core::history::fault_names::standard_description;
 use duress_core::history::{Host, Stage};
 use duress_core::seed::Seed;
 use duress_deploy_api::ProcessId;
-use duress_fault::{Effect, Fault, HostFault, ResolvedFault};
+use duress_fault::{AdminFault, Effect, Fault, HostFault, ResolvedFault};
 use duress_scheduler::{ClusterSnapshot, FaultCommand, FaultFindings, FaultScheduler, FaultTimer};
 use smol_str::SmolStr;
-use tokio::sync::{Mutex, mpsc};
+use tokio::sync::{Mutex, mpsc, watch};
 use tokio::task::JoinHandle;
 
 use crate::clients::Clients;
@@ -46,6 +48,11 @@ pub(crate) struct Nemesis {
     /// Held while links are probed. Probes that a heal has interrupted run to their end in the background, and
     /// must not mix with the next ones.
     probing: std::sync::Mutex<()>,
+    admin_tasks: std::sync::Mutex<admin::AdminTasks>,
+    /// Held during a membership change or a rolling upgrade, so that they happen one at a time.
+    reconfiguring: Mutex<()>,
+    /// Whether any fault has been injected. Receivers are notified of each injection.
+    pub(crate) injected: watch::Sender<bool>,
 }
 
 /// The state of the active faults. Faults may overlap, so effects are reference-counted.
@@ -54,6 +61,7 @@ struct FaultState {
     links: links::LinkFaultState,
     processes: processes::ProcessFaultState,
     disks: disks::DiskFaultState,
+    data: data::DataFaultState,
     /// The processes that were suspended last, by host.
     suspended: BTreeMap<Host, ProcessId>,
     /// The number of faults that keep each node's machine suspended.
@@ -90,6 +98,9 @@ impl Nemesis {
             sabotage,
             state: Mutex::default(),
             probing: Default::default(),
+            admin_tasks: Default::default(),
+            reconfiguring: Mutex::default(),
+            injected: watch::Sender::new(false),
         })
     }
 
@@ -117,6 +128,7 @@ impl Nemesis {
     pub(crate) async fn end_main_phase(self: &Arc<Self>, hold: bool) {
         let mut state = self.state.lock().await;
         self.dispatch(&mut state, |scheduler, now| scheduler.end_main_phase(hold, now)).await;
+        self.discard_unused_copies(&mut state).await;
     }
 
     /// Heals all active faults except those that hold nodes outside the quorum. Returns the first harness error so far.
@@ -129,8 +141,10 @@ impl Nemesis {
 
     /// Injects a manual fault and returns its number.
     pub(crate) async fn inject(self: &Arc<Self>, fault: Fault, duration: Duration) -> u64 {
+        let copies = self.copy_and_wait(&fault).await;
         let mut state = self.state.lock().await;
         let number = self.cluster.scheduler.lock().next_number();
+        state.data.copies.add(number, copies);
         self.dispatch(&mut state, |scheduler, now| scheduler.add(number, fault, duration, now)).await;
         number
     }
@@ -215,6 +229,7 @@ impl Nemesis {
                 if let Some(why) = self.refusal(&resolved) {
                     return Ok(handle.step(|scheduler, now| scheduler.refused(number, why, now)));
                 }
+                self.injected.send_replace(true);
                 // The state that the fault is to cause must not exist already.
                 let before = self.until_heal(self.measure_before(&resolved, state)).await?;
                 self.apply(number, resolved, state).await?;
@@ -224,6 +239,15 @@ impl Nemesis {
             }
             FaultCommand::Measure { number, stage } => {
                 let active = active_fault(state, number)?;
+                if admin::runs_as_task(&active.resolved) {
+                    if stage == Stage::Start {
+                        self.spawn_task(active);
+                        return Ok(Vec::new());
+                    }
+                    state.faults.remove(&number);
+                    let findings = self.take_heal_findings(number);
+                    return Ok(handle.step(|scheduler, now| scheduler.measured(number, stage, findings, now)));
+                }
                 let probes = self.measure(&active, state, stage);
                 let findings = match stage {
                     Stage::Start => self.until_heal(self.verify_in_time(&active, state, probes)).await?,
@@ -236,6 +260,10 @@ impl Nemesis {
             }
             FaultCommand::Heal { number } => {
                 let active = active_fault(state, number)?;
+                if admin::runs_as_task(&active.resolved) {
+                    self.signal_heal(number);
+                    return Ok(Vec::new());
+                }
                 let booting = self.machines_off(&active.resolved);
                 if !booting.is_empty() {
                     let boot = move || booting.iter().try_for_each(|disk| disk.wait_until_up());
@@ -307,6 +335,9 @@ impl Nemesis {
                 self.inject_process_fault(resolved, HostFault::Kill, state, real).await?
             }
             Effect::Hosts(fault) => self.inject_process_fault(resolved, fault, state, real).await?,
+            Effect::Admin(AdminFault::Data(ref fault)) => self.inject_data_fault(&active, fault, state, real).await?,
+            // A task does the work once the start is recorded.
+            Effect::Admin(_) => {}
         }
         self.restore_stalls(unstalled, state).await
     }
@@ -320,6 +351,8 @@ impl Nemesis {
             Effect::Hosts(fault) if fault.needs_disk() => self.heal_disk_fault(active, fault, state).await,
             Effect::Hosts(HostFault::NewAddress) => self.move_nodes(resolved, state).await,
             Effect::Hosts(fault) => self.heal_process_fault(resolved, fault, state).await,
+            Effect::Admin(AdminFault::Data(ref fault)) => self.heal_data_fault(active, fault, state).await,
+            Effect::Admin(_) => Ok(()),
         }
     }
 
@@ -338,6 +371,7 @@ impl Nemesis {
             Effect::Hosts(HostFault::Clock { clocks, .. }) => Ok(self.clock_problems(resolved, clocks).await),
             Effect::Hosts(fault) if fault.needs_disk() => self.disk_problems(resolved, fault, state).await,
             Effect::Hosts(_) => Ok(self.process_problems(resolved, state).await),
+            Effect::Admin(_) => Ok(Vec::new()),
         }
     }
 
@@ -362,6 +396,8 @@ impl Nemesis {
             Effect::Hosts(fault) if fault.needs_disk() => self.measure_disks(active, fault, state, stage).await,
             Effect::Hosts(HostFault::NewAddress) => self.measure_moves(active, state, stage).await,
             Effect::Hosts(fault) => Ok(self.measure_processes(active, fault, state, stage).await),
+            Effect::Admin(AdminFault::Data(ref fault)) => Ok(self.measure_data(active, fault, state, stage).await),
+            Effect::Admin(_) => Ok(FaultFindings::default()),
         }
     }
 }

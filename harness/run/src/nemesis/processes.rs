@@ -65,6 +65,10 @@ impl ProcessFaultState {
         self.paused.keys().chain(self.crashed.keys()).chain(self.looping.keys())
     }
 
+    pub(super) fn is_paused(&self, host: &Host) -> bool {
+        self.paused.contains_key(host)
+    }
+
     /// The effective limit: the lowest of all active ones.
     fn limit(&self, host: &Host, resource: Resource) -> Option<u64> {
         self.limited.get(&(host.clone(), resource))?.iter().map(|limited| limited.limit).min()
@@ -128,11 +132,11 @@ impl Nemesis {
                 }
                 HostFault::Shutdown => {
                     let (cluster, node) = (self.cluster.clone(), self.node(host)?);
+                    self.hold_down(host, state, false).await?;
                     if real {
                         let outcome = blocking(move || cluster.stop_node(node)).await??;
                         state.stopped.insert(host.clone(), outcome);
                     }
-                    self.hold_down(host, state, false).await?;
                 }
                 _ => self.hold_down(host, state, real).await?,
             }
@@ -191,6 +195,7 @@ impl Nemesis {
     ) -> Result<(), RunError> {
         let node = self.node(host)?;
         *state.crashed.entry(host.clone()).or_default() += 1;
+        self.cluster.set_held(node, true);
         if let Some(crash_loop) = state.looping.get(host) {
             crash_loop.hold(true);
         }
@@ -204,6 +209,7 @@ impl Nemesis {
     /// Starts a node again, unless another fault holds it down.
     pub(super) fn release_hold(&self, host: &Host, state: &mut ProcessFaultState) -> Result<(), RunError> {
         release(&mut state.crashed, host);
+        self.cluster.set_held(self.node(host)?, false);
         match state.looping.get(host) {
             Some(crash_loop) => crash_loop.hold(false),
             None => self.bring_up(host, state)?,

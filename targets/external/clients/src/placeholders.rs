@@ -96,13 +96,28 @@ pub struct NodePlaceholders<'a> {
     pub port: Option<u16>,
     /// The values of `{data}` and `{files}`. `None` for a client.
     pub directories: Option<(&'a str, &'a str)>,
+    /// The cluster's membership. `None` if every node is a member.
+    pub membership: Option<MembershipPlaceholders<'a>>,
+}
+
+/// The values of the placeholders that depend on the cluster's membership.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct MembershipPlaceholders<'a> {
+    /// The nodes that are not initial members. `{nodes}` and `{others}` leave them out.
+    pub absent: &'a [Host],
+    /// The indices of the current members, which `{members}` lists.
+    pub members: &'a [usize],
+    /// The value of `{peer}`: the member that executes a membership change.
+    pub peer: Option<Ipv4Addr>,
+    /// The value of `{id}`: the member ID of the node.
+    pub id: Option<&'a str>,
 }
 
 /// The built-in placeholders, as opposed to names of nodes and groups.
 pub const NAMES: &[&str] = &["name", "index", "address", "port", "nodes", "others", "here", "data", "files"];
 
 /// The placeholders, for messages.
-const KNOWN: &str = "{name}, {index}, {address}, {port}, {n1}, {nodes}, {others}, {here}, a group's name; for a node also {data} and {files}";
+const KNOWN: &str = "{name}, {index}, {address}, {port}, {n1}, {nodes}, {others}, {members}, {here}, a group's name; for a node also {data} and {files}";
 
 impl NodePlaceholders<'_> {
     /// A text with its placeholders filled in.
@@ -124,23 +139,33 @@ impl NodePlaceholders<'_> {
                 if let Some((_, address)) = self.nodes.iter().find(|(name, _)| name == other) {
                     return Ok(address.to_string());
                 }
-                return self.expand_group(other).unwrap_or_else(|| {
-                    Err(format!(
-                        "unknown placeholder `{{{other}}}`; available here: {KNOWN}. Write `{{{{…}}}}` for literal \
-                         braces"
-                    ))
-                });
+                return self.expand_group(other).unwrap_or_else(|| self.resolve_in_change(other));
             }
         })
     }
 
-    /// Expands `{nodes}`, `{others}` or a group name to comma-separated addresses. `{nodes:TEXT}` expands `TEXT` for
-    /// each node, and `{nodes/SEPARATOR/TEXT}` also sets the separator.
+    /// Resolves the placeholders of a membership change. They come last, because a group may have the same name.
+    fn resolve_in_change(&self, placeholder: &str) -> Result<String, String> {
+        match (placeholder, self.membership.unwrap_or_default()) {
+            ("peer", MembershipPlaceholders { peer: Some(peer), .. }) => Ok(peer.to_string()),
+            ("id", MembershipPlaceholders { id: Some(id), .. }) => Ok(id.into()),
+            ("id", MembershipPlaceholders { peer: Some(_), .. }) => {
+                Err("`{id}` needs `membership.list`, and exists only in `remove` and, after `add`, in `joined`".into())
+            }
+            _ => Err(format!(
+                "unknown placeholder `{{{placeholder}}}`; available here: {KNOWN}. Write `{{{{…}}}}` for literal braces"
+            )),
+        }
+    }
+
+    /// Expands `{nodes}`, `{others}`, `{members}` or a group name to comma-separated addresses. `{nodes:TEXT}` expands
+    /// `TEXT` for each node, and `{nodes/SEPARATOR/TEXT}` also sets the separator.
     fn expand_group(&self, placeholder: &str) -> Option<Result<String, String>> {
         let (selector, rest) = placeholder.split_at(placeholder.find([':', '/']).unwrap_or(placeholder.len()));
         let own_group = group(&self.nodes[self.node].0);
         let selected_group = match selector {
             "nodes" => SERVER_PREFIX,
+            "members" if self.nodes.iter().all(|(name, _)| group(name) != selector) => SERVER_PREFIX,
             "others" => own_group,
             name => name,
         };
@@ -149,7 +174,13 @@ impl NodePlaceholders<'_> {
             Some(':') => (",", &rest[1..]),
             Some(_) => rest[1..].split_once('/')?,
         };
+        let is_member = |node: &usize| match self.membership {
+            Some(membership) if selector == "members" => membership.members.contains(node),
+            Some(membership) => !membership.absent.contains(&self.nodes[*node].0),
+            None => true,
+        };
         let nodes: Vec<usize> = (0..self.nodes.len())
+            .filter(is_member)
             .filter(|node| {
                 group(&self.nodes[*node].0) == selected_group && (selector != "others" || *node != self.node)
             })
@@ -178,8 +209,15 @@ mod tests {
     fn filled(text: &str) -> Result<String, String> {
         let names = ["n1", "n2", "n3", "proxy1", "proxy2"];
         let nodes: Vec<_> = (1..).zip(names).map(|(n, name)| (name.into(), Ipv4Addr::new(10, 0, 0, n))).collect();
-        NodePlaceholders { nodes: &nodes, node: 1, here: "/x", port: Some(80), directories: Some(("/d", "/f")) }
-            .fill(text)
+        NodePlaceholders {
+            nodes: &nodes,
+            node: 1,
+            here: "/x",
+            port: Some(80),
+            directories: Some(("/d", "/f")),
+            membership: None,
+        }
+        .fill(text)
     }
 
     #[test]

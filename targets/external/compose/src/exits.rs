@@ -22,9 +22,13 @@ struct State {
 }
 
 impl State {
+    fn read(path: &Path) -> io::Result<State> {
+        Ok(if path.exists() { serde_json::from_slice(&fs::read(path)?)? } else { State::default() })
+    }
+
     fn update<T>(directory: &Path, change: impl FnOnce(&mut State) -> T) -> io::Result<T> {
         let path = directory.join(STATE_FILE);
-        let mut state = if path.exists() { serde_json::from_slice(&fs::read(&path)?)? } else { State::default() };
+        let mut state = State::read(&path)?;
         let result = change(&mut state);
         fs::create_dir_all(directory)?;
         fs::write(path, serde_json::to_vec(&state)?)?;
@@ -43,6 +47,12 @@ pub(crate) fn next_start(directory: &Path) -> Result<(Stage, u32), String> {
         (stage, state.starts)
     });
     start.map_err(|e| format!("cannot update {}: {e}", directory.join(STATE_FILE).display()))
+}
+
+/// The number of the latest start of the node in `directory`.
+pub(crate) fn latest_start(directory: &Path) -> Result<u32, String> {
+    let path = directory.join(STATE_FILE);
+    State::read(&path).map(|state| state.starts).map_err(|e| format!("cannot read {}: {e}", path.display()))
 }
 
 /// An exit that no fault caused.

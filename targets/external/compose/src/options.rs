@@ -1,7 +1,9 @@
 //! The options of a `compose` target.
 
 use duress_core::plugin::{Opt, Shrink};
-use duress_process::options::{ASSUMPTIONS, CLIENTS, EXIT_POLICY, GUARANTEE, HERE, QUORUM, ROLES, SETTLE};
+use duress_process::options::{
+    ACTIONS, ASSUMPTIONS, CLIENTS, EXIT_POLICY, FINAL_CHECKS, GUARANTEE, HERE, QUORUM, ROLES, SETTLE,
+};
 
 /// All options of the `compose` target, including those shared with `exec`.
 pub(crate) static COMPOSE_OPTIONS: &[Opt] = &[
@@ -22,4 +24,6 @@ pub(crate) static COMPOSE_OPTIONS: &[Opt] = &[
     GUARANTEE,
     ASSUMPTIONS,
     EXIT_POLICY,
+    ACTIONS,
+    FINAL_CHECKS,
 ];

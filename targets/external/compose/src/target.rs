@@ -9,13 +9,14 @@ use duress_adapter::{HostAddresses, NodeImage, NodePlacement, Program, ProgramAd
 use duress_clients::clients_with_ports;
 use duress_clients::placeholders::NodePlaceholders;
 use duress_core::history::Host;
-use duress_core::plugin::{Opt, OptionError, Opts, Target, TargetFacts};
-use duress_process::{Exec, NodeMonitor, RoleProbe, facts};
+use duress_core::plugin::admin::{ActionPlan, FinalCheckPlan, StepRequest};
+use duress_core::plugin::{Administration, Opt, OptionError, Opts, Target, TargetFacts, WorkloadScope};
+use duress_process::{Exec, NodeMonitor, RoleProbe, check_steps, dummy_hosts, facts, plan_step};
 use nix::sys::signal::Signal;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
-use crate::container::{Launch, Readiness, ReadinessWatch, Routes};
+use crate::container::{Launch, Readiness, ReadinessWatch, Routes, ServiceStep};
 use crate::layout::{ComposeLayout, Lifetime};
 use crate::options::COMPOSE_OPTIONS;
 use crate::{container, exits, layout, names, resolve, storage};
@@ -63,7 +64,12 @@ impl Target for Compose {
 
     fn facts(&self, options: &Opts) -> Result<TargetFacts, OptionError> {
         let layout = ComposeLayout::from_options(options)?;
+        check_steps(&placeholders(&layout, &dummy_hosts(&layout.groups), 0), options)?;
         facts(&layout.options, layout.groups, options.duration("within"))
+    }
+
+    fn administration(&self, options: &Opts) -> Administration {
+        Exec.administration(options)
     }
 
     fn stored_facts(&self, options: &Opts) -> Option<TargetFacts> {
@@ -127,6 +133,29 @@ impl ProgramAdapter for Compose {
         })
     }
 
+    fn action(&self, options: &Opts, name: &str) -> Option<ActionPlan> {
+        Exec.action(options, name)
+    }
+
+    fn final_checks(&self, options: &Opts) -> Vec<FinalCheckPlan> {
+        Exec.final_checks(options)
+    }
+
+    fn step(&self, options: &Opts, placement: &NodePlacement<'_>, request: &StepRequest) -> Result<Json, String> {
+        let layout = ComposeLayout::runnable(options)?;
+        let hosts = names::advertised(&layout, placement.hosts.nodes);
+        let runner = plan_step(&placeholders(&layout, &hosts, placement.node), options, request);
+        to_json(ServiceStep {
+            node: layout.nodes[placement.node].name.to_string(),
+            incarnation: exits::latest_start(placement.data.parent().unwrap_or(placement.data))?,
+            runner: runner.map_err(|problem| problem.message)?,
+        })
+    }
+
+    fn run_step(&self, config: Json, control: UnixStream) -> Result<(), String> {
+        from_json::<ServiceStep>(config)?.run(control).map_err(|e| e.to_string())
+    }
+
     fn images(&self, options: &Opts) -> Result<Vec<NodeImage>, String> {
         let layout = ComposeLayout::runnable(options)?;
         storage::check_sources(&layout)?;
@@ -162,19 +191,19 @@ impl ProgramAdapter for Compose {
         options: &Opts,
         hosts: &HostAddresses<'_>,
         _serving: usize,
-        workload: &str,
+        workloads: &[WorkloadScope],
     ) -> Result<Json, String> {
         let layout = ComposeLayout::runnable(options)?;
         let ports: Vec<u16> = layout.nodes.iter().map_while(|node| node.port).collect();
         let clients = clients_with_ports(&layout.options, &names::advertised(&layout, hosts.nodes), &ports);
         let mut clients = clients.map_err(|problem| problem.message)?;
-        clients.workload = workload.into();
+        clients.workloads = workloads.into();
         let (routes, names) = (names::routes(&layout, hosts.nodes, None), names::client_hosts(&layout, hosts.nodes));
         to_json(ClientHost { routes, names, clients: to_json(clients)? })
     }
 
     fn clients(&self, options: &Opts, hosts: &HostAddresses<'_>) -> Result<Json, String> {
-        self.workload_clients(options, hosts, hosts.nodes.len(), "")
+        self.workload_clients(options, hosts, hosts.nodes.len(), &[])
     }
 
     fn tests_client(&self, options: &Opts) -> bool {
@@ -227,10 +256,15 @@ fn readiness(layout: &ComposeLayout, index: usize) -> Readiness {
     }
 }
 
+fn placeholders<'a>(layout: &'a ComposeLayout, nodes: &'a [(Host, Ipv4Addr)], node: usize) -> NodePlaceholders<'a> {
+    let (here, port) = (layout.options.text("here"), layout.nodes.get(node).and_then(|node| node.port));
+    NodePlaceholders { nodes, node, here, port, directories: None, membership: None }
+}
+
 /// How the role of a serving node is observed.
 fn role(layout: &ComposeLayout, nodes: &[(Host, Ipv4Addr)], node: usize) -> Result<Option<RoleProbe>, String> {
     let (options, own) = (&layout.options, &layout.nodes[node]);
-    let placeholders = NodePlaceholders { nodes, node, here: options.text("here"), port: own.port, directories: None };
+    let placeholders = placeholders(layout, nodes, node);
     let role_options = options.group("role").filter(|_| own.serves);
     role_options
         .map(|role_options| duress_process::role(&placeholders, role_options))

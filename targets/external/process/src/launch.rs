@@ -13,10 +13,7 @@ const NOT_ROOT: [&str; 5] = ["unshare", "--user", "--map-user=1000", "--map-grou
 
 /// The program and arguments that start a node. `folder` is the node's directory, which holds its logs.
 pub(crate) fn command(node: &NodePlan, folder: &Path, exits: &ExitFile) -> Vec<String> {
-    let wrapped = |command: &[String]| -> Vec<String> {
-        let wrapper = NOT_ROOT.iter().filter(|_| !node.root).map(ToString::to_string);
-        wrapper.chain(command.iter().cloned()).collect()
-    };
+    let wrapped = |command: &[String]| as_node_user(node, command);
     if node.prepare.is_empty() && node.sidecars.is_empty() {
         return wrapped(&node.command);
     }
@@ -44,6 +41,12 @@ pub(crate) fn command(node: &NodePlan, folder: &Path, exits: &ExitFile) -> Vec<S
     }
     script += &format!("exec {}\n", line(&node.command));
     ["sh".into(), "-c".into(), script].into()
+}
+
+/// Wraps a command so that it runs as the same user as the node.
+pub(crate) fn as_node_user(node: &NodePlan, command: &[String]) -> Vec<String> {
+    let wrapper = NOT_ROOT.iter().filter(|_| !node.root).map(ToString::to_string);
+    wrapper.chain(command.iter().cloned()).collect()
 }
 
 /// Quotes an argument for the shell.

@@ -5,24 +5,29 @@
 //! - [`options`] declares the scenario's options, and `plan` validates them and replaces their placeholders.
 //! - `launch` builds a node's command line.
 //! - `monitor` watches one node from a separate process on its host, using `probe` and `sidecars`.
+//! - `admin` plans the steps of actions, membership changes and final checks, and `step` executes one.
 //! - `templates` holds the scenarios for `duress init`.
 //!
 //! The clients are in `duress-clients`. The `compose` and `maelstrom` targets build on the items exported here. This
 //! crate knows nothing of backends or faults.
 
+mod admin;
 mod launch;
 mod monitor;
 pub mod options;
 mod plan;
 mod probe;
 mod sidecars;
+mod step;
 mod target;
 mod templates;
 
 use duress_adapter::TargetAdapter;
 
+pub use admin::{check_steps, plan_step};
 pub use monitor::{NodeMonitor, listening, send_json};
 pub use plan::{ProbeMethod, RoleProbe, SetupStep, dummy_hosts, role};
+pub use step::{PrepareCommand, StepRunner};
 pub use target::{Exec, declared_facts, facts};
 
 /// The targets of this crate.

@@ -22,8 +22,9 @@ use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep};
 
 use crate::plan::{ProbeMethod, RoleProbe, SetupStep};
-use crate::probe::{Environment, LogFollower, NodeProber, ProbeOutput, run as run_command};
+use crate::probe::{LogFollower, NodeProber, ProbeOutput};
 use crate::sidecars::ExitFile;
+use crate::step::Environment;
 
 /// The interval between readiness probes.
 const READY_POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -209,11 +210,13 @@ impl NodeMonitor {
         let mut failure = None;
         loop {
             let left = deadline.saturating_duration_since(Instant::now());
-            let Err(reason) = run_command(&step.run, &self.environment, left).await else { return Ok(()) };
+            let result = step.run.execute(&self.environment, left).await;
+            if result.is_success() {
+                return Ok(());
+            }
             // An attempt that the deadline cut short says less than the failure before it.
-            let reason = failure.take().filter(|_| Instant::now() >= deadline).unwrap_or(reason);
+            let reason = failure.take().filter(|_| Instant::now() >= deadline).unwrap_or(result.description);
             if Instant::now() + SETUP_RETRY_DELAY >= deadline {
-                let reason = format!("`{}` {reason}", step.run.join(" "));
                 let mut log = OpenOptions::new().append(true).create(true).open(&self.log)?;
                 writeln!(log, "duress: the setup of {} failed: {reason}", self.name)?;
                 send(writer, &MonitorNotice::SetupFailed(reason.replace(char::is_control, " "))).await?;

@@ -3,8 +3,67 @@
 use duress_clients::CLIENT;
 use duress_core::plugin::{Opt, Shrink};
 
+const HTTP: Opt = Opt::phrase("http", "An HTTP request in place of a command, as in `POST /path`. It must return 2xx.");
+const BODY: Opt = Opt::phrase("body", "The body of the HTTP request.");
+const MONGODB: Opt = Opt::phrase("mongodb", "A MongoDB command as JSON, in place of a program.");
+const REQUEST_PORT: Opt =
+    Opt::integer("port", 1..=65_535, 1, "The port of the request. The default is the node's `port`.").unset();
+
+const STEP: &[Opt] = &[
+    Opt::words("command", "The program and its arguments. A list in place of the whole step means the same."),
+    HTTP,
+    BODY,
+    MONGODB,
+    REQUEST_PORT,
+    Opt::phrase("match", "A regular expression that the output must match. Its first group is the step's value."),
+];
+
+const ACTION: &[Opt] = &[
+    Opt::group("run", STEP, "Performs the action. It runs once."),
+    Opt::group("undo", STEP, "Reverts the action at the end of its `duration`. It is retried until it succeeds."),
+    Opt::group("verify", STEP, "Succeeds once the action has taken effect. It is retried until then."),
+    Opt::flag("crashes", false, "Whether the action makes the node exit, as a failpoint does. The node is restarted."),
+    Opt::millis("within", 1..=600_000, 10_000, "The time limit for each step, and for the expected crash."),
+];
+
+const EXTRA_ARGS: Opt = Opt::words("args", "Arguments to append to the node's command.");
+const EXTRA_ENVIRONMENT: Opt = Opt::pairs("environment", "Environment variables to add or replace.");
+const EXTRA_FILES: Opt = Opt::pairs("files", "Files to add or replace in `{files}`.");
+
+const MEMBERSHIP: &[Opt] = &[
+    Opt::group("add", STEP, "Adds a node before it starts. Like the other steps, it runs on the member `{peer}`."),
+    Opt::group("joined", STEP, "Completes the addition once the node is ready, for example by promoting a learner."),
+    Opt::group("remove", STEP, "Removes a node. The node is stopped afterwards."),
+    Opt::group("list", STEP, "Prints the members, to verify each change. `match` finds the node and captures `{id}`."),
+    EXTRA_ARGS,
+    EXTRA_ENVIRONMENT,
+    EXTRA_FILES,
+    Opt::millis("within", 1..=600_000, 30_000, "The time limit for each step, including retries."),
+];
+
+const VARIANT: &[Opt] = &[
+    Opt::words("command", "The program and arguments that replace the node's command."),
+    EXTRA_ARGS,
+    EXTRA_ENVIRONMENT,
+    EXTRA_FILES,
+];
+
+const FINAL_CHECK: &[Opt] = &[
+    Opt::group("run", STEP, "The step to run on each member."),
+    Opt::choice(
+        "expect",
+        &[("equal", "all members return the same value"), ("success", "the step succeeds on all members")],
+        "The condition that the check requires.",
+    ),
+    Opt::millis("within", 1..=600_000, 10_000, "How long a failing check is repeated, so that replicas can catch up."),
+];
+
 const SETUP: &[Opt] = &[
     Opt::words("run", "The program and its arguments. It is retried until it exits with status 0."),
+    HTTP,
+    BODY,
+    MONGODB,
+    REQUEST_PORT,
     Opt::phrase("on", "Where the command runs: a node, a group or `each`. The default is the first node."),
     Opt::flag("again", false, "Whether the command also runs after every restart of the node."),
     Opt::millis("within", 1..=600_000, 15_000, "The time limit for the command, including retries."),
@@ -107,6 +166,11 @@ pub const ROLES: Opt = Opt::group(
     ROLE,
     "How to detect a node's role. Required to target the leader with faults and to detect split brain.",
 );
+/// The user's own faults and administrative commands.
+pub const ACTIONS: Opt = Opt::groups("actions", ACTION, "Commands and requests that the `action` fault runs, by name.");
+/// The user's own checks of the recovered cluster.
+pub const FINAL_CHECKS: Opt =
+    Opt::groups("final_checks", FINAL_CHECK, "Checks that run on every member after the final reads, by name.");
 /// The client configuration.
 pub const CLIENTS: Opt = Opt::group("client", CLIENT, "The client that sends operations to the nodes.");
 /// The number of nodes that the target needs to stay available.
@@ -158,6 +222,11 @@ pub(crate) static OPTIONS: &[Opt] = &[
     GUARANTEE,
     ASSUMPTIONS,
     EXIT_POLICY,
+    ACTIONS,
+    Opt::group("membership", MEMBERSHIP, "How to add and remove nodes, and the extra settings of an added node."),
+    Opt::words("absent", "The nodes that are not members, and do not start, until `add-node` adds them."),
+    Opt::groups("variants", VARIANT, "Other versions or configurations for the `upgrade` fault, by name."),
+    FINAL_CHECKS,
 ];
 
 #[cfg(test)]

@@ -6,14 +6,18 @@ use std::net::Ipv4Addr;
 use std::path::Path;
 use std::time::Duration;
 
-use duress_clients::placeholders::{NAMES, NodePlaceholders, group};
+use duress_clients::placeholders::{MembershipPlaceholders, NAMES, NodePlaceholders, group};
 use duress_clients::settings::{SettingResult, at_option, expand_list, expand_map, port, require_port};
 use duress_core::history::Host;
+use duress_core::plugin::admin::NodeState;
 use duress_core::plugin::{Group, OptionError, Opts};
 use nix::sys::signal::Signal;
 use regex_lite::Regex;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
+
+use crate::admin;
+use crate::step::Call;
 
 /// A method of probing a node's readiness or role.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -36,7 +40,7 @@ pub enum ProbeMethod {
 /// A setup command.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct SetupStep {
-    pub(crate) run: Vec<String>,
+    pub(crate) run: Call,
     pub(crate) every_start: bool,
     pub(crate) timeout: Duration,
 }
@@ -141,30 +145,26 @@ fn shard(placeholders: &NodePlaceholders<'_>, options: &Opts) -> SettingResult<O
     Ok(shards.iter().find(|(name, _)| name == own).map(|(_, shard)| shard.to_string()))
 }
 
-/// The commands in `list` that run on this node. `default_on` applies to steps without `on`. `in_each` is whether `on:
-/// each` includes this node.
+/// The steps in `list` that run on this node, with their paths. `default_on` applies to steps without `on`. `in_each`
+/// is whether `on: each` includes this node.
 fn steps<'a>(
     placeholders: &NodePlaceholders<'_>,
     options: &'a Opts,
     list: &str,
     default_on: &str,
     in_each: bool,
-) -> SettingResult<Vec<(Vec<String>, &'a Opts)>> {
+) -> SettingResult<Vec<(String, &'a Opts)>> {
     let (own, _) = &placeholders.nodes[placeholders.node];
     let mut steps = Vec::new();
     for (number, step) in options.list(list).iter().enumerate() {
         let path = format!("{list}.{number}");
-        let run = expand_list(placeholders, step, "run", &format!("{path}.run"))?;
-        if run.is_empty() {
-            return Err(OptionError::at(path.clone(), format!("target.{path} has no command")).suggest("set `run`"));
-        }
         let on = step.maybe_text("on").map_or(default_on, SmolStr::as_str);
         if on != "each" && !placeholders.nodes.iter().any(|(name, _)| name == on || group(name) == on) {
             let problem = OptionError::at(format!("{path}.on"), format!("there is no node {on:?}"));
             return Err(problem.suggest("use a node name such as n1, a group name, or `each`"));
         }
         if (in_each && on == "each") || on == own || on == group(own) {
-            steps.push((run, step));
+            steps.push((path, step));
         }
     }
     Ok(steps)
@@ -190,34 +190,89 @@ fn sidecars(placeholders: &NodePlaceholders<'_>, options: &Opts) -> SettingResul
     Ok(programs)
 }
 
-/// Plans one node. `directories` holds the values of `{data}` and `{files}`.
-pub(crate) fn node(
-    nodes: &[(Host, Ipv4Addr)],
+/// The placeholders of one node. `directories` holds the values of `{data}` and `{files}`.
+pub(crate) fn placeholders<'a>(
+    nodes: &'a [(Host, Ipv4Addr)],
     node: usize,
-    options: &Opts,
-    directories: (&str, &str),
-) -> SettingResult<NodePlan> {
-    let here = options.text("here");
-    let placeholders =
-        |options| NodePlaceholders { nodes, node, here, port: port(options), directories: Some(directories) };
-    let named = group(&nodes[node].0);
-    let (serves, mut plan) = match options.groups("groups").iter().find(|(group, _)| group == named) {
-        Some((group, options)) => {
-            (false, program(&placeholders(options), options).map_err(|error| in_group(group, error))?)
+    options: &'a Opts,
+    state: &'a NodeState,
+    directories: (&'a str, &'a str),
+) -> NodePlaceholders<'a> {
+    let port = port(admin::entry(options, "groups", group(&nodes[node].0)).unwrap_or(options));
+    let membership =
+        Some(MembershipPlaceholders { absent: options.words("absent"), members: &state.members, peer: None, id: None });
+    NodePlaceholders { nodes, node, here: options.text("here"), port, directories: Some(directories), membership }
+}
+
+/// Plans one incarnation of a node.
+pub(crate) fn node(placeholders: &NodePlaceholders<'_>, options: &Opts, state: &NodeState) -> SettingResult<NodePlan> {
+    let (name, address) = &placeholders.nodes[placeholders.node];
+    let (serves, mut plan) = match admin::entry(options, "groups", group(name)) {
+        Some(options) => (false, program(placeholders, options).map_err(|error| in_group(group(name), error))?),
+        None => (true, program(placeholders, options)?),
+    };
+    if let Some(name) = &state.variant {
+        let path = format!("variants.{name}");
+        let variant = at_option(&path, admin::entry(options, "variants", name).ok_or("no such variant".into()))?;
+        if !is_file_name(name) {
+            return at_option(path, Err("a variant's name may have letters, digits, `-`, `_` and `.`".into()));
         }
-        None => (true, program(&placeholders(options), options)?),
-    };
-    let placeholders = placeholders(options);
-    let step = |(run, step): (Vec<String>, &Opts)| SetupStep {
-        run,
-        every_start: step.flag("again"),
-        timeout: step.duration("within"),
-    };
-    plan.setup = steps(&placeholders, options, "setup", &nodes[0].0, serves)?.into_iter().map(step).collect();
+        if !variant.words("command").is_empty() {
+            plan.command = expand_list(placeholders, variant, "command", &format!("{path}.command"))?;
+        }
+        extend(&mut plan, placeholders, variant, &path)?;
+    }
+    if let Some(membership) = options.group("membership").filter(|_| state.joins > 0) {
+        extend(&mut plan, placeholders, membership, "membership")?;
+    }
+    let placeholders = NodePlaceholders { port: port(options), ..*placeholders };
+    let mut names = placeholders.nodes.iter().map(|(name, _)| name);
+    let first_member = names.find(|name| !options.words("absent").contains(name)).unwrap_or(name);
+    for (path, step) in steps(&placeholders, options, "setup", first_member, serves)? {
+        let run = admin::call(&placeholders, step, (&path, "run"), *address)?;
+        plan.setup.push(SetupStep { run, every_start: step.flag("again"), timeout: step.duration("within") });
+    }
     if serves {
         plan.role = options.group("role").map(|group| role(&placeholders, group)).transpose()?;
     }
     Ok(plan)
+}
+
+/// Applies the `args`, `environment` and `files` of a variant or an added node.
+fn extend(plan: &mut NodePlan, placeholders: &NodePlaceholders<'_>, extra: &Opts, path: &str) -> SettingResult<()> {
+    plan.command.extend(expand_list(placeholders, extra, "args", &format!("{path}.args"))?);
+    for (key, entries) in [("environment", &mut plan.environment), ("files", &mut plan.files)] {
+        let added = expand_map(placeholders, extra, key, &format!("{path}.{key}"))?;
+        entries.retain(|(name, _)| added.iter().all(|(other, _)| other != name));
+        entries.extend(added);
+    }
+    check_file_names(&plan.files, &format!("{path}.files"))
+}
+
+fn check_file_names(files: &[(String, String)], path: &str) -> SettingResult<()> {
+    let Some((name, _)) = files.iter().find(|(name, _)| !is_file_name(name)) else { return Ok(()) };
+    let problem = OptionError::at(format!("{path}.{name}"), format!("{name:?} is not a valid file name"));
+    Err(problem.suggest("use letters, digits, `-`, `_` and `.`, without a directory"))
+}
+
+/// The name of the directory `{files}`. Files are never overwritten, because programs rewrite their configuration, so
+/// an added node and a variant with files of its own get a new directory.
+pub(crate) fn files_directory(options: &Opts, state: &NodeState) -> String {
+    let mut directory = if state.joins > 0 { format!("files{}", state.joins) } else { "files".into() };
+    if let Some(name) = &state.variant
+        && admin::entry(options, "variants", name).is_some_and(|variant| !variant.pairs("files").is_empty())
+    {
+        directory += &format!("-{name}");
+    }
+    directory
+}
+
+fn prepare(placeholders: &NodePlaceholders<'_>, options: &Opts) -> SettingResult<Vec<Vec<String>>> {
+    let command = |(path, step): (String, &Opts)| match step.words("run") {
+        [] => Err(OptionError::at(&path, format!("target.{path} has no command")).suggest("set `run`")),
+        _ => expand_list(placeholders, step, "run", &format!("{path}.run")),
+    };
+    steps(placeholders, options, "prepare", "each", true)?.into_iter().map(command).collect()
 }
 
 /// Prefixes the option paths in an error with the group's path.
@@ -240,17 +295,14 @@ fn program(placeholders: &NodePlaceholders<'_>, options: &Opts) -> SettingResult
     for (number, template) in options.words("templates").iter().enumerate() {
         files.push(at_option(format!("templates.{number}"), from_template(placeholders, template))?);
     }
-    if let Some((name, _)) = files.iter().find(|(name, _)| !is_file_name(name)) {
-        let problem = OptionError::at(format!("files.{name}"), format!("{name:?} is not a valid file name"));
-        return Err(problem.suggest("use letters, digits, `-`, `_` and `.`, without a directory"));
-    }
+    check_file_names(&files, "files")?;
     let ready = match options.group("ready") {
         Some(group) => probe(placeholders, group, "ready")?,
         None => None,
     };
     Ok(NodePlan {
         command,
-        prepare: steps(placeholders, options, "prepare", "each", true)?.into_iter().map(|(run, _)| run).collect(),
+        prepare: prepare(placeholders, options)?,
         sidecars: sidecars(placeholders, options)?,
         root: options.flag("root"),
         environment: expand_map(placeholders, options, "environment", "environment")?,

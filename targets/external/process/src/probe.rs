@@ -3,7 +3,6 @@
 use std::io::{Read, Seek, SeekFrom};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
-use std::process::Stdio;
 use std::time::Duration;
 
 use duress_runtime::server::HttpPool;
@@ -12,18 +11,15 @@ use http_body_util::Full;
 use hyper::body::Bytes;
 use regex_lite::Regex;
 use tokio::net::TcpStream;
-use tokio::process::Command;
 use tokio::time::timeout;
 
 use crate::plan::ProbeMethod;
+use crate::step::{Call, Environment};
 
 /// The timeout of one probe.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Maximum number of bytes read from a log at a time.
 const MAX_READ_BYTES: u64 = 1 << 20;
-
-/// Variables that are added to the environment of a command.
-pub(crate) type Environment = Vec<(String, String)>;
 
 /// The result of a probe.
 #[derive(Clone, Debug, PartialEq)]
@@ -47,7 +43,7 @@ enum ProberState {
     Tcp(SocketAddr),
     Http(HttpPool, String),
     Log(LogFollower, Regex),
-    Command(Vec<String>, Environment),
+    Command(Call, Environment),
 }
 
 impl NodeProber {
@@ -62,7 +58,7 @@ impl NodeProber {
             ProbeMethod::Tcp(port) => ProberState::Tcp((address, *port).into()),
             ProbeMethod::Http { port, path } => ProberState::Http(HttpPool::new((address, *port).into()), path.clone()),
             ProbeMethod::Log(pattern) => ProberState::Log(log, Regex::new(pattern).map_err(|e| e.to_string())?),
-            ProbeMethod::Command(command) => ProberState::Command(command.clone(), environment.clone()),
+            ProbeMethod::Command(command) => ProberState::Command(Call::Command(command.clone()), environment.clone()),
         };
         Ok(NodeProber { state })
     }
@@ -98,30 +94,10 @@ impl NodeProber {
                 }
                 result
             }
-            ProberState::Command(command, environment) => match run(command, environment, PROBE_TIMEOUT).await {
-                Ok(printed) => ProbeOutput::Text(printed),
-                Err(_) => ProbeOutput::Nothing,
+            ProberState::Command(command, environment) => match command.execute(environment, PROBE_TIMEOUT).await {
+                result if result.is_success() => ProbeOutput::Text(result.value),
+                _ => ProbeOutput::Nothing,
             },
-        }
-    }
-}
-
-/// Runs a command to completion and returns its stdout.
-///
-/// # Errors
-/// Fails if the command cannot start, exits unsuccessfully or times out. A timeout kills the command.
-pub(crate) async fn run(command: &[String], environment: &Environment, time_limit: Duration) -> Result<String, String> {
-    let [program, args @ ..] = command else { return Err("the command is empty".into()) };
-    let mut command = Command::new(program);
-    command.args(args).envs(environment.iter().cloned()).stdin(Stdio::null()).kill_on_drop(true);
-    match timeout(time_limit, command.output()).await {
-        Err(_) => Err(format!("timed out after {} ms", time_limit.as_millis())),
-        Ok(Err(e)) => Err(format!("cannot be started: {e}")),
-        Ok(Ok(output)) if output.status.success() => Ok(String::from_utf8_lossy(&output.stdout).into_owned()),
-        Ok(Ok(output)) => {
-            let printed = [output.stdout, output.stderr].concat();
-            let printed = String::from_utf8_lossy(&printed).trim().chars().take(500).collect::<String>();
-            Err(format!("failed ({}): {printed}", output.status))
         }
     }
 }

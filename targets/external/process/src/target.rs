@@ -2,19 +2,22 @@
 
 use std::fs;
 use std::io;
+use std::net::Ipv4Addr;
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::Duration;
 
 use duress_adapter::{HostAddresses, NodePlacement, Program, ProgramAdapter, ScenarioTemplate, TargetAdapter};
-use duress_core::plugin::{Group, Opt, OptionError, Opts, Target, TargetFacts};
+use duress_core::history::Host;
+use duress_core::plugin::admin::{ActionPlan, FinalCheckPlan, MembershipPlan, NodeState, StepRequest};
+use duress_core::plugin::{Administration, Group, Opt, OptionError, Opts, Target, TargetFacts, WorkloadScope};
 
-use crate::launch;
 use crate::monitor::{self, NodeMonitor};
 use crate::options::OPTIONS;
-use crate::plan;
 use crate::sidecars::ExitFile;
+use crate::step::{Call, StepRunner};
 use crate::templates::SCENARIO_TEMPLATES;
+use crate::{admin, launch, plan};
 
 /// The `exec` target, which runs an arbitrary program on each node.
 pub struct Exec;
@@ -40,11 +43,22 @@ impl Target for Exec {
         let count = options.integer("nodes");
         let groups = [vec![Group::servers(count as u16)], plan::groups(options)?].concat();
         let nodes = plan::dummy_hosts(&groups);
+        admin::check_absent(options)?;
+        let initial = initial_state(options, &nodes);
         for node in 0..nodes.len() {
-            plan::node(&nodes, node, options, ("", ""))?;
+            plan::node(&plan::placeholders(&nodes, node, options, &initial, ("", "")), options, &initial)?;
         }
+        let placeholders = plan::placeholders(&nodes, 0, options, &initial, ("", ""));
+        for variant in options.groups("variants").iter().map(|(name, _)| Some(name.clone())).chain([None]) {
+            plan::node(&placeholders, options, &NodeState { joins: 1, variant, ..initial.clone() })?;
+        }
+        admin::check_steps(&placeholders, options)?;
         let ready = options.group("ready").map(|ready| ready.duration("within"));
         facts(options, groups, ready.unwrap_or(TargetFacts::default().ready))
+    }
+
+    fn administration(&self, options: &Opts) -> Administration {
+        admin::administration(options)
     }
 
     fn stored_facts(&self, options: &Opts) -> Option<TargetFacts> {
@@ -109,13 +123,16 @@ impl TargetAdapter for Exec {
 
 impl ProgramAdapter for Exec {
     fn node(&self, options: &Opts, placement: &NodePlacement<'_>) -> Result<Program, String> {
+        self.incarnation(options, placement, &initial_state(options, placement.hosts.nodes))
+    }
+
+    fn incarnation(&self, options: &Opts, placement: &NodePlacement<'_>, state: &NodeState) -> Result<Program, String> {
         let folder = placement.data.parent().unwrap_or(placement.data);
-        let files = folder.join("files");
-        let (data, files) = (placement.data.to_string_lossy(), files.to_string_lossy());
-        let node = plan::node(placement.hosts.nodes, placement.node, options, (&data, &files));
-        let node = node.map_err(|problem| problem.message)?;
+        let (data, files) = directories(options, placement, state);
+        let placeholders = plan::placeholders(placement.hosts.nodes, placement.node, options, state, (&data, &files));
+        let node = plan::node(&placeholders, options, state).map_err(|problem| problem.message)?;
         for (name, text) in &node.files {
-            write_once(Path::new(&*files), name, text).map_err(|e| format!("cannot write the file {name}: {e}"))?;
+            write_once(Path::new(&files), name, text).map_err(|e| format!("cannot write the file {name}: {e}"))?;
         }
         // Keep the programs' temporary files inside the run directory.
         let temporary = folder.join("tmp");
@@ -141,8 +158,43 @@ impl ProgramAdapter for Exec {
         })
     }
 
+    fn action(&self, options: &Opts, name: &str) -> Option<ActionPlan> {
+        admin::action(options, name)
+    }
+
+    fn membership(&self, options: &Opts) -> Option<MembershipPlan> {
+        admin::membership(options)
+    }
+
+    fn final_checks(&self, options: &Opts) -> Vec<FinalCheckPlan> {
+        admin::final_checks(options)
+    }
+
+    fn step(
+        &self,
+        options: &Opts,
+        placement: &NodePlacement<'_>,
+        request: &StepRequest,
+    ) -> Result<serde_json::Value, String> {
+        let state = &request.state;
+        let (data, files) = directories(options, placement, state);
+        let placeholders = plan::placeholders(placement.hosts.nodes, placement.node, options, state, (&data, &files));
+        let node = plan::node(&placeholders, options, state).map_err(|problem| problem.message)?;
+        let mut runner = admin::plan_step(&placeholders, options, request).map_err(|problem| problem.message)?;
+        if let Call::Command(command) = &mut runner.call {
+            *command = launch::as_node_user(&node, command);
+        }
+        runner.environment = node.environment;
+        serde_json::to_value(runner).map_err(|e| e.to_string())
+    }
+
+    fn run_step(&self, config: serde_json::Value, control: UnixStream) -> Result<(), String> {
+        let runner: StepRunner = serde_json::from_value(config).map_err(|e| e.to_string())?;
+        runner.run(control, &|_| Ok(())).map_err(|e| e.to_string())
+    }
+
     fn clients(&self, options: &Opts, hosts: &HostAddresses<'_>) -> Result<serde_json::Value, String> {
-        self.workload_clients(options, hosts, hosts.nodes.len(), "")
+        self.workload_clients(options, hosts, hosts.nodes.len(), &[])
     }
 
     fn workload_clients(
@@ -150,10 +202,10 @@ impl ProgramAdapter for Exec {
         options: &Opts,
         hosts: &HostAddresses<'_>,
         _serving: usize,
-        workload: &str,
+        workloads: &[WorkloadScope],
     ) -> Result<serde_json::Value, String> {
         let mut clients = duress_clients::clients(options, hosts.nodes).map_err(|problem| problem.message)?;
-        clients.workload = workload.into();
+        clients.workloads = workloads.into();
         serde_json::to_value(clients).map_err(|e| e.to_string())
     }
 
@@ -173,6 +225,18 @@ impl ProgramAdapter for Exec {
         duress_clients::run(serde_json::from_value(config).map_err(|e| e.to_string())?, control)
             .map_err(|e| e.to_string())
     }
+}
+
+/// The state of every node at the start of a run.
+fn initial_state(options: &Opts, nodes: &[(Host, Ipv4Addr)]) -> NodeState {
+    let members = (0..nodes.len()).filter(|node| !options.words("absent").contains(&nodes[*node].0));
+    NodeState { members: members.collect(), ..NodeState::default() }
+}
+
+/// The values of `{data}` and `{files}`.
+fn directories(options: &Opts, placement: &NodePlacement<'_>, state: &NodeState) -> (String, String) {
+    let files = placement.data.with_file_name(plan::files_directory(options, state));
+    (placement.data.to_string_lossy().into_owned(), files.to_string_lossy().into_owned())
 }
 
 /// Writes a file unless it exists, so that a program's own changes survive a restart.

@@ -82,6 +82,8 @@ impl Nemesis {
             true
         } else if faults.crashed.contains_key(host) || self.is_halted(host) {
             state == ProcessState::Gone
+        } else if state == ProcessState::Gone {
+            self.cluster.node_index(host).is_some_and(|node| self.cluster.maintenance_reason(node).is_some())
         } else if faults.paused.contains_key(host) {
             state == ProcessState::Stopped
         } else if faults.slowed.contains_key(host) {

@@ -6,6 +6,7 @@
 mod launch;
 mod mounts;
 mod routes;
+mod step;
 mod user;
 mod watch;
 
@@ -16,6 +17,7 @@ use std::{fs, io};
 pub(crate) use launch::{Dependency, Launch, Stage};
 pub(crate) use mounts::{Backing, Mounted, VolumeSeed, add_host_names, disk_name};
 pub(crate) use routes::Routes;
+pub(crate) use step::ServiceStep;
 pub(crate) use watch::{Readiness, ReadinessWatch};
 
 /// The volume that the container back end mounts into all containers of a run.

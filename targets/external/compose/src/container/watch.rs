@@ -120,11 +120,7 @@ impl ReadinessWatch {
     /// Runs the hooks, then the health check until it passes, with the service's mounts and host name.
     fn run_commands(&self, context: &Context, log: &mut File) -> io::Result<()> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        let namespace = |kind: &str| File::open(format!("/proc/{}/ns/{kind}", context.pid));
-        let (uts, mounts) = (namespace("uts")?, namespace("mnt")?);
-        unshare(CloneFlags::CLONE_FS)?;
-        setns(uts, CloneFlags::CLONE_NEWUTS)?;
-        setns(mounts, CloneFlags::CLONE_NEWNS)?;
+        enter_namespaces(context)?;
         for hook in &self.post_start {
             if let Err(reason) = runtime.block_on(run(context, hook, HOOK_TIMEOUT)) {
                 writeln!(log, "duress: a post_start hook of {} {reason}", self.node)?;
@@ -140,17 +136,32 @@ impl ReadinessWatch {
     }
 }
 
-/// Runs a command with the service's user, directory and environment, unless it has its own.
+/// Gives the calling thread the service's mounts and host name.
+pub(super) fn enter_namespaces(context: &Context) -> io::Result<()> {
+    let namespace = |kind: &str| File::open(format!("/proc/{}/ns/{kind}", context.pid));
+    let (uts, mounts) = (namespace("uts")?, namespace("mnt")?);
+    unshare(CloneFlags::CLONE_FS)?;
+    setns(uts, CloneFlags::CLONE_NEWUTS)?;
+    Ok(setns(mounts, CloneFlags::CLONE_NEWNS)?)
+}
+
+/// Gives a command the service's user, directory and environment, unless `hook` has its own.
+pub(super) fn run_as_service(command: &mut Command, context: &Context, hook: &Hook) -> io::Result<()> {
+    let identity = Identity::lookup(hook.user.as_ref().unwrap_or(&context.user), &[])?;
+    command.current_dir(hook.working_dir.as_ref().unwrap_or(&context.working_dir));
+    command.uid(identity.uid.as_raw()).gid(identity.gid.as_raw());
+    set_environment(command, &context.environment);
+    set_environment(command, &hook.environment);
+    Ok(())
+}
+
+/// Runs a hook or a health check.
 async fn run(context: &Context, hook: &Hook, timeout: Duration) -> Result<(), String> {
     let unstartable = |error: io::Error| format!("cannot be started: {error}");
-    let identity = Identity::lookup(hook.user.as_ref().unwrap_or(&context.user), &[]).map_err(unstartable)?;
     let [program, args @ ..] = &hook.command[..] else { return Ok(()) };
     let mut command = Command::new(program);
-    command.args(args).current_dir(hook.working_dir.as_ref().unwrap_or(&context.working_dir));
-    command.uid(identity.uid.as_raw()).gid(identity.gid.as_raw()).process_group(0);
-    command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    set_environment(&mut command, &context.environment);
-    set_environment(&mut command, &hook.environment);
+    command.args(args).process_group(0).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    run_as_service(&mut command, context, hook).map_err(unstartable)?;
     let child = tokio::process::Command::from(command).spawn().map_err(unstartable)?;
     let group = child.id().map(|pid| Pid::from_raw(pid as i32));
     let Ok(output) = tokio::time::timeout(timeout, child.wait_with_output()).await else {

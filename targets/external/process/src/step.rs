@@ -1,0 +1,239 @@
+//! Executes one step of a scenario: a command, an HTTP request or a MongoDB command.
+//!
+//! The steps of actions, membership changes and final checks each run in a short-lived process on a node's host, which
+//! reports the result over its control channel. That works the same on every backend.
+
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::io;
+use std::net::SocketAddr;
+use std::os::unix::net::UnixStream;
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use duress_core::plugin::admin::{StepResult, StepStatus};
+use duress_runtime::server::HttpPool;
+use duress_target_api::client::Event;
+use http_body_util::Full;
+use hyper::body::Bytes;
+use regex_lite::{Regex, RegexBuilder};
+use serde::{Deserialize, Serialize};
+use tokio::io::{AsyncRead, AsyncReadExt};
+use tokio::time::timeout;
+
+/// The limit on each output stream of a command.
+const MAX_OUTPUT_BYTES: u64 = 16 << 20;
+/// Descriptions and values are cut after this many characters of output.
+const MAX_QUOTED_CHARS: usize = 500;
+
+/// Variables that are added to the environment of a command.
+pub(crate) type Environment = Vec<(String, String)>;
+
+/// Adjusts a command just before it starts.
+pub type PrepareCommand<'a> = &'a dyn Fn(&mut Command) -> io::Result<()>;
+
+/// A command or request, with its placeholders expanded.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) enum Call {
+    Command(Vec<String>),
+    Http { server: SocketAddr, method: String, path: String, body: String },
+    Mongodb { server: SocketAddr, command: String },
+}
+
+impl Call {
+    /// Executes the call once. The value is the standard output or the body of the reply.
+    pub(crate) async fn execute(&self, environment: &Environment, limit: Duration) -> StepResult {
+        self.execute_prepared(environment, limit, &|_| Ok(())).await
+    }
+
+    async fn execute_prepared(
+        &self,
+        environment: &Environment,
+        limit: Duration,
+        prepare: PrepareCommand<'_>,
+    ) -> StepResult {
+        let attempt = async {
+            match self {
+                Call::Command(words) => run_command(words, environment, prepare)
+                    .await
+                    .unwrap_or_else(|e| StepResult::new(StepStatus::NotStarted, format!("cannot be started: {e}"))),
+                Call::Http { server, method, path, body } => match http_request(method, path, body) {
+                    Ok(request) => send(*server, request, limit).await,
+                    Err(why) => StepResult::new(StepStatus::NotStarted, why),
+                },
+                Call::Mongodb { server, command } => match duress_clients::mongodb_command(*server, command).await {
+                    Ok(reply) => finished(StepStatus::Succeeded, "succeeded", reply, ""),
+                    // A rejected command cannot be told from a broken connection.
+                    Err(why) => finished(StepStatus::NoReply, "failed", String::new(), &why),
+                },
+            }
+        };
+        let late = |_| StepResult::new(StepStatus::NoReply, format!("timed out after {} ms", limit.as_millis()));
+        let result = timeout(limit, attempt).await.unwrap_or_else(late);
+        let call = match self {
+            Call::Command(words) => words.join(" "),
+            Call::Http { method, path, .. } => format!("{method} {path}"),
+            Call::Mongodb { command, .. } => command.clone(),
+        };
+        StepResult { description: format!("`{}` {}", one_line(&call), result.description), ..result }
+    }
+}
+
+/// The result of a call that ran to its end.
+fn finished(status: StepStatus, outcome: &str, output: String, errors: &str) -> StepResult {
+    let printed = one_line(&format!("{output} {errors}"));
+    let description = if printed.is_empty() { outcome.into() } else { format!("{outcome}: {printed}") };
+    StepResult { status, value: output, description }
+}
+
+/// The start of a text, without line breaks or other control characters.
+fn one_line(text: &str) -> String {
+    let words = text.split(|c: char| c.is_whitespace() || c.is_control()).filter(|word| !word.is_empty());
+    words.flat_map(|word| [' '].into_iter().chain(word.chars())).skip(1).take(MAX_QUOTED_CHARS).collect()
+}
+
+/// Runs a command to completion. Dropping the future kills the command.
+async fn run_command(
+    words: &[String],
+    environment: &Environment,
+    prepare: PrepareCommand<'_>,
+) -> io::Result<StepResult> {
+    let [program, args @ ..] = words else { return Err(io::Error::other("the command is empty")) };
+    let mut command = Command::new(program);
+    command.args(args).envs(environment.iter().cloned());
+    command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    prepare(&mut command)?;
+    let mut child = tokio::process::Command::from(command).kill_on_drop(true).spawn()?;
+    let (stdout, stderr) = (read_output(child.stdout.take()), read_output(child.stderr.take()));
+    let (output, errors, exit) = match tokio::try_join!(stdout, stderr, child.wait()) {
+        Ok(ended) => ended,
+        Err(e) => return Ok(StepResult::new(StepStatus::NoReply, format!("was killed: {e}"))),
+    };
+    let (status, verb) = match exit.code() {
+        Some(0) => (StepStatus::Succeeded, "succeeded"),
+        // A shell or another wrapper could not execute the program.
+        Some(126 | 127) => (StepStatus::NotStarted, "failed"),
+        _ => (StepStatus::Failed, "failed"),
+    };
+    Ok(finished(status, &format!("{verb} ({exit})"), output, &errors))
+}
+
+async fn read_output(pipe: Option<impl AsyncRead + Unpin>) -> io::Result<String> {
+    let mut bytes = Vec::new();
+    if let Some(pipe) = pipe
+        && pipe.take(MAX_OUTPUT_BYTES + 1).read_to_end(&mut bytes).await? as u64 > MAX_OUTPUT_BYTES
+    {
+        return Err(io::Error::other(format!("its output exceeds {} MiB", MAX_OUTPUT_BYTES >> 20)));
+    }
+    Ok(decode(&bytes))
+}
+
+/// Decodes output without losing differences between bytes that are not UTF-8.
+fn decode(bytes: &[u8]) -> String {
+    str::from_utf8(bytes).map_or_else(|_| bytes.escape_ascii().to_string(), String::from)
+}
+
+/// Builds a request. A body that is a JSON object or array is labelled as JSON.
+pub(crate) fn http_request(method: &str, path: &str, body: &str) -> Result<hyper::Request<Full<Bytes>>, String> {
+    let mut request = hyper::Request::builder().method(method).uri(path);
+    if body.trim_start().starts_with(['{', '[']) {
+        request = request.header(hyper::header::CONTENT_TYPE, "application/json");
+    }
+    request.body(Full::from(body.to_owned())).map_err(|e| format!("invalid request: {e}"))
+}
+
+async fn send(server: SocketAddr, request: hyper::Request<Full<Bytes>>, limit: Duration) -> StepResult {
+    let read = |head: &hyper::http::response::Parts, body: &Bytes| Some((head.status, decode(body)));
+    match HttpPool::new(server).send(|| request.clone(), limit, read).await {
+        Event::Answered((code, body)) => {
+            let status = if code.is_success() { StepStatus::Succeeded } else { StepStatus::Failed };
+            finished(status, &format!("returned {code}"), body, "")
+        }
+        Event::NotSent => StepResult::new(StepStatus::NoReply, format!("could not connect to {server}")),
+        _ => StepResult::new(StepStatus::NoReply, "got no response"),
+    }
+}
+
+/// Compiles the `match` option of a step. `^` and `$` match at line breaks.
+pub(crate) fn output_pattern(text: &str) -> Result<Regex, String> {
+    RegexBuilder::new(text).multi_line(true).crlf(true).build().map_err(|e| format!("invalid regular expression: {e}"))
+}
+
+/// The configuration of the process that executes one step.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct StepRunner {
+    pub(crate) call: Call,
+    /// A regular expression that the output must match.
+    pub(crate) pattern: Option<String>,
+    pub(crate) environment: Environment,
+    pub(crate) timeout: Duration,
+}
+
+impl StepRunner {
+    /// Executes the step and sends its [`StepResult`] to the controller.
+    ///
+    /// # Errors
+    /// If the control channel is unusable.
+    pub fn run(self, control: UnixStream, prepare: PrepareCommand<'_>) -> io::Result<()> {
+        let pattern = self.pattern.as_deref().map(output_pattern).transpose().map_err(io::Error::other)?;
+        tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
+            let result = self.call.execute_prepared(&self.environment, self.timeout, prepare).await;
+            let text = serde_json::to_string(&extract_value(result, pattern.as_ref()))?;
+            control.set_nonblocking(true)?;
+            let (_reader, mut writer) = tokio::net::UnixStream::from_std(control)?.into_split();
+            duress_runtime::control::write(&mut writer, &text).await.map_err(io::Error::other)
+        })
+    }
+}
+
+/// Reduces the output to the pattern's first group, or to its whole match if it has no group. The end of a long value
+/// is replaced with a hash, so that values can still be compared.
+fn extract_value(mut result: StepResult, pattern: Option<&Regex>) -> StepResult {
+    let output = std::mem::take(&mut result.value);
+    let mut value = output.trim();
+    if let Some(pattern) = pattern.filter(|_| result.is_success()) {
+        let Some(found) = pattern.captures(&output).and_then(|groups| groups.get(1).or(groups.get(0))) else {
+            return StepResult::new(StepStatus::Unmatched, format!("no match for `{pattern}`: {}", result.description));
+        };
+        value = found.as_str();
+    }
+    result.value = value.chars().take(MAX_QUOTED_CHARS).collect();
+    if result.value.len() < value.len() {
+        let mut hasher = DefaultHasher::new();
+        value.hash(&mut hasher);
+        result.value += &format!("… (hash {:016x})", hasher.finish());
+    }
+    result
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    async fn shell(script: &str, pattern: Option<&str>) -> StepResult {
+        let call = Call::Command(["sh", "-c", script].map(String::from).into());
+        let result = call.execute(&Vec::new(), Duration::from_secs(30)).await;
+        extract_value(result, pattern.map(|text| output_pattern(text).unwrap()).as_ref())
+    }
+
+    #[tokio::test]
+    async fn commands_are_classified_and_their_values_extracted() {
+        for (script, pattern, status, value) in [
+            ("echo a; echo warning >&2", None, StepStatus::Succeeded, "a"),
+            (r"printf '1 n1\r\n2 n2\r\n'", Some(r"^(\d) n2$"), StepStatus::Succeeded, "2"),
+            ("echo ERR", Some("OK"), StepStatus::Unmatched, ""),
+            ("exit 3", Some("OK"), StepStatus::Failed, ""),
+            ("no-such-program", None, StepStatus::NotStarted, ""),
+            ("exec yes", None, StepStatus::NoReply, ""),
+        ] {
+            let result = shell(script, pattern).await;
+            assert_eq!((result.status, result.value.as_str()), (status, value), "{result:?}");
+        }
+    }
+
+    #[tokio::test]
+    async fn long_and_binary_outputs_stay_distinct() {
+        for (a, b) in [("seq 1000", "seq 1001"), (r"printf '\376'", r"printf '\377'")] {
+            assert_ne!(shell(a, None).await.value, shell(b, None).await.value);
+        }
+    }
+}
