@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use crate::effect::{Checksum, ClockChange, Clocks, DiskFault, HostFault, LinkFault, Share};
-use crate::{DelayDistribution, Effect, Kind};
+use crate::{AdminFault, Damage, DataFault, DelayDistribution, Effect, Kind};
 
 impl Kind {
-    /// The default effects of this kind, from which plans draw.
+    /// The default effects of this kind, from which plans draw. Actions and upgrades have none, because each target
+    /// declares its own.
     pub fn default_effects(self) -> Vec<Effect> {
         let ms = Duration::from_millis;
         let nanos = |ms: i64| ms * 1_000_000;
@@ -16,6 +17,7 @@ impl Kind {
         let disk = |fault| vec![Effect::Hosts(HostFault::Disk(fault))];
         let links = |faults: &[LinkFault]| faults.iter().map(|fault| Effect::Links(*fault)).collect();
         let hosts = |faults: &[HostFault]| faults.iter().map(|fault| Effect::Hosts(*fault)).collect();
+        let data = |fault| Effect::Admin(AdminFault::Data(fault));
         match self {
             Kind::Partition => links(&[LinkFault::Cut]),
             Kind::Delay => {
@@ -59,6 +61,13 @@ impl Kind {
             Kind::SyncLies => disk(DiskFault::SyncLies),
             Kind::BitFlip => disk(DiskFault::BitFlip),
             Kind::ReadError => disk(DiskFault::ReadError),
+            Kind::Action | Kind::Upgrade => Vec::new(),
+            Kind::AddNode => vec![Effect::Admin(AdminFault::AddNode)],
+            Kind::RemoveNode => vec![Effect::Admin(AdminFault::RemoveNode)],
+            Kind::ReplaceNode => vec![Effect::Admin(AdminFault::ReplaceNode)],
+            Kind::Wipe => vec![data(DataFault::Wipe)],
+            Kind::Restore => vec![data(DataFault::Restore { age: ms(2000) })],
+            Kind::Damage => Damage::ALL.map(|how| data(DataFault::Damage { files: "*".into(), how })).into(),
         }
     }
 }

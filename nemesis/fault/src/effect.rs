@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use duress_core::seed::DelayDistribution;
 
-use crate::Kind;
+use crate::{AdminFault, Kind};
 
 /// A fraction, stored in parts per million.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -97,6 +97,11 @@ pub enum LinkFault {
     },
     /// Every TCP connection that sends data is reset at both ends.
     Reset,
+    /// Every TCP connection is reset at both ends once it has carried a number of bytes.
+    ResetAfter {
+        /// The payload bytes that pass first; at least 1.
+        bytes: u64,
+    },
     /// The link alternates between cut and open.
     Flap {
         /// The duration of each state.
@@ -236,12 +241,14 @@ pub enum DiskFault {
 pub const SLICE: Duration = Duration::from_millis(100);
 
 /// The effect of a resolved fault.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Effect {
     /// An effect on links.
     Links(LinkFault),
     /// An effect on hosts.
     Hosts(HostFault),
+    /// An administrative operation on nodes.
+    Admin(AdminFault),
 }
 
 impl Effect {
@@ -250,11 +257,17 @@ impl Effect {
         match self {
             Effect::Links(fault) => fault.kind(),
             Effect::Hosts(fault) => fault.kind(),
+            Effect::Admin(fault) => fault.kind(),
         }
     }
 }
 
 impl LinkFault {
+    /// Describes the effect together with the port that it is limited to.
+    pub(crate) fn on_port(&self, port: Option<u16>) -> String {
+        port.map_or_else(|| self.to_string(), |port| format!("{self} on port {port}"))
+    }
+
     /// The corresponding fault kind.
     pub fn kind(&self) -> Kind {
         match self {
@@ -266,7 +279,7 @@ impl LinkFault {
             LinkFault::Corrupt { .. } => Kind::Corrupt,
             LinkFault::Bandwidth { .. } => Kind::Bandwidth,
             LinkFault::BlackHole { .. } => Kind::BlackHole,
-            LinkFault::Reset => Kind::Reset,
+            LinkFault::Reset | LinkFault::ResetAfter { .. } => Kind::Reset,
             LinkFault::Flap { .. } => Kind::Flap,
         }
     }
@@ -363,6 +376,7 @@ impl fmt::Display for LinkFault {
             }
             LinkFault::Bandwidth { rate } => write!(f, "bandwidth of {rate} bit/s"),
             LinkFault::BlackHole { above } => write!(f, "black-hole for packets above {above} bytes"),
+            LinkFault::ResetAfter { bytes } => write!(f, "{kind} after {bytes} bytes"),
             LinkFault::Flap { every } => write!(f, "flap every {every:?}"),
         }
     }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::{Effect, Grudge, HostFault, Kind, LinkFault, Selector, Sides};
+use crate::{AdminFault, Effect, Grudge, HostFault, Kind, LinkFault, Selector, Sides};
 
 /// A fault to inject into a cluster. Healing reverses it: links reopen, crashed nodes restart, paused hosts resume and
 /// clocks return to true time.
@@ -16,6 +16,8 @@ pub enum Fault {
         clients: Sides,
         /// The effect on the links.
         effect: LinkFault,
+        /// Limits the fault to traffic from or to this TCP or UDP port.
+        port: Option<u16>,
     },
     /// A fault on hosts.
     Hosts {
@@ -23,6 +25,13 @@ pub enum Fault {
         selector: Selector,
         /// The effect on the hosts.
         effect: HostFault,
+    },
+    /// An administrative operation on nodes.
+    Admin {
+        /// Selects the nodes: among the absent ones for [`AdminFault::AddNode`], and otherwise among the members.
+        selector: Selector,
+        /// The operation.
+        effect: AdminFault,
     },
 }
 
@@ -39,15 +48,17 @@ impl Fault {
 
     /// A link fault that spares client hosts unless the grudge names them.
     pub fn links(grudge: Grudge, effect: LinkFault) -> Fault {
-        Fault::Links { grudge, clients: Sides::Stay, effect }
+        Fault::Links { grudge, clients: Sides::Stay, effect, port: None }
     }
 
     /// The same effect on one arbitrary node, or on all links of one.
     pub fn on_any_node(&self) -> Fault {
-        match *self {
-            Fault::Links { clients, effect, .. } => Fault::Links { grudge: Grudge::IsolateOne, clients, effect },
-            Fault::Hosts { effect, .. } => Fault::Hosts { selector: Selector::One, effect },
+        let mut fault = self.clone();
+        match &mut fault {
+            Fault::Links { grudge, .. } => *grudge = Grudge::IsolateOne,
+            Fault::Hosts { selector, .. } | Fault::Admin { selector, .. } => *selector = Selector::One,
         }
+        fault
     }
 
     /// The fault's kind.
@@ -55,6 +66,7 @@ impl Fault {
         match self {
             Fault::Links { effect, .. } => effect.kind(),
             Fault::Hosts { effect, .. } => effect.kind(),
+            Fault::Admin { effect, .. } => effect.kind(),
         }
     }
 
@@ -62,14 +74,14 @@ impl Fault {
     pub fn grudge(&self) -> Option<&Grudge> {
         match self {
             Fault::Links { grudge, .. } => Some(grudge),
-            Fault::Hosts { .. } => None,
+            Fault::Hosts { .. } | Fault::Admin { .. } => None,
         }
     }
 
     /// The selector of a host fault.
     pub fn selector(&self) -> Option<&Selector> {
         match self {
-            Fault::Hosts { selector, .. } => Some(selector),
+            Fault::Hosts { selector, .. } | Fault::Admin { selector, .. } => Some(selector),
             Fault::Links { .. } => None,
         }
     }
@@ -79,6 +91,7 @@ impl Fault {
         match self {
             Fault::Links { effect, .. } => Effect::Links(*effect),
             Fault::Hosts { effect, .. } => Effect::Hosts(*effect),
+            Fault::Admin { effect, .. } => Effect::Admin(effect.clone()),
         }
     }
 }
@@ -87,14 +100,18 @@ impl fmt::Display for Fault {
     /// Describes the unresolved fault, as in "crash: primary". `{:#}` gives the standard spellings: "kill: leader".
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Fault::Links { grudge, clients, effect } => {
-                write!(f, "{effect}: ")?;
+            Fault::Links { grudge, clients, effect, port } => {
+                write!(f, "{}: ", effect.on_port(*port))?;
                 grudge.fmt(f)?;
                 f.write_str(if *clients == Sides::Split { ", clients split" } else { "" })
             }
             Fault::Hosts { selector, effect } => {
                 effect.fmt(f)?;
                 f.write_str(": ")?;
+                selector.fmt(f)
+            }
+            Fault::Admin { selector, effect } => {
+                write!(f, "{effect}: ")?;
                 selector.fmt(f)
             }
         }

@@ -77,9 +77,43 @@ kinds! {
     Byzantine, Hosts, "byzantine", "forges a fraction of the messages that nodes send";
     Adversary, Hosts, "adversary", "delays the messages that would let nodes decide";
     Suspend, Hosts, "suspend", "pauses hosts and their clocks, like a suspended VM";
+    Action, Hosts, "action", "runs an action that the target declares, or a command";
+    AddNode, Hosts, "add-node", "adds an absent node to the membership";
+    RemoveNode, Hosts, "remove-node", "removes nodes from the membership and stops them";
+    ReplaceNode, Hosts, "replace-node", "removes nodes, then adds them back with empty disks";
+    Wipe, Hosts, "wipe", "kills nodes and restarts them with empty disks";
+    Restore, Hosts, "restore", "kills nodes and restarts them with older data";
+    Upgrade, Hosts, "upgrade", "restarts nodes one at a time as another variant";
+    Damage, Hosts, "damage", "permanently corrupts, truncates or deletes a file";
 }
 
 impl Kind {
+    /// Whether the effects of this kind are [administrative](crate::AdminFault).
+    pub fn is_admin(self) -> bool {
+        self.changes_membership()
+            || matches!(self, Kind::Action | Kind::Wipe | Kind::Restore | Kind::Upgrade | Kind::Damage)
+    }
+
+    /// Whether this kind adds or removes members.
+    pub fn changes_membership(self) -> bool {
+        matches!(self, Kind::AddNode | Kind::RemoveNode | Kind::ReplaceNode)
+    }
+
+    /// Whether faults of this kind are never undone.
+    pub fn is_permanent(self) -> bool {
+        matches!(self, Kind::AddNode | Kind::Upgrade | Kind::Damage)
+    }
+
+    /// Whether a fault of this kind can have a duration. Damage outlasts its duration, which only delays its end event.
+    pub fn allows_duration(self) -> bool {
+        !matches!(self, Kind::AddNode | Kind::Upgrade)
+    }
+
+    /// Whether every fault of this kind needs a duration.
+    pub fn needs_duration(self) -> bool {
+        !self.is_admin() || matches!(self, Kind::Wipe | Kind::Restore)
+    }
+
     /// The name used in documentation and messages, and by `{:#}`. Stored files use [`name`](Self::name).
     pub fn standard_name(self) -> &'static str {
         spelling::standard(self.name())

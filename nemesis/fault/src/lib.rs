@@ -7,11 +7,13 @@
 //!
 //! This crate does not inject, verify or heal faults.
 
+mod admin;
 mod defaults;
 mod effect;
 mod fault;
 mod grudge;
 mod kind;
+mod log_pattern;
 mod plan;
 mod resolve;
 mod schedule;
@@ -19,6 +21,7 @@ mod selector;
 mod spelling;
 mod trigger;
 
+pub use admin::{AdminFault, Damage, DataFault};
 pub use duress_core::seed::DelayDistribution;
 pub use effect::{
     Checksum, ClockChange, Clocks, DiskFault, DiskModel, Effect, HostFault, LinkFault, Nanos, SLICE, Share, tampered,
@@ -26,6 +29,7 @@ pub use effect::{
 pub use fault::Fault;
 pub use grudge::{Grudge, Sides};
 pub use kind::{Kind, On};
+pub use log_pattern::LogPattern;
 pub use plan::Plan;
 pub use resolve::{ClusterView, ResolvedFault, Unresolvable};
 pub use schedule::{Leeway, Schedule, TimedFault};

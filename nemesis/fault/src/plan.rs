@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use duress_core::seed::{Seed, shuffled};
 
-use crate::{Effect, Fault, Grudge, Kind, Leeway, On, Schedule, Selector, Sides, TimedFault};
+use crate::{AdminFault, DataFault, Effect, Fault, Grudge, Kind, Leeway, On, Schedule, Selector, Sides, TimedFault};
 
 /// The parameters of a random schedule.
 ///
@@ -30,10 +30,16 @@ pub struct Plan {
     pub grudges: Vec<Grudge>,
     /// The treatment of client hosts in link faults.
     pub clients: Sides,
+    /// The port that link faults are limited to.
+    pub port: Option<u16>,
     /// The selectors for crashes.
     pub crash: Vec<Selector>,
     /// The selectors for pauses.
     pub pause: Vec<Selector>,
+    /// The selectors for actions, and for faults that remove a node or destroy its data.
+    pub admin_selectors: Vec<Selector>,
+    /// The number of initially absent nodes, which bounds the number of additions.
+    pub spare_nodes: usize,
     /// The selectors for all other host faults.
     pub selectors: Vec<Selector>,
     /// Effects that replace a kind's [defaults](Kind::default_effects). They rotate too.
@@ -58,6 +64,9 @@ impl Default for Plan {
             crash: vec![Selector::One, Selector::Minority, Selector::Primary, Selector::Majority, Selector::All],
             pause: vec![Selector::One, Selector::Minority, Selector::Primary],
             selectors: vec![Selector::One, Selector::Minority, Selector::Primary, Selector::All],
+            admin_selectors: vec![Selector::One, Selector::Primary],
+            spare_nodes: 0,
+            port: None,
             effects: BTreeMap::new(),
         }
     }
@@ -89,6 +98,7 @@ impl Plan {
         };
         self.crash.retain(fits);
         self.pause.retain(fits);
+        self.admin_selectors.retain(fits);
         self.selectors.retain(fits);
         self
     }
@@ -127,8 +137,12 @@ impl Plan {
             // working before the first fault and, without overlap, between any two.
             let at = begins + (interval - latest) + starts;
             let leeway = if self.may_retarget(&fault) { Leeway::TimeAndTarget } else { Leeway::Time };
+            let lasts = if kind.is_permanent() || kind == Kind::ReplaceNode { Duration::ZERO } else { lasts };
+            let fault = limit_age(fault, at);
             TimedFault { leeway, ..TimedFault::new(slot + 1, at, lasts, fault) }
         });
+        let mut additions = 0..self.spare_nodes;
+        let faults = faults.filter(|timed| timed.fault.kind() != Kind::AddNode || additions.next().is_some());
         Schedule::new(faults.filter(|timed| timed.end() <= total).collect())
     }
 
@@ -142,6 +156,9 @@ impl Plan {
         match kind {
             Kind::Crash => &self.crash,
             Kind::Pause => &self.pause,
+            Kind::AddNode => &[Selector::One],
+            // An upgrade stops only one of its nodes at a time.
+            _ if kind.is_admin() && kind != Kind::Upgrade => &self.admin_selectors,
             _ => &self.selectors,
         }
     }
@@ -150,15 +167,15 @@ impl Plan {
     fn may_retarget(&self, fault: &Fault) -> bool {
         match fault {
             Fault::Links { grudge, .. } => grudge.needs_primary() && self.grudges.contains(&Grudge::IsolateOne),
-            Fault::Hosts { selector, effect } => {
-                selector.needs_primary() && self.victims(effect.kind()).contains(&Selector::One)
+            Fault::Hosts { selector, .. } | Fault::Admin { selector, .. } => {
+                selector.needs_primary() && self.victims(fault.kind()).contains(&Selector::One)
             }
         }
     }
 
     fn choices(&self, kind: Kind) -> usize {
         match kind.on() {
-            _ if self.effects.get(&kind).is_some_and(Vec::is_empty) => 0,
+            _ if self.effects(kind).is_empty() => 0,
             On::Links => self.grudges.len(),
             On::Hosts => self.victims(kind).len(),
         }
@@ -169,15 +186,24 @@ impl Plan {
         let (_, choice) = round_robin(seed, &[CHOICES, kind as u64], occurrence, self.choices(kind));
         let effects = self.effects(kind);
         let (_, effect_index) = round_robin(seed, &[EFFECTS, kind as u64], occurrence, effects.len());
-        match effects[effect_index] {
+        match effects[effect_index].clone() {
             Effect::Links(effect) => {
                 let grudge = self.grudges[choice].clone();
                 let clients = if grudge.has_sides() { self.clients } else { Sides::Stay };
-                Fault::Links { grudge, clients, effect }
+                Fault::Links { grudge, clients, effect, port: self.port }
             }
             Effect::Hosts(effect) => Fault::Hosts { selector: self.victims(kind)[choice].clone(), effect },
+            Effect::Admin(effect) => Fault::Admin { selector: self.victims(kind)[choice].clone(), effect },
         }
     }
+}
+
+/// Keeps a restore that is injected at `at` from reaching back before the main phase.
+fn limit_age(mut fault: Fault, at: Duration) -> Fault {
+    if let Fault::Admin { effect: AdminFault::Data(DataFault::Restore { age }), .. } = &mut fault {
+        *age = (*age).min(Duration::from_millis(at.as_millis().max(1) as u64));
+    }
+    fault
 }
 
 /// The round and the index of the `n`th pick, when `choices` options rotate in shuffled rounds.

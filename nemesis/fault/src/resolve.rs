@@ -5,13 +5,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use duress_core::seed::{Seed, shuffled};
 use thiserror::Error;
 
-use crate::{Effect, Fault, Grudge, Host, HostFault, Selector, Sides};
+use crate::{AdminFault, Effect, Fault, Grudge, Host, Kind, LinkFault, Selector, Sides};
 
 /// The known state of a cluster at injection time.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ClusterView {
-    /// The members of the target.
+    /// The current members of the target.
     pub nodes: Vec<Host>,
+    /// The nodes that were never added, or have been removed.
+    pub absent: Vec<Host>,
     /// The client hosts.
     pub clients: Vec<Host>,
     /// The nodes that claim to lead, most credible first.
@@ -20,6 +22,12 @@ pub struct ClusterView {
     pub holder: Option<Host>,
     /// Hosts that another fault holds down.
     pub down: BTreeSet<Host>,
+}
+
+impl ClusterView {
+    fn has_host(&self, name: &Host) -> bool {
+        self.nodes.contains(name) || self.absent.contains(name) || self.clients.contains(name)
+    }
 }
 
 /// A fault with concrete targets.
@@ -35,6 +43,27 @@ pub struct ResolvedFault {
     pub hosts: Vec<Host>,
     /// The directed links that are hit, as (from, to).
     pub links: BTreeSet<(Host, Host)>,
+    /// The TCP or UDP port that a link fault is limited to.
+    pub port: Option<u16>,
+    /// Whether healing leaves the effect in place.
+    pub permanent: bool,
+}
+
+impl ResolvedFault {
+    /// A fault on these hosts.
+    pub fn on_hosts(effect: Effect, hosts: Vec<Host>, description: String) -> ResolvedFault {
+        let (kind, permanent) = (effect.kind().name(), effect.kind().is_permanent());
+        ResolvedFault { kind, effect, description, hosts, links: Links::new(), port: None, permanent }
+    }
+
+    /// A fault on all ports of these links.
+    pub fn on_links(effect: LinkFault, links: BTreeSet<(Host, Host)>, description: String) -> ResolvedFault {
+        let hosts: BTreeSet<Host> = links.iter().flat_map(|(from, to)| [from.clone(), to.clone()]).collect();
+        ResolvedFault {
+            links,
+            ..ResolvedFault::on_hosts(Effect::Links(effect), hosts.into_iter().collect(), description)
+        }
+    }
 }
 
 /// Why a fault can't be injected.
@@ -66,12 +95,39 @@ pub enum Unresolvable {
     /// A link from a host to itself, or no links or hosts at all.
     #[error("the fault selects no hosts or links")]
     Nothing,
+    /// A named node was never added, or has been removed.
+    #[error("{0} is not a member")]
+    NotMember(Host),
+    /// The node to add is a member.
+    #[error("{0} is already a member")]
+    AlreadyMember(Host),
+    /// There is no node to add.
+    #[error("no absent node is left to add")]
+    NoneAbsent,
+    /// The fault would remove every member.
+    #[error("at least one member must remain")]
+    LastMember,
+    /// A required node is down.
+    #[error("{0} is down")]
+    Down(Host),
+    /// A planned fault waits for the fault with this number.
+    #[error("fault {0} is still in progress")]
+    Busy(u64),
+    /// A planned fault waits for nodes to return.
+    #[error("too many nodes are down to keep a majority")]
+    NoMajority,
 }
 
 impl Unresolvable {
     /// Whether the error may be temporary, so that retrying makes sense.
     pub fn is_transient(&self) -> bool {
-        matches!(self, Unresolvable::NoPrimary | Unresolvable::NoHolder | Unresolvable::AllDown)
+        self.awaits_heal()
+            || matches!(self, Unresolvable::NoPrimary | Unresolvable::NoHolder | Unresolvable::NotMember(_))
+    }
+
+    /// Whether healing other faults removes the error.
+    pub fn awaits_heal(&self) -> bool {
+        matches!(self, Unresolvable::AllDown | Unresolvable::Down(_) | Unresolvable::Busy(_) | Unresolvable::NoMajority)
     }
 }
 
@@ -82,16 +138,20 @@ impl Fault {
     /// If the cluster currently has no suitable target.
     pub fn resolve(&self, view: &ClusterView, seed: Seed, key: u64) -> Result<ResolvedFault, Unresolvable> {
         let resolver = Resolver { view, seed, key };
-        match self {
-            Fault::Links { grudge, clients, effect } => {
+        let (label, selector, hosts) = match self {
+            Fault::Links { grudge, clients, effect, port } => {
                 let (links, text) = resolver.links(grudge, *clients)?;
-                let hosts: BTreeSet<Host> = links.iter().flat_map(|(from, to)| [from.clone(), to.clone()]).collect();
-                let description = format!("{effect}: {text}");
-                let (kind, hosts) = (effect.kind().name(), hosts.into_iter().collect());
-                Ok(ResolvedFault { kind, effect: Effect::Links(*effect), description, hosts, links })
+                let description = format!("{}: {text}", effect.on_port(*port));
+                return Ok(ResolvedFault { port: *port, ..ResolvedFault::on_links(*effect, links, description) });
             }
-            Fault::Hosts { selector, effect } => resolver.on_hosts(*effect, selector),
-        }
+            Fault::Hosts { selector, effect } => (effect.to_string(), selector, resolver.select(selector)?),
+            Fault::Admin { selector, effect } => (effect.to_string(), selector, resolver.select_for(effect, selector)?),
+        };
+        let description = match selector {
+            Selector::Names(_) => format!("{label}: {}", hosts.join(" ")),
+            other => format!("{label}: {} ({})", hosts.join(" "), other.name()),
+        };
+        Ok(ResolvedFault::on_hosts(self.effect(), hosts, description))
     }
 }
 
@@ -121,20 +181,40 @@ impl Resolver<'_> {
         shuffled(self.seed, &[self.key, topic], hosts.len()).into_iter().map(|i| hosts[i].clone()).collect()
     }
 
-    fn on_hosts(&self, effect: HostFault, selector: &Selector) -> Result<ResolvedFault, Unresolvable> {
-        let hosts = self.select(selector)?;
-        let why = match selector {
-            Selector::Names(_) => String::new(),
-            other => format!(" ({})", other.name()),
+    /// Selects the nodes of an administrative fault.
+    fn select_for(&self, effect: &AdminFault, selector: &Selector) -> Result<Vec<Host>, Unresolvable> {
+        if *effect == AdminFault::AddNode {
+            return self.select_absent(selector);
+        }
+        let hosts = match (effect, selector) {
+            // A node that is skipped because it is down would keep the old variant.
+            (AdminFault::Upgrade(_), Selector::All) => self.view.nodes.clone(),
+            _ => self.select(selector)?,
         };
-        let description = format!("{effect}: {}{why}", hosts.join(" "));
-        Ok(ResolvedFault {
-            kind: effect.kind().name(),
-            effect: Effect::Hosts(effect),
-            description,
-            hosts,
-            links: Links::new(),
-        })
+        match hosts.iter().find(|host| self.view.down.contains(*host)) {
+            Some(host) if effect.kind() == Kind::Upgrade => Err(Unresolvable::Down(host.clone())),
+            _ if effect.kind().changes_membership() && hosts.len() >= self.view.nodes.len() => {
+                Err(Unresolvable::LastMember)
+            }
+            _ => Ok(hosts),
+        }
+    }
+
+    /// Selects nodes to add. A node that an active fault has removed is added back by that fault.
+    fn select_absent(&self, selector: &Selector) -> Result<Vec<Host>, Unresolvable> {
+        let view = self.view;
+        let mut spare: Vec<Host> = view.absent.iter().filter(|node| !view.down.contains(*node)).cloned().collect();
+        match selector {
+            Selector::Names(names) => match names.iter().find(|name| !spare.contains(name)) {
+                Some(name) if view.nodes.contains(name) => return Err(Unresolvable::AlreadyMember(name.clone())),
+                Some(name) if view.absent.contains(name) => return Err(Unresolvable::Down(name.clone())),
+                Some(name) => return Err(Unresolvable::UnknownHost(name.clone())),
+                None => spare.retain(|node| names.contains(node)),
+            },
+            Selector::All => {}
+            _ => spare = self.decide(&[PICK]).pick(&spare).cloned().into_iter().collect(),
+        }
+        if spare.is_empty() { Err(Unresolvable::NoneAbsent) } else { Ok(spare) }
     }
 
     fn select(&self, selector: &Selector) -> Result<Vec<Host>, Unresolvable> {
@@ -146,12 +226,14 @@ impl Resolver<'_> {
         let up = |hosts: &[Host]| -> Vec<Host> { hosts.iter().filter(|h| !view.down.contains(*h)).cloned().collect() };
         let count = match selector {
             Selector::Names(names) => {
-                let known = |name: &&Host| !view.nodes.contains(name) && !view.clients.contains(name);
-                if let Some(unknown) = names.iter().find(known) {
+                if let Some(unknown) = names.iter().find(|name| !view.has_host(name)) {
                     return Err(Unresolvable::UnknownHost(unknown.clone()));
                 }
-                let hosts: BTreeSet<Host> = names.iter().cloned().collect();
-                return if hosts.is_empty() { Err(Unresolvable::Nothing) } else { Ok(hosts.into_iter().collect()) };
+                let hosts: BTreeSet<Host> = names.iter().filter(|name| !view.absent.contains(name)).cloned().collect();
+                if hosts.is_empty() {
+                    return Err(names.first().cloned().map_or(Unresolvable::Nothing, Unresolvable::NotMember));
+                }
+                return Ok(hosts.into_iter().collect());
             }
             Selector::Primary => {
                 return Ok(vec![self.primary().filter(|p| !view.down.contains(p)).ok_or(Unresolvable::NoPrimary)?]);
@@ -255,7 +337,7 @@ impl Resolver<'_> {
                 Ok(named_links(&[(client.clone(), node.clone())], one_way, name))
             }
             Grudge::Links { links, one_way } => {
-                let unknown = |host: &&Host| !view.nodes.contains(host) && !view.clients.contains(host);
+                let unknown = |host: &&Host| !view.has_host(host);
                 if let Some(host) = links.iter().flat_map(|(from, to)| [from, to]).find(unknown) {
                     return Err(Unresolvable::UnknownHost(host.clone()));
                 }
@@ -286,6 +368,9 @@ impl Resolver<'_> {
         let drawn = |selector: &Selector| matches!(selector, Selector::One | Selector::Minority | Selector::Majority);
         let select = |which: u64, selector: &Selector, others: &[Host]| {
             let mut view = ClusterView { down: BTreeSet::new(), ..self.view.clone() };
+            if let Selector::Names(_) = selector {
+                view.nodes.append(&mut view.absent);
+            }
             if drawn(selector) {
                 let rest = view.nodes.iter().filter(|node| !others.contains(node)).count();
                 view.down.extend(others.iter().filter(|_| rest > 0).cloned());

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::{Fault, FaultTransition, Trigger, TriggerWatcher};
+use crate::{Fault, FaultTransition, Kind, Trigger, TriggerWatcher};
 
 /// A fault with its timing.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -13,7 +13,8 @@ pub struct TimedFault {
     pub number: u64,
     /// The injection time, relative to the start of the main phase or to the trigger.
     pub at: Duration,
-    /// The time from injection to heal.
+    /// The time from injection to heal. Zero means no duration, which only [some kinds](crate::Kind::needs_duration)
+    /// allow: the fault ends as soon as it is verified.
     pub lasts: Duration,
     /// The fault.
     pub fault: Fault,
@@ -38,6 +39,12 @@ impl TimedFault {
     /// A fault that waits for no trigger and has no leeway.
     pub fn new(number: u64, at: Duration, lasts: Duration, fault: Fault) -> TimedFault {
         TimedFault { number, at, lasts, fault, when: None, leeway: Leeway::None }
+    }
+
+    /// Whether the fault is never undone.
+    pub fn is_permanent(&self) -> bool {
+        let kind = self.fault.kind();
+        kind.is_permanent() || (self.lasts.is_zero() && matches!(kind, Kind::Action | Kind::RemoveNode))
     }
 
     /// The heal time, relative to the start of the main phase or to the trigger.

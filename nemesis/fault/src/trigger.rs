@@ -5,9 +5,10 @@ use std::fmt;
 
 use smol_str::SmolStr;
 
-use crate::{Host, spelling};
+use crate::{Host, LogPattern, spelling};
 
-/// An event that a fault waits for. Only changes after the start of the main phase count, not states that already held.
+/// An event that a fault waits for. Roles and operations count from the start of the main phase; log lines and other
+/// faults also count while the cluster starts.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Trigger {
     /// A node reports a new role.
@@ -28,6 +29,15 @@ pub enum Trigger {
     },
     /// This many operations have completed, with any outcome.
     Operations(u64),
+    /// A node writes a matching line to its log.
+    Logs {
+        /// The node; `None` matches any.
+        node: Option<Host>,
+        /// The pattern to find in a line.
+        pattern: LogPattern,
+        /// Which occurrence fires the trigger, starting at 1.
+        nth: u32,
+    },
 }
 
 /// The beginning or the end of faults.
@@ -128,6 +138,10 @@ impl fmt::Display for Trigger {
                 write!(f, "when {} {} {verb}", if many { "faults" } else { "fault" }, numbers.join(", "))
             }
             Trigger::Operations(count) => write!(f, "after {count} operations"),
+            Trigger::Logs { node, pattern, nth } => {
+                write!(f, "when {} logs `{}`", node.as_deref().unwrap_or("any node"), pattern.as_str())?;
+                if *nth > 1 { write!(f, " for the {}", ordinal(*nth)) } else { Ok(()) }
+            }
         }
     }
 }
@@ -154,7 +168,7 @@ impl PendingTrigger {
     /// Counts one occurrence. Returns whether the trigger fires.
     fn count_occurrence(&mut self) -> bool {
         match &mut self.trigger {
-            Trigger::Becomes { nth: left, .. } => {
+            Trigger::Becomes { nth: left, .. } | Trigger::Logs { nth: left, .. } => {
                 *left = left.saturating_sub(1);
                 *left == 0
             }
@@ -193,7 +207,7 @@ impl TriggerWatcher {
         self.waiting.is_empty()
     }
 
-    /// Starts the main phase, after which triggers can fire.
+    /// Starts the main phase, after which roles and operations count.
     pub fn begin(&mut self) {
         self.begun = true;
     }
@@ -218,7 +232,7 @@ impl TriggerWatcher {
             return Vec::new();
         }
         let before = self.roles.insert(SmolStr::new(node), (now, term));
-        if before == Some((now, term)) {
+        if !self.begun || before == Some((now, term)) {
             return Vec::new();
         }
         self.fire(|waiting| match &waiting.trigger {
@@ -243,12 +257,30 @@ impl TriggerWatcher {
 
     /// An operation has ended. Returns the faults that this fires.
     pub fn operation(&mut self) -> Vec<u64> {
-        self.fire(|waiting| matches!(waiting.trigger, Trigger::Operations(_)) && waiting.count_occurrence())
+        let begun = self.begun;
+        self.fire(|waiting| begun && matches!(waiting.trigger, Trigger::Operations(_)) && waiting.count_occurrence())
+    }
+
+    /// Whether a pending trigger waits for a log line.
+    pub fn awaits_logs(&self) -> bool {
+        self.waiting.iter().any(|waiting| matches!(waiting.trigger, Trigger::Logs { .. }))
+    }
+
+    /// A node has logged a line. Returns the faults that this fires.
+    pub fn log_line(&mut self, node: &str, line: &str) -> Vec<u64> {
+        self.fire(|waiting| match &waiting.trigger {
+            Trigger::Logs { node: wanted, pattern, .. } => {
+                wanted.as_deref().is_none_or(|wanted| wanted == node)
+                    && pattern.is_match(line)
+                    && waiting.count_occurrence()
+            }
+            _ => false,
+        })
     }
 
     fn fire(&mut self, mut fires: impl FnMut(&mut PendingTrigger) -> bool) -> Vec<u64> {
         let mut fired = Vec::new();
-        if self.begun && !self.waiting.is_empty() {
+        if !self.waiting.is_empty() {
             self.waiting.retain_mut(|waiting| {
                 let fires = fires(waiting);
                 if fires {

@@ -107,9 +107,15 @@ pub struct NodeSnapshot {
 
 impl ClusterSnapshot {
     /// Builds the view for resolving a fault. `down` holds the hosts that faults keep down.
-    pub(crate) fn view(&self, nodes: &[Host], clients: &[Host], mut down: BTreeSet<Host>) -> ClusterView {
+    pub(crate) fn view(
+        &self,
+        nodes: &[Host],
+        absent: &BTreeSet<Host>,
+        clients: &[Host],
+        mut down: BTreeSet<Host>,
+    ) -> ClusterView {
         let mut primaries: Vec<(u64, &Host)> = Vec::new();
-        for (node, name) in self.nodes.iter().zip(nodes) {
+        for (node, name) in self.nodes.iter().zip(nodes).filter(|(_, name)| !absent.contains(*name)) {
             primaries.extend(node.leader_term.map(|term| (term, name)));
             // A node that stopped for another reason has no process to target either.
             if !node.is_up {
@@ -118,8 +124,10 @@ impl ClusterSnapshot {
         }
         // The leader with the highest term is the most credible.
         primaries.sort_by_key(|(term, _)| std::cmp::Reverse(*term));
+        let (absent, nodes) = nodes.iter().cloned().partition(|name| absent.contains(name));
         ClusterView {
-            nodes: nodes.to_vec(),
+            nodes,
+            absent,
             clients: clients.to_vec(),
             primaries: primaries.into_iter().map(|(_, name)| name.clone()).collect(),
             holder: self.holder.and_then(|client| clients.get(client).cloned()),

@@ -18,6 +18,9 @@
 //! └───────────────────────────────────────────────┴─> abandoned: recorded as not injected
 //! ```
 //!
+//! A fault without a duration is healed as soon as it is verified. A permanent fault passes through the same states, but
+//! its heal undoes nothing.
+//!
 //! Unscheduled faults are numbered above [`UNSCHEDULED`]: a fenced node, a node that exited by itself, and the nodes
 //! that are held back while a quorum must serve alone.
 //!

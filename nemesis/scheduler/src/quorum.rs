@@ -30,27 +30,12 @@ impl QuorumSplit {
         let (healed, unavailable) = (names(&order[..first]), names(&order[first..]));
         let summary = format!("{}, while {} must serve", unavailable.join(" "), healed.join(" "));
         let fault = if seed.decide(&[2]).chance(0.5) {
-            let (description, hosts) = (format!("crash: {summary}"), unavailable.clone());
-            ResolvedFault {
-                kind: "crash",
-                effect: Effect::Hosts(HostFault::Kill),
-                description,
-                hosts,
-                links: BTreeSet::new(),
-            }
+            ResolvedFault::on_hosts(Effect::Hosts(HostFault::Kill), unavailable.clone(), format!("crash: {summary}"))
         } else {
             let pairs =
                 healed.iter().chain(clients).flat_map(|a| unavailable.iter().map(move |b| (a.clone(), b.clone())));
             let links: BTreeSet<(Host, Host)> = pairs.flat_map(|(a, b)| [(a.clone(), b.clone()), (b, a)]).collect();
-            let hosts: BTreeSet<Host> = links.iter().map(|(from, _)| from.clone()).collect();
-            let description = format!("partition: isolating {summary}");
-            ResolvedFault {
-                kind: "partition",
-                effect: Effect::Links(LinkFault::Cut),
-                description,
-                hosts: hosts.into_iter().collect(),
-                links,
-            }
+            ResolvedFault::on_links(LinkFault::Cut, links, format!("partition: isolating {summary}"))
         };
         Some(QuorumSplit { healed, unavailable, fault })
     }

@@ -12,8 +12,10 @@ use smol_str::SmolStr;
 pub struct RunConfig {
     /// The scenario's name.
     pub scenario: SmolStr,
-    /// The members of the target.
+    /// The nodes of the target, including the absent ones.
     pub nodes: Vec<Host>,
+    /// The nodes that are not members until a fault adds them.
+    pub absent: Vec<Host>,
     /// The number of nodes, from the start of the list, that serve clients; at least 1.
     pub serving_nodes: usize,
     /// The client hosts, at least one.
@@ -50,6 +52,7 @@ impl Default for RunConfig {
         RunConfig {
             scenario: SmolStr::default(),
             nodes: Vec::new(),
+            absent: Vec::new(),
             serving_nodes: 0,
             clients: Vec::new(),
             concurrency: 0,

@@ -1,5 +1,6 @@
 //! The state machine of scheduled faults, from trigger to heal.
 
+mod membership;
 mod unscheduled;
 
 use std::collections::BTreeSet;
@@ -15,6 +16,7 @@ use smol_str::SmolStr;
 use crate::{
     ClusterSnapshot, FaultCommand, FaultFindings, FaultTimer, MIN_TARGET_WAIT, QuorumSplit, RETRY_INTERVAL, RunConfig,
 };
+use membership::Membership;
 use unscheduled::Unscheduled;
 pub use unscheduled::{FenceDecision, OutageCause};
 
@@ -30,8 +32,19 @@ pub struct FaultScheduler {
     triggers: TriggerWatcher,
     active_faults: Vec<ActiveFault>,
     held: Option<(u64, QuorumSplit)>,
-    main: bool,
+    phase: Phase,
+    membership: Membership,
     unscheduled: Unscheduled,
+}
+
+/// The progress of the run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Phase {
+    /// The cluster is starting. Only log lines, and the faults that they trigger, start faults.
+    Starting,
+    Main,
+    /// No scheduled fault is injected any more.
+    Ended,
 }
 
 /// A fault of the schedule.
@@ -104,9 +117,12 @@ impl ActiveFault {
 
     /// Whether the fault keeps this host killed, paused or in a crash loop.
     fn holds_down(&self, host: &str) -> bool {
-        let Effect::Hosts(effect) = self.resolved.effect else { return false };
-        let down =
-            effect.takes_down() || matches!(effect, HostFault::Stop | HostFault::Suspend | HostFault::CrashLoop { .. });
+        let down = match &self.resolved.effect {
+            Effect::Links(_) => false,
+            Effect::Hosts(HostFault::Stop | HostFault::Suspend | HostFault::CrashLoop { .. }) => true,
+            Effect::Hosts(effect) => effect.takes_down(),
+            Effect::Admin(effect) => effect.takes_down(),
+        };
         down && self.step < Step::Healed && self.resolved.hosts.iter().any(|hit| hit == host)
     }
 
@@ -157,13 +173,14 @@ impl FaultScheduler {
             heal_first: *heal_first,
             active_faults: Vec::new(),
             held: None,
-            main: false,
+            phase: Phase::Starting,
+            membership: Membership::new(config),
         }
     }
 
     /// The main phase begins: the schedule's times are counted from now.
     pub fn begin(&mut self, now: u64) -> Vec<FaultCommand> {
-        self.main = true;
+        self.phase = Phase::Main;
         self.triggers.begin();
         let untriggered = (0..self.planned.len()).filter(|index| self.planned[*index].timed.when.is_none());
         untriggered.collect::<Vec<_>>().into_iter().flat_map(|index| self.schedule_injection(index, now)).collect()
@@ -182,6 +199,16 @@ impl FaultScheduler {
     /// An operation has ended.
     pub fn operation(&mut self, now: u64) -> Vec<FaultCommand> {
         self.fire_triggers(now, |triggers, _| triggers.operation())
+    }
+
+    /// Whether a pending trigger waits for a log line, so that the driver must [report](Self::log_line) them.
+    pub fn awaits_logs(&self) -> bool {
+        self.triggers.awaits_logs()
+    }
+
+    /// A node has logged a line. This can start a fault before the main phase.
+    pub fn log_line(&mut self, node: usize, line: &str, now: u64) -> Vec<FaultCommand> {
+        self.fire_triggers(now, |triggers, nodes| triggers.log_line(&nodes[node], line))
     }
 
     fn fire_triggers(
@@ -214,7 +241,8 @@ impl FaultScheduler {
         let at = since.saturating_add(nanos(timed.at));
         *state = ScheduleState::Due { at, until: at.saturating_add(nanos(timed.lasts.max(MIN_TARGET_WAIT))) };
         // After the main phase, only record that the trigger fired.
-        self.main.then_some(FaultCommand::Wait { at, timer: FaultTimer::Inject { number: timed.number } })
+        (self.phase != Phase::Ended)
+            .then_some(FaultCommand::Wait { at, timer: FaultTimer::Inject { number: timed.number } })
     }
 
     /// Handles an expired timer.
@@ -235,7 +263,7 @@ impl FaultScheduler {
     fn pending(&self, number: u64) -> Option<(usize, u64)> {
         let index = self.index(number)?;
         match self.planned[index].state {
-            ScheduleState::Due { until, .. } if self.main => Some((index, until)),
+            ScheduleState::Due { until, .. } if self.phase != Phase::Ended => Some((index, until)),
             _ => None,
         }
     }
@@ -246,24 +274,40 @@ impl FaultScheduler {
         let hosts = self.nodes.iter().chain(&self.clients);
         let held = hosts.filter(|host| self.active_faults.iter().any(|active| active.holds_down(host)));
         let down: BTreeSet<Host> = held.cloned().collect();
-        let view = snapshot.view(&self.nodes, &self.clients, down);
+        let view = snapshot.view(&self.nodes, &self.membership.absent, &self.clients, down);
         let timed = &self.planned[index].timed;
+        let view = self.membership.restrict(view, timed.fault.kind());
+        let is_planned = timed.leeway != Leeway::None;
+        let confined = self.membership.confine_damage(&timed.fault, view.nodes.len()).filter(|_| is_planned);
         let resolve = |fault: &Fault| fault.resolve(&view, self.seed.derive("nemesis"), number);
-        let resolved = match resolve(&timed.fault) {
+        let allowed = if is_planned { self.check_planned(index, &view) } else { Ok(()) };
+        let resolved = match allowed.and_then(|()| resolve(confined.as_ref().unwrap_or(&timed.fault))) {
             Err(Unresolvable::NoPrimary) if timed.leeway == Leeway::TimeAndTarget && now >= until => {
                 resolve(&timed.fault.on_any_node())
             }
             resolved => resolved,
         };
-        let waits_for_heal = timed.leeway != Leeway::None && resolved == Err(Unresolvable::AllDown);
+        let waits_for_heal = is_planned
+            && resolved.as_ref().is_err_and(|why| match why {
+                // A planned removal is temporary.
+                Unresolvable::TooFewNodes { .. } => !view.absent.is_empty(),
+                other => other.awaits_heal(),
+            });
         match resolved {
             Ok(resolved) => {
+                let resolved = ResolvedFault { permanent: timed.is_permanent(), ..resolved };
                 let lasts = Some(nanos(timed.lasts));
                 self.planned[index].state = ScheduleState::Applied;
                 vec![self.apply(number, resolved, lasts)]
             }
             // A primary or a lock holder may appear shortly.
             Err(why) if waits_for_heal || (why.is_transient() && now < until) => {
+                // Time spent in the queue does not count against the wait for a target.
+                if let (Unresolvable::Busy(_), ScheduleState::Due { until, .. }) =
+                    (&why, &mut self.planned[index].state)
+                {
+                    *until = now.saturating_add(nanos(MIN_TARGET_WAIT));
+                }
                 self.planned[index].last_error = Some(why);
                 vec![FaultCommand::Wait {
                     at: now.saturating_add(nanos(RETRY_INTERVAL)),
@@ -275,15 +319,16 @@ impl FaultScheduler {
     }
 
     fn apply(&mut self, number: u64, resolved: ResolvedFault, lasts: Option<u64>) -> FaultCommand {
+        let is_instant = lasts == Some(0) && resolved.effect.kind().is_admin();
         self.active_faults.push(ActiveFault {
             number,
             resolved: resolved.clone(),
             healed_at: 0,
             step: Step::Applying,
-            lasts,
+            lasts: lasts.filter(|_| !is_instant),
             due: None,
             before: Vec::new(),
-            heal_requested: false,
+            heal_requested: is_instant,
             awaiting: Vec::new(),
         });
         FaultCommand::Inject { number, resolved }
@@ -349,6 +394,7 @@ impl FaultScheduler {
         active.step = Step::Applied;
         active.due = active.lasts.map(|lasts| now.saturating_add(lasts));
         let event = active.event(Stage::Start);
+        self.update_membership(number, Stage::Start);
         let mut commands = self.on_transition(number, FaultTransition::Starts, now);
         commands.extend([event, FaultCommand::Measure { number, stage: Stage::Start }]);
         commands
@@ -360,6 +406,9 @@ impl FaultScheduler {
             (if stage == Stage::Start { Step::Applied } else { Step::Measuring }, findings.description());
         let Some(active) = self.at(number, step) else { return Vec::new() };
         let (verified, description) = match (stage, &active.before[..]) {
+            (Stage::End, _) if active.resolved.permanent && findings == FaultFindings::default() => {
+                (true, "nothing to undo".into())
+            }
             (Stage::End, _) | (Stage::Start, []) => (findings.is_verified(), summary),
             (Stage::Start, before) => (false, format!("before injection: {}; {summary}", before.join(", "))),
         };
@@ -370,6 +419,7 @@ impl FaultScheduler {
             active.step = Step::Active;
             let wait = |due: u64| FaultCommand::Wait { at: due.max(now), timer: FaultTimer::Heal { number } };
             let (heal_requested, wait) = (active.heal_requested, active.due.map(wait));
+            commands.extend(self.end_absent_outages());
             if heal_requested { commands.extend(self.heal(number)) } else { commands.extend(wait) }
         } else {
             self.active_faults.retain(|active| active.number != number);
@@ -428,6 +478,7 @@ impl FaultScheduler {
         active.healed_at = now;
         active.awaiting = awaiting;
         let event = active.event(Stage::End);
+        self.update_membership(number, Stage::End);
         let mut commands = self.on_transition(number, FaultTransition::Ends, now);
         commands.push(event);
         commands.extend(self.verify_ready_heals());
@@ -473,7 +524,7 @@ impl FaultScheduler {
     /// left out. With `hold`, the nodes outside the quorum are made unavailable before anything is
     /// [healed](Self::heal_all), so that they are never reachable in between.
     pub fn end_main_phase(&mut self, hold: bool, now: u64) -> Vec<FaultCommand> {
-        if !std::mem::take(&mut self.main) {
+        if std::mem::replace(&mut self.phase, Phase::Ended) != Phase::Main {
             return Vec::new();
         }
         let mut commands = Vec::new();
@@ -496,9 +547,11 @@ impl FaultScheduler {
             commands.extend(self.abandon(index, &why, now));
         }
         self.triggers = TriggerWatcher::default();
-        let first = self.heal_first.filter(|_| hold);
-        let held =
-            first.and_then(|first| QuorumSplit::draw(&self.nodes, &self.clients, first, self.seed.derive("heal")));
+        // A membership change or an upgrade in progress could never finish with nodes held back.
+        let hold = hold && self.exclusive_fault().is_none();
+        let members = self.members();
+        let first = self.heal_first.filter(|_| hold).map(|first| self.membership.quorum(first, members.len()));
+        let held = first.and_then(|first| QuorumSplit::draw(&members, &self.clients, first, self.seed.derive("heal")));
         if let Some(held) = held {
             let number = self.unscheduled.next();
             commands.push(self.apply(number, held.fault.clone(), None));

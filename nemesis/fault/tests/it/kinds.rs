@@ -10,7 +10,7 @@ fn kinds_have_unique_names_and_matching_defaults() {
     assert_eq!(names.len(), Kind::ALL.len());
     for (kind, _) in Kind::ALL {
         assert_eq!(Kind::named(kind.name()), Some(*kind));
-        assert!(!kind.default_effects().is_empty(), "{kind}");
+        assert_eq!(kind.default_effects().is_empty(), matches!(kind, Kind::Action | Kind::Upgrade), "{kind}");
         assert!(kind.default_effects().iter().all(|effect| effect.kind() == *kind), "{kind}");
     }
 }

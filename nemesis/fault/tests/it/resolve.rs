@@ -46,7 +46,7 @@ proptest! {
     ) {
         let view = view(nodes, 3);
         let clients = if split { Sides::Split } else { Sides::Stay };
-        let fault = Fault::Links { grudge: grudge.clone(), clients, effect: LinkFault::Cut };
+        let fault = Fault::Links { grudge: grudge.clone(), clients, effect: LinkFault::Cut, port: None };
         let resolved = fault.resolve(&view, Seed(seed), key).unwrap();
         prop_assert!(!resolved.links.is_empty());
         prop_assert_eq!(symmetric(&resolved), !matches!(grudge, Grudge::RandomAsymmetric | Grudge::HalfOpen), "{}", resolved.description);
@@ -232,8 +232,13 @@ fn one_way_cuts_only_outgoing_links() {
     assert_eq!(alone.links, [("n1".into(), "n2".into()), ("n1".into(), "n3".into())].into());
     for (grudge, _) in Grudge::ALL.iter().filter(|(grudge, _)| grudge.has_directions()) {
         for clients in [Sides::Stay, Sides::Split] {
-            let both = Fault::Links { grudge: grudge.clone(), clients, effect: LinkFault::Cut };
-            let one = Fault::Links { grudge: Grudge::OneWay(grudge.clone().into()), clients, effect: LinkFault::Cut };
+            let both = Fault::Links { grudge: grudge.clone(), clients, effect: LinkFault::Cut, port: None };
+            let one = Fault::Links {
+                grudge: Grudge::OneWay(grudge.clone().into()),
+                clients,
+                effect: LinkFault::Cut,
+                port: None,
+            };
             let (both, one) = (both.resolve(&view, Seed(2), 1).unwrap(), one.resolve(&view, Seed(2), 1).unwrap());
             assert_eq!(one.links.len() * 2, both.links.len(), "{}", one.description);
             assert!(
@@ -294,7 +299,8 @@ fn resolves_and_describes_explicit_links() {
 fn descriptions_name_all_hosts() {
     let view = view(3, 2);
     assert_eq!(cut(Grudge::PrimaryAlone, &view, 1, 1).description, "partition: n1 | n2 n3 (primary-alone)");
-    let split = Fault::Links { grudge: Grudge::PrimaryAlone, clients: Sides::Split, effect: LinkFault::Cut };
+    let split =
+        Fault::Links { grudge: Grudge::PrimaryAlone, clients: Sides::Split, effect: LinkFault::Cut, port: None };
     let split = split.resolve(&view, Seed(1), 1).unwrap();
     assert!(split.description.contains('c') && split.links.len() == 4 + 2 * 2 + 2, "{}", split.description);
     let crash = Fault::crash(Selector::Primary).resolve(&view, Seed(1), 1).unwrap();

@@ -97,6 +97,10 @@ impl Unscheduled {
 impl FaultScheduler {
     /// Reports an unscheduled outage. The node stays down until it is repaired.
     pub fn outage_started(&mut self, node: usize, cause: OutageCause, now: u64) -> Vec<FaultCommand> {
+        // Many systems exit when they learn of their removal.
+        if !self.is_member(node) {
+            return Vec::new();
+        }
         // A heal restarted the node on a disk that is still broken, so the same outage continues.
         if matches!(cause, OutageCause::Halt(_)) && self.is_halted(node) && !self.active_faults.is_empty() {
             return Vec::new();
@@ -145,10 +149,30 @@ impl FaultScheduler {
         }
     }
 
+    /// Ends the outage of a node that rightly refuses to run on its data. The node is not restarted again.
+    pub fn leave_down(&mut self, node: usize) -> Vec<FaultCommand> {
+        let name = self.nodes[node].clone();
+        let mut commands = self.end_outage(node, true, format!("{name} refuses to run on its changed data"));
+        if let Some(FaultCommand::Fault(event)) = commands.first_mut() {
+            event.what = format!("{name} stays down");
+        }
+        commands
+    }
+
+    /// Ends the outages of nodes that have been removed, which are not repaired.
+    pub(super) fn end_absent_outages(&mut self) -> Vec<FaultCommand> {
+        let absent: Vec<usize> = (0..self.nodes.len()).filter(|node| !self.is_member(*node)).collect();
+        absent
+            .into_iter()
+            .flat_map(|node| self.end_outage(node, true, "the node is no longer a member".into()))
+            .collect()
+    }
+
     fn end_outage(&mut self, node: usize, verified: bool, description: String) -> Vec<FaultCommand> {
         let Some((fault, kind)) = self.unscheduled.outage[node].take() else { return Vec::new() };
         let name = &self.nodes[node];
-        let again = self.fault_event(node, (fault, kind), Stage::End, format!("{name} restarted"));
+        let outcome = if self.is_member(node) { "restarted" } else { "was removed" };
+        let again = self.fault_event(node, (fault, kind), Stage::End, format!("{name} {outcome}"));
         let measured = Default::default();
         vec![
             again,
@@ -179,7 +203,7 @@ impl FaultScheduler {
         if !self.active_faults.is_empty() {
             return Vec::new();
         }
-        let nodes = (0..self.nodes.len()).filter(|node| self.unscheduled.is_down(*node));
+        let nodes = (0..self.nodes.len()).filter(|node| self.unscheduled.is_down(*node) && self.is_member(*node));
         nodes.map(|node| FaultCommand::Start { node }).collect()
     }
 

@@ -329,7 +329,7 @@ fn history_agrees_on_which_faults_take_nodes_down() {
             .default_effects()
             .iter()
             .any(|effect| matches!(effect, Effect::Hosts(host_fault) if host_fault.takes_down()));
-        assert_eq!(takes_down(kind.name()), down, "{kind}");
+        assert_eq!(takes_down(kind.name()), down || matches!(kind, Kind::Wipe | Kind::Restore), "{kind}");
     }
     let (exit, halt) = (OutageCause::Exit(String::new()), OutageCause::Halt(String::new()));
     for departure in [OutageCause::Fenced { by: 0, gone: true }, exit, halt] {

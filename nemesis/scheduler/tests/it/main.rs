@@ -2,4 +2,5 @@
 
 mod fake_driver;
 mod fault_states;
+mod membership;
 mod quorum;
