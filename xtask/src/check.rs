@@ -5,7 +5,7 @@ use std::process::Command;
 
 use clap::ValueEnum;
 
-use crate::command::{cargo, collect_errors, execute, target_directory};
+use crate::command::{cargo, collect_errors, execute, target_directory, tool};
 use crate::{scripts, test};
 
 #[derive(Clone, Copy, ValueEnum)]
@@ -31,8 +31,22 @@ const RAFT_EXAMPLE: &str = "examples/raft-rs";
 
 /// Runs the given steps, or all steps if there is none.
 pub(crate) fn run(root: &Path, steps: &[Step]) -> Result<(), String> {
-    let steps = if steps.is_empty() { Step::value_variants() } else { steps };
-    collect_errors(steps.iter().map(|step| run_step(root, *step)))
+    if steps.is_empty() { run_all(root) } else { collect_errors(steps.iter().map(|step| run_step(root, *step))) }
+}
+
+/// Tests with real clusters mostly wait, so the other steps run next to them, at the lowest priority.
+fn run_all(root: &Path) -> Result<(), String> {
+    execute(&mut cargo(root, &["test", "--workspace", "--no-run", "--quiet"]))?;
+    let others = Step::value_variants().iter().filter(|step| !matches!(step, Step::Test));
+    let names = others.filter_map(Step::to_possible_value).map(|step| step.get_name().to_owned());
+    let mut background = tool(root, "nice", &["-n", "19"]);
+    // The build may have replaced the file of this executable.
+    background.arg(format!("/proc/{}/exe", std::process::id())).arg("check").args(names);
+    background.env("CARGO_MANIFEST_DIR", root.join("xtask"));
+    std::thread::scope(|scope| {
+        let others = scope.spawn(move || execute(&mut background));
+        collect_errors([test::run(root, &[]), others.join().unwrap_or_else(|_| Err("a check panicked".into()))])
+    })
 }
 
 fn run_step(root: &Path, step: Step) -> Result<(), String> {
