@@ -163,7 +163,7 @@ fn is_mutation(op: &Op) -> bool {
     match &op.f {
         f if f.is_read() => false,
         // The resource behind a lock accepts or rejects an access, not the target.
-        Function::Other(name) => !matches!(name.as_str(), "access" | "contains" | "peek" | "ping"),
+        Function::Other(name) => !matches!(name.as_str(), "access" | "contains" | "peek" | "ping" | "watch"),
         Function::Txn => op
             .value
             .as_sequence()
