@@ -27,6 +27,14 @@ ROWS = [
     ("etcd-serializable", [], "invalid", "serializable reads are stale"),
     ("etcd-lock", [], "valid", "locks with their revision as fencing token"),
     ("etcd-lock", ["workload.fencing=false"], "invalid", "without fencing, a lock has two holders"),
+    ("etcd-watch", [], "valid", "watches deliver every change once and in order"),
+    ("mongodb", [], "valid", "majority writes survive a failover"),
+    ("mongodb", ["target.client.mongodb.add.command="
+                 """'{"insert": "set", "documents": [{"_id": {value}}], "writeConcern": {"w": 1}}'"""],
+     "invalid", "writes with w:1 are rolled back"),
+    ("redis-cluster", [], "valid", "masters without replicas are linearizable"),
+    ("redis-cluster-failover", [], "invalid", "a failover loses acknowledged writes"),
+    ("redis-pubsub", [], "invalid", "subscribers lose messages when they reconnect"),
     ("redis", [], "invalid", "a failover loses acknowledged writes"),
     ("redis", ["target.environment.REPLICAS=1"], "invalid", "min-replicas-to-write only reduces the loss"),
     ("redlock", [], "valid", "a lock across five servers, with fencing"),
@@ -52,6 +60,8 @@ ROWS = [
 
 
 def version(file):
+    if file == "mongodb":
+        return subprocess.check_output(["mongod", "--version"], text=True).split()[2].lstrip("v")
     package = PACKAGES[file.split("-")[0]]
     return subprocess.run(["dpkg-query", "-W", "-f=${Version}", package], capture_output=True, text=True).stdout
 

@@ -16,6 +16,7 @@ fn main() -> ExitCode {
         ],
         workloads: &[
             duress_failure_detection::WORKLOADS,
+            duress_watch::WORKLOADS,
             // `cargo xtask new workload` adds its line above this one.
         ],
         checkers: &[

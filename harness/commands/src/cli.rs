@@ -106,7 +106,7 @@ pub(crate) enum Command {
     /// Deploy a cluster, inject faults, and check the history
     #[command(after_help = RUN_EXAMPLES)]
     Run(Box<RunArgs>),
-    /// Search many seeds for a violation, in the simulator
+    /// Search many seeds for a violation, and shrink it
     #[command(after_help = hunt::EXAMPLES)]
     Hunt(Box<hunt::HuntArgs>),
     /// Test whether a configuration is safe
@@ -200,10 +200,10 @@ pub(crate) enum Command {
     Kill(cluster::fault::HostFaultArgs),
     /// Restart a node that was killed or lost power
     Restart(cluster::heal::HealNodeArgs),
-    /// Take a node out of service until `join`
-    Leave(cluster::fault::LeaveArgs),
-    /// Restart a stopped node with its existing data
-    Join(cluster::heal::HealNodeArgs),
+    /// Remove a member until `join`, or stop it if membership is fixed
+    Leave(cluster::membership::MemberArgs),
+    /// Add an absent node as a member, or restart a stopped one
+    Join(cluster::membership::MemberArgs),
     /// Pause the processes of nodes
     Pause(cluster::fault::HostFaultArgs),
     /// Resume a paused node
@@ -246,6 +246,9 @@ pub(crate) enum Command {
     /// The node monitor of an external program
     #[command(hide = true)]
     Attend(internal::InternalArgs),
+    /// One step of an action, a membership change or a final check
+    #[command(hide = true)]
+    RunStep(internal::InternalArgs),
     /// A node that runs its host image's own command
     #[command(hide = true)]
     Contained(internal::InternalArgs),

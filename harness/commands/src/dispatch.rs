@@ -75,9 +75,12 @@ pub fn main(registry: Registry, pages: &'static [(&'static str, &'static str)], 
         Command::Kill(fault_args) => cluster::fault::inject_on_hosts(Kind::Crash, fault_args),
         Command::Pause(fault_args) => cluster::fault::inject_on_hosts(Kind::Pause, fault_args),
         Command::Power(fault_args) => cluster::fault::inject_on_hosts(Kind::PowerLoss, fault_args),
-        Command::Restart(node) => cluster::heal::heal_node(&[Kind::Crash, Kind::PowerLoss], node),
-        Command::Leave(args) => cluster::fault::leave(args),
-        Command::Join(node) => cluster::heal::heal_node(&[Kind::Crash], node),
+        Command::Restart(node) => {
+            let kinds = [Kind::Crash, Kind::PowerLoss, Kind::Wipe, Kind::Restore, Kind::RemoveNode];
+            cluster::heal::heal_node(&kinds, node)
+        }
+        Command::Leave(args) => cluster::membership::leave(args),
+        Command::Join(args) => cluster::membership::join(args),
         Command::Resume(node) => cluster::heal::heal_node(&[Kind::Pause], node),
         Command::Completions { shell } => cli::completions(*shell),
         Command::Man { directory } => cli::manual(directory),
@@ -93,6 +96,7 @@ pub fn main(registry: Registry, pages: &'static [(&'static str, &'static str)], 
         Command::Node(args) => internal::node(args),
         Command::Client(args) => internal::client(args),
         Command::Attend(args) => internal::monitor_node(args),
+        Command::RunStep(args) => internal::run_step(args),
         Command::Contained(args) => internal::contained(args),
         Command::Clients(args) => internal::clients(args),
         Command::Inside(args) => controller::run_controller(args),

@@ -71,6 +71,11 @@ pub(crate) fn monitor_node(args: &InternalArgs) -> Result<ExitCode, Failure> {
     with_program_adapter(args, |adapter, config, control| adapter.attend(config, control))
 }
 
+/// Executes one step of an external target on a node's host.
+pub(crate) fn run_step(args: &InternalArgs) -> Result<ExitCode, Failure> {
+    with_program_adapter(args, |adapter, config, control| adapter.run_step(config, control))
+}
+
 /// Replaces this process with the command of the host's image.
 pub(crate) fn contained(args: &InternalArgs) -> Result<ExitCode, Failure> {
     let (adapter, config) = program_adapter(args)?;

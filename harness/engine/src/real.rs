@@ -4,6 +4,8 @@
 //! backend to start this executable again, inside its sandbox. That process runs the [`Controller`], which deploys the
 //! cluster and records the history. The caller then checks the history.
 
+mod admission;
+mod batch;
 mod control_frames;
 mod controller;
 mod external_target;
@@ -11,8 +13,12 @@ mod launch;
 mod machine_target;
 pub mod online_checker;
 mod plan;
+pub(crate) mod pool;
 mod preflight;
 
+pub use admission::default_jobs;
+pub(crate) use batch::max_jobs;
+pub use batch::{Batch, BatchEvent, BatchRun, Keep, estimate};
 pub use controller::Controller;
 pub use launch::{LaunchOptions, execute};
 pub use preflight::{backend, check, check_capture};

@@ -45,6 +45,7 @@ pub(crate) fn scripted(kind: Kind) -> &'static str {
         // The target does not tolerate Byzantine nodes, so the share is too small to take effect.
         Kind::Byzantine => "byzantine: {who: n2, share: 0.01%}",
         Kind::Adversary => "adversary: {who: n1, by: 5ms}",
+        _ => panic!("{kind} needs an example"),
     }
 }
 
@@ -78,8 +79,9 @@ fn inject_in_sequence(kinds: &[Kind], sabotage: &str) -> (Option<i32>, String, B
     (output.status.code(), text, evidence)
 }
 
+/// All kinds but the administrative ones, which `actions`, `data_and_ports` and `reconfiguration` test.
 pub(crate) fn all() -> Vec<Kind> {
-    Kind::ALL.iter().map(|(kind, _)| *kind).collect()
+    Kind::ALL.iter().map(|(kind, _)| *kind).filter(|kind| !kind.is_admin()).collect()
 }
 
 #[requires("userns", "fuse")]

@@ -1,9 +1,12 @@
 //! Tests on real clusters. They mostly wait, so several run at a time.
 
+mod actions;
 mod backends;
 mod builtin_clients;
 mod clock_faults;
 mod conformance;
+mod custom_checks;
+mod data_and_ports;
 mod disk_faults;
 mod disk_semantics;
 mod docs;
@@ -17,7 +20,11 @@ mod maelstrom;
 mod network_faults;
 mod operate;
 mod overlapping_faults;
+mod real_hunts;
+mod reconfiguration;
 mod replay;
 mod stored_runs;
 mod systems;
+mod validate_run;
 mod verdicts;
+mod watch;

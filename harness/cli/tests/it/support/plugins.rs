@@ -6,8 +6,8 @@ use duress_core::plugin::PluginCatalog;
 pub(crate) fn with_plugins<T>(then: impl FnOnce(&PluginCatalog<'_>) -> T) -> T {
     let lists = [duress_bundled::TARGETS, duress_process::TARGETS, duress_compose::TARGETS, duress_maelstrom::TARGETS];
     let targets: Vec<_> = lists.into_iter().flatten().map(|adapter| adapter.target()).collect();
-    let own =
-        duress_failure_detection::WORKLOADS.iter().map(|workload| *workload as &dyn duress_core::plugin::Workload);
+    let own = duress_failure_detection::WORKLOADS.iter().chain(duress_watch::WORKLOADS);
+    let own = own.map(|workload| *workload as &dyn duress_core::plugin::Workload);
     let workloads: Vec<_> = duress_standard_workloads::definitions().iter().copied().chain(own).collect();
     then(&PluginCatalog { targets: &targets, workloads: &workloads, judges: duress_catalog::definitions() })
 }
