@@ -249,6 +249,12 @@ impl Nats {
         while (all.len() as u64) < count {
             let message = self.receive(stream).await?;
             if message.status > 0 {
+                // A server skips messages that it cannot load. The read is complete if the consumer has reached the end
+                // of the stream and everything that it delivered has arrived.
+                let info = self.request(&format!("$JS.API.CONSUMER.INFO.{stream}.{name}"), "", b"").await?;
+                if info.is_ok_and(|info| info["num_pending"] == 0 && info["delivered"]["consumer_seq"] == all.len()) {
+                    break;
+                }
                 return Ok(Err(Error::Status(message.status)));
             }
             all.push(text_value(&message.content));
