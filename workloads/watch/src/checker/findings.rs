@@ -40,6 +40,8 @@ pub(super) struct Occurrences {
 pub(super) struct Findings {
     pub(super) anomalies: BTreeMap<Anomaly, Occurrences>,
     pub(super) delivered: usize,
+    /// The part of `delivered` that was written in the final phase.
+    pub(super) markers: usize,
     /// Not delivered, but possibly inside a permitted gap.
     pub(super) skipped: usize,
     /// Not delivered, but neither was any later change.

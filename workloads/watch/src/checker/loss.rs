@@ -54,6 +54,7 @@ pub(super) fn check(feed: &Feed<'_>, subscriber: usize, markers_from: u64, findi
     for (value, change) in feed.changes.iter().filter(|(_, change)| change.committed != NEVER) {
         if received.contains(value) {
             findings.delivered += 1;
+            findings.markers += usize::from(change.invoked >= markers_from);
             continue;
         }
         let started = &extents[..extents.partition_point(|extent| extent.starts_before(change))];

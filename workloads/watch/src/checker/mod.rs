@@ -65,7 +65,7 @@ fn examine(run: &Run<'_>, feeds: &[Feed<'_>], deadline: Deadline) -> Option<Find
 }
 
 fn report(feeds: &[Feed<'_>], findings: &Findings) -> Report {
-    let &Findings { ref anomalies, delivered, skipped, pending } = findings;
+    let &Findings { ref anomalies, delivered, markers, skipped, pending } = findings;
     let subscribers = text::count(feeds.iter().map(|feed| feed.subscriptions.len()).sum(), "subscriber");
     let compactions: usize = feeds.iter().map(|feed| feed.compactions).sum();
     let events = |count| text::count(count, "event");
@@ -87,6 +87,9 @@ fn report(feeds: &[Feed<'_>], findings: &Findings) -> Report {
         None if pending > 0 => {
             let summary = format!("Subscribers did not catch up: {} may be late or lost.", events(pending));
             Report::unknown(NAME, Class::Unavailable, summary)
+        }
+        None if markers == delivered => {
+            Report::unknown(NAME, Class::Inconclusive, "No subscriber received a change of the main phase.")
         }
         None => Report::valid(NAME, format!("{subscribers} received {}, each once and in order.", events(delivered))),
     };

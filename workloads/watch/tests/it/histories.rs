@@ -1,15 +1,19 @@
 //! Each anomaly, beside the similar histories that are allowed.
 
-use duress_core::history::{Completion, EventKind, Function, Op, Outcome, Value};
+use duress_core::history::{Completion, EventKind, Function, Op, Outcome, Phase, Value};
 
 use crate::{History, conclusion};
 
 /// Parses sequential operations. `OUTCOME VALUE` is a write. `SUBSCRIBER FROM ITEM...` is a poll, whose items are
-/// `VALUE@REVISION`, `VALUE`, `<REVISION` for a compaction, or an outcome.
+/// `VALUE@REVISION`, `VALUE`, `<REVISION` for a compaction, or an outcome. `final` starts the final phase.
 fn history(script: &str) -> History {
     let json = |text: &str| Value::from_json(text).unwrap();
     let mut history = History::default();
     for line in script.split("; ") {
+        if line == "final" {
+            history.record(EventKind::Phase { phase: Phase::Final });
+            continue;
+        }
         let words: Vec<&str> = line.split(' ').collect();
         let outcome =
             [("info", Outcome::Info), ("fail", Outcome::Fail)].into_iter().find(|(name, _)| words.contains(name));
@@ -55,6 +59,7 @@ fn only_proven_anomalies_are_reported() {
         ("ok 1; ok 2; a 1 <5; a 5 2@6; b 1 1@5 2@6", "lost"),
         ("a 1 <5; ok 1; ok 2; a 5 2@6", "lost"),
         ("ok 1; ok 2; ok 3; a 1 2@6 <9; a 9 3@9", "lost"),
+        ("ok 1; final; ok 2; a 1 <6; a 6 2@6", "unknown"),
         // Feeds without revisions.
         ("ok 1; a 1; ok 2; a 1 2", "valid"),
         ("a 1; ok 1; a 1 fail; a 1; ok 2; a 1 2", "lost"),
