@@ -41,10 +41,6 @@ impl PortableScenario {
         let mut scenario: Value = duress_yaml::from_str(yaml)?;
         let here = scenario.get_mut("target").and_then(|target| target.get_mut("here")).map(std::mem::take);
         let here = here.as_ref().and_then(Value::as_str);
-        // As a plain path, a program's working directory would be packed as a whole.
-        for directory in program_directories(&mut scenario).filter(|directory| directory.as_str() == here) {
-            *directory = Value::Null;
-        }
         let (mut texts, mut credentials) = (Vec::new(), Vec::new());
         secrets::visit(&mut scenario, &mut |text, found| {
             credentials.extend(found.into_iter().map(|found| (texts.len(), found)));
@@ -85,7 +81,7 @@ impl PortableScenario {
         });
         if here.is_some() {
             scenario["target"]["here"] = files.here_name().into();
-            for directory in program_directories(&mut scenario).filter(|directory| directory.is_null()) {
+            for directory in program_directories(&mut scenario).filter(|directory| directory.as_str() == here) {
                 *directory = files.here_name().into();
             }
         }
@@ -116,7 +112,7 @@ impl PortableScenario {
 }
 
 /// The working directories of the scenario's generator and checker programs.
-fn program_directories(scenario: &mut Value) -> impl Iterator<Item = &mut Value> {
+pub(crate) fn program_directories(scenario: &mut Value) -> impl Iterator<Item = &mut Value> {
     let sections = scenario.as_mapping_mut().into_iter().flatten();
     let sections = sections.filter(|(key, _)| matches!(key.as_str(), Some("workload" | "checkers")));
     let plugins = sections.flat_map(|(_, section)| match section {

@@ -11,6 +11,7 @@ use duress_scenario::Scenario;
 
 use crate::files::{FOLDER, MAX_BYTES, MAX_FILES, ROOT_TOKEN};
 use crate::open::Archive;
+use crate::portable::program_directories;
 use crate::secrets;
 use crate::secrets::{splice, token};
 
@@ -122,7 +123,11 @@ pub(crate) fn unpack(
             .filter(|name| is_inside(name))
             .ok_or_else(|| archive.invalid(&"`here` is outside the bundle"))?;
         std::fs::create_dir_all(root.join(name)).map_err(failed)?;
-        *here = format!("{root_text}/{name}").into();
+        let unpacked = serde_yaml::Value::from(format!("{root_text}/{name}"));
+        let packed = std::mem::replace(here, unpacked.clone());
+        for directory in program_directories(&mut scenario).filter(|directory| **directory == packed) {
+            directory.clone_from(&unpacked);
+        }
     }
     serde_yaml::to_string(&scenario).map_err(|error| archive.invalid(&error))
 }

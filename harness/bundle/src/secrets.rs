@@ -105,6 +105,21 @@ pub(crate) fn visit(scenario: &mut Value, visitor: &mut Visitor<'_>) {
     for section in ["target", "log_patterns"] {
         scenario.get_mut(section).into_iter().for_each(|value| visit_value(value, &mut vec![section.into()], visitor));
     }
+    for section in ["workload", "checkers", "faults"] {
+        scenario.get_mut(section).into_iter().for_each(|value| visit_commands(value, visitor));
+    }
+}
+
+/// Visits the arguments of generator programs, checker programs and inline actions.
+fn visit_commands(value: &mut Value, visitor: &mut Visitor<'_>) {
+    match value {
+        Value::Sequence(items) => items.iter_mut().for_each(|item| visit_commands(item, visitor)),
+        Value::Mapping(map) => map.iter_mut().for_each(|(key, value)| match key.as_str() {
+            Some("command" | "generator") => visit_value(value, &mut Vec::new(), visitor),
+            _ => visit_commands(value, visitor),
+        }),
+        _ => {}
+    }
 }
 
 fn visit_value(value: &mut Value, path: &mut Vec<String>, visitor: &mut Visitor<'_>) {

@@ -157,7 +157,8 @@ impl<'a> Reduction<'a> {
         let is_removable = |operation: &Operation| {
             let is_read_only =
                 operation.op.f.is_read() || matches!(operation.op.f.name(), "contains" | "peek" | "size");
-            is_read_only || operation.outcome == Outcome::Fail
+            // A failed write that projection has left explains a value that was read.
+            is_read_only || (operation.outcome == Outcome::Fail && self.projection.is_none())
         };
         range.clone().filter(|at| is_removable(&self.original.operations[*at])).for_each(|at| kept[at] = false);
         // A failure that asserts the absence of one value may have observed any other.

@@ -104,22 +104,15 @@ impl<'a> Batch<'a> {
         Ok((0..scenarios.len()).map(|index| lock(&finished).remove(&index)).collect())
     }
 
-    /// Runs one scenario that has passed [`check`]. Several threads may call this at once.
-    pub fn run(&self, scenario: &Scenario) -> BatchRun {
-        self.run_if(scenario, &scenario.name, &|| true).unwrap_or_else(|| BatchRun {
-            directory: None,
-            outcome: Err(Failure::Interrupted("interrupted before the run started".into())),
-            elapsed: Duration::ZERO,
-        })
+    /// Calls `work`, provided that it is still `wanted` when the machine has room for another cluster.
+    pub(crate) fn admit(&self, wanted: &dyn Fn() -> bool, work: &mut dyn FnMut()) {
+        if let Some(_permit) = self.admission.wait(&|| !self.is_stopped() && wanted()) {
+            work();
+        }
     }
 
-    /// Runs a scenario in `out/folder`, provided that it is still `wanted` when the machine has room for it.
-    pub(crate) fn run_if(&self, scenario: &Scenario, folder: &str, wanted: &dyn Fn() -> bool) -> Option<BatchRun> {
-        let _permit = self.admission.wait(&|| !self.is_stopped() && wanted())?;
-        Some(self.launch(scenario, folder))
-    }
-
-    fn launch(&self, scenario: &Scenario, folder: &str) -> BatchRun {
+    /// Runs an [admitted](Batch::admit) scenario in `out/folder`.
+    pub(crate) fn launch(&self, scenario: &Scenario, folder: &str) -> BatchRun {
         let began = Instant::now();
         let directory = match RunDir::create_unlinked(&self.engine, &self.out, folder) {
             Ok(directory) => directory,

@@ -2,6 +2,10 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+/// The head start of each thread over the next, so that the first tasks queue for the CPU budget in their order.
+const STAGGER: Duration = Duration::from_millis(50);
 
 /// Calls `task` for `0..count` in order, on up to `jobs` threads. A thread ends when `task` returns false.
 pub(crate) fn for_each(jobs: usize, count: usize, task: &(dyn Fn(usize) -> bool + Sync)) {
@@ -15,6 +19,7 @@ pub(crate) fn for_each(jobs: usize, count: usize, task: &(dyn Fn(usize) -> bool 
             // The other threads take over the share of one that cannot be started. The stack is as large as the main
             // thread's, because the tasks run checkers.
             let _ = std::thread::Builder::new().stack_size(8 << 20).spawn_scoped(scope, work);
+            std::thread::sleep(STAGGER);
         }
         work();
     });

@@ -39,13 +39,14 @@ impl<'a> ClusterExecutor<'a> {
         }
     }
 
-    /// Deletes the files that add nothing to earlier runs. Returns the name of the directory if it remains.
-    fn prune(&self, directory: &RunDir, outcome: &RunOutcome, purpose: Purpose) -> Option<String> {
+    /// Deletes the files that add nothing to earlier runs. Notes the remaining ones in `outcome`.
+    fn prune(&self, directory: &RunDir, outcome: &mut RunOutcome, purpose: Purpose) {
         let result =
             outcome.undecided.as_ref().map_or_else(|| outcome.to_string(), |(_, reason)| without_numbers(reason));
         let count = *lock(&self.seen).entry(result).and_modify(|count| *count += 1).or_insert(1);
         let blames_target = matches!(outcome.undecided, None | Some((Class::Unavailable, _)));
-        if count > 1 || !blames_target {
+        outcome.has_data = count == 1 && blames_target;
+        if !outcome.has_data {
             directory.discard_node_data(self.engine);
         }
         let keep = match purpose {
@@ -54,18 +55,20 @@ impl<'a> ClusterExecutor<'a> {
             Purpose::Shrink => count == 1 || !outcome.failed.is_empty(),
             Purpose::Confirm => count == 1,
         };
-        if !keep {
-            directory.discard();
-            return None;
+        match keep {
+            true => outcome.run = directory.path().file_name().map(|name| name.to_string_lossy().into_owned()),
+            false => directory.discard(),
         }
-        directory.path().file_name().map(|name| name.to_string_lossy().into_owned())
     }
 }
 
 impl Executor for ClusterExecutor<'_> {
-    fn execute(&self, scenario: &Scenario, purpose: Purpose, wanted: &dyn Fn() -> bool) -> Option<RunOutcome> {
-        let run =
-            self.batch.run_if(scenario, RunDir::HUNT_RUNS, &|| wanted() && lock(&self.misconfigured).is_none())?;
+    fn admit(&self, wanted: &dyn Fn() -> bool, work: &mut dyn FnMut()) {
+        self.batch.admit(&|| wanted() && lock(&self.misconfigured).is_none(), work);
+    }
+
+    fn execute(&self, scenario: &Scenario, purpose: Purpose) -> Option<RunOutcome> {
+        let run = self.batch.launch(scenario, RunDir::HUNT_RUNS);
         let mut outcome = match run.outcome {
             Ok(checked) if !checked.interrupted || checked.results.verdict == Verdict::Invalid => {
                 self.has_worked.store(true, Ordering::SeqCst);
@@ -83,7 +86,9 @@ impl Executor for ClusterExecutor<'_> {
                 RunOutcome::infrastructure(run.directory.as_ref().and_then(logged_error).unwrap_or(failure.to_string()))
             }
         };
-        outcome.run = run.directory.and_then(|directory| self.prune(&directory, &outcome, purpose));
+        if let Some(directory) = &run.directory {
+            self.prune(directory, &mut outcome, purpose);
+        }
         Some(outcome)
     }
 }

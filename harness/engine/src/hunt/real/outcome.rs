@@ -51,6 +51,9 @@ pub struct RunOutcome {
     pub(super) operations: [u32; 3],
     /// The name of the run's directory, if it was kept.
     pub(super) run: Option<String>,
+    /// Whether that directory still has the nodes' data.
+    #[serde(default)]
+    pub(super) has_data: bool,
 }
 
 impl RunOutcome {
@@ -71,7 +74,14 @@ impl RunOutcome {
             let counts = |event: &&Event| matches!(&event.kind, EventKind::Complete(done) if done.outcome == outcome);
             u32::try_from(events.iter().filter(counts).count()).unwrap_or(u32::MAX)
         });
-        RunOutcome { failed: failed.collect(), undecided, injections: injections(events), operations, run: None }
+        RunOutcome {
+            failed: failed.collect(),
+            undecided,
+            injections: injections(events),
+            operations,
+            run: None,
+            has_data: false,
+        }
     }
 
     /// The outcome of a run that the harness could not carry out.
@@ -118,7 +128,11 @@ impl fmt::Display for RunOutcome {
 fn signatures(report: &Report) -> Vec<String> {
     let after = |marker| report.summary.split_once(marker).map_or(&*report.summary, |(_, rest)| rest);
     match report.checker.as_str() {
-        "node-ends" => vec![without_numbers(after("; the first: ").split(['.', ';']).next().unwrap_or_default())],
+        "node-ends" => {
+            let exit = after("; the first: ").split(';').next().unwrap_or_default();
+            let status = exit.split(" (at ").next().and_then(|exit| exit.split_once("exited: "));
+            vec![status.map_or_else(|| without_numbers(exit), |(_, status)| status.replace([':', '(', ')'], ""))]
+        }
         "log-patterns" => vec![without_numbers(after(", line "))],
         _ => {
             let occurs = |name: &&str| report.figures.get(*name).is_some_and(|count| *count > 0.0);
@@ -144,12 +158,12 @@ mod tests {
     #[test]
     fn signatures_ignore_nodes_times_and_counts() {
         for (checker, summary, metric, expected) in [
-            ("node-ends", "n1 exited: signal: 11 (SIGSEGV) (at 2.1 s)", "ends", "exited signal SIGSEGV"),
+            ("node-ends", "n1 exited: signal: 11 (SIGSEGV) (at 2.1 s)", "ends", "signal 11 SIGSEGV"),
             (
                 "node-ends",
-                "2 exits; the first: n3 exited: signal: 6 (SIGABRT) (at 9 ms)",
+                "2 exits; the first: n3 exited: exit status: 2; see n3/log (at 9 ms)",
                 "ends",
-                "exited signal SIGABRT",
+                "exit status 2",
             ),
             ("log-patterns", "2 log lines: n2/log, line 7: 12:01 panic: index 0x1f lost", "lines", "panic index lost"),
             ("set-replicas", "3 of 9 acknowledged elements lost.", "lost", "lost"),

@@ -31,7 +31,7 @@ pub(super) struct SearchPlan {
 /// The runs that showed one anomaly.
 pub(super) struct FailureGroup {
     pub(super) anomaly: Anomaly,
-    /// The seeds in the order of the search.
+    /// The seeds, starting with that of the example.
     pub(super) seeds: Vec<u64>,
     /// The result of the first seed.
     pub(super) first: RunOutcome,
@@ -44,7 +44,7 @@ pub struct UndecidedRuns {
     pub class: Class,
     /// The explanation of the first run.
     pub reason: String,
-    /// The seeds in the order of the search.
+    /// The seeds, starting with that of the example.
     pub seeds: Vec<u64>,
     pub(super) run: Option<String>,
 }
@@ -159,18 +159,21 @@ pub(super) fn search(
         if lock(&state).failing_seeds.contains(&seed) {
             return true;
         }
-        let Some(outcome) = trials.run(purpose, &draw(seed), attempt, &wanted) else { return false };
-        let state = &mut *lock(&state);
-        state.failure_streak = if outcome.is_infrastructure() { state.failure_streak + 1 } else { 0 };
-        state.gave_up |= state.failure_streak >= MAX_FAILURE_STREAK;
-        if purpose == Purpose::Search || !outcome.is_valid() {
-            state.add(index, seed, outcome);
-        }
-        true
+        trials.run(purpose, &draw(seed), attempt, &wanted, &|outcome| {
+            let state = &mut *lock(&state);
+            state.failure_streak = if outcome.is_infrastructure() { state.failure_streak + 1 } else { 0 };
+            state.gave_up |= state.failure_streak >= MAX_FAILURE_STREAK;
+            if purpose == Purpose::Search || !outcome.is_valid() {
+                state.add(index, seed, outcome);
+            }
+        })
     });
     let state = lock(&state);
     let (mut totals, mut groups) = (Totals { gave_up: state.gave_up, ..Totals::default() }, Vec::<FailureGroup>::new());
-    for (seed, outcome) in state.finished.values() {
+    // Runs finish out of order. The example of a group is the run that kept the most files.
+    let mut finished: Vec<_> = state.finished.values().collect();
+    finished.sort_by_key(|(_, outcome)| (!outcome.has_data, outcome.run.is_none()));
+    for (seed, outcome) in finished {
         totals.add(*seed, outcome);
         for anomaly in outcome.anomalies() {
             match groups.iter_mut().find(|group| group.anomaly == anomaly) {

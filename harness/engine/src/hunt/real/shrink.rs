@@ -85,8 +85,8 @@ impl Shrinker<'_> {
         let wanted = || self.began.elapsed() < self.time && !lock(&outcomes).values().any(fails);
         pool::for_each(self.trials.jobs, total, &|index| {
             let (candidate, attempt) = trial(index);
-            let outcome = self.trials.run(Purpose::Shrink, &candidates[candidate], attempt, &wanted);
-            outcome.map(|outcome| lock(&outcomes).insert((candidate, attempt), outcome)).is_some()
+            let record = |outcome| _ = lock(&outcomes).insert((candidate, attempt), outcome);
+            self.trials.run(Purpose::Shrink, &candidates[candidate], attempt, &wanted, &record)
         });
         let outcomes = lock(&outcomes);
         best.runs += outcomes.len() as u64;
@@ -102,11 +102,11 @@ impl Shrinker<'_> {
     pub(super) fn confirm(&self, scenario: &Scenario, runs: usize) -> (usize, usize) {
         let counts = Mutex::new((0, 0));
         pool::for_each(self.trials.jobs, runs, &|attempt| {
-            let Some(outcome) = self.trials.run(Purpose::Confirm, scenario, attempt, &|| true) else { return false };
-            let (reproduced, finished) = &mut *lock(&counts);
-            *reproduced += usize::from(outcome.showing(self.anomaly).is_some());
-            *finished += usize::from(!outcome.is_infrastructure());
-            true
+            self.trials.run(Purpose::Confirm, scenario, attempt, &|| true, &|outcome| {
+                let (reproduced, finished) = &mut *lock(&counts);
+                *reproduced += usize::from(outcome.showing(self.anomaly).is_some());
+                *finished += usize::from(!outcome.is_infrastructure());
+            })
         });
         *lock(&counts)
     }

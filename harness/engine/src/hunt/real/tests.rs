@@ -60,9 +60,13 @@ struct FakeCluster {
 }
 
 impl Executor for FakeCluster {
-    fn execute(&self, scenario: &Scenario, _: Purpose, wanted: &dyn Fn() -> bool) -> Option<RunOutcome> {
+    fn admit(&self, wanted: &dyn Fn() -> bool, work: &mut dyn FnMut()) {
+        wanted().then(work);
+    }
+
+    fn execute(&self, scenario: &Scenario, _: Purpose) -> Option<RunOutcome> {
         let mut executed = self.executed.lock().unwrap();
-        (wanted() && executed.len() < self.limit.load(Ordering::SeqCst)).then(|| {
+        (executed.len() < self.limit.load(Ordering::SeqCst)).then(|| {
             let earlier = executed.iter().filter(|other| *other == scenario).count();
             executed.push(scenario.clone());
             outcome((self.behaviour)(scenario, earlier))

@@ -29,8 +29,11 @@ pub enum RealHuntEvent<'a> {
 
 /// Runs and checks scenarios.
 pub(super) trait Executor: Sync {
-    /// Returns `None` if the run was interrupted, or was no longer `wanted` when it could have started.
-    fn execute(&self, scenario: &Scenario, purpose: Purpose, wanted: &dyn Fn() -> bool) -> Option<RunOutcome>;
+    /// Calls `work`, provided that it is still `wanted` when there is room for another run.
+    fn admit(&self, wanted: &dyn Fn() -> bool, work: &mut dyn FnMut());
+
+    /// Returns `None` if the run was interrupted.
+    fn execute(&self, scenario: &Scenario, purpose: Purpose) -> Option<RunOutcome>;
 }
 
 /// An executor whose results are journaled and reported.
@@ -49,18 +52,27 @@ impl Trials<'_> {
         lock(self.journal).outcomes.get(&key).cloned()
     }
 
-    /// The recorded result, or else that of a new run.
+    /// Passes the recorded result, or else that of a new run, to `finished`. Returns whether there was a result.
+    ///
+    /// The run keeps its share of the machine until `finished` returns, because its result may make waiting runs needless.
     pub(super) fn run(
         &self,
         purpose: Purpose,
         scenario: &Scenario,
         attempt: usize,
         wanted: &dyn Fn() -> bool,
-    ) -> Option<RunOutcome> {
-        if let Some(outcome) = self.recorded(purpose, scenario, attempt) {
-            return Some(outcome);
+        finished: &dyn Fn(RunOutcome),
+    ) -> bool {
+        let mut done = self.recorded(purpose, scenario, attempt).map(finished).is_some();
+        if !done {
+            self.executor
+                .admit(wanted, &mut || done = self.execute(purpose, scenario, attempt).map(finished).is_some());
         }
-        let outcome = self.executor.execute(scenario, purpose, wanted)?;
+        done
+    }
+
+    fn execute(&self, purpose: Purpose, scenario: &Scenario, attempt: usize) -> Option<RunOutcome> {
+        let outcome = self.executor.execute(scenario, purpose)?;
         if let Err(error) = lock(self.journal).record(TrialKey::new(purpose, scenario, attempt), &outcome) {
             (self.notify)(RealHuntEvent::JournalFailed(&error));
         }
