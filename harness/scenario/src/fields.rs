@@ -119,7 +119,9 @@ impl<'a> Field<'a> {
             Value::Scalar { .. } => Err(self.problem(format!("{} has no value; it must be {expected}", self.path))),
             // YAML reads an unquoted `{address}` as a map with one empty entry.
             Value::Map(entries)
-                if self.path.starts_with("target.") && matches!(&entries[..], [only] if only.value.is_null()) =>
+                if (["target.", "workload."].iter().any(|root| self.path.starts_with(root))
+                    || self.path.contains(".command."))
+                    && matches!(&entries[..], [only] if only.value.is_null()) =>
             {
                 let name = excerpt(&entries[0].key);
                 Err(self.mismatch(expected).suggest(format!("quote placeholders, as in \"{{{name}}}\"")))

@@ -1,6 +1,6 @@
 //! The `log_patterns` key: a scenario's additions to, and exceptions from, the `log-patterns` checker.
 
-use regex_lite::Regex;
+use duress_fault::LogPattern;
 
 use crate::document::Value;
 use crate::error::Problem;
@@ -44,12 +44,17 @@ impl LogPatterns {
 }
 
 fn pattern(field: &Field<'_>) -> Result<String, Problem> {
+    compile(field).map(|pattern| pattern.as_str().to_owned())
+}
+
+/// Reads a regular expression for log lines.
+pub(crate) fn compile(field: &Field<'_>) -> Result<LogPattern, Problem> {
     let text = field.text("a regular expression")?;
     if text.is_empty() {
         return Err(field.problem(format!("{} is empty, so it would match every line", field.path)));
     }
-    match Regex::new(text) {
-        Ok(_) => Ok(text.to_owned()),
+    match LogPattern::new(text) {
+        Ok(pattern) => Ok(pattern),
         Err(error) => Err(field
             .problem(format!("{} is not a regular expression: {error}", field.path))
             .suggest("put a backslash before special characters such as `(`, `[` and `*`")),

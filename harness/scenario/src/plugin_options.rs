@@ -138,9 +138,16 @@ impl OptionReader<'_> {
         Ok(Value::Weights(weights))
     }
 
-    /// Reads nested options.
+    /// Reads nested options. If the first one is a `command`, a bare list stands for it.
     fn nested(&self, options: &'static [Opt], field: &Field<'_>) -> Result<Opts, Problem> {
         let reader = OptionReader { options, bugs: Vec::new(), ..*self };
+        if let ([first @ Opt { name: "command", kind: OptionKind::Words, .. }, ..], document::Value::List(_)) =
+            (options, &field.node.value)
+        {
+            let mut draft = Draft::new(options, self.facts);
+            draft.set(first.name, reader.value(first, field)?);
+            return Ok(draft.finish());
+        }
         let mut fields = field.fields("a map")?;
         let read = reader.read(&mut fields)?;
         fields.finish(&field.path)?;

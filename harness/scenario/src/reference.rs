@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use duress_core::plugin::docs;
-use duress_fault::{Effect, HostFault, Kind, On};
+use duress_fault::{AdminFault, Effect, HostFault, Kind, On};
 
 use crate::document;
 use crate::error::Problem;
@@ -31,7 +31,7 @@ const SCENARIO: &[Key] = &[
     ),
     (
         "workload",
-        "a workload name, or a map with `kind` and options",
+        "a workload name, a map with `kind` and options, or a list of these",
         "`register`",
         "The operations that clients perform.",
     ),
@@ -64,7 +64,7 @@ const SCENARIO: &[Key] = &[
         "checkers",
         "a list of checkers, by name or as a map with options",
         "the workload's checkers",
-        "The checkers that determine the verdict.",
+        "The checkers that determine the verdict. A map with `command` adds [a checker program](custom-checks.md).",
     ),
     (
         "log_patterns",
@@ -115,6 +115,13 @@ const PLAN: &[Key] = &[
         "depends on the target",
         "The selectors that all other host faults draw from.",
     ),
+    (
+        "admin_hosts",
+        "a list of selectors or hosts",
+        "`hosts` if given, else `[one, leader]`",
+        "The selectors of `action`, `remove-node`, `replace-node`, `wipe`, `restore` and `damage`.",
+    ),
+    ("port", "1 to 65535", "all ports", "The port that link faults are limited to."),
 ];
 
 /// The keys of a scripted fault, besides its kind.
@@ -122,7 +129,12 @@ const SCRIPTED: &[Key] = &[
     ("at", "a duration", "", "The start time, relative to the main phase."),
     ("when", "a trigger", "", "A [trigger](schedules.md#triggers) that starts the fault, instead of `at`."),
     ("after", "a duration", "0s", "The delay after the trigger or the previous step."),
-    ("duration", "a duration", "", "The time from injection to healing."),
+    (
+        "duration",
+        "a duration",
+        "",
+        "The time from injection to healing. [Some kinds](schedules.md#faults-without-a-duration) need none.",
+    ),
     ("name", "a string", "", "A name for triggers to refer to."),
     ("times", "1 to 1000", "1", "The number of repetitions."),
     ("every", "a duration", "", "The interval between repetitions."),
@@ -177,6 +189,8 @@ fn page(kind: Kind) -> (u8, &'static str) {
         Some(Effect::Hosts(HostFault::Clock { .. } | HostFault::Suspend)) => (2, "clocks"),
         Some(Effect::Hosts(HostFault::Disk(_) | HostFault::PowerLoss { .. })) => (3, "disks"),
         Some(Effect::Hosts(HostFault::Lie(_) | HostFault::Stall(_))) => (4, "messages"),
+        Some(Effect::Admin(AdminFault::Data(_))) => (3, "disks"),
+        _ if kind.is_admin() => (5, "actions"),
         _ => (1, "processes"),
     }
 }

@@ -258,8 +258,8 @@ impl Scenario {
     /// Whether the scenario survives a round trip through YAML. Values changed in memory may be out of bounds.
     pub fn can_be_written(&self) -> bool {
         let checkers: Vec<_> = self.checkers.iter().flatten().map(|checker| checker.plugin).collect();
-        let plugins =
-            PluginCatalog { targets: &[self.target.plugin], workloads: &[self.workload.plugin], judges: &checkers };
+        let workloads: Vec<_> = self.workload.parts().iter().map(|part| part.plugin).collect();
+        let plugins = PluginCatalog { targets: &[self.target.plugin], workloads: &workloads, judges: &checkers };
         Scenario::parse(&self.to_yaml(), "candidate", &[], &plugins).as_ref() == Ok(self)
     }
 
@@ -298,7 +298,7 @@ impl Scenario {
             Some(target) => Target::read(&target, plugins, base, origin)?,
             None => Target::default_for(plugins, base)?,
         };
-        let workload = Workload::read(workload.as_ref(), &target, plugins, origin)?;
+        let workload = Workload::read(workload.as_ref(), &target, plugins, base, origin)?;
         let time = time.map_or(Ok(Duration::from_secs(30)), |field| field.duration(SECOND..=DAY))?;
         let hosts = hosts.map_or(Ok(Placement::default()), |field| read_placement(&field, base))?;
         // On the hosts' own network, all clients run on the controller's host.
@@ -310,7 +310,8 @@ impl Scenario {
         let faults = Faults::read(faults.as_ref(), &context)?;
         let context = StepContext { target: &target, workload: &workload, clients, time, origin };
         let steps = steps.map(|field| context.read_all(&field)).transpose()?.unwrap_or_default();
-        let checkers = checkers.map(|field| CheckerConfig::read_all(&field, plugins, origin)).transpose()?;
+        let checkers =
+            checkers.map(|field| CheckerConfig::read_all(&field, &workload, plugins, base, origin)).transpose()?;
         let log_patterns = log_patterns.map(|field| LogPatterns::read(&field)).transpose()?.unwrap_or_default();
         let limits = match limits {
             Some(field) => Limits::read(field.fields("a map")?, &target, plugins, origin)?,

@@ -67,7 +67,7 @@ impl Scope {
     pub(crate) fn enter(self, key: &str) -> Scope {
         match (self, key) {
             (Scope::Root, "target") => Scope::Target,
-            (Scope::Root, "workload") => Scope::Workload,
+            (Scope::Root, "workload") | (Scope::Workload, _) => Scope::Workload,
             (Scope::Root, "checkers") | (Scope::Checkers, _) => Scope::Checkers,
             (Scope::Root, "faults") | (Scope::Faults, _) => Scope::Faults,
             (Scope::Each(options), _) => Scope::Options(options),

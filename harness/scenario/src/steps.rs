@@ -112,6 +112,9 @@ impl StepContext<'_> {
         if !is_served && self.origin == Origin::User {
             return Err(key.problem(format!("this {} target does not support `{name}`", self.target.kind())));
         }
+        if self.workload.is_combined() {
+            return Err(key.problem(format!("`{name}` steps cannot be checked together with several workloads")));
+        }
         // Operations are routed to checkers by function name.
         let (kind, functions) = (self.workload.kind(), self.workload.plugin.functions(&self.workload.options));
         if kind != "register" && functions.iter().any(|name| ["read", "write", "cas"].contains(name)) {

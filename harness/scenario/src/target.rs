@@ -4,7 +4,8 @@ use std::fmt;
 use std::path::Path;
 use std::time::Duration;
 
-use duress_core::plugin::{Bug, Opts, PluginCatalog, Shrink, TargetFacts, Value};
+use duress_core::plugin::{Administration, Bug, Opts, PluginCatalog, Shrink, TargetFacts, Value};
+use duress_fault::{AdminFault, Effect, Fault, Kind, Plan};
 
 use crate::error::Problem;
 use crate::fields::{Field, Fields};
@@ -20,6 +21,8 @@ pub struct Target {
     options: Opts,
     /// The properties derived from the options.
     facts: TargetFacts,
+    /// The administrative operations that the options declare.
+    administration: Box<Administration>,
 }
 
 impl Target {
@@ -32,7 +35,11 @@ impl Target {
         options: Opts,
     ) -> Result<Target, duress_core::plugin::OptionError> {
         let facts = plugin.facts(&options)?;
-        Ok(Target { plugin, options, facts })
+        Ok(Target::with_facts(plugin, options, facts))
+    }
+
+    fn with_facts(plugin: &'static dyn duress_core::plugin::Target, options: Opts, facts: TargetFacts) -> Target {
+        Target { administration: Box::new(plugin.administration(&options)), plugin, options, facts }
     }
 
     /// The configured options.
@@ -53,6 +60,60 @@ impl Target {
     /// The number of nodes.
     pub fn nodes(&self) -> u16 {
         self.facts.nodes()
+    }
+
+    /// The number of nodes that are members from the start.
+    pub fn members(&self) -> u16 {
+        self.nodes().saturating_sub(self.administration.absent.len() as u16)
+    }
+
+    /// The actions, membership changes and upgrades that the target supports.
+    pub fn administration(&self) -> &Administration {
+        &self.administration
+    }
+
+    /// Whether a node can be added and removed. The membership of auxiliary groups is fixed.
+    pub fn can_leave(&self, node: &str) -> bool {
+        let mut auxiliary = self.facts.names().into_iter().skip(self.facts.serving_nodes().into());
+        self.administration.membership && auxiliary.all(|name| name != node)
+    }
+
+    /// The default effects that a plan draws for a kind. Empty if the kind cannot be planned for this target.
+    pub fn effects(&self, kind: Kind) -> Vec<Effect> {
+        let Administration { actions, variants, membership, absent, .. } = self.administration();
+        match kind {
+            Kind::Action => actions.iter().map(|one| Effect::Admin(AdminFault::Action(one.name.clone()))).collect(),
+            Kind::Upgrade => variants.iter().map(|name| Effect::Admin(AdminFault::Upgrade(name.clone()))).collect(),
+            Kind::AddNode if !membership || absent.is_empty() => Vec::new(),
+            Kind::RemoveNode | Kind::ReplaceNode if !membership || self.members() < 2 => Vec::new(),
+            _ => kind.default_effects(),
+        }
+    }
+
+    /// The fault kinds that can be planned only because the target declares them.
+    pub fn declared_kinds(&self) -> Vec<Kind> {
+        let kinds = [Kind::Action, Kind::AddNode, Kind::RemoveNode, Kind::ReplaceNode, Kind::Upgrade];
+        kinds.into_iter().filter(|kind| !self.effects(*kind).is_empty()).collect()
+    }
+
+    /// Fills in a plan's actions, variants and spare nodes, and removes the choices that do not fit this target.
+    pub fn complete_plan(&self, mut plan: Plan) -> Plan {
+        plan.effects.retain(|kind, _| plan.kinds.contains(kind));
+        for kind in plan.kinds.iter().filter(|kind| matches!(kind, Kind::Action | Kind::Upgrade)) {
+            plan.effects.entry(*kind).or_insert_with(|| self.effects(*kind));
+        }
+        plan.spare_nodes = self.administration.absent.len();
+        (self.members()..=self.nodes()).fold(plan, |plan, size| plan.fit(size.into(), self.has_leader()))
+    }
+
+    /// Whether a fault is meaningless without a duration.
+    pub fn needs_duration(&self, fault: &Fault) -> bool {
+        match fault {
+            Fault::Admin { effect: AdminFault::Action(name), .. } => {
+                self.administration.actions.iter().any(|action| action.name == *name && action.needs_duration)
+            }
+            other => other.kind().needs_duration(),
+        }
     }
 
     /// Whether the target has a leader.
@@ -183,7 +244,7 @@ impl Target {
             // The options were resolved before they were stored.
             Origin::Stored => {
                 let facts = plugin.facts(&options).or_else(|problem| plugin.stored_facts(&options).ok_or(problem));
-                facts.map(|facts| Target { plugin, options, facts })
+                facts.map(|facts| Target::with_facts(plugin, options, facts))
             }
         };
         resolved.map_err(|problem| plugin_options::located(problem, &fields, plugin.options()))

@@ -7,11 +7,12 @@ use std::time::Duration;
 
 use duress_core::plugin::duration;
 use duress_fault::{
-    Checksum, ClockChange, Clocks, DelayDistribution, DiskFault, DiskModel, Effect, HostFault, Kind, LinkFault, Nanos,
-    Share,
+    AdminFault, Checksum, ClockChange, Clocks, DataFault, DelayDistribution, DiskFault, DiskModel, Effect, HostFault,
+    Kind, LinkFault, Nanos, Share,
 };
 use serde_yaml::Value;
 
+use super::admin;
 use crate::document;
 use crate::error::Problem;
 use crate::fields::{Field, Fields};
@@ -51,6 +52,9 @@ pub(crate) fn example(kind: Kind) -> Option<&'static str> {
         Kind::ClockStrobe => "by: 200ms, every: 10ms",
         Kind::SlowDisk | Kind::Adversary => "by: 20ms",
         Kind::Byzantine => "share: 30%",
+        Kind::Action => "name: compact",
+        Kind::Restore => "age: 3s",
+        Kind::Upgrade => "to: v2",
         _ => return None,
     })
 }
@@ -61,7 +65,10 @@ pub(crate) fn read<'a>(kind: Kind, fields: &mut Fields<'a>, owner: &Field<'a>) -
     let us = Duration::from_micros(1);
     Ok(match kind {
         Kind::Partition => Effect::Links(LinkFault::Cut),
-        Kind::Reset => Effect::Links(LinkFault::Reset),
+        Kind::Reset => Effect::Links(match keys.fields.get("after") {
+            None => LinkFault::Reset,
+            Some(after) => LinkFault::ResetAfter { bytes: byte_count(&after)? },
+        }),
         Kind::Delay => Effect::Links(keys.delay()?),
         Kind::Loss => Effect::Links(LinkFault::Loss(keys.share()?)),
         Kind::Duplicate => Effect::Links(LinkFault::Duplicate(keys.share()?)),
@@ -116,10 +123,18 @@ pub(crate) fn read<'a>(kind: Kind, fields: &mut Fields<'a>, owner: &Field<'a>) -
         Kind::ReadOnlyDisk => disk(DiskFault::ReadOnly),
         Kind::SyncFails => disk(DiskFault::SyncFails),
         Kind::SyncLies => disk(DiskFault::SyncLies),
-        Kind::BitFlip => disk(DiskFault::BitFlip),
+        Kind::BitFlip => admin::lasting_bit_flip(keys.fields)?.map_or(disk(DiskFault::BitFlip), Effect::Admin),
         Kind::ReadError => disk(DiskFault::ReadError),
         Kind::Byzantine => Effect::Hosts(HostFault::Lie(keys.share()?)),
         Kind::Adversary => Effect::Hosts(HostFault::Stall(keys.required("by")?.duration(MS..=MAX_DELAY)?)),
+        Kind::Action => Effect::Admin(admin::action(keys.fields, owner)?),
+        Kind::AddNode => Effect::Admin(AdminFault::AddNode),
+        Kind::RemoveNode => Effect::Admin(AdminFault::RemoveNode),
+        Kind::ReplaceNode => Effect::Admin(AdminFault::ReplaceNode),
+        Kind::Wipe => Effect::Admin(AdminFault::Data(DataFault::Wipe)),
+        Kind::Restore => Effect::Admin(admin::restore(&keys.required("age")?)?),
+        Kind::Upgrade => Effect::Admin(admin::named(kind, &keys.required("to")?)?),
+        Kind::Damage => Effect::Admin(admin::damage(keys.fields.get("files"), keys.fields.get("how"))?),
     })
 }
 
@@ -271,8 +286,19 @@ fn bytes(field: &Field<'_>) -> Result<u64, Problem> {
     size.ok_or_else(|| field.mismatch(expected))
 }
 
-/// Reads an effect in a plan: a map of parameters or, for a delay, just the value of `by`.
+/// A positive number of bytes, with or without a unit.
+fn byte_count(field: &Field<'_>) -> Result<u64, Problem> {
+    let expected = "a number of bytes such as 4096 or 4KB, from 1 to 1GB";
+    let text = field.text(expected)?;
+    let count = text.parse().ok().or_else(|| with_unit(text, BYTES));
+    count.filter(|count| (1..=1 << 30).contains(count)).ok_or_else(|| field.mismatch(expected))
+}
+
+/// Reads an effect in a plan: a map of parameters, the name of an action or a variant, or the `by` of a delay.
 pub(crate) fn read_planned(kind: Kind, field: &Field<'_>) -> Result<Effect, Problem> {
+    if let (Kind::Action | Kind::Upgrade, document::Value::Scalar { .. }) = (kind, &field.node.value) {
+        return admin::named(kind, field).map(Effect::Admin);
+    }
     if let (Kind::Delay, document::Value::Scalar { .. }) = (kind, &field.node.value) {
         let by = field.duration(MS..=MAX_DELAY)?;
         return Ok(Effect::Links(LinkFault::Delay { by, jitter: Duration::ZERO, shape: DelayDistribution::Constant }));
@@ -305,8 +331,10 @@ fn write_signed(nanos: Nanos) -> Value {
 pub(crate) fn write(effect: &Effect) -> Vec<(&'static str, Value)> {
     let share = |share: Share| ("share", Value::from(share.to_string()));
     match effect {
+        Effect::Admin(fault) => admin::write(fault),
         Effect::Links(fault) => match fault {
             LinkFault::Cut | LinkFault::Reset => Vec::new(),
+            LinkFault::ResetAfter { bytes } => vec![("after", (*bytes).into())],
             LinkFault::Delay { by, shape: DelayDistribution::Constant, .. } => vec![("by", time(*by))],
             LinkFault::Delay { by, jitter, shape } => {
                 vec![("by", time(*by)), ("jitter", time(*jitter)), ("shape", name_of(SHAPES, shape))]

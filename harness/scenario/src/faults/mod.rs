@@ -1,9 +1,11 @@
 //! The faults of a scenario: none, drawn from the seed, or scripted.
 
+mod admin;
 pub(crate) mod effects;
 mod planned;
 mod script;
 mod single;
+mod support;
 
 use std::time::Duration;
 
@@ -14,10 +16,8 @@ use serde_yaml::Value;
 use crate::document;
 use crate::error::Problem;
 use crate::fields::Field;
-use planned::kinds;
 pub(crate) use single::FaultContext;
 pub use single::fault_to_yaml;
-use single::{kind, kind_names};
 
 /// The faults of a scenario.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,15 +45,16 @@ impl Faults {
     pub(crate) fn read(field: Option<&Field<'_>>, context: &FaultContext<'_>) -> Result<Faults, Problem> {
         let Some(field) = field else {
             let none = context.target.facts().synchronous;
-            return Ok(if none { Faults::None } else { Faults::Planned(context.fit(Plan::default())) });
+            return Ok(if none {
+                Faults::None
+            } else {
+                Faults::Planned(context.target.complete_plan(Plan::default()))
+            });
         };
         let expected = "`none`, a list of fault kinds, a list of scripted faults, or a map";
         match &field.node.value {
             document::Value::Scalar { text, .. } if text == "none" => Ok(Faults::None),
-            document::Value::Scalar { .. } if !field.node.is_null() => {
-                let known: Vec<&str> = std::iter::once("none").chain(kind_names()).collect();
-                context.planned(vec![kind(field, &known)?])
-            }
+            document::Value::Scalar { .. } if !field.node.is_null() => context.planned(field),
             document::Value::Scalar { .. } => {
                 let problem = field.problem(format!("faults has no value; it must be {expected}"));
                 Err(problem.suggest("write `faults: none` for a run without faults"))
@@ -62,7 +63,7 @@ impl Faults {
             document::Value::List(items) if matches!(items[0].value, document::Value::Map(_)) => {
                 Ok(Faults::Scripted(script::read(field, context)?))
             }
-            document::Value::List(_) => context.planned(kinds(field)?),
+            document::Value::List(_) => context.planned(field),
             document::Value::Map(_) => context.plan(field.fields(expected)?),
         }
     }

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use duress_fault::{Effect, Kind, On, Plan, Selector, Sides};
+use duress_fault::{AdminFault, Effect, Kind, On, Plan, Selector, Sides};
 use serde_yaml::Value;
 
-use super::single::{FaultContext, MAX_NAMES, SIDES, kind, kind_entries, kind_names, sides, write_selector};
-use super::{Faults, effects};
+use super::single::{FaultContext, MAX_NAMES, SIDES, kind, kind_entries, kind_names, port, sides, write_selector};
+use super::{Faults, effects, support};
 use crate::document;
 use crate::error::Problem;
 use crate::fields::{Field, Fields};
@@ -23,35 +23,19 @@ const MAX_OVERLAP: u64 = 10;
 
 /// Whether a plan accepts parameters for this kind.
 fn has_parameters(kind: Kind) -> bool {
-    effects::example(kind).is_some() || matches!(kind, Kind::ClockFreeze | Kind::PowerLoss)
+    effects::example(kind).is_some() || matches!(kind, Kind::ClockFreeze | Kind::PowerLoss | Kind::Reset | Kind::Damage)
 }
 
-/// Fills in the default effects for kinds that have none configured.
-fn with_default_effects(kinds: &[Kind], mut parameters: BTreeMap<Kind, Vec<Effect>>) -> BTreeMap<Kind, Vec<Effect>> {
-    for kind in kinds.iter().filter(|kind| has_parameters(**kind)) {
-        parameters.entry(*kind).or_insert_with(|| kind.default_effects());
-    }
-    parameters
+/// The configured effects of each kind.
+type Parameters = BTreeMap<Kind, Vec<Effect>>;
+
+/// Whether any kind draws from `admin_hosts`.
+fn has_admin(kinds: &[Kind]) -> bool {
+    kinds.iter().any(|kind| kind.is_admin() && !matches!(kind, Kind::AddNode | Kind::Upgrade))
 }
 
-/// Reads a list of kinds, or a map from kinds to relative weights.
-pub(super) fn kinds(field: &Field<'_>) -> Result<Vec<Kind>, Problem> {
-    let mut found = Vec::new();
-    if let document::Value::Map(_) = &field.node.value {
-        let mut fields = field.fields("a map of kinds")?;
-        for (kind, weight) in kind_entries(&mut fields)? {
-            found.extend(std::iter::repeat_n(kind, weight.integer(0..=MAX_WEIGHT)? as usize));
-        }
-        fields.finish("faults.kinds")?;
-        return Ok(found);
-    }
-    for item in field.list("a list of fault kinds", MAX_NAMES)? {
-        let kind = kind(&item, &kind_names())?;
-        if !found.contains(&kind) {
-            found.push(kind);
-        }
-    }
-    Ok(found)
+fn has_links(kinds: &[Kind]) -> bool {
+    kinds.iter().any(|kind| kind.on() == On::Links)
 }
 
 fn write_kinds(kinds: &[Kind]) -> Value {
@@ -64,22 +48,81 @@ fn write_kinds(kinds: &[Kind]) -> Value {
 }
 
 impl FaultContext<'_> {
-    /// Removes the choices that this scenario's target does not support.
-    pub(super) fn fit(&self, plan: Plan) -> Plan {
-        plan.fit(self.nodes(), self.target.has_leader())
+    /// Reads a kind, a list of kinds, or a map from kinds to relative weights. Outside a map, the name of an action
+    /// stands for that action alone, and is added to `parameters`.
+    fn kinds(&self, field: &Field<'_>, parameters: &mut Parameters) -> Result<Vec<Kind>, Problem> {
+        let check = |kind: Kind, field: &Field<'_>| match self.origin {
+            Origin::User if !parameters.contains_key(&kind) => support::check_planned(self.target, kind, field),
+            _ => Ok(()),
+        };
+        let (mut found, mut known) = (Vec::new(), Vec::new());
+        let items = match &field.node.value {
+            document::Value::Map(_) => {
+                let mut fields = field.fields("a map of kinds")?;
+                for (kind, field) in kind_entries(&mut fields)? {
+                    let weight = field.integer(0..=MAX_WEIGHT)?;
+                    if weight > 0 {
+                        check(kind, &field)?;
+                    }
+                    found.extend(std::iter::repeat_n(kind, weight as usize));
+                }
+                fields.finish("faults.kinds")?;
+                return Ok(found);
+            }
+            document::Value::Scalar { .. } if field.path == "faults" => {
+                known.push("none");
+                vec![field.clone()]
+            }
+            _ => field.list("a list of fault kinds", MAX_NAMES)?,
+        };
+        known.extend(kind_names());
+        known.extend(self.target.administration().actions.iter().map(|action| action.name.as_str()));
+        let (mut actions, mut has_all_actions) = (Vec::new(), false);
+        for item in &items {
+            let text = item.text("a fault kind")?;
+            let kind = match kind(item, &known) {
+                Ok(kind) => {
+                    has_all_actions |= kind == Kind::Action;
+                    kind
+                }
+                Err(_) if known.contains(&text) => {
+                    actions.push(Effect::Admin(AdminFault::Action(text.into())));
+                    Kind::Action
+                }
+                Err(problem) => return Err(problem),
+            };
+            check(kind, item)?;
+            if !found.contains(&kind) {
+                found.push(kind);
+            }
+        }
+        if let Some(configured) = parameters.get_mut(&Kind::Action) {
+            configured.extend(actions);
+        } else if !has_all_actions && !actions.is_empty() {
+            parameters.insert(Kind::Action, actions);
+        }
+        Ok(found)
     }
 
-    pub(super) fn planned(&self, kinds: Vec<Kind>) -> Result<Faults, Problem> {
-        let parameters = with_default_effects(&kinds, BTreeMap::new());
-        Ok(match kinds.is_empty() {
-            true => Faults::None,
-            false => Faults::Planned(self.fit(Plan { kinds, effects: parameters, ..Plan::default() })),
-        })
+    /// Fills in the default effects for kinds that have none configured. A plain reset has no parameters to fill in.
+    fn with_default_effects(&self, kinds: &[Kind], mut parameters: Parameters) -> Parameters {
+        for kind in kinds.iter().filter(|kind| has_parameters(**kind) && **kind != Kind::Reset) {
+            parameters.entry(*kind).or_insert_with(|| self.target.effects(*kind));
+        }
+        parameters
+    }
+
+    /// Reads a kind or a list of kinds, for the default plan.
+    pub(super) fn planned(&self, field: &Field<'_>) -> Result<Faults, Problem> {
+        let mut parameters = Parameters::new();
+        let kinds = self.kinds(field, &mut parameters)?;
+        let effects = self.with_default_effects(&kinds, parameters);
+        Ok(Faults::Planned(self.target.complete_plan(Plan { kinds, effects, ..Plan::default() })))
     }
 
     pub(super) fn plan(&self, mut fields: Fields<'_>) -> Result<Faults, Problem> {
         let keep_majority = fields.get("keep_majority").map_or(Ok(false), |field| field.flag())?;
-        let default = self.fit(Plan { keep_majority, ..Plan::default() });
+        let default = self.target.complete_plan(Plan { keep_majority, ..Plan::default() });
         let ms = Duration::from_millis;
         let max = Duration::from_secs(24 * 3600);
         let mut wait =
@@ -87,15 +130,17 @@ impl FaultContext<'_> {
         let interval = wait("interval", ms(100), default.interval)?;
         let duration = wait("duration", ms(10), default.duration.min(interval / 2))?;
         let overlap = fields.get("overlap").map_or(Ok(1), |field| field.integer(1..=MAX_OVERLAP))? as u32;
-        let kinds = fields.get("kinds").map_or(Ok(default.kinds), |field| kinds(&field))?;
-        let parameters = self.parameters(&mut fields)?;
+        let kinds = fields.get("kinds");
+        let mut parameters = self.parameters(&mut fields)?;
+        let kinds = kinds.map_or(Ok(default.kinds), |field| self.kinds(&field, &mut parameters))?;
+        let (has_admin, has_links) = (has_admin(&kinds), has_links(&kinds));
         if let Some(kind) = parameters.keys().find(|kind| !kinds.contains(kind)) {
             let problem =
                 fields.problem(kind.name(), format!("faults.{kind} has no effect: {kind} is not in faults.kinds"));
             return Err(problem.suggest(format!("add {kind} to faults.kinds, or remove this key")));
         }
         let plan = Plan {
-            effects: with_default_effects(&kinds, parameters),
+            effects: self.with_default_effects(&kinds, parameters),
             kinds,
             interval,
             duration,
@@ -112,10 +157,30 @@ impl FaultContext<'_> {
             crash: self.selectors(fields.get_aliased(KILL)?, default.crash, Kind::Crash)?,
             pause: self.selectors(fields.get("pause"), default.pause, Kind::Pause)?,
             selectors: self.selectors(fields.get_aliased(FAULT_HOSTS)?, default.selectors, Kind::Slow)?,
+            admin_selectors: {
+                let field = fields.get("admin_hosts").or(fields.get("hosts")).filter(|_| has_admin);
+                self.selectors(field, default.admin_selectors, Kind::Action)?
+            },
+            spare_nodes: default.spare_nodes,
+            port: port(&mut fields)?,
         };
         fields.finish("faults")?;
         if self.origin == Origin::Stored {
             return Ok(if plan.kinds.is_empty() { Faults::None } else { Faults::Planned(plan) });
+        }
+        for (key, is_used) in [("admin_hosts", has_admin), ("port", has_links)] {
+            if fields.has(key) && !is_used {
+                let problem =
+                    fields.problem(key, format!("faults.{key} has no effect: no kind in faults.kinds uses it"));
+                return Err(problem.suggest("remove this key"));
+            }
+        }
+        if let Some(field) = fields.get("admin_hosts").or(fields.get("hosts")) {
+            for kind in &plan.kinds {
+                plan.victims(*kind)
+                    .iter()
+                    .try_for_each(|one| support::check_selector(self.target, *kind, one, &field))?;
+            }
         }
         let room = interval * overlap;
         if duration >= room {
@@ -133,14 +198,17 @@ impl FaultContext<'_> {
                 .suggest("lower faults.duration, or raise faults.interval or faults.overlap"));
         }
         if keep_majority {
-            self.check_majority(&plan, &fields)?;
+            for size in self.target.members()..=self.target.nodes() {
+                Self::check_majority(&plan, &fields, size.into())?;
+            }
         }
         for (kind, _) in Kind::ALL {
             let (key, empty) = match (kind, kind.on()) {
                 (_, On::Links) => ("grudges", plan.grudges.is_empty()),
                 (Kind::Crash, _) => ("kill", plan.crash.is_empty()),
                 (Kind::Pause, _) => ("pause", plan.pause.is_empty()),
-                _ => ("hosts", plan.selectors.is_empty()),
+                _ if kind.is_admin() && fields.has("admin_hosts") => ("admin_hosts", plan.victims(*kind).is_empty()),
+                _ => ("hosts", plan.victims(*kind).is_empty()),
             };
             if empty && plan.kinds.contains(kind) && keep_majority && !fields.has(key) {
                 let message = format!("no {kind:#} fault leaves a majority of {} nodes available", self.nodes());
@@ -157,13 +225,12 @@ impl FaultContext<'_> {
     }
 
     /// Whether every fault that the plan names leaves a majority.
-    fn check_majority(&self, plan: &Plan, fields: &Fields<'_>) -> Result<(), Problem> {
+    fn check_majority(plan: &Plan, fields: &Fields<'_>, nodes: usize) -> Result<(), Problem> {
         if plan.overlap > 1 {
             let problem =
                 fields.problem("overlap", "overlapping faults cannot guarantee that a majority stays available");
             return Err(problem.suggest("remove `overlap` or `keep_majority`"));
         }
-        let nodes = self.nodes();
         let grudge = plan.grudges.iter().find(|grudge| !grudge.leaves_majority(nodes));
         let first_violation = |selectors: &[Selector]| {
             selectors.iter().find(|one| !one.leaves_majority(nodes)).map(|one| format!("{one:#}"))
@@ -173,6 +240,7 @@ impl FaultContext<'_> {
             ("kill", first_violation(&plan.crash)),
             ("pause", first_violation(&plan.pause)),
             ("hosts", first_violation(&plan.selectors)),
+            ("admin_hosts", first_violation(&plan.admin_selectors)),
         ];
         for (key, name) in found {
             if let Some(name) = name {
@@ -194,17 +262,25 @@ impl FaultContext<'_> {
         items.iter().map(|item| self.selector(item, kind)).collect()
     }
 
+    fn effect(&self, kind: Kind, field: &Field<'_>) -> Result<Effect, Problem> {
+        let effect = effects::read_planned(kind, field)?;
+        if let (Effect::Admin(effect), Origin::User) = (&effect, self.origin) {
+            support::check_effect(self.target, effect, field)?;
+        }
+        Ok(effect)
+    }
+
     /// Reads a plan's effects for each kind.
-    fn parameters(&self, fields: &mut Fields<'_>) -> Result<BTreeMap<Kind, Vec<Effect>>, Problem> {
+    fn parameters(&self, fields: &mut Fields<'_>) -> Result<Parameters, Problem> {
         let mut parameters = BTreeMap::new();
         for (kind, _) in Kind::ALL.iter().filter(|(kind, _)| has_parameters(*kind)) {
             let Some(field) = fields.get(kind.name()) else { continue };
             let effects = match &field.node.value {
                 document::Value::List(_) => {
                     let items = field.list("a list of fault parameters", MAX_NAMES)?;
-                    items.iter().map(|item| effects::read_planned(*kind, item)).collect::<Result<Vec<_>, _>>()?
+                    items.iter().map(|item| self.effect(*kind, item)).collect::<Result<Vec<_>, _>>()?
                 }
-                _ => vec![effects::read_planned(*kind, &field)?],
+                _ => vec![self.effect(*kind, &field)?],
             };
             if effects.is_empty() {
                 let problem = field.problem(format!("{} is empty", field.path));
@@ -212,7 +288,7 @@ impl FaultContext<'_> {
             }
             effects::check_one_model(effects.iter().filter_map(|effect| match effect {
                 Effect::Hosts(fault) => Some((*fault, &field)),
-                Effect::Links(_) => None,
+                _ => None,
             }))?;
             parameters.insert(*kind, effects);
         }
@@ -233,6 +309,10 @@ pub(super) fn write(plan: &Plan) -> Value {
         ("pause", list(plan.pause.iter().map(write_selector))),
         ("who", list(plan.selectors.iter().map(write_selector))),
     ];
+    if has_admin(&plan.kinds) {
+        entries.push(("admin_hosts", list(plan.admin_selectors.iter().map(write_selector))));
+    }
+    entries.extend(plan.port.filter(|_| has_links(&plan.kinds)).map(|port| ("port", port.into())));
     entries.extend(
         plan.effects
             .iter()

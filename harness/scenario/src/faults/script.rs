@@ -9,7 +9,7 @@ use std::time::Duration;
 use duress_fault::{FaultTransition, Schedule, TimedFault, Trigger, TriggerRole};
 use serde_yaml::Value;
 
-use super::single::{FaultContext, MAX_FAULTS, kind_entries, write_fault};
+use super::single::{FaultContext, MAX_FAULTS, fault_entries, write_fault};
 use crate::document;
 use crate::error::{Problem, did_you_mean, excerpt};
 use crate::fields::{Field, Fields};
@@ -24,14 +24,19 @@ const ENTRY: &str = "a map with `at`, `duration` and a fault, such as {at: 5s, d
 
 /// Reads a list of scripted faults.
 pub(crate) fn read(field: &Field<'_>, context: &FaultContext<'_>) -> Result<Vec<TimedFault>, Problem> {
-    let mut script = Script { context, faults: Vec::new(), names: BTreeMap::new(), waits: Vec::new() };
+    let mut script =
+        Script { context, faults: Vec::new(), specs: Vec::new(), names: BTreeMap::new(), waits: Vec::new() };
     for item in field.list("a list of scripted faults", MAX_FAULTS)? {
         script.entry(&item)?;
     }
     super::effects::check_one_model(script.faults.iter().filter_map(|(timed, field)| match timed.fault {
         duress_fault::Fault::Hosts { effect: fault, .. } => Some((fault, field)),
-        duress_fault::Fault::Links { .. } => None,
+        _ => None,
     }))?;
+    if context.origin == Origin::User {
+        let faults: Vec<_> = script.faults.iter().map(|(timed, _)| timed).zip(&script.specs).collect();
+        super::support::check_script(context.target, &faults)?;
+    }
     script.resolve()
 }
 
@@ -39,6 +44,8 @@ pub(crate) fn read(field: &Field<'_>, context: &FaultContext<'_>) -> Result<Vec<
 struct Script<'a, 'b> {
     context: &'b FaultContext<'b>,
     faults: Vec<(TimedFault, Field<'a>)>,
+    /// The specification of each fault, for errors about its hosts or parameters.
+    specs: Vec<Field<'a>>,
     /// The faults that each name stands for.
     names: BTreeMap<&'a str, BTreeSet<u64>>,
     /// References to named faults. They are resolved last, because a name may be defined later in the file.
@@ -114,7 +121,7 @@ impl<'a> Script<'a, '_> {
         for key in ["name", "at", "when", "after", "duration", "times", "every", "sequence", "parallel"] {
             fields.get(key);
         }
-        kind_entries(fields)?;
+        fault_entries(fields)?;
         fields.finish("a fault")
     }
 
@@ -143,7 +150,9 @@ impl<'a> Script<'a, '_> {
             let mut start = start.clone();
             match (repeat.every, &mut start.when) {
                 (Some(every), _) => start.at = start.at.saturating_add(every.saturating_mul(round)),
-                (None, Some(Trigger::Becomes { nth, .. })) => *nth = nth.saturating_add(round),
+                (None, Some(Trigger::Becomes { nth, .. } | Trigger::Logs { nth, .. })) => {
+                    *nth = nth.saturating_add(round)
+                }
                 _ => {}
             }
             ends.append(&mut self.body(field, &mut fields, start)?);
@@ -174,9 +183,9 @@ impl<'a> Script<'a, '_> {
         let count = times.as_ref().map_or(Ok(1), |times| times.integer(1..=max))? as u32;
         let Some(every) = every else {
             if let Some(times) = times
-                && !matches!(start.when, Some(Trigger::Becomes { .. }))
+                && !matches!(start.when, Some(Trigger::Becomes { .. } | Trigger::Logs { .. }))
             {
-                let problem = times.problem("`times` requires `every` or a `becomes` trigger");
+                let problem = times.problem("`times` requires `every`, or a `becomes` or `logs` trigger");
                 return Err(problem.suggest("add an interval such as `every: 5s`"));
             }
             return Ok(Repeat { times: count, every: None });
@@ -191,17 +200,25 @@ impl<'a> Script<'a, '_> {
     fn body(&mut self, field: &Field<'a>, fields: &mut Fields<'a>, start: Start<'a>) -> Result<BTreeSet<u64>, Problem> {
         let path = &field.path;
         let lasts = fields.get("duration");
-        let faults = kind_entries(fields)?;
+        let faults = fault_entries(fields)?;
         let blocks: Vec<_> =
             ["sequence", "parallel"].into_iter().filter_map(|key| Some((key, fields.get(key)?))).collect();
         match (&faults[..], &blocks[..]) {
             ([(kind, spec)], []) => {
-                let lasts = lasts.ok_or_else(|| {
-                    let problem = field.problem(format!("{path} has no `duration`"));
-                    problem.suggest("add one such as `duration: 2s`")
-                })?;
                 let fault = self.context.fault(*kind, spec)?;
-                self.push(field, &lasts, start, fault)
+                let duration = match &lasts {
+                    None if self.context.target.needs_duration(&fault) => {
+                        let problem = field.problem(format!("{path} has no `duration`"));
+                        return Err(problem.suggest("add one such as `duration: 2s`"));
+                    }
+                    None => Duration::ZERO,
+                    Some(lasts) if !kind.allows_duration() => {
+                        return Err(lasts.problem(format!("{kind} is never undone")).suggest("remove `duration`"));
+                    }
+                    Some(lasts) => lasts.duration(Duration::from_millis(1)..=MAX_DURATION)?,
+                };
+                self.specs.push(spec.clone());
+                self.push(field, lasts.as_ref().unwrap_or(spec), start, duration, fault)
             }
             ([], [(key, steps)]) => {
                 if let Some(lasts) = lasts {
@@ -244,45 +261,49 @@ impl<'a> Script<'a, '_> {
     fn push(
         &mut self,
         field: &Field<'a>,
-        lasts: &Field<'a>,
+        blamed: &Field<'a>,
         start: Start<'a>,
+        duration: Duration,
         fault: duress_fault::Fault,
     ) -> Result<BTreeSet<u64>, Problem> {
         if self.faults.len() >= MAX_FAULTS {
             return Err(field.problem(format!("the schedule expands to more than {MAX_FAULTS} faults")));
         }
         let number = self.faults.len() as u64 + 1;
-        let duration = lasts.duration(Duration::from_millis(1)..=MAX_DURATION)?;
         let timed = TimedFault { when: start.when, ..TimedFault::new(number, start.at, duration, fault) };
         if !start.names.is_empty() {
             self.waits.push((number, start.names));
         }
-        self.faults.push((timed, lasts.clone()));
+        self.faults.push((timed, blamed.clone()));
         Ok([number].into())
     }
 
     /// Reads a trigger and the fault names that it references.
     fn trigger(&self, field: &Field<'a>) -> Result<(Trigger, Vec<Field<'a>>), Problem> {
         let mut fields = field.fields("a map such as {node: n2, becomes: leader} or {ends: cut}")?;
-        let [node, becomes, nth] = ["node", "becomes", "nth"].map(|key| fields.get(key));
+        let [node, becomes, logs, nth] = ["node", "becomes", "logs", "nth"].map(|key| fields.get(key));
         let [starts, ends, operations] = ["starts", "ends", "operations"].map(|key| fields.get(key));
         fields.finish("a trigger")?;
-        let conditions = [becomes.is_some(), starts.is_some(), ends.is_some(), operations.is_some()];
+        let conditions = [becomes.is_some(), logs.is_some(), starts.is_some(), ends.is_some(), operations.is_some()];
         if conditions.into_iter().filter(|given| *given).count() != 1 {
             let problem = field.problem(format!("{} must have exactly one condition", field.path));
-            return Err(problem.suggest("use one of becomes, starts, ends, operations"));
+            return Err(problem.suggest("use one of becomes, logs, starts, ends, operations"));
         }
-        if let Some(becomes) = &becomes {
+        if let Some(condition) = becomes.as_ref().or(logs.as_ref()) {
             let node = match &node {
                 Some(node) => self.node(node)?,
                 None => None,
             };
             let nth = nth.map_or(Ok(1), |nth| nth.integer(1..=MAX_FAULTS as u64))? as u32;
-            return Ok((Trigger::Becomes { node, role: self.role(becomes)?, nth }, Vec::new()));
+            let trigger = match logs {
+                Some(_) => Trigger::Logs { node, pattern: crate::log_patterns::compile(condition)?, nth },
+                None => Trigger::Becomes { node, role: self.role(condition)?, nth },
+            };
+            return Ok((trigger, Vec::new()));
         }
         for (key, given) in [("node", &node), ("nth", &nth)] {
             if let Some(given) = given {
-                return Err(given.problem(format!("`{key}` requires `becomes`")).suggest("remove the key"));
+                return Err(given.problem(format!("`{key}` requires `becomes` or `logs`")).suggest("remove the key"));
             }
         }
         if let Some(operations) = operations {
@@ -309,7 +330,7 @@ impl<'a> Script<'a, '_> {
         }
         let host = self.context.host(field)?;
         if !self.context.is_node(&host) {
-            let problem = field.problem(format!("{host} is a client host, and only nodes have roles"));
+            let problem = field.problem(format!("{host} is a client host, and only nodes have roles and logs"));
             return Err(problem.suggest("use a node name or `any`"));
         }
         Ok(Some(host))
@@ -410,7 +431,9 @@ pub(crate) fn write(faults: &[TimedFault]) -> Value {
                 entries.push(("after", time(timed.at)));
             }
         }
-        entries.push(("lasts", time(timed.lasts)));
+        if !timed.lasts.is_zero() {
+            entries.push(("lasts", time(timed.lasts)));
+        }
         entries.push((timed.fault.kind().name(), write_fault(&timed.fault)));
         map_of(entries)
     }))
@@ -427,6 +450,11 @@ fn write_trigger(trigger: &Trigger) -> Value {
             let key = if *edge == FaultTransition::Starts { "starts" } else { "ends" };
             map_of([(key, list(numbers.iter().map(|number| name(*number).into())))])
         }
+        Trigger::Logs { node, pattern, nth } => map_of([
+            ("node", node.as_deref().unwrap_or("any").into()),
+            ("logs", pattern.as_str().into()),
+            ("nth", (*nth).into()),
+        ]),
         Trigger::Operations(count) => map_of([("operations", (*count).into())]),
     }
 }

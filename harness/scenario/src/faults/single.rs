@@ -5,7 +5,7 @@ use std::time::Duration;
 use duress_fault::{Effect, Fault, Grudge, Host, HostFault, Kind, On, Selector, Sides};
 use serde_yaml::Value;
 
-use super::effects;
+use super::{admin, effects, support};
 use crate::document;
 use crate::error::{Problem, did_you_mean, excerpt};
 use crate::fields::{Field, Fields};
@@ -43,6 +43,17 @@ pub(super) fn kind_entries<'a>(fields: &mut Fields<'a>) -> Result<Vec<(Kind, Fie
     Ok(Kind::ALL.iter().filter_map(|(kind, _)| Some((*kind, fields.get(kind.standard_name())?))).collect())
 }
 
+/// The faults in a map. `run` is another name for `action`, which reads better with an inline command.
+pub(super) fn fault_entries<'a>(fields: &mut Fields<'a>) -> Result<Vec<(Kind, Field<'a>)>, Problem> {
+    fields.alias(("action", "run"))?;
+    kind_entries(fields)
+}
+
+/// Reads the port that link faults are limited to.
+pub(super) fn port(fields: &mut Fields<'_>) -> Result<Option<u16>, Problem> {
+    fields.get("port").map(|field| field.integer(1..=u16::MAX.into()).map(|port| port as u16)).transpose()
+}
+
 pub(super) fn kind(field: &Field<'_>, known: &[&str]) -> Result<Kind, Problem> {
     let text = field.text("a fault kind")?;
     Kind::named(text).ok_or_else(|| {
@@ -59,7 +70,7 @@ impl FaultContext<'_> {
     /// Reads a map from exactly one fault kind to its specification.
     pub(crate) fn single_fault(&self, field: &Field<'_>) -> Result<Fault, Problem> {
         let mut fields = field.fields("a fault such as {kill: one}")?;
-        let found = kind_entries(&mut fields)?;
+        let found = fault_entries(&mut fields)?;
         fields.finish("a fault")?;
         match &found[..] {
             [(kind, spec)] => self.fault(*kind, spec),
@@ -69,10 +80,15 @@ impl FaultContext<'_> {
 
     /// Reads the effect and the targets of a fault.
     pub(crate) fn fault(&self, kind: Kind, field: &Field<'_>) -> Result<Fault, Problem> {
-        match kind.on() {
-            On::Links => self.link_fault(kind, field),
-            On::Hosts => self.host_fault(kind, field),
+        let fault = match kind.on() {
+            On::Links => self.link_fault(kind, field)?,
+            On::Hosts => self.host_fault(kind, field)?,
+        };
+        if let (Fault::Admin { selector, effect }, Origin::User) = (&fault, self.origin) {
+            support::check_effect(self.target, effect, field)?;
+            support::check_selector(self.target, kind, selector, field)?;
         }
+        Ok(fault)
     }
 
     fn link_fault(&self, kind: Kind, field: &Field<'_>) -> Result<Fault, Problem> {
@@ -88,7 +104,7 @@ impl FaultContext<'_> {
         };
         let mut fields = field.fields(&expected)?;
         let grudge = self.links(kind, &mut fields, field)?;
-        let clients = fields.get("clients");
+        let (clients, port) = (fields.get("clients"), port(&mut fields)?);
         let effect = effects::read(kind, &mut fields, field)?;
         fields.finish(&format!("the {kind:#} fault"))?;
         let sides = clients.as_ref().map_or(Ok(Sides::Stay), |clients| clients.choice(SIDES))?;
@@ -98,33 +114,43 @@ impl FaultContext<'_> {
                     format!("`clients: split` requires two sides, which a {} {kind} does not have", grudge.name());
                 Err(clients.problem(message).suggest("remove `clients`"))
             }
-            (_, Effect::Links(action)) => Ok(Fault::Links { grudge, clients: sides, effect: action }),
-            (_, Effect::Hosts(_)) => Err(field.problem(format!("{kind:#} is not a link fault"))),
+            (_, Effect::Links(action)) => Ok(Fault::Links { grudge, clients: sides, effect: action, port }),
+            _ => Err(field.problem(format!("{kind:#} is not a link fault"))),
         }
     }
 
     fn host_fault(&self, kind: Kind, field: &Field<'_>) -> Result<Fault, Problem> {
+        let default_selector = match kind {
+            Kind::Action => Some(Selector::One),
+            Kind::Upgrade => Some(Selector::All),
+            _ => None,
+        };
         let (targets, effect) = match (&field.node.value, effects::example(kind)) {
             (document::Value::Map(_), _) => {
                 let mut fields = field.fields("a selector, hosts or a map")?;
-                let targets = fields.get_aliased(FAULT_HOSTS)?;
+                let uses_on = kind == Kind::Action && fields.has("on");
+                let targets = fields.get_aliased(if uses_on { (FAULT_HOSTS.0, "on") } else { FAULT_HOSTS })?;
                 let effect = effects::read(kind, &mut fields, field);
                 // An unknown key is a more likely cause than a missing one.
                 fields.finish(&format!("the {kind:#} fault"))?;
-                let targets = targets.ok_or_else(|| {
-                    let problem = field.problem(format!("{} is missing `hosts`", field.path));
-                    problem.suggest("write `hosts: one` or `hosts: [n1, n2]`")
-                })?;
-                (targets, effect?)
+                (targets, effect)
             }
+            _ if default_selector.is_some() => (None, admin::named(kind, field).map(Effect::Admin)),
             (_, Some(example)) => {
                 let problem = field.problem(format!("{} requires parameters", field.path));
                 return Err(problem.suggest(format!("write a map such as {{hosts: n1, {example}}}")));
             }
-            (_, None) => (field.clone(), effects::read(kind, &mut Fields::none(&field.path), field)?),
+            (_, None) => (Some(field.clone()), effects::read(kind, &mut Fields::none(&field.path), field)),
         };
-        let targets = self.selector(&targets, kind)?;
-        match effect {
+        let targets = match targets {
+            Some(targets) => self.selector(&targets, kind)?,
+            None => default_selector.ok_or_else(|| {
+                let problem = field.problem(format!("{} is missing `hosts`", field.path));
+                problem.suggest("write `hosts: one` or `hosts: [n1, n2]`")
+            })?,
+        };
+        match effect? {
+            Effect::Admin(effect) => Ok(Fault::Admin { selector: targets, effect }),
             Effect::Hosts(action) => Ok(Fault::Hosts { selector: targets, effect: action }),
             Effect::Links(_) => Err(field.problem(format!("{kind:#} is not a host fault"))),
         }
@@ -141,6 +167,7 @@ impl FaultContext<'_> {
             (None, None) => {
                 // An unknown key is a more likely cause than a missing one.
                 fields.get("clients");
+                fields.get("port");
                 let _ = effects::read(kind, fields, owner);
                 fields.finish(&format!("the {kind:#} fault"))?;
                 Err(owner
@@ -299,7 +326,7 @@ impl FaultContext<'_> {
             let message = format!("`{name}` needs at least {min} nodes, but target.nodes is {nodes}");
             return Err(field.problem(message));
         }
-        if selector == Selector::Holder && !self.workload.plugin.holds() {
+        if selector == Selector::Holder && !self.workload.holds() {
             let message = format!(
                 "`holder` selects the client host that holds a lock, but the {} workload uses no locks",
                 self.workload.kind()
@@ -355,7 +382,8 @@ pub(super) fn write_selector(selector: &Selector) -> Value {
 
 /// Whether faults of this kind hit nodes only.
 fn nodes_only(kind: Kind) -> bool {
-    kind.default_effects().iter().any(|effect| matches!(effect, Effect::Hosts(action) if action.nodes_only()))
+    kind.is_admin()
+        || kind.default_effects().iter().any(|effect| matches!(effect, Effect::Hosts(action) if action.nodes_only()))
 }
 
 fn nodes_only_error(kind: Kind, field: &Field<'_>) -> Problem {
@@ -364,10 +392,16 @@ fn nodes_only_error(kind: Kind, field: &Field<'_>) -> Problem {
 }
 
 pub(crate) fn write_fault(fault: &Fault) -> Value {
-    let keys = effects::write(&fault.effect());
+    let mut keys = effects::write(&fault.effect());
+    if let Fault::Links { port: Some(port), .. } = fault {
+        keys.push(("port", (*port).into()));
+    }
     match fault {
         Fault::Hosts { selector: targets, effect: HostFault::Kill | HostFault::Stop } => write_selector(targets),
-        Fault::Hosts { selector: targets, .. } => map_of(std::iter::once(("who", write_selector(targets))).chain(keys)),
+        Fault::Admin { selector, .. } if keys.is_empty() => write_selector(selector),
+        Fault::Hosts { selector: targets, .. } | Fault::Admin { selector: targets, .. } => {
+            map_of(std::iter::once(("who", write_selector(targets))).chain(keys))
+        }
         Fault::Links { grudge: Grudge::Links { links, one_way }, .. } => {
             map_of([("links", write_links(links)), ("one_way", (*one_way).into())].into_iter().chain(keys))
         }

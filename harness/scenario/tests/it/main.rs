@@ -1,5 +1,6 @@
 //! Tests of reading, validating and writing scenarios.
 
+mod admin_faults;
 mod malformed;
 mod nested_options;
 mod reference;

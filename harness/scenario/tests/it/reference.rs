@@ -20,7 +20,7 @@ fn standard(stored: &str) -> &str {
     }
 }
 
-/// A scenario that is written spells every key out, except `hosts`, `steps` and `log_patterns` if they are not set.
+/// A scenario that is written spells every key out, except a few that are set here.
 #[test]
 fn reference_lists_exactly_the_scenario_keys() {
     let plugins = PluginCatalog {
@@ -28,8 +28,8 @@ fn reference_lists_exactly_the_scenario_keys() {
         workloads: duress_standard_workloads::definitions(),
         judges: &[],
     };
-    let scenario =
-        "{target: paxos, hosts: {image: any}, log_patterns: {add: [corrupt]}, steps: [{at: 1s, load: stop}]}";
+    let scenario = "{target: paxos, hosts: {image: any}, log_patterns: {add: [corrupt]}, steps: [{at: 1s, load: stop}], \
+         faults: {kinds: [partition, wipe], port: 80}}";
     let written = Scenario::parse(scenario, "", &[], &plugins).unwrap().to_yaml();
     let written: Value = serde_yaml::from_str(&written).unwrap();
     let keys = |value: &Value| -> Vec<String> {

@@ -269,7 +269,7 @@ fn faults_can_be_written_in_many_ways() {
 /// Every kind can be scripted and planned, survives a round trip and has its parameters parsed correctly.
 #[test]
 fn every_fault_kind_round_trips() {
-    for (kind, _) in Kind::ALL {
+    for (kind, _) in Kind::ALL.iter().filter(|(kind, _)| !kind.is_admin()) {
         let planned = format!("target: paxos\nfaults: {{kinds: [{kind}]}}\n");
         let planned = parse(&planned, "test.yaml", &[]).unwrap_or_else(|error| panic!("{error}"));
         round_trip(&planned);
@@ -277,6 +277,7 @@ fn every_fault_kind_round_trips() {
         assert_eq!(plan.effects(*kind), kind.default_effects());
         for effect in kind.default_effects() {
             let fault = match effect {
+                Effect::Admin(effect) => Fault::Admin { selector: Selector::One, effect },
                 Effect::Links(action) => Fault::links(Grudge::Halves, action),
                 Effect::Hosts(action) => Fault::Hosts { selector: Selector::Names(vec!["n1".into()]), effect: action },
             };
