@@ -213,7 +213,13 @@ fn section(section_name: &str, plugins: &PluginCatalog<'_>) -> List {
                 let named =
                     |expand: fn(FaultFamily) -> String| families.iter().map(|one| expand(*one)).collect::<Vec<_>>();
                 let takes = named(|one| one.to_string()).join(", ");
-                let shown = named(|one| duress_run::evidence_description(one).to_owned()).join("; ");
+                let shown = match kind {
+                    Kind::Action => "the result of the action's steps".into(),
+                    Kind::Upgrade => "a new, ready process on each node".into(),
+                    Kind::Wipe | Kind::Restore | Kind::Damage => "the contents of the data directory".into(),
+                    _ if kind.changes_membership() => "the target's reply and member list".into(),
+                    _ => named(|one| duress_run::evidence_description(one).to_owned()).join("; "),
+                };
                 [kind.name().to_owned(), (*description).to_owned(), takes, shown]
             });
             let title = "Faults (--faults, hunt --also, or `faults` in a scenario)";
@@ -312,6 +318,7 @@ mod tests {
                     Err(error) if error.to_string().contains("target does not support") => continue,
                     Err(error) if error.to_string().contains("workload needs a counter") => continue,
                     Err(error) if error.to_string().contains("idle workload has nothing to check") => continue,
+                    Err(error) if error.to_string().contains("custom workload needs") => continue,
                     Err(error) => panic!("{error}"),
                 };
                 pairs += 1;

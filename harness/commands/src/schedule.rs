@@ -7,7 +7,7 @@ use std::time::Duration;
 use clap::Args;
 use duress_core::seed::Seed;
 use duress_engine::{Failure, scenario};
-use duress_fault::{Schedule, TimedFault, Trigger};
+use duress_fault::{Kind, Schedule, TimedFault, Trigger};
 use duress_report::terminal;
 use duress_scenario::{Heal, Scenario, format_duration};
 use tabled::builder::Builder;
@@ -49,7 +49,7 @@ pub(crate) fn schedule(args: &ScheduleArgs) -> Result<ExitCode, Failure> {
     } else {
         println!("{}", table(&rows));
     }
-    println!("{}", describe_recovery(&scenario));
+    println!("{}", describe_recovery(&scenario, &schedule));
     Ok(ExitCode::SUCCESS)
 }
 
@@ -69,7 +69,7 @@ fn table(rows: &[(&TimedFault, Option<Duration>)]) -> String {
         builder.push_record([
             timed.number.to_string(),
             describe_start(timed, *earliest),
-            rounded(timed.lasts),
+            describe_duration(timed),
             format!("{:#}", timed.fault),
         ]);
     }
@@ -88,16 +88,29 @@ fn describe_start(timed: &TimedFault, earliest: Option<Duration>) -> String {
     }
 }
 
+fn describe_duration(timed: &TimedFault) -> String {
+    if timed.is_permanent() && timed.fault.kind() != Kind::Action {
+        "permanent".into()
+    } else if timed.lasts.is_zero() {
+        "until done".into()
+    } else {
+        rounded(timed.lasts)
+    }
+}
+
 /// Describes the recovery phase.
-fn describe_recovery(scenario: &Scenario) -> String {
+fn describe_recovery(scenario: &Scenario, schedule: &Schedule) -> String {
     let time = format_duration(scenario.time);
     let bound = format_duration(scenario.limits.recovery);
     match (scenario.limits.heal, scenario.target.quorum()) {
         (Some(Heal::Quorum), Some(quorum)) => format!(
             "At {time}, {quorum} of {} nodes are healed and must recover within {bound}. Then all faults are \
              healed.",
-            scenario.target.nodes()
+            scenario.target.members()
         ),
+        _ if schedule.faults().iter().any(TimedFault::is_permanent) => {
+            format!("At {time}, all temporary faults are healed. Every member must recover within {bound}.")
+        }
         _ => format!("At {time}, all faults are healed. Every node must recover within {bound}."),
     }
 }

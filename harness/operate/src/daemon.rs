@@ -101,7 +101,9 @@ pub fn run_cluster(
     mode: DaemonMode,
 ) -> Result<RunResults, Failure> {
     let quiet = mode != DaemonMode::Foreground { quiet: false };
-    let scenario = scenario::stored(engine, directory)?;
+    let mut scenario = scenario::stored(engine, directory)?;
+    // `duress up` has just stored the user's own scenario.
+    duress_engine::assemble::allow_programs(&mut scenario);
     let cluster = registry_entry(engine, directory, name, std::process::id())?;
     match std::fs::remove_file(cluster.socket()?) {
         Err(e) if e.kind() != ErrorKind::NotFound => {

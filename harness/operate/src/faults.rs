@@ -2,28 +2,53 @@
 
 use std::time::Duration;
 
+use duress_core::seed::Seed;
 use duress_engine::{Engine, Failure, scenario};
-use duress_fault::{Effect, Fault, Grudge, Host, Kind, On, Selector};
-use duress_scenario::fault_to_yaml;
+use duress_fault::{AdminFault, ClusterView, Effect, Fault, Grudge, Host, Kind, On, Selector, Unresolvable};
+use duress_run::RunStatus;
+use duress_scenario::{Target, fault_to_yaml};
 use serde_json::{Map, Value, json};
 
 use crate::protocol::ClusterRequest;
 use crate::registry::RegisteredCluster;
+use crate::status::is_absent;
 
-/// The scenario settings of a typical fault of this kind on `node`, or on its links to `others`.
-pub(crate) fn typical(kind: Kind, node: &str, others: &[&str]) -> Value {
-    let mut settings = default_settings(kind);
-    match kind.on() {
-        On::Links => settings.insert("links".into(), others.iter().map(|other| json!([node, other])).collect()),
-        On::Hosts => settings.insert("who".into(), node.into()),
-    };
-    match settings.remove("who") {
-        Some(selector) if settings.is_empty() => selector,
-        selector => {
-            settings.extend(selector.map(|selector| ("who".to_owned(), selector)));
-            Value::Object(settings)
+/// A fault with this effect on `node`, or on its links to `others`.
+pub(crate) fn on_node(effect: Effect, node: &Host, others: &[Host]) -> Fault {
+    let selector = Selector::Names(vec![node.clone()]);
+    match effect {
+        Effect::Links(effect) => {
+            let links = others.iter().map(|other| (node.clone(), other.clone())).collect();
+            Fault::links(Grudge::Links { links, one_way: false }, effect)
+        }
+        Effect::Hosts(effect) => Fault::Hosts { selector, effect },
+        Effect::Admin(effect) => Fault::Admin { selector, effect },
+    }
+}
+
+/// The labelled entries of a fault menu: each action and variant, and a typical effect of every other supported kind.
+pub(crate) fn menu(target: &Target) -> Vec<(String, Effect)> {
+    let mut entries = Vec::new();
+    for (kind, description) in Kind::ALL {
+        let effects = match kind {
+            Kind::Action | Kind::Upgrade => target.effects(*kind),
+            _ if kind.changes_membership() && !target.administration().membership => continue,
+            _ => kind.default_effects().into_iter().take(1).collect(),
+        };
+        for effect in effects {
+            let detail = match &effect {
+                Effect::Admin(AdminFault::Action(name) | AdminFault::Upgrade(name)) => name.as_str(),
+                _ => description,
+            };
+            entries.push((format!("{:<15} {detail}", kind.standard_name()), effect));
         }
     }
+    entries
+}
+
+/// A fault in scenario syntax.
+pub(crate) fn encode(fault: &Fault) -> Value {
+    serde_json::to_value(fault_to_yaml(fault)).unwrap_or_default()
 }
 
 /// Formats a fault as one line of scenario YAML, quoting only where necessary.
@@ -36,7 +61,9 @@ pub fn to_inline_yaml(value: &Value) -> String {
             format!("{{{}}}", members.join(", "))
         }
         Value::Array(items) => format!("[{}]", items.iter().map(to_inline_yaml).collect::<Vec<_>>().join(", ")),
-        Value::String(text) if !text.is_empty() && plain(text) => text.clone(),
+        Value::String(text) if !matches!(text.as_str(), "" | "-" | "null") && !text.starts_with('%') && plain(text) => {
+            text.clone()
+        }
         other => other.to_string(),
     }
 }
@@ -46,9 +73,9 @@ fn default_settings(kind: Kind) -> Map<String, Value> {
     let fault = kind.default_effects().into_iter().next().map(|effect| match effect {
         Effect::Links(parameters) => Fault::links(Grudge::Halves, parameters),
         Effect::Hosts(parameters) => Fault::Hosts { selector: Selector::One, effect: parameters },
+        Effect::Admin(effect) => Fault::Admin { selector: Selector::One, effect },
     });
-    let encoded = fault.and_then(|fault| serde_json::to_value(fault_to_yaml(&fault)).ok());
-    let mut settings = match encoded.map(|mut encoded| encoded[kind.name()].take()) {
+    let mut settings = match fault.map(|fault| encode(&fault)[kind.name()].take()) {
         Some(Value::Object(settings)) => settings,
         _ => Map::new(),
     };
@@ -100,6 +127,13 @@ pub fn from_arguments(name: &str, selector: Option<&str>, set: &[String], nodes:
     });
     // A selector without other settings needs no key, unless it lists links.
     let value = match selector {
+        // These kinds have a default selector, so the argument names the action or variant unless a setting does.
+        _ if matches!(kind, Kind::Action | Kind::Upgrade) => {
+            let name_key = if kind == Kind::Action { "name" } else { "to" };
+            let is_named = settings.contains_key(name_key) || settings.contains_key("command");
+            settings.extend(selector.map(|(key, value)| (if is_named { key } else { name_key }.to_owned(), value)));
+            Value::Object(settings)
+        }
         Some(("grudge" | "who", selector)) if settings.is_empty() => selector,
         Some((key, selector)) => {
             settings.insert(key.into(), selector);
@@ -113,6 +147,19 @@ pub fn from_arguments(name: &str, selector: Option<&str>, set: &[String], nodes:
         }
     };
     Ok(json!({ name: value }))
+}
+
+/// Refuses a fault that the current membership rules out. The scheduler would record it as not injected, so that a
+/// mistyped name would make the whole drill's verdict unknown.
+pub(crate) fn check_membership(fault: &Fault, status: &RunStatus) -> Result<(), String> {
+    use Unresolvable::{AlreadyMember, LastMember, NoneAbsent, NotMember};
+    let names =
+        |absent| status.nodes.iter().filter(|node| is_absent(node) == absent).map(|node| node.name.clone()).collect();
+    let view = ClusterView { nodes: names(false), absent: names(true), ..ClusterView::default() };
+    match fault.resolve(&view, Seed(0), 0) {
+        Err(why @ (AlreadyMember(_) | NotMember(_) | NoneAbsent | LastMember)) => Err(why.to_string()),
+        _ => Ok(()),
+    }
 }
 
 /// How long a cluster is probed after a heal.
@@ -186,8 +233,8 @@ mod tests {
             &duress_engine::Engine::from(duress_bundled::TARGETS).definitions(),
         )
         .unwrap();
-        for (kind, _) in Kind::ALL {
-            let text = to_inline_yaml(&json!({ kind.name(): typical(*kind, "n1", &["n2", "n3"]) }));
+        for (_, effect) in menu(&scenario.target) {
+            let text = to_inline_yaml(&encode(&on_node(effect, &"n1".into(), &["n2".into(), "n3".into()])));
             scenario.fault(&text, "the fault").unwrap_or_else(|error| panic!("{error}"));
         }
     }

@@ -29,7 +29,7 @@ pub enum ClusterRequest {
     Inject {
         /// The fault in scenario syntax.
         fault: String,
-        /// The time until the fault heals by itself.
+        /// The time until the fault heals by itself; zero for a fault without a duration.
         lasts: Duration,
     },
     /// Heals the given faults, or all if the list is empty. The reply lists the healed faults.

@@ -8,16 +8,31 @@ use std::time::Duration;
 
 use duress_core::history::{EventKind, Function, Host, Op, Phase, Stage, Time, jsonl};
 use duress_engine::{Engine, Failure, RunDir, scenario};
-use duress_fault::TimedFault;
+use duress_fault::{FaultTransition, TimedFault, Trigger};
 use duress_scenario::{Faults, Load, Scenario, Step, StepAction};
 use serde::{Deserialize, Serialize};
+
+/// The shortest duration of a recorded fault.
+const MIN_DURATION: Duration = Duration::from_millis(10);
+/// The time added to a recording, so that delayed operations can finish.
+const MARGIN: Duration = Duration::from_secs(2);
+/// The margin if administrative steps can delay the faults after them.
+const ADMIN_MARGIN: Duration = Duration::from_secs(10);
 
 /// A line of a run's log of manual actions. Times are relative to the start of the main phase.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(untagged, deny_unknown_fields)]
 pub(crate) enum ManualAction {
     /// A fault in scenario syntax. Its times are in the history.
-    Fault { number: u64, fault: String },
+    Fault {
+        number: u64,
+        fault: String,
+        /// The requested duration of an administrative fault; zero if it has none.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        lasts: Option<Duration>,
+    },
+    /// A request that healed these faults.
+    Heal { at: Duration, healed: Vec<u64> },
     /// An operation.
     Invoke { at: Duration, op: Op, node: Option<Host>, client_host: Option<Host> },
     /// A change of the load. Zero is unlimited, and `None` stops the load.
@@ -36,15 +51,36 @@ pub fn to_scenario(engine: &Engine, directory: &RunDir) -> Result<Scenario, Fail
     // Commands in a shell script can be only a few milliseconds apart.
     let round = |time: Duration| Duration::from_millis(time.as_millis() as u64);
     let (mut faults, mut steps, mut lock_operations) = (Vec::new(), Vec::new(), 0);
+    let (mut previous, mut margin): (Option<(u64, Time)>, _) = (None, MARGIN);
+    let mut admin_faults = BTreeMap::new();
     for line in records.lines() {
         match serde_json::from_str(line).map_err(|e| failed(&e))? {
-            ManualAction::Fault { number, fault } => {
+            ManualAction::Fault { number, fault, lasts } => {
                 // Skip faults that were never injected.
                 let Some((start, ended)) = times.get(&number) else { continue };
                 let fault = scenario.fault(&fault, "the manual fault").map_err(|e| failed(&e))?;
                 let duration = round(ended.unwrap_or(end).duration().saturating_sub(start.duration()));
-                let duration = duration.max(Duration::from_millis(10));
-                faults.push(TimedFault::new(faults.len() as u64 + 1, round(since(*start)), duration, fault));
+                let duration = duration.max(MIN_DURATION).min(lasts.unwrap_or(Duration::MAX));
+                let mut timed = TimedFault::new(faults.len() as u64 + 1, round(since(*start)), duration, fault);
+                // An administrative step takes a different time in every run, and the next fault must still follow it.
+                if let Some((previous, finished)) = previous.filter(|(_, finished)| finished <= start) {
+                    timed.when =
+                        Some(Trigger::Faults { numbers: [previous].into(), transition: FaultTransition::Ends });
+                    timed.at = round(start.duration() - finished.duration());
+                }
+                if timed.fault.kind().is_admin() {
+                    margin = ADMIN_MARGIN;
+                    admin_faults.insert(number, (faults.len(), since(*start)));
+                    previous = ended.map(|ended| (timed.number, ended)).or(previous);
+                }
+                faults.push(timed);
+            }
+            // Adding a node back takes long, and that time is not part of the fault's duration.
+            ManualAction::Heal { at, healed } => {
+                for (index, start) in healed.iter().filter_map(|number| admin_faults.get(number)) {
+                    let timed: &mut TimedFault = &mut faults[*index];
+                    timed.lasts = timed.lasts.min(round(at.saturating_sub(*start)).max(MIN_DURATION));
+                }
             }
             ManualAction::Invoke { at, op, node, client_host } => match op.f {
                 Function::Read | Function::Write | Function::Cas => {
@@ -70,8 +106,7 @@ pub fn to_scenario(engine: &Engine, directory: &RunDir) -> Result<Scenario, Fail
     }
     let last = steps.last().map_or(Duration::ZERO, |step| step.at).max(since(end));
     scenario.name = format!("{:.56}-by-hand", scenario.name);
-    // The margin lets delayed operations finish.
-    scenario.time = Duration::from_secs(last.as_secs() + 2).min(scenario.time);
+    scenario.time = (Duration::from_secs(last.as_secs()) + margin).min(scenario.time);
     scenario.steps = steps;
     scenario.faults = if faults.is_empty() { Faults::None } else { Faults::Scripted(faults) };
     if let Err(error) = Scenario::parse_stored(&scenario.to_yaml(), "recording", &engine.definitions()) {
@@ -91,6 +126,8 @@ fn times(history: &Path) -> Result<(FaultTimes, Time, Time), Failure> {
     for line in BufReader::new(file).split(b'\n') {
         let Ok(event) = jsonl::event(&line.map_err(failed)?) else { continue };
         match event.kind {
+            // An abandoned fault has no hosts.
+            EventKind::Fault(fault) if fault.hosts.is_empty() => {}
             EventKind::Fault(fault) if fault.stage == Stage::Start => {
                 times.entry(fault.fault).or_insert((event.time, None));
             }

@@ -15,6 +15,7 @@ use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufR
 use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::{mpsc, oneshot};
 
+use crate::faults::check_membership;
 use crate::protocol::ClusterRequest;
 use crate::recording::ManualAction;
 
@@ -147,13 +148,20 @@ impl ControlServer {
             }
             ClusterRequest::Inject { fault: text, lasts: duration } => {
                 let fault = self.scenario.fault(&text, "the fault").map_err(|error| error.to_string())?;
+                if self.scenario.target.administration().membership {
+                    check_membership(&fault, &self.command(ControlRequest::Status).await?)?;
+                }
+                let lasts = fault.kind().is_admin().then_some(duration);
                 let injected =
                     self.command(|answer| ControlRequest::Inject { fault, duration, reply: answer }).await??;
-                self.record(&ManualAction::Fault { number: injected.number, fault: text })?;
+                self.record(&ManualAction::Fault { number: injected.number, fault: text, lasts })?;
                 json!(injected)
             }
             ClusterRequest::Heal { faults } => {
-                json!(self.command(|answer| ControlRequest::Heal { faults, reply: answer }).await?)
+                let at = self.command(ControlRequest::Elapsed).await?;
+                let healed = self.command(|answer| ControlRequest::Heal { faults, reply: answer }).await?;
+                self.record(&ManualAction::Heal { at, healed: healed.iter().map(|fault| fault.number).collect() })?;
+                json!(healed)
             }
             ClusterRequest::Load { rate } => {
                 if let Some(rate) = rate.filter(|rate| *rate != 0.0 && !Load::RATES.contains(rate)) {

@@ -8,6 +8,11 @@ pub fn rate(before: &RunStatus, now: &RunStatus) -> f64 {
     (total(now) - total(before)) / (now.seconds - before.seconds).max(0.001)
 }
 
+/// Whether a node was never added to the membership, or has been removed.
+pub fn is_absent(node: &LiveNodeStatus) -> bool {
+    node.state == LiveNodeStatus::ABSENT
+}
+
 /// A node's row in the status table.
 pub fn cells(node: &LiveNodeStatus, wide: bool) -> Vec<String> {
     let or_dash = |text: Option<String>| text.unwrap_or_else(|| "-".into());

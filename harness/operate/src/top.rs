@@ -5,8 +5,9 @@ use std::time::{Duration, Instant};
 
 use duress_core::history::fault_names::standard_description;
 use duress_engine::Failure;
-use duress_fault::Kind;
+use duress_fault::{Effect, Host, Kind};
 use duress_run::{FaultEvidence, RunStatus};
+use duress_scenario::Target;
 use ratatui::Frame;
 use ratatui::crossterm::event;
 use ratatui::crossterm::event::{Event, KeyCode, KeyEventKind, KeyModifiers};
@@ -14,12 +15,11 @@ use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::style::{Color, Modifier, Style};
 use ratatui::text::{Line, Span};
 use ratatui::widgets::{Block, Clear, List, ListState, Paragraph, Row, Sparkline, Table, TableState};
-use serde_json::json;
 
-use crate::faults::{to_inline_yaml, typical};
+use crate::faults::{self, encode, on_node, to_inline_yaml};
 use crate::protocol::{ClusterRequest, StatusReply};
 use crate::registry::RegisteredCluster;
-use crate::status::{HEADINGS, cells, rate};
+use crate::status::{HEADINGS, cells, is_absent, rate};
 
 /// The interval between status requests.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
@@ -31,9 +31,9 @@ const MAX_SAMPLES: usize = 500;
 const KEYS: &str = "↑↓ node  c kill  z pause  p isolate  j clock  f more  h heal  l load  q quit";
 
 /// Takes over the terminal and shows the cluster until the user quits.
-pub fn run(cluster: RegisteredCluster) -> Result<(), Failure> {
+pub fn run(cluster: RegisteredCluster, target: Target) -> Result<(), Failure> {
     let mut terminal = ratatui::try_init().map_err(|e| Failure::Usage(format!("`top` requires a terminal: {e}")))?;
-    let mut screen = Screen::new(cluster);
+    let mut screen = Screen::new(cluster, target);
     let done = screen.run(&mut terminal);
     ratatui::restore();
     done
@@ -41,6 +41,7 @@ pub fn run(cluster: RegisteredCluster) -> Result<(), Failure> {
 
 struct Screen {
     cluster: RegisteredCluster,
+    target: Target,
     now: Option<StatusReply>,
     rates: VecDeque<u64>,
     /// Mean latencies, in microseconds.
@@ -55,10 +56,10 @@ struct Screen {
 }
 
 impl Screen {
-    fn new(cluster: RegisteredCluster) -> Screen {
+    fn new(cluster: RegisteredCluster, target: Target) -> Screen {
         let node = TableState::new().with_selected(0);
         let (rates, latencies) = (VecDeque::new(), VecDeque::new());
-        Screen { cluster, now: None, rates, latencies, node, menu: None, message: String::new(), pending: None }
+        Screen { cluster, target, now: None, rates, latencies, node, menu: None, message: String::new(), pending: None }
     }
 
     fn run(&mut self, terminal: &mut ratatui::DefaultTerminal) -> Result<(), Failure> {
@@ -114,10 +115,10 @@ impl Screen {
                 KeyCode::Up => menu.select_previous(),
                 KeyCode::Down => menu.select_next(),
                 KeyCode::Enter => {
-                    let kind = menu.selected().and_then(|at| Kind::ALL.get(at));
+                    let entry = menu.selected().and_then(|at| faults::menu(&self.target).into_iter().nth(at));
                     self.menu = None;
-                    if let Some((kind, _)) = kind {
-                        self.inject(*kind);
+                    if let Some((_, effect)) = entry {
+                        self.inject_effect(effect);
                     }
                 }
                 _ => self.menu = None,
@@ -157,13 +158,21 @@ impl Screen {
 
     /// Injects a typical fault of this kind on the selected node or its links.
     fn inject(&mut self, kind: Kind) {
+        if let Some(effect) = kind.default_effects().into_iter().next() {
+            self.inject_effect(effect);
+        }
+    }
+
+    fn inject_effect(&mut self, effect: Effect) {
         let nodes = self.now.as_ref().map(|now| &now.look.nodes[..]).unwrap_or_default();
         let Some(node) = self.node.selected().and_then(|at| nodes.get(at)) else { return };
-        let others: Vec<&str> =
-            nodes.iter().map(|other| other.name.as_str()).filter(|name| *name != node.name).collect();
-        let fault = to_inline_yaml(&json!({ kind.name(): typical(kind, &node.name, &others) }));
+        let others: Vec<Host> =
+            nodes.iter().map(|other| other.name.clone()).filter(|name| *name != node.name).collect();
+        let fault = on_node(effect, &node.name, &others);
+        let lasts = if self.target.needs_duration(&fault) { FAULT_DURATION } else { Duration::ZERO };
+        let (kind, fault) = (fault.kind(), to_inline_yaml(&encode(&fault)));
         self.message = format!("injecting {} on {} …", kind.standard_name(), node.name);
-        self.request(ClusterRequest::Inject { fault, lasts: FAULT_DURATION }, |reply: FaultEvidence| {
+        self.request(ClusterRequest::Inject { fault, lasts }, |reply: FaultEvidence| {
             format!("{} {}: {}", reply.number, if reply.proven { "verified" } else { "NOT VERIFIED" }, reply.what)
         });
     }
@@ -205,7 +214,9 @@ impl Screen {
         frame.render_widget(Line::from(text), head);
 
         let rows = status.nodes.iter().map(|node| {
-            let colour = if node.state != "running" {
+            let colour = if is_absent(node) {
+                Style::new().add_modifier(Modifier::DIM)
+            } else if node.state != "running" {
                 Style::new().fg(Color::Red)
             } else if !node.harmed_from.is_empty() || node.ahead_ns != 0 {
                 Style::new().fg(Color::Yellow)
@@ -240,8 +251,7 @@ impl Screen {
         frame.render_widget(Line::styled(KEYS, Style::new().add_modifier(Modifier::DIM)), keys);
 
         if let Some(menu) = &mut self.menu {
-            let kinds =
-                Kind::ALL.iter().map(|(kind, description)| format!("{:<15} {description}", kind.standard_name()));
+            let kinds = faults::menu(&self.target).into_iter().map(|(label, _)| label);
             let area = frame.area().centered(Constraint::Percentage(90), Constraint::Percentage(80));
             let list = List::new(kinds).highlight_style(Style::new().add_modifier(Modifier::REVERSED));
             frame.render_widget(Clear, area);

@@ -5,8 +5,9 @@ use std::process::ExitCode;
 use clap::Args;
 use duress_core::history::Event;
 use duress_core::history::fault_names::standard_description;
-use duress_core::history::{EventKind, Phase, Stage, jsonl};
+use duress_core::history::{EventKind, Phase, Stage, jsonl, reply_fields};
 use duress_engine::Failure;
+use duress_fault::Kind;
 use duress_operate::tail::Tail;
 
 use super::args::{ClusterArgs, FOLLOW_INTERVAL};
@@ -52,7 +53,11 @@ pub(crate) fn events(args: &EventsArgs) -> Result<ExitCode, Failure> {
 fn describe(event: &EventKind) -> Option<String> {
     Some(match event {
         EventKind::Fault(fault) => {
-            let word = if fault.stage == Stage::Start { "injected" } else { "healed" };
+            let word = match fault.stage {
+                Stage::Start => "injected",
+                Stage::End if Kind::named(&fault.kind).is_some_and(Kind::is_admin) => "ended",
+                Stage::End => "healed",
+            };
             format!("fault {} {word}: {}", fault.fault, standard_description(&fault.what))
         }
         EventKind::Evidence(evidence) => {
@@ -63,7 +68,9 @@ fn describe(event: &EventKind) -> Option<String> {
             let term = report.term.map_or(String::new(), |term| format!(" in term {term}"));
             format!("{} is {}{term}", report.node, report.role.as_ref()?)
         }
-        EventKind::Fact(fact) => format!("{}: {} {}", fact.node, fact.what, fact.value),
+        EventKind::Fact(fact) if fact.what != reply_fields::FACT => {
+            format!("{}: {} {}", fact.node, fact.what, fact.value)
+        }
         EventKind::Phase { phase: Phase::Main } => "the cluster is ready".into(),
         EventKind::Phase { phase: Phase::Recovery } => "shutting down: healing all faults".into(),
         _ => return None,

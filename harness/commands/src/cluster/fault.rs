@@ -1,12 +1,13 @@
-//! `duress fault`, `kill`, `pause`, `power` and `leave`: inject and list manual faults.
+//! `duress fault`, `kill`, `pause` and `power`: inject and list manual faults.
 
 use std::process::ExitCode;
+use std::time::Duration;
 
 use clap::builder::{PossibleValue, PossibleValuesParser};
 use clap::{Args, Subcommand};
 use duress_core::history::fault_names::standard_description;
 use duress_engine::{Failure, program, scenario};
-use duress_fault::Kind;
+use duress_fault::{Fault, Kind};
 use duress_operate::faults::{from_arguments, to_inline_yaml};
 use duress_operate::protocol::{ClusterRequest, StatusReply};
 use duress_operate::registry::RegisteredCluster;
@@ -24,13 +25,18 @@ Examples:
   duress fault add partition leader-alone
   duress fault add clock-jump n1 --set by=500ms
   duress fault add loss halves --set share=20%
+  duress fault add replace-node follower
+  duress fault add action leader --set name=compact
+  duress fault add action n1 -- redis-cli -h '{address}' bgsave
+  duress fault add upgrade v2
   duress fault ls
   # Heal fault 3, or all faults
   duress heal 3
   duress heal --all
 
 See `duress list faults`, `duress list selectors` and `duress list grudges`.
-A fault heals automatically after --for, even if you have disconnected.";
+A fault heals automatically after --for, even if you have disconnected.
+Upgrades, damage, add-node, and remove-node without --for are never undone.";
 
 /// By default a manual fault heals after this time, even if the user has disconnected.
 const DEFAULT_DURATION: &str = "5m";
@@ -50,12 +56,15 @@ pub(crate) struct AddArgs {
     #[arg(value_parser = kinds(), hide_possible_values = true)]
     kind: String,
     /// The affected hosts or links: sides such as 'n1 | n2,n3', a grudge, hosts such as n1,n2, or a selector such as
-    /// leader
+    /// leader; or the name of an action or a variant
     #[arg(value_name = "HOSTS")]
     whom: Option<String>,
     /// Fault parameters in scenario syntax: by=500ms, share=20%
     #[arg(long, value_name = "KEY=VALUE")]
     set: Vec<String>,
+    /// The program and arguments of an inline action
+    #[arg(last = true)]
+    command: Vec<String>,
     #[command(flatten)]
     options: InjectArgs,
 }
@@ -69,9 +78,9 @@ fn kinds() -> PossibleValuesParser {
 // Options shared by the commands that inject faults.
 #[derive(Debug, Args)]
 pub(crate) struct InjectArgs {
-    /// Heal the fault after this time
-    #[arg(long = "for", value_name = "DURATION", default_value = DEFAULT_DURATION)]
-    lasts: String,
+    /// Heal the fault after this time [default: 5m, if it needs a duration]
+    #[arg(long = "for", value_name = "DURATION")]
+    lasts: Option<String>,
     /// Show the fault without injecting it
     #[arg(long)]
     dry_run: bool,
@@ -83,7 +92,9 @@ pub(crate) fn faults(command: &FaultSubcommand) -> Result<ExitCode, Failure> {
     match command {
         FaultSubcommand::Add(args) => {
             let nodes = scenario(&args.options.cluster_args)?.1.node_names();
-            inject(&from_arguments(&args.kind, args.whom.as_deref(), &args.set, &nodes)?, &args.options)
+            let mut set = args.set.clone();
+            set.extend((!args.command.is_empty()).then(|| format!("command={}", json!(args.command))));
+            inject(&from_arguments(&args.kind, args.whom.as_deref(), &set, &nodes)?, &args.options)
         }
         FaultSubcommand::Ls(cluster_args) => {
             let StatusReply { look: status, .. } = cluster_args.cluster()?.request(&ClusterRequest::Look)?;
@@ -103,24 +114,39 @@ pub(crate) fn faults(command: &FaultSubcommand) -> Result<ExitCode, Failure> {
 }
 
 /// The selected cluster and its scenario.
-fn scenario(cluster_args: &ClusterArgs) -> Result<(RegisteredCluster, Scenario), Failure> {
+pub(super) fn scenario(cluster_args: &ClusterArgs) -> Result<(RegisteredCluster, Scenario), Failure> {
     let cluster = cluster_args.cluster()?;
     let scenario = scenario::stored(engine(), &cluster.run()?)?;
     Ok((cluster, scenario))
 }
 
+/// Validates a fault locally, so that reporting an error needs no request to the cluster.
+pub(super) fn parse(scenario: &Scenario, text: &str) -> Result<Fault, Failure> {
+    scenario.fault(text, "the fault").map_err(|error| Failure::Usage(error.to_string()))
+}
+
 fn inject(fault: &Value, options: &InjectArgs) -> Result<ExitCode, Failure> {
-    let duration = scenario::duration("--for", &options.lasts)?;
+    let lasts = options.lasts.as_deref().unwrap_or(DEFAULT_DURATION);
+    let duration = scenario::duration("--for", lasts)?;
     let (cluster, scenario) = scenario(&options.cluster_args)?;
     let text = to_inline_yaml(fault);
-    // Validate locally, so that reporting an error needs no request to the cluster.
-    let checked = scenario.fault(&text, "the fault").map_err(|error| Failure::Usage(error.to_string()))?;
+    let fault = parse(&scenario, &text)?;
+    let kind = fault.kind();
+    if options.lasts.is_some() && kind.is_permanent() {
+        return Err(Failure::Usage(format!("{kind} is never undone; remove --for")));
+    }
+    let is_timed = options.lasts.is_some() || scenario.target.needs_duration(&fault);
     if options.dry_run {
-        println!("{}: would inject {} for {}: {text}", cluster.name, checked.kind().standard_name(), options.lasts);
+        let span = if is_timed { format!(" for {lasts}") } else { String::new() };
+        println!("{}: would inject {kind:#}{span}: {text}", cluster.name);
         return Ok(ExitCode::SUCCESS);
     }
+    let duration = if is_timed { duration } else { Duration::ZERO };
     let injected: FaultEvidence = cluster.request(&ClusterRequest::Inject { fault: text, lasts: duration })?;
-    let heals = format!("The fault heals in {}, or with `{} heal {}`", options.lasts, program::name(), injected.number);
+    let heals = match is_timed {
+        true => format!("The fault heals in {lasts}, or with `{} heal {}`", program::name(), injected.number),
+        false => "The fault has ended, and there is nothing to heal".into(),
+    };
     print_evidence(
         &options.cluster_args,
         &json::FaultOutput { faults: Some(vec![injected.clone()]), in_force: None },
@@ -163,18 +189,4 @@ pub(crate) fn inject_on_hosts(kind: Kind, args: &HostFaultArgs) -> Result<ExitCo
     let hosts: Vec<&str> = args.who.split(',').collect();
     let hosts = if let [one] = hosts[..] { one.into() } else { json!(hosts) };
     inject(&json!({ kind.standard_name(): hosts }), &args.options)
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct LeaveArgs {
-    /// The node to stop
-    node: String,
-    #[command(flatten)]
-    cluster_args: ClusterArgs,
-}
-
-/// Stops a node until it rejoins. No target supports membership changes, so the other nodes see it as crashed.
-pub(crate) fn leave(args: &LeaveArgs) -> Result<ExitCode, Failure> {
-    let options = InjectArgs { lasts: "24h".into(), dry_run: false, cluster_args: args.cluster_args.clone() };
-    inject(&json!({ Kind::Crash.name(): args.node }), &options)
 }

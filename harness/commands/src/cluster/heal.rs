@@ -1,4 +1,4 @@
-//! `duress heal`, `restart`, `join` and `resume`: heal manual faults.
+//! `duress heal`, `restart` and `resume`: heal manual faults.
 
 use std::process::ExitCode;
 
@@ -7,7 +7,8 @@ use duress_engine::Failure;
 use duress_fault::Kind;
 use duress_operate::faults::{Recovery, recovery};
 use duress_operate::protocol::{ClusterRequest, StatusReply};
-use duress_run::FaultEvidence;
+use duress_operate::registry::RegisteredCluster;
+use duress_run::{FaultEvidence, RunStatus};
 
 use super::args::ClusterArgs;
 use super::fault::print_evidence;
@@ -42,7 +43,7 @@ pub(crate) fn heal(args: &HealArgs) -> Result<ExitCode, Failure> {
     print_evidence(&args.cluster_args, &json::HealOutput { faults: healed.clone() }, &healed, "healed", &footer)
 }
 
-// Arguments of `restart`, `join` and `resume`.
+// Arguments of `restart` and `resume`.
 #[derive(Debug, Args)]
 pub(crate) struct HealNodeArgs {
     /// The node's name
@@ -51,19 +52,25 @@ pub(crate) struct HealNodeArgs {
     cluster_args: ClusterArgs,
 }
 
+/// The numbers of the active faults of these kinds that affect a node.
+pub(super) fn faults_on(
+    cluster: &RegisteredCluster,
+    status: &RunStatus,
+    node: &str,
+    kinds: &[Kind],
+) -> Result<Vec<u64>, Failure> {
+    if !status.nodes.iter().any(|one| one.name == node) {
+        return Err(Failure::Usage(format!("{} has no node {node}", cluster.name)));
+    }
+    let selected = status.faults.iter().filter(|fault| kinds.iter().any(|kind| kind.name() == fault.kind));
+    Ok(selected.filter(|fault| fault.hosts.iter().any(|host| host == node)).map(|fault| fault.number).collect())
+}
+
 /// Heals the faults of these kinds that affect a node.
 pub(crate) fn heal_node(kinds: &[Kind], args: &HealNodeArgs) -> Result<ExitCode, Failure> {
     let cluster = args.cluster_args.cluster()?;
     let StatusReply { look: status, .. } = cluster.request(&ClusterRequest::Look)?;
-    if !status.nodes.iter().any(|node| node.name == args.node) {
-        return Err(Failure::Usage(format!("{} has no node {}", cluster.name, args.node)));
-    }
-    let is_selected = |kind: &str| kinds.iter().any(|one| one.name() == kind);
-    let hits = status
-        .faults
-        .iter()
-        .filter(|fault| is_selected(&fault.kind) && fault.hosts.iter().any(|host| *host == args.node));
-    let faults: Vec<u64> = hits.map(|fault| fault.number).collect();
+    let faults = faults_on(&cluster, &status, &args.node, kinds)?;
     if faults.is_empty() {
         let message = format!("{} has no matching active fault", args.node);
         return args.cluster_args.format.print(&json::HealOutput { faults: Vec::new() }, || println!("{message}"));

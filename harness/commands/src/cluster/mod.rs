@@ -11,6 +11,7 @@ pub(crate) mod kv;
 pub(crate) mod load;
 pub(crate) mod lock;
 pub(crate) mod logs;
+pub(crate) mod membership;
 mod operation;
 pub(crate) mod ps;
 pub(crate) mod record;

@@ -57,7 +57,8 @@ pub(crate) fn status(args: &StatusArgs) -> Result<ExitCode, Failure> {
 }
 
 pub(crate) fn top(cluster_args: &ClusterArgs) -> Result<ExitCode, Failure> {
-    duress_operate::top::run(cluster_args.cluster()?).map(|()| ExitCode::SUCCESS)
+    let (cluster, scenario) = super::fault::scenario(cluster_args)?;
+    duress_operate::top::run(cluster, scenario.target).map(|()| ExitCode::SUCCESS)
 }
 
 fn render(name: &str, snapshot: &RunStatus, violated: bool, rate: Option<f64>, wide: bool) -> String {

@@ -1,6 +1,7 @@
 //! The commands that operate long-running clusters.
 
 mod drills;
+mod membership;
 
 use std::collections::BTreeSet;
 use std::path::Path;
