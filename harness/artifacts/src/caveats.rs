@@ -96,6 +96,11 @@ pub fn fault_model_caveat(scenario: &Scenario, extra_kinds: &[Kind]) -> Option<S
         };
         return Some(format!("{assumption}. Violations are expected beyond that limit."));
     }
+    if let Some(kind) = kinds.iter().find(|kind| matches!(kind, Kind::Wipe | Kind::Restore | Kind::Damage)) {
+        return Some(format!(
+            "The {kind} fault destroys synced data. Check whether the target claims to survive that."
+        ));
+    }
     let disks = kinds.iter().find(|kind| matches!(kind, Kind::BitFlip | Kind::SyncLies))?;
     Some(format!(
         "The target assumes that synced data stays intact. Violations are expected under {} faults.",

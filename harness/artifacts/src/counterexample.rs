@@ -3,6 +3,7 @@
 use duress_checker_api::{Report, Run, Verdict};
 use duress_core::history::{Event, EventKind, Host, Phase, Stage, Time};
 use duress_engine::RunResults;
+use duress_fault::Kind;
 
 /// The steps of a run's counterexample. Empty unless the run is invalid.
 pub fn steps(checked: &RunResults) -> Vec<String> {
@@ -53,7 +54,8 @@ pub fn steps_from_reports(run: &Run<'_>, reports: &[Report]) -> Vec<String> {
     duress_hunt::counterexample::render(&events, &[])
 }
 
-/// The indices of the start and end events of the faults that are active at or after index `first`.
+/// The indices of the start and end events of the faults that are active at or after index `first`, or that
+/// changed the cluster for good before it.
 fn faults(events: &[Event], first: usize) -> Vec<usize> {
     let mut open = std::collections::BTreeMap::new();
     let mut indices = Vec::new();
@@ -61,7 +63,7 @@ fn faults(events: &[Event], first: usize) -> Vec<usize> {
         let EventKind::Fault(fault) = &event.kind else { continue };
         if fault.stage == Stage::Start {
             open.insert(fault.fault, at);
-        } else if at >= first {
+        } else if at >= first || Kind::named(&fault.kind).is_some_and(Kind::is_admin) {
             indices.extend(open.remove(&fault.fault).into_iter().chain([at]));
         } else {
             open.remove(&fault.fault);

@@ -4,6 +4,7 @@ mod excerpt;
 mod layout;
 mod results;
 
+pub use excerpt::excerpt;
 pub use layout::{Options, fold, rendered};
 pub use results::{Fact, decisive, headline, summary};
-pub(crate) use results::{OUTAGE_TABLE, Summary, coverage};
+pub(crate) use results::{Summary, coverage, is_featured};

@@ -87,7 +87,7 @@ pub(crate) async fn rerun(State(state): SharedState, Form(form): Form<RerunForm>
 fn may_run(engine: &Engine, run: &RunDir, allow_programs: bool) -> Result<(), (StatusCode, String)> {
     let unreadable = |failure: Failure| (StatusCode::UNPROCESSABLE_ENTITY, failure.to_string());
     let scenario = scenario::stored(engine, run).map_err(unreadable)?;
-    if allow_programs || engine.target_of(&scenario).map_err(unreadable)?.programs().is_none() {
+    if allow_programs || !duress_engine::replay::runs_programs(engine, &scenario) {
         return Ok(());
     }
     let reason = format!(

@@ -80,6 +80,9 @@ struct Search {
     statistics: Option<String>,
     elapsed_s: Option<f64>,
     findings: Vec<Finding>,
+    /// The details of a hunt on real processes.
+    #[serde(default)]
+    real: serde_json::Value,
 }
 
 #[derive(Deserialize)]
@@ -96,7 +99,7 @@ fn search(directory: &Path) -> Option<Details> {
     Some(Details {
         summary: search.summary.or(first).or(search.statistics).unwrap_or_default(),
         seconds: search.elapsed_s,
-        backend: "sim".into(),
+        backend: search.real["backend"].as_str().unwrap_or("sim").into(),
         checks: search.findings.into_iter().map(check).collect(),
         only_failures: true,
     })

@@ -5,7 +5,7 @@ use duress_core::history::{Operation, Outcome};
 use maud::{Markup, html};
 
 use super::{graph, intervals, operations};
-use crate::terminal::OUTAGE_TABLE;
+use crate::terminal::is_featured;
 use crate::timeline::orders as orders_of;
 
 /// The number of explanation lines shown before the rest is collapsed.
@@ -24,7 +24,7 @@ pub(super) fn checks(results: &Results, run: Option<&Run<'_>>, featured: Option<
                     @if let Some(coverage) = crate::terminal::coverage(report) { p { "Coverage: " (coverage) "." } }
                     @if featured != Some(report) { (diagrams(report, run)) }
                     (explanation(report, run))
-                    @for data in report.tables.iter().filter(|table| table.title != OUTAGE_TABLE) { (table(data)) }
+                    @for data in report.tables.iter().filter(|table| !is_featured(table)) { (table(data)) }
                     @if !report.figures.is_empty() {
                         details {
                             summary { "Metrics" }
@@ -37,10 +37,10 @@ pub(super) fn checks(results: &Results, run: Option<&Run<'_>>, featured: Option<
     }
 }
 
-/// Renders the outage and failover time of each fault.
-pub(super) fn outages(results: &Results) -> Markup {
-    let mut tables = results.reports.iter().flat_map(|report| &report.tables);
-    html! { @if let Some(data) = tables.find(|table| table.title == OUTAGE_TABLE) { section #outages { (table(data)) } } }
+/// Renders the outage and failover time of each fault, and the evidence of actions.
+pub(super) fn featured_tables(results: &Results) -> Markup {
+    let tables = results.reports.iter().flat_map(|report| &report.tables).filter(|table| is_featured(table));
+    html! { @for data in tables { section id=(data.title.to_lowercase()) { (table(data)) } } }
 }
 
 /// Renders the diagrams of a report's counterexample. Empty if the report has none.

@@ -165,7 +165,7 @@ impl HtmlReport<'_> {
             @if !self.listed.is_empty() { (sections::list(&self.listed)) }
             (sections::curves(&self.curves))
             @if let Some(chart) = chart { (sections::timeline(chart)) }
-            @if let Some(results) = self.results { (checks::outages(results)) }
+            @if let Some(results) = self.results { (checks::featured_tables(results)) }
             @if !self.commands.is_empty() {
                 section #reproduce {
                     h2 { "Reproduce" }

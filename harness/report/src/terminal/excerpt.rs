@@ -6,7 +6,7 @@ const HEAD_LINES: usize = 12;
 const TAIL_LINES: usize = 6;
 
 /// The first counterexample of an explanation, with its interval chart narrowed to `width` columns.
-pub(super) fn excerpt(explanation: &[String], width: usize) -> Vec<String> {
+pub fn excerpt(explanation: &[String], width: usize) -> Vec<String> {
     let omitted = |count| format!("… {} (use -v)", duress_checker_api::text::count(count, "more line"));
     let end = first_counterexample(explanation);
     let mut lines = explanation[..end].to_vec();

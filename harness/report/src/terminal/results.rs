@@ -9,13 +9,20 @@ use super::layout::{Options, fold, paint, push_table};
 
 /// The maximum width of the default summary, in a pipe too.
 const WIDTH: usize = 80;
-/// The title of the only table in the default summary.
-pub(crate) const OUTAGE_TABLE: &str = "Outages";
+/// The title of the table whose rows are a fault, its start, its duration and its evidence.
+const ACTION_TABLE: &str = "Actions";
+/// The characters kept at each end of long evidence in the default summary.
+const EVIDENCE_CONTEXT: usize = 60;
 /// The maximum number of table rows in the default summary.
 const MAX_ROWS: usize = 10;
 
 /// A label and a value that describe the run.
 pub type Fact = (String, String);
+
+/// Whether a table is part of the default summary, and has its own section in the HTML report.
+pub(crate) fn is_featured(table: &Table) -> bool {
+    matches!(table.title.as_str(), ACTION_TABLE | "Outages")
+}
 
 /// Renders the summary of a run. `caveat` qualifies the verdict.
 pub fn summary(results: &Results, facts: &[Fact], caveat: Option<&str>, options: Options) -> String {
@@ -92,9 +99,11 @@ impl Summary<'_> {
             self.push_explanation(&mut text, report, options);
         }
         for table in reports.iter().flat_map(|report| &report.tables) {
-            if options.verbose {
+            if table.title == ACTION_TABLE {
+                push_actions(&mut text, table, options);
+            } else if options.verbose {
                 push_table(&mut text, table, options);
-            } else if table.title == OUTAGE_TABLE {
+            } else if is_featured(table) {
                 push_first_rows(&mut text, table, options);
             }
         }
@@ -126,6 +135,33 @@ fn push_checker(text: &mut String, report: &Report, with_summary: bool, options:
     let verdict = paint(report.verdict, &format!("{:<8}", report.verdict.to_string()), options);
     let line = format!("{verdict} {:<16}  {}", report.checker, notes.join(" "));
     let _ = writeln!(text, "{}", line.trim_end());
+}
+
+/// Appends actions as a list, because their evidence is too long for a table cell.
+fn push_actions(text: &mut String, table: &Table, options: Options) {
+    let shown = if options.verbose { usize::MAX } else { MAX_ROWS };
+    let _ = writeln!(text, "\n{}", table.title);
+    for row in table.rows.iter().take(shown) {
+        let [fault, start, took, evidence] = &row[..] else { continue };
+        let evidence = if options.verbose { evidence.clone() } else { shorten(evidence) };
+        let _ = writeln!(text, "  {fault}, at {start} ({took})\n    {evidence}");
+    }
+    if table.rows.len() > shown {
+        let _ = writeln!(text, "Showing {shown} of {} actions (use -v)", table.rows.len());
+    }
+}
+
+/// Omits words from the middle of long evidence, whose ends name the step and its result.
+fn shorten(evidence: &str) -> String {
+    let spaces = || evidence.match_indices(' ').map(|(at, _)| at);
+    let head = spaces().take_while(|at| *at <= EVIDENCE_CONTEXT).last();
+    let tail = spaces().find(|at| evidence.len() - at <= EVIDENCE_CONTEXT);
+    match head.zip(tail) {
+        Some((head, tail)) if evidence.len() > 3 * EVIDENCE_CONTEXT => {
+            format!("{} …{}", &evidence[..head], &evidence[tail..])
+        }
+        _ => evidence.into(),
+    }
 }
 
 fn push_first_rows(text: &mut String, table: &Table, options: Options) {
@@ -180,6 +216,18 @@ mod tests {
         │ kill  │
         └───────┘
         ");
+    }
+
+    #[test]
+    fn long_evidence_is_shortened_unless_verbose() {
+        let mut results = results("kill");
+        let evidence = format!("first {0}middle {0}last", "word ".repeat(40));
+        let rows = vec![vec!["1 add-node: n4".into(), "1.0 s".into(), "2.0 s".into(), evidence]];
+        results.reports[0].tables = vec![Table { title: ACTION_TABLE.into(), columns: Vec::new(), rows }];
+        for verbose in [false, true] {
+            let text = summary(&results, &[], None, Options { verbose, ..Options::default() });
+            assert_eq!(["first", "middle", "last"].map(|word| text.contains(word)), [true, verbose, true], "{text}");
+        }
     }
 
     #[test]

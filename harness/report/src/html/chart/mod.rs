@@ -302,6 +302,7 @@ fn band(fault: &FaultSpan) -> Option<Band> {
 fn roles(run: &Run<'_>, end: i64, omitted: &mut Vec<String>) -> BTreeMap<Host, Vec<Span>> {
     let mut roles: BTreeMap<Host, Vec<Span>> = BTreeMap::new();
     let mut open: BTreeMap<Host, Span> = BTreeMap::new();
+    let mut removals: BTreeMap<u64, &Vec<Host>> = BTreeMap::new();
     let mut close = |node: &Host, span: Option<Span>, at: i64| {
         if let Some(span) = span {
             roles.entry(node.clone()).or_default().push(Span { to: at, ..span });
@@ -318,6 +319,15 @@ fn roles(run: &Run<'_>, end: i64, omitted: &mut Vec<String>) -> BTreeMap<Host, V
                 }
                 let span = Span { from: at, to: end, role, leads: report.leads };
                 close(&report.node, open.insert(report.node.clone(), span), at);
+            }
+            // These faults stop a node well after their start. A removed node is down once the removal is verified.
+            EventKind::Fault(fault) if fault.kind == "upgrade" => {}
+            EventKind::Fault(fault) if matches!(fault.kind.as_str(), "remove-node" | "replace-node") => {
+                removals.insert(fault.fault, &fault.hosts);
+            }
+            EventKind::Evidence(evidence) if evidence.stage == Stage::Start && evidence.proven => {
+                let removed = removals.remove(&evidence.fault).into_iter().flatten();
+                removed.for_each(|host| close(host, open.remove(host), at));
             }
             EventKind::Fault(fault) if fault.stage == Stage::Start && duress_core::history::kills(&fault.kind) => {
                 fault.hosts.iter().for_each(|host| close(host, open.remove(host), at));
@@ -342,6 +352,7 @@ fn facts_and_clocks(run: &Run<'_>) -> (Vec<(i64, String)>, Clocks) {
     for event in run.events {
         let at = micros(event.time);
         match &event.kind {
+            EventKind::Fact(fact) if fact.what == duress_core::history::reply_fields::FACT => {}
             EventKind::Fact(fact) => facts.push((at, duress_checker_api::text::describe_fact(fact))),
             EventKind::Evidence(evidence) => {
                 for (name, value) in &evidence.measured {

@@ -15,6 +15,11 @@ const pack = (bars, max) => {
 
 const faultTrack = () => {
   const rows = pack(data.faults, 8);
+  const last = [];
+  for (const item of data.faults) {
+    if (last[item.row]) last[item.row].next = item;
+    last[item.row] = item;
+  }
   const inside = (item, px, row) => item.row === row && x(item.from) - 2 <= px && x(item.to ?? data.end) + 2 >= px;
   return {
     name: 'Faults', height: rows * 18,
@@ -26,7 +31,11 @@ const faultTrack = () => {
         context.globalAlpha = item.verified ? 0.8 : 0.35;
         context.fillRect(from, top + item.row * 18 + 1, Math.max(to - from, 2), 15);
         context.globalAlpha = 1;
-        text(item.what, from + 4, top + item.row * 18 + 12, colours.paper, to - from - 6);
+        // A brief fault, such as an action, is labelled in the gap after its bar.
+        const gap = Math.min(item.next ? x(item.next.from) : width, width) - to;
+        const baseline = top + item.row * 18 + 12;
+        if (to - from < 60 && gap > 60) text(item.what, to + 6, baseline, colours.band, gap - 10);
+        else text(item.what, from + 4, baseline, colours.paper, to - from - 6);
       }
     },
     hit: (px, py) => data.faults.filter((item) => inside(item, px, Math.floor(py / 18))).map(fault).join('\n\n'),
