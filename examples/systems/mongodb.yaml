@@ -27,6 +27,8 @@ target:
     mongodb:
       add: {command: '{"insert": "set", "documents": [{"_id": {value}}], "writeConcern": {"w": "majority"}}'}
       read: {command: '{"distinct": "set", "key": "_id", "readConcern": {"level": "linearizable"}}', value: /values}
+      # Probes use `write`, so the workload starts only when a majority replicates.
+      write: {command: '{"insert": "probes", "documents": [{"_id": {key}}], "writeConcern": {"w": "majority"}}'}
   final_checks:
     dbhash: {run: {mongodb: '{"dbHash": 1}', match: '"md5":"(\w+)"'}, within: 30s}
 
