@@ -32,8 +32,9 @@ target:
 workload: [{kind: register, rate: 100}, {kind: watch, rate: 100}]
 duration: 30s
 faults:
-  - {at: 2s, action: compact}
-  - {at: 5s, replace-node: leader}
-  - {at: 14s, upgrade: {hosts: all, to: tuned}}
-  - {at: 22s, action: compact}
-  - {at: 24s, duration: 1s, power-loss: all}
+  - at: 3s
+    sequence:
+      - {action: compact}
+      - {duration: 1s, power-loss: all}
+      - {after: 4s, upgrade: {hosts: all, to: tuned}}
+      - {after: 1s, replace-node: leader}

@@ -138,10 +138,7 @@ impl Cluster {
     /// Writes each node's latest report next to its log.
     pub(crate) fn write_statuses(&self) -> io::Result<()> {
         for (name, report) in self.node_names.iter().zip(self.reports()) {
-            // An absent node may have no directory yet.
-            let directory = self.directory.join("nodes").join(name.as_str());
-            std::fs::create_dir_all(&directory)?;
-            let path = directory.join("status.json");
+            let path = self.directory.join("nodes").join(name.as_str()).join("status.json");
             let text = serde_json::to_string_pretty(&report).map_err(io::Error::other)?;
             std::fs::write(path, text + "\n")?;
         }

@@ -240,6 +240,10 @@ impl Cluster {
         });
         for node in plan.config.absent.iter().filter_map(|name| cluster.node_index(name)) {
             cluster.set_member_status(node, MemberStatus::Absent);
+            // The node may never start, and a missing log would count as unsearched.
+            let log = cluster.log(node);
+            log.parent().map_or(Ok(()), std::fs::create_dir_all)?;
+            std::fs::write(log, "")?;
         }
         if cluster.scheduler.lock().awaits_logs() {
             cluster.follow_logs();

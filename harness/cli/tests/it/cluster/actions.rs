@@ -85,13 +85,13 @@ fn mistakes_in_the_scenario_are_not_blamed_on_the_target() {
 #[requires("userns", "redis-server")]
 #[test]
 fn clients_and_final_checks_follow_the_membership() {
-    let target = r#"nodes: 3, absent: [n3], variants: {small: {args: [--databases, "4"]}},
+    let target = r#"nodes: 4, absent: [n3, n4], variants: {small: {args: [--databases, "4"]}},
   membership: {add: [echo, "{members:{name}}"], remove: ["true"], args: [--databases, "8"]},
   final_checks: {databases: {run: {command: [redis-cli, config, get, databases], match: '\d+'}, within: 1s}}"#;
-    let faults = "{name: first, at: 0s, remove-node: n1}, {name: second, when: {ends: first}, add-node: n3},
-  {when: {ends: second}, upgrade: {hosts: n2, to: small}}";
+    let faults = "{at: 0s, remove-node: n1}, {at: 200ms, add-node: n3}, {at: 400ms, upgrade: {hosts: n2, to: small}}";
     let (results, history) = run(&scenario(target, faults));
     assert_verdict(&results, "faults-proven", "valid");
+    assert_verdict(&results, "log-patterns", "valid");
     assert_verdict(&results, "final-checks", "invalid");
     let summary = report(&results, "final-checks")["summary"].as_str().unwrap();
     assert!(summary.ends_with(r#": "4" on n2, "8" on n3."#), "{summary}");

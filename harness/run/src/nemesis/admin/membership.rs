@@ -108,7 +108,8 @@ impl Nemesis {
         let mut starts = 1;
         while let Err(failure) = self.start_and_wait(node, &mut deadline).await {
             if matches!(failure, StartFailure::TimedOut) || deadline.has_passed() {
-                return Err(failure.describe(host));
+                let earlier = if starts > 1 { format!("after {starts} starts, ") } else { String::new() };
+                return Err(earlier + &failure.describe(host));
             }
             starts += 1;
             sleep(RETRY_DELAY).await;

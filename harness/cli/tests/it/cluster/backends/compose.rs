@@ -70,6 +70,8 @@ target:
   file: app/compose.yaml
   within: 2m
   client: {timeout: 20s, redis: {read: "GET {key}", write: "SET {key} {value}"}}
+  final_checks:
+    context: {run: {command: [sh, -c, "echo $(id -u) $(cat /data/initial)"], match: ^999 copied$}, expect: success}
 workload: {kind: register, rate: 50, concurrency: 2}
 limits: {min_ok: 1}
 time: 2s
@@ -110,7 +112,7 @@ fn a_project_starts_in_order_and_survives_faults() {
     let (_, output) = run(&["--out", "runs"]);
     let stored = |name: &str| fs::read_to_string(at("runs/project/latest").join(name)).expect(&output);
     let results: Value = serde_json::from_str(&stored("results.json")).unwrap();
-    for checker in ["linearizable", "faults-proven", "node-ends"] {
+    for checker in ["linearizable", "faults-proven", "node-ends", "final-checks"] {
         assert_verdict(&results, checker, "valid");
     }
     let log = stored("nodes/n1/log");
