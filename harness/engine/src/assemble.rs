@@ -23,7 +23,7 @@ pub use self::program_checker::ProgramChecker;
 use self::program_generator::ProgramGenerator;
 use self::user_program::UserCommand;
 pub(crate) use self::workload_checkers::generator_failure;
-use self::workload_checkers::{Unchecked, restrict};
+use self::workload_checkers::{Unchecked, hide_custom_operations, restrict};
 use crate::steps::{self, StepGenerator};
 use crate::{Engine, Failure};
 
@@ -289,7 +289,7 @@ pub fn checkers(engine: &Engine, scenario: &Scenario, manual_run: Option<&Run<'_
     if engine.target_of(scenario).is_ok_and(runs_programs) {
         checkers.push(Box::new(UnexpectedExits));
     }
-    checkers
+    checkers.into_iter().map(|checker| hide_custom_operations(checker, scenario)).collect()
 }
 
 /// Whether a target's nodes are external programs.

@@ -65,10 +65,11 @@ pub fn check(
     let run = Run::new(&stored.events, stored.truncated).map_err(|e| unreadable(directory, &e))?;
     let checkers = assemble::checkers(engine, scenario, directory.manual_log().exists().then_some(&run));
     accept(&checkers)?;
-    let mut reports = check_all(&run, &checkers, settings).reports;
+    // A failed generator comes first, because it explains why other checkers have nothing to check.
+    let mut reports = Vec::from_iter(assemble::generator_failure(&run));
+    reports.extend(check_all(&run, &checkers, settings).reports);
     // The logs get a time budget of their own, so that a slow linearizability search cannot hide a crash.
     reports.extend(node_logs::check(directory, scenario, &run, settings.budget.time));
-    reports.extend(assemble::generator_failure(&run));
     reports.extend(final_checks(scenario, &run));
     // A long-running cluster does not execute its scenario's steps.
     if !directory.manual_log().exists() {

@@ -4,7 +4,7 @@ use std::fmt;
 use std::path::Path;
 
 use duress_core::plugin::{
-    CONCURRENCY, OPS, OptionKind, Opts, PluginCatalog, RATE, Shrink, VALUE_SIZE, Value, WorkloadScope,
+    CONCURRENCY, KeySpace, OPS, OptionKind, Opts, PluginCatalog, RATE, Shrink, VALUE_SIZE, Value, WorkloadScope,
 };
 
 use crate::error::Problem;
@@ -217,7 +217,8 @@ impl Workload {
             if first == second {
                 return Err(field.problem(format!("{}: {second} is listed twice", field.path)));
             }
-            if let Some(shared) = earlier.conflict(&added) {
+            let integer_keys = (has_integer_keys(&earlier) && has_integer_keys(&added)).then(|| "integer keys".into());
+            if let Some(shared) = earlier.conflict(&added).or(integer_keys) {
                 let problem = field.problem(format!("the {first} and {second} workloads both use {shared}"));
                 return Err(problem.suggest("combine workloads with different keys or different operations"));
             }
@@ -279,6 +280,12 @@ impl Workload {
         };
         if self.is_combined() { self.each().map(write).collect() } else { write(self) }
     }
+}
+
+/// Transactions and transfers name their keys inside the value, as integers.
+fn has_integer_keys(scope: &WorkloadScope) -> bool {
+    matches!(&scope.keys, KeySpace::Numbered(prefix) if prefix.parse::<u64>().is_ok())
+        || scope.functions.iter().any(|function| matches!(function.as_str(), "txn" | "transfer"))
 }
 
 impl PartialEq for Workload {

@@ -1,7 +1,7 @@
 //! Pairs checkers with the operations of their workloads.
 
-use duress_checker_api::{Checker, Class, Initial, Report, Run, Settings};
-use duress_core::history::EventKind;
+use duress_checker_api::{Checker, Class, FilteredChecker, Initial, Report, Run, Settings};
+use duress_core::history::{EventKind, Function};
 use duress_core::plugin::{Opt, WorkloadScope};
 use duress_scenario::Scenario;
 use duress_standard_workloads::custom;
@@ -13,6 +13,23 @@ pub(super) fn restrict(checker: Box<dyn Checker>, workload: Option<&str>, scenar
         Some(name) => Box::new(ScopedChecker { checker, workload: name.into(), scopes: scenario.workload.scopes() }),
         None => checker,
     }
+}
+
+/// Hides user-defined operations from split-brain detection. It takes unknown operations for writes, but a deposed
+/// leader may legitimately serve one that only reads.
+pub(super) fn hide_custom_operations(checker: Box<dyn Checker>, scenario: &Scenario) -> Box<dyn Checker> {
+    let parts = scenario.workload.parts();
+    if checker.name() != "split-brain" || parts.iter().all(|part| part.kind() != custom::NAME) {
+        return checker;
+    }
+    // Probes and manual operations use these two.
+    let mut functions = vec!["write", "cas"];
+    for part in parts {
+        let is_known =
+            |name: &&str| part.kind() != custom::NAME || !matches!(Function::named(name), Function::Other(_));
+        functions.extend(part.plugin.functions(&part.options).into_iter().filter(is_known));
+    }
+    Box::new(FilteredChecker { judge: checker, functions })
 }
 
 struct ScopedChecker {

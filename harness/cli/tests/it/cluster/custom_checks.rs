@@ -84,6 +84,7 @@ fn scenarios_that_could_not_be_obeyed_are_refused() {
     let here = Workspace::new();
     for (keys, message) in [
         ("workload: [set, bank]", "both use the operation `read`"),
+        ("workload: [bank, rw-register]", "both use integer keys"),
         ("workload: [counter, {kind: register, prefix: c1}]", "both use the key c10"),
         ("workload: {value_size: 4096}", "does not support `value_size`"),
         ("workload: {kind: custom, operations: {read: {}}, generator: [cat]}", "does not support `generator`"),
