@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use duress_core::history::{EventKind, Host};
-use duress_fault::{Fault, Grudge, Selector};
+use duress_fault::{Fault, Grudge, Kind, Selector};
 use duress_scenario::Heal;
 use duress_sim::{Clocks, Crash, Disk, Latency, Network, RandomizedMessages, TimedFault};
 use smol_str::SmolStr;
@@ -164,8 +164,14 @@ impl Shrinker<'_> {
 
     /// Reduces the number of nodes.
     fn nodes(&mut self) {
+        // Losing the data of one of fewer than three members leaves no intact majority: a different finding.
+        let loses_data =
+            self.best.schedule.iter().any(|timed| matches!(timed.fault.kind(), Kind::Wipe | Kind::Restore));
         for nodes in 1..self.best.scenario.target.nodes() {
             let Some(target) = self.best.scenario.target.with_nodes(nodes) else { continue };
+            if loses_data && target.members() < 3 {
+                continue;
+            }
             // A smaller cluster may have weaker guarantees, which would make this a different finding.
             if target.facts().caveat().is_some() && self.best.scenario.target.facts().caveat().is_none() {
                 continue;
