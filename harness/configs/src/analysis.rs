@@ -127,6 +127,11 @@ impl Analysis {
         if sentinel.has(Impact::Violates(Guarantee::Failover)) {
             server.findings.retain(|one| one.impact != Impact::Violates(Guarantee::Failover) || one.location.is_some());
         }
+        if server.get_or("min-replicas-to-write", 0) == 0 {
+            let message = "An isolated primary accepts writes for the whole partition, and then discards them";
+            let advice = "Set min-replicas-to-write 1, which limits the loss to min-replicas-max-lag seconds";
+            server.report(Impact::Warning, "min-replicas-to-write", message, advice);
+        }
         let findings = sentinel.findings.into_iter();
         server.findings.extend(findings.filter(|one| one.impact != Impact::Undetermined(Guarantee::Durability)));
         server.omitted_findings += sentinel.omitted_findings;

@@ -21,7 +21,7 @@ use crate::frontend::engine;
 use crate::{backends, console, hunt, json};
 
 /// Maximum number of lines of a counterexample without `--verbose`.
-const MAX_LINES: usize = 6;
+const MAX_LINES: usize = 4;
 /// Maximum number of real runs of one scenario.
 pub(crate) const MAX_RUNS: u16 = 1_000;
 
@@ -90,7 +90,8 @@ impl RunPlan<'_> {
             let number = finished.fetch_add(1, Ordering::Relaxed) + 1;
             let verdict = run.outcome.as_ref().map_or("failed".into(), |checked| checked.results.verdict.to_string());
             if !json {
-                eprintln!("[{number}/{total}] {}: {verdict} after {}", scenario.name, rounded(run.elapsed));
+                let position = if number > total { "repeat".into() } else { format!("{number}/{total}") };
+                eprintln!("[{position}] {}: {verdict} after {}", scenario.name, rounded(run.elapsed));
             }
         };
         let batch = Batch::new(engine(), backend, directory.path(), Some(jobs), Keep::Histories);
@@ -107,7 +108,7 @@ impl RunPlan<'_> {
 fn rounded(time: Duration) -> String {
     match time.as_secs() {
         seconds @ ..180 => format!("{seconds} s"),
-        seconds => format!("{} min", seconds.div_ceil(60)),
+        seconds => format!("{} min", (seconds + 30) / 60),
     }
 }
 

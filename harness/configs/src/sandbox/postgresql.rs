@@ -32,7 +32,10 @@ pub(super) fn is_harmless(key: &str, value: &str) -> bool {
 
 /// The directory of the server's programs.
 pub(super) fn find(programs: &Programs) -> Result<String, DeployError> {
-    programs.directory_of("initdb", "install the postgresql package, or add its bin directory to PATH")
+    programs.directory_of(
+        &["postgres", "initdb", "pg_basebackup", "psql"],
+        "install the postgresql package, or add its bin directory to PATH",
+    )
 }
 
 /// The number of standbys that a `synchronous_standby_names` implies, and an equivalent value without their names.

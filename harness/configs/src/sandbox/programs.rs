@@ -37,14 +37,17 @@ impl Programs {
         }
     }
 
-    /// The first directory that contains `program`.
-    pub(super) fn directory_of(&self, program: &'static str, remedy: &'static str) -> Result<String, DeployError> {
-        let found = self.directories.iter().find(|directory| directory.join(program).is_file());
-        found.map(|directory| directory.display().to_string()).ok_or(DeployError::NotInstalled { program, remedy })
+    /// The first directory that contains all of `programs`, of which there is at least one.
+    pub(super) fn directory_of(&self, programs: &[&'static str], remedy: &'static str) -> Result<String, DeployError> {
+        let found =
+            self.directories.iter().find(|directory| programs.iter().all(|name| directory.join(name).is_file()));
+        found
+            .map(|directory| directory.display().to_string())
+            .ok_or(DeployError::NotInstalled { program: programs[0], remedy })
     }
 
     pub(super) fn find(&self, program: &'static str, remedy: &'static str) -> Result<String, DeployError> {
-        Ok(format!("{}/{program}", self.directory_of(program, remedy)?))
+        Ok(format!("{}/{program}", self.directory_of(&[program], remedy)?))
     }
 
     /// The class path of a ZooKeeper release or of Debian's package, with a logger that writes to the console.

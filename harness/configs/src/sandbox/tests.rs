@@ -7,7 +7,7 @@ use crate::Product::{Etcd, Patroni, PostgreSql, Redis, Sentinel, ZooKeeper};
 
 fn deployed(product: Product, text: &str) -> Result<Deployment, DeployError> {
     let directory = tempfile::tempdir().unwrap();
-    for program in ["etcd", "initdb", "java", "patroni", "patronictl", "redis-cli", "redis-server"] {
+    for program in "etcd postgres initdb pg_basebackup psql java patroni patronictl redis-cli redis-server".split(' ') {
         std::fs::write(directory.path().join(program), "").unwrap();
     }
     let programs = Programs {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use duress_checker_api::{Checker, Report, Results, Run, Settings, Verdict, text};
-use duress_core::history::{EventKind, Outcome, Phase};
+use duress_core::history::{EventKind, Outcome, Phase, kills};
 use duress_invariants::split_brain::SplitBrain;
 
 use super::experiment::Experiment;
@@ -47,7 +47,8 @@ impl Measurement {
         window: Duration,
     ) -> Self {
         // The checker reports lost writes and dual leadership together. Each needs a different part of the history.
-        let loss = SplitBrain.judge(&Run { events: &[], ..run.clone() }, &Settings::default());
+        let loss =
+            SplitBrain.judge(&Run { events: &[], ..run.filter(|one| !one.op.is_probe()).0 }, &Settings::default());
         let end_of_workload = run.phase_start(Phase::Final).unwrap_or(run.end);
         let (workload, _) = run.filter(|one| one.invoked_at() < end_of_workload && !one.op.is_probe());
         let succeeded = || workload.operations.iter().filter(|one| one.outcome == Outcome::Ok);
@@ -64,7 +65,7 @@ impl Measurement {
             EventKind::Observation(observed) if observed.leads => Some(&observed.node),
             _ => None,
         });
-        let kill = run.faults.iter().find(|fault| fault.kind == "kill");
+        let kill = run.faults.iter().find(|fault| kills(&fault.kind));
         Measurement {
             experiment,
             run: index,

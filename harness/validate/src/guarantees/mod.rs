@@ -19,6 +19,9 @@ use self::experiment::Experiment;
 use self::measurement::{GUARANTEE_CHECKERS, Measurement};
 use crate::{RealRun, RealRunner};
 
+/// The number of runs that look for a loss that the static rules predict. One fault can fall just after a periodic flush.
+const MAX_ATTEMPTS: u16 = 3;
+
 /// A guarantee that can be tested.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Check {
@@ -219,14 +222,24 @@ impl<'a> TestPlan<'a> {
     /// Runs the experiments. Fails if none of them finishes.
     pub fn run(&self, runner: &RealRunner) -> Result<TestResults, Failure> {
         let window = self.deployment.failover_window;
-        let experiment_of = |index: usize| self.experiments[index % self.experiments.len()];
-        let (mut measurements, mut other_violations) = (Vec::new(), Vec::new());
-        let runs = runner.run(&self.scenarios, &mut |index, history, results| {
-            measurements.push(Measurement::new(experiment_of(index), index, history, results, window));
-            let mut violations = results.reports.iter().filter(|report| report.verdict == Verdict::Invalid);
-            let other = violations.find(|report| !GUARANTEE_CHECKERS.contains(&&*report.checker));
-            other_violations.extend(other.map(|report| Counterexample { run: index, report: report.clone() }));
-        })?;
+        let (mut measurements, mut other_violations, mut runs) = (Vec::new(), Vec::new(), Vec::<RealRun>::new());
+        let mut pending: Vec<_> = self.experiments.iter().copied().zip(self.scenarios.iter().cloned()).collect();
+        let expects_loss = self.analysis.status(Guarantee::Durability) == duress_configs::Status::Violated;
+        for _ in 0..MAX_ATTEMPTS.div_ceil(runner.runs) {
+            let (experiments, scenarios): (Vec<_>, Vec<_>) = pending.iter().cloned().unzip();
+            let earlier = runs.len();
+            runs.extend(runner.run(&scenarios, &mut |index, history, results| {
+                let (experiment, run) = (experiments[index % experiments.len()], earlier + index);
+                measurements.push(Measurement::new(experiment, run, history, results, window));
+                let mut violations = results.reports.iter().filter(|report| report.verdict == Verdict::Invalid);
+                let other = violations.find(|report| !GUARANTEE_CHECKERS.contains(&&*report.checker));
+                other_violations.extend(other.map(|report| Counterexample { run, report: report.clone() }));
+            })?);
+            pending.retain(|(experiment, _)| {
+                let is_clean = runs.iter().all(|run| run.name != experiment.name() || run.verdict() == Verdict::Valid);
+                expects_loss && is_clean && matches!(experiment, Experiment::Crash | Experiment::PowerLoss)
+            });
+        }
         if measurements.is_empty() {
             return Err(runner.failure(&runs));
         }
@@ -251,12 +264,12 @@ impl<'a> TestPlan<'a> {
                         experiments.push(Experiment::MinorityDown);
                     }
                     let own: Vec<_> = measurements.iter().filter(|one| experiments.contains(&one.experiment)).collect();
-                    let mut unfinished = runs.iter().enumerate().filter(|(_, run)| run.metrics.is_none());
-                    let failure = unfinished.find(|(index, _)| experiments.contains(&experiment_of(*index)));
+                    let mut unfinished = runs.iter().filter(|run| run.metrics.is_none());
+                    let failure = unfinished.find(|run| experiments.iter().any(|one| one.name() == run.name));
                     verdict::decide(
                         result,
                         &own,
-                        failure.map(|(_, run)| format!("the {} run did not finish", run.name)),
+                        failure.map(|run| format!("the {} run did not finish", run.name)),
                         window,
                     );
                 }

@@ -39,7 +39,7 @@ pub(super) fn decide(
         (Check::SingleLeader, Some(_), _) => (Status::Violated, "two leaders took writes".into()),
         (Check::SingleLeader, ..) => (Status::Held, "another node took over".into()),
         (Check::Availability, Some(_), _) => (Status::Violated, "writes stopped".into()),
-        (Check::Availability, ..) => (Status::Held, "writes resumed".into()),
+        (Check::Availability, ..) => (Status::Held, "writes continued".into()),
         (_, Some(_), _) => (Status::Violated, "writes are missing".into()),
         _ => (Status::Held, "all keys read back".into()),
     };
@@ -122,7 +122,7 @@ pub(super) fn apply_rules(results: &mut [CheckResult], analysis: &Analysis, depl
             // The rules on durability assume a power loss, so they say nothing about a crash.
             (Check::PowerLoss | Check::Failover, status) if !causes.is_empty() => {
                 let observed = if status == Status::Held { "not reproduced" } else { &result.evidence };
-                result.evidence = format!("static rule on {}; {observed}", causes[0].setting);
+                result.evidence = format!("by a static rule; {observed}");
                 (result.status, result.causes) = (Status::UnsafeByRule, causes);
             }
             (_, Status::Held) => {

@@ -20,6 +20,8 @@ use crate::{console, json};
 
 /// The limit on the overrides that the text lists. JSON has all of them.
 const MAX_LISTED_OVERRIDES: usize = 200;
+/// The width of the evidence column with which the table fits 80 columns.
+const EVIDENCE_WIDTH: usize = 23;
 
 /// The files, the cluster and every override.
 pub(super) fn deployment_text(analysis: &Analysis, deployment: &Deployment) -> String {
@@ -80,7 +82,8 @@ pub(super) struct RunReport<'a> {
 impl RunReport<'_> {
     fn names(&self, matches: impl Fn(&CheckResult) -> bool) -> String {
         let matching = self.results.checks.iter().filter(|result| matches(result));
-        text::list(&matching.map(|result| result.check.id()).collect::<Vec<_>>(), self.results.checks.len())
+        let names: Vec<_> = matching.map(|result| result.check.id()).collect();
+        if names.is_empty() { String::new() } else { text::list(&names, names.len()) }
     }
 
     fn summary(&self) -> String {
@@ -104,10 +107,17 @@ impl RunReport<'_> {
 
     pub(super) fn text(&self) -> String {
         let mut text = String::new();
+        let with_width = |width| terminal::Options { width, ..console::options() };
         let mut table = Builder::default();
         table.push_record(["guarantee", "result", "evidence", "writes lost", "failover\ntime"]);
         for result in &self.results.checks {
-            table.push_record(row(result));
+            let mut cells = row(result);
+            cells[2] = terminal::fold(&cells[2], with_width(Some(EVIDENCE_WIDTH)))
+                .lines()
+                .map(str::trim)
+                .collect::<Vec<_>>()
+                .join("\n");
+            table.push_record(cells);
             if result.status.verdict() != Verdict::Invalid {
                 continue;
             }
@@ -133,7 +143,7 @@ impl RunReport<'_> {
         for warning in self.analysis.findings.iter().filter(|finding| finding.impact == Impact::Warning) {
             let _ = writeln!(text, "\nWarning: {}", finding_text(warning));
         }
-        format!("{text}\n{}\n\n{}\n", terminal::rendered(table, console::options()), self.summary())
+        format!("{text}\n{}\n\n{}\n", terminal::rendered(table, with_width(None)), self.summary())
     }
 
     fn rerun(&self, found: &Counterexample) -> Option<String> {
