@@ -7,13 +7,16 @@ use crate::support::real;
 #[requires("userns", "etcd", "python3")]
 #[test]
 fn etcd_watches_resume_after_a_reset() {
-    let scenario = || {
-        real("examples/systems/etcd-watch.yaml --duration 3s --seed 1")
-            .set("workload={kind: watch, rate: 60, concurrency: 4}")
-            .set("faults=[{at: 1s, duration: 1s, reset: {links: [[c1, n1]]}}]")
+    // The number of operations ends the run, because client programs can be slow to start.
+    let scenario = |name: &str| {
+        real(&format!("examples/systems/{name}.yaml --duration 60s --seed 1"))
+            .set("workload={kind: watch, rate: 60, ops: 140, concurrency: 4}")
+            .set("faults=[{at: 500ms, duration: 500ms, reset: {links: [[c1, n1]]}}]")
     };
-    scenario().set("workload.value_size=8192").valid("watch");
-    scenario().set("target.client={command: [python3, '{here}/../clients/watch.py', '{address}']}").valid("watch");
+    scenario("etcd-watch").set("workload.value_size=8192").valid("watch");
+    scenario("etcd")
+        .set("target.client={command: [python3, '{here}/../clients/watch.py', '{address}']}")
+        .valid("watch");
 }
 
 #[requires("userns", "redis-server")]
