@@ -6,7 +6,9 @@ use std::ops::Range;
 use std::os::unix::fs::FileExt;
 
 use duress_core::seed::Seed;
+use nix::errno::Errno;
 use nix::fcntl::{FallocateFlags, fallocate};
+use nix::unistd::{Whence, lseek};
 
 use crate::overlay::Overlay;
 
@@ -85,6 +87,17 @@ impl FileContent {
         self.stale.read(offset, &mut out);
         self.dirty.read(offset, &mut out);
         Ok(out)
+    }
+
+    /// The first position from `offset` that may hold a non-zero byte.
+    pub(crate) fn next_data(&self, object: &File, offset: u64) -> Option<u64> {
+        let durable = match lseek(object, offset as libc::off_t, Whence::SeekData) {
+            Err(Errno::ENXIO) => None,
+            found => Some(found.map_or(offset, |at| at as u64)).filter(|at| *at < self.base),
+        };
+        let unsynced = self.dirty.ranges().chain(self.stale.ranges());
+        let later = unsynced.filter(|(at, data)| at + data.len() as u64 > offset).map(|(at, _)| at.max(offset));
+        later.chain(durable).min()
     }
 
     /// Writes at `offset`, which with the data's length is within [`MAX_LENGTH`].

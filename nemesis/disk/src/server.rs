@@ -153,6 +153,10 @@ impl Server {
                 let ([handle, offset, length], [mode]) = (request.u64s()?, request.u32s()?);
                 volume.allocate(inode, handle, offset..offset.saturating_add(length), mode as i32).map(done)
             }
+            op::LSEEK => {
+                let ([_handle, offset], [whence]) = (request.u64s()?, request.u32s()?);
+                Ok(Body::default().u64s(&[volume.seek(inode, offset, whence as i32)?]))
+            }
             op::FSYNC => volume.sync_file(inode, request.u64s::<1>()?[0]).map(done),
             op::RELEASE => volume.close_file(inode, request.u64s::<1>()?[0]).map(done),
             op::OPENDIR => {
@@ -174,7 +178,7 @@ impl Server {
                 let sizes = [room.block_size() as u32, 255, room.fragment_size() as u32];
                 Ok(Body::default().u64s(&counts).u64s(&[room.files(), room.files_free()]).u32s(&sizes).u32s(&[0; 7]))
             }
-            // The kernel then stops asking, and handles locks, seeks and copies itself.
+            // The kernel then stops asking, and handles locks and copies itself.
             _ => Err(Errno::ENOSYS),
         }
     }

@@ -287,6 +287,18 @@ impl Volume {
         content.read(object, offset, length).map_err(|error| errno(&error))
     }
 
+    /// `SEEK_DATA` or `SEEK_HOLE`. Only the harness sees holes, which makes its copies of preallocated files fast. A
+    /// running program may have data in mapped pages that the volume has not received yet.
+    pub(crate) fn seek(&mut self, inode: u64, offset: u64, whence: i32) -> nix::Result<u64> {
+        let (content, object) = self.tree.content(inode)?;
+        match whence {
+            _ if offset >= content.size() => Err(Errno::ENXIO),
+            libc::SEEK_HOLE => Ok(content.size()),
+            _ if self.maintenance => content.next_data(object, offset).ok_or(Errno::ENXIO),
+            _ => Ok(offset),
+        }
+    }
+
     /// Writes to a file, and makes it durable at once if `sync` is set.
     pub(crate) fn write(&mut self, inode: u64, handle: u64, offset: u64, data: &[u8], sync: bool) -> nix::Result<()> {
         self.check_handle(handle)?;

@@ -46,6 +46,7 @@ pub(crate) mod op {
     pub(crate) const BATCH_FORGET: u32 = 42;
     pub(crate) const FALLOCATE: u32 = 43;
     pub(crate) const RENAME2: u32 = 45;
+    pub(crate) const LSEEK: u32 = 46;
     pub(crate) const TMPFILE: u32 = 51;
 }
 

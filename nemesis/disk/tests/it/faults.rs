@@ -8,7 +8,8 @@ use std::process::{Command, ExitCode, Stdio};
 use std::time::{Duration, Instant};
 
 use duress_core::seed::Seed;
-use duress_disk::{DiskConditions, DiskCounters, FuseDisk, LossTotals, SyncBehavior};
+use duress_deploy_api::data::DataOperation;
+use duress_disk::{DiskConditions, DiskCounters, FuseDisk, LossTotals, SyncBehavior, change_data};
 use nix::sched::{CloneFlags, unshare};
 use nix::sys::mman::{MapFlags, ProtFlags, mmap, munmap};
 
@@ -319,4 +320,19 @@ pub(crate) fn serve(root: &Path) -> ExitCode {
     std::thread::sleep(Duration::from_secs(60));
     drop(disk);
     ExitCode::FAILURE
+}
+
+pub(crate) fn a_copy_has_unsynced_data_and_leaves_it_unsynced() {
+    let mounted = Mounted::new();
+    let path = mounted.durable("log", b"durable");
+    let file = writable(&path);
+    file.write_all_at(b"also durable", 1 << 20).and_then(|()| file.sync_all()).unwrap();
+    file.write_all_at(b"unsynced", (2 << 20) - 3).and_then(|()| file.set_len(4 << 20)).unwrap();
+    let (content, counters) = (fs::read(&path).unwrap(), mounted.disk.counters());
+    mounted.disk.set(|conditions| conditions.read_error = true);
+    mounted.disk.without_faults(|| change_data(&mounted.root, &DataOperation::Copy(1))).unwrap();
+    assert!(fs::read(mounted.root.with_file_name("data.copy-1/data/log")).unwrap() == content);
+    assert_eq!(mounted.disk.counters(), counters);
+    assert_errno(fs::read(&path), libc::EIO);
+    assert_eq!(mounted.disk.power_loss(None).unwrap().bytes, 8);
 }

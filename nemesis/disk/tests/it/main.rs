@@ -38,6 +38,7 @@ const TESTS: &[(&str, fn())] = &[
     ("power_losses_report_their_totals", faults::power_losses_report_their_totals),
     ("syncs_fail_and_are_not_tried_again", faults::syncs_fail_and_are_not_tried_again),
     ("syncs_lie", faults::syncs_lie),
+    ("a_copy_has_unsynced_data_and_leaves_it_unsynced", faults::a_copy_has_unsynced_data_and_leaves_it_unsynced),
     ("the_harness_s_own_files_leave_no_trace", faults::the_harness_s_own_files_leave_no_trace),
     ("a_full_disk_rejects_growth", faults::a_full_disk_rejects_growth),
     ("a_read_only_disk_changes_nothing", faults::a_read_only_disk_changes_nothing),

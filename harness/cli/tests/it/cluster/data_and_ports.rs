@@ -82,7 +82,7 @@ fn damage_ignores_disk_faults_and_survives_a_power_loss() {
 fn a_node_may_refuse_damaged_data() {
     let faults =
         "{at: 500ms, damage: {hosts: n1, files: '*.incr.aof', how: delete}}, {at: 1s, duration: 100ms, kill: n1}";
-    run(faults, 2, &[("node-ends", "valid"), ("faults-proven", "valid")]);
+    run(faults, 2, &[("node-ends", "valid"), ("faults-proven", "valid"), ("complete", "unknown")]);
 }
 
 #[requires("userns", "redis-server")]
