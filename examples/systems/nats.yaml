@@ -23,6 +23,7 @@ target:
       cluster { name: main, listen: "{address}:6222", routes: [{nodes:"nats://{address}:6222"}] }
   port: 8222
   ready: {http: /healthz}
+  settle: 20s                       # any replica serves a consumer, and can lag for seconds after a partition
   client: {port: 4222, nats: {add: "publish all {value}", read: messages all}, timeout: 10s}
 
 workload: {kind: set, rate: 200}
