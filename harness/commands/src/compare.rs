@@ -64,7 +64,10 @@ pub(crate) fn compare(args: &CompareArgs) -> Result<ExitCode, Failure> {
     let backend = args.backend.select(&[one.clone(), other.clone()])?;
     if !args.scenario_args.json {
         for (name, scenario) in [("A", &one), ("B", &other)] {
-            println!("{name}  {}\n   Guarantees: {}", scenario::describe(scenario), scenario.target.facts().promises);
+            println!("{name}  {}", scenario::describe(scenario));
+            if !scenario.target.facts().promises.is_empty() {
+                println!("   Guarantees: {}", scenario.target.facts().promises);
+            }
         }
         if !args.with.is_empty() {
             println!("   Overrides: {}", args.with.join(", "));

@@ -72,13 +72,16 @@ pub fn experiments(
     let (from, to) = (PARTITION_SPAN.0.as_secs(), PARTITION_SPAN.1.as_secs());
     let cut = format!("faults=[{{at: {from}s, lasts: {}s, partition: {{grudge: halves, clients: split}}}}]", to - from);
     let split = with(&["clients=4", &format!("time={}s", to + 1), &cut])?;
-    let faults = if real {
-        let hosts = split.host_names();
+    if !real {
+        assemble::require_simulatable(engine, &split)?;
+    }
+    // Real clients keep fast links. With the same fixed delay everywhere, no read could overtake replication.
+    let hosts = split.node_names();
+    let faults = if real && hosts.len() > 1 {
         let pairs = hosts.iter().enumerate().flat_map(|(at, a)| hosts[..at].iter().map(move |b| format!("[{a}, {b}]")));
         let (links, by) = (pairs.collect::<Vec<_>>().join(", "), SLOW_LINK_LATENCY.as_millis());
         format!("faults=[{{at: 0s, lasts: 6s, delay: {{links: [{links}], by: {by}ms}}}}]")
     } else {
-        assemble::require_simulatable(engine, &split)?;
         "faults=none".into()
     };
     Ok([split, with(&["clients=4", "time=6s", &faults])?])

@@ -111,6 +111,11 @@ fn worst_run(cell: &Cell) -> Option<&RealRun> {
     cell.result.as_ref().ok()?.0.worst_run()
 }
 
+/// Whether a trial has costs. It has none if all of its real runs failed.
+fn is_measured(trial: &Trial) -> bool {
+    trial.real_runs.is_empty() || trial.real_runs.iter().any(|run| run.metrics.is_some())
+}
+
 fn cell_name(axes: &[Axis], cell: &Cell) -> String {
     let one = |(axis, value): (&Axis, &String)| format!("{}={value}", axis.name);
     axes.iter().zip(&cell.settings).map(one).collect::<Vec<_>>().join(" ")
@@ -138,7 +143,8 @@ fn findings_text(trial: &Trial) -> String {
 
 fn cell_json(axes: &[Axis], cell: &Cell) -> json::CellRow {
     let settings = axes.iter().zip(&cell.settings).map(|(axis, value)| (axis.name.clone(), value.clone())).collect();
-    let costs = cell.result.as_ref().ok().map(|(_, costs)| json::CostRow {
+    let measured = cell.result.as_ref().ok().filter(|(trial, _)| is_measured(trial));
+    let costs = measured.map(|(_, costs)| json::CostRow {
         read_ms: costs.read_ms,
         change_ms: costs.write_ms,
         longest_outage_ms: costs.outage_ms,
@@ -155,6 +161,7 @@ fn table(axes: &[Axis], cells: &[Cell]) -> String {
     for cell in cells {
         let more = match &cell.result {
             Err(_) => ["rejected", "", "", "", ""].map(String::from),
+            Ok((trial, _)) if !is_measured(trial) => ["UNKNOWN", "", "", "", ""].map(String::from),
             Ok((trial, costs)) => [
                 if trial.safety() == SafetyVerdict::Safe {
                     "safe".into()

@@ -108,6 +108,8 @@ impl PrivateTmp {
         let mut paths: BTreeSet<PathBuf> = texts.iter().flat_map(|text| absolute_paths(text)).collect();
         paths.extend([current_dir.into(), self.directory.clone()]);
         paths.extend([&spec.program, &spec.working_dir].into_iter().flatten().map(|path| current_dir.join(path)));
+        // An uploaded agent starts the node monitor with the loader and the libraries in its own directory.
+        paths.extend(std::env::current_exe().ok().map(|exe| exe.with_file_name("ld.so")).filter(|path| path.exists()));
         let outside_data = paths.iter().filter(|path| !path.starts_with(&self.data_dir));
         let resolved: Vec<PathBuf> = outside_data.filter_map(|path| fs::canonicalize(path).ok()).collect();
         let entry = |path: &PathBuf| match path
