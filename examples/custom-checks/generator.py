@@ -4,11 +4,11 @@ import json
 import random
 import sys
 
-KEY = "versioned"
+REGISTER = "versioned"
 
 
 def read_at(revision: int) -> dict[str, object]:
-    return {"f": "read-at", "key": KEY, "value": revision}
+    return {"f": "read-at", "key": REGISTER, "value": revision}
 
 
 def main() -> None:
@@ -17,7 +17,7 @@ def main() -> None:
     for number, line in enumerate(sys.stdin):
         message = json.loads(line)
         if message["type"] == "next":
-            put = {"f": "put", "key": KEY, "value": number}
+            put = {"f": "put", "key": REGISTER, "value": number}
             reads = revisions and rng.random() < 0.5
             print(json.dumps(read_at(rng.choice(revisions)) if reads else put), flush=True)
         elif message["type"] == "final":
