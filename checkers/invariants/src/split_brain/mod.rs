@@ -158,12 +158,16 @@ fn leaderless(run: &Run<'_>) -> bool {
         && run.operations.iter().all(|operation| operation.term.unwrap_or(0) == 0)
 }
 
-/// Whether an operation changes the target's state. Assumed unless the operation is known to be read-only.
+/// Whether an operation is known to change the target's state. A user's own operation may be read-only.
 fn is_mutation(op: &Op) -> bool {
     match &op.f {
         f if f.is_read() => false,
         // The resource behind a lock accepts or rejects an access, not the target.
-        Function::Other(name) => !matches!(name.as_str(), "access" | "contains" | "peek" | "ping" | "watch"),
+        Function::Other(name) if name == "access" => false,
+        Function::Other(name) => {
+            op.is_write_only()
+                || matches!(name.as_str(), "remove" | "pop" | "drain" | "lock" | "send" | "propose" | "generate")
+        }
         Function::Txn => op
             .value
             .as_sequence()
@@ -177,4 +181,16 @@ fn is_mutation(op: &Op) -> bool {
 /// Whether an operation was acknowledged and changed something.
 fn acknowledged(operation: &Operation) -> bool {
     operation.outcome == Outcome::Ok && is_mutation(&operation.op)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unknown_operations_are_not_evidence_of_a_write() {
+        for (name, expected) in [("increment", true), ("remove", true), ("access", false), ("read-at", false)] {
+            assert_eq!(is_mutation(&Op { f: Function::named(name), key: None, value: Value::Nil }), expected, "{name}");
+        }
+    }
 }

@@ -54,6 +54,8 @@ struct Session {
     replies: Vec<Option<Next>>,
     /// The reply fields of the completion that is reported next.
     fields: Option<Value>,
+    /// Whether any slot has followed a reply.
+    has_replied: bool,
 }
 
 struct Connection {
@@ -95,6 +97,7 @@ impl ProgramGenerator {
             requested: VecDeque::new(),
             replies: vec![None; concurrency],
             fields: None,
+            has_replied: false,
         }))
     }
 }
@@ -168,7 +171,10 @@ impl Session {
         }
         match self.replies.get_mut(slot.index).map_or(Some(Next::Done), Option::take) {
             Some(Next::Wait(until)) if until <= now => {}
-            Some(next) => return Ok(next),
+            Some(next) => {
+                self.has_replied = true;
+                return Ok(next);
+            }
             None => {}
         }
         if self.requested.iter().all(|(index, _)| *index != slot.index) {
@@ -180,6 +186,9 @@ impl Session {
     }
 
     fn finale(&mut self) -> Result<Vec<FinalOp>, String> {
+        if !self.has_replied && !self.requested.is_empty() {
+            return Err("did not reply during the main phase".into());
+        }
         // Replies to the last requests of the main phase come too late to be followed.
         while let Some((_, deadline)) = self.requested.pop_front() {
             self.receive::<Instruction>(deadline.remaining(), deadline)?;
