@@ -1,0 +1,4 @@
+target: {kind: maelstrom, nodes: 3, command: ["{here}/go-node"], serves: broadcast, settle: 2s}
+workload: {kind: broadcast, rate: 20}
+duration: 20s
+faults: [partition, kill, pause]
