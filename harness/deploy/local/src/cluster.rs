@@ -8,7 +8,7 @@ mod clocks;
 mod etc_hosts;
 mod executable;
 mod hosts;
-mod limits;
+pub mod limits;
 mod process;
 mod process_tree;
 mod procfs;
@@ -27,13 +27,15 @@ use duress_network::{Fabric, FabricLinks, FabricOptions, PROBE_PORT, PortSpec, P
 use crate::DeployError;
 
 pub use agent_host::{AgentHost, PeerHost};
+pub use etc_hosts::EtcHosts;
 pub use hosts::{HostNamespace, is_proxy_address};
 pub use process::LocalProcess;
 pub use procfs::cpu_time_self;
+pub use spawn::HostLauncher;
+pub use tmp::absolute_paths;
 
 pub(crate) use hosts::disable_ipv6;
 
-use etc_hosts::EtcHosts;
 use hosts::NamespaceHost;
 use spawn::Spawner;
 

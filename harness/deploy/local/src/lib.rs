@@ -28,9 +28,13 @@ pub mod sandbox;
 
 pub use backend::disks::{change_data, with_disk_of};
 pub use backend::{BACKEND, DISKS, deploy_with_proxies};
-pub use cluster::{AgentHost, HostNamespace, LocalCluster, LocalProcess, PeerHost, cpu_time_self, is_proxy_address};
+pub use cluster::{
+    AgentHost, EtcHosts, HostLauncher, HostNamespace, LocalCluster, LocalProcess, PeerHost, absolute_paths,
+    cpu_time_self, is_proxy_address, limits,
+};
 pub use duress_network::{PROBE_PORT, Tunnel, destination_address};
 pub use error::DeployError;
 pub use identity::{ProcessIdentity, ProcessLiveness};
 pub use orphans::{CONTROLLER_VARIABLE, OrphanedProcess, orphaned_processes};
+pub use pidfd::PidFd;
 pub use preflight::{Preflight, PreflightCheck, preflight};

@@ -11,11 +11,11 @@ use nix::sys::signal::Signal;
 
 /// A stable handle to one process.
 #[derive(Debug)]
-pub(crate) struct PidFd(OwnedFd);
+pub struct PidFd(OwnedFd);
 
 impl PidFd {
     /// Opens a handle. The process should be an unreaped child, or the PID may have been reused.
-    pub(crate) fn open(pid: u32) -> Result<PidFd, Errno> {
+    pub fn open(pid: u32) -> Result<PidFd, Errno> {
         // SAFETY: a system call without pointers.
         let fd = Errno::result(unsafe { libc::syscall(libc::SYS_pidfd_open, pid, 0) })?;
         // SAFETY: the kernel has just made this descriptor, and nothing else knows its number. It
@@ -24,7 +24,7 @@ impl PidFd {
     }
 
     /// Sends a signal. `ESRCH` if the process has been reaped.
-    pub(crate) fn send(&self, signal: Signal) -> Result<(), Errno> {
+    pub fn send(&self, signal: Signal) -> Result<(), Errno> {
         let fd = self.0.as_raw_fd();
         // SAFETY: the descriptor is open, and a null siginfo means "as kill(2) would".
         let result = unsafe {
@@ -34,7 +34,7 @@ impl PidFd {
     }
 
     /// Waits until all threads have exited, after which reaping does not block. Returns `false` on timeout.
-    pub(crate) fn wait_for_exit(&self, max_wait: Duration) -> io::Result<bool> {
+    pub fn wait_for_exit(&self, max_wait: Duration) -> io::Result<bool> {
         let deadline = Instant::now() + max_wait;
         loop {
             let left = deadline.saturating_duration_since(Instant::now());

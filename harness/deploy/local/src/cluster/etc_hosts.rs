@@ -15,14 +15,14 @@ const FILE: &str = "/etc/hosts";
 
 /// The unlinked file that is bind-mounted over `/etc/hosts`.
 #[derive(Debug)]
-pub(super) struct EtcHosts(File);
+pub struct EtcHosts(File);
 
 impl EtcHosts {
     /// Mounts a file with these entries over `/etc/hosts`.
     ///
     /// # Errors
     /// If the file cannot be created or mounted. Nothing is left behind.
-    pub(super) fn install<'h>(hosts: impl Iterator<Item = (Ipv4Addr, &'h str)>) -> io::Result<EtcHosts> {
+    pub fn install<'h>(hosts: impl Iterator<Item = (Ipv4Addr, &'h str)>) -> io::Result<EtcHosts> {
         // A bind mount needs a path. Prefer the sandbox's private /dev/shm, so that a kill before the unlink leaks
         // nothing.
         let (path, file) = create(Path::new("/dev/shm")).or_else(|_| create(&env::temp_dir()))?;
@@ -35,7 +35,7 @@ impl EtcHosts {
     }
 
     /// Replaces the file's entries.
-    pub(super) fn write<'h>(&mut self, hosts: impl Iterator<Item = (Ipv4Addr, &'h str)>) -> io::Result<()> {
+    pub fn write<'h>(&mut self, hosts: impl Iterator<Item = (Ipv4Addr, &'h str)>) -> io::Result<()> {
         let mut text = String::from("127.0.0.1 localhost\n");
         for (address, name) in hosts {
             // Writing to a `String` cannot fail.

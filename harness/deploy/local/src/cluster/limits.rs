@@ -20,7 +20,7 @@ fn rlimit_id(resource: Resource) -> libc::__rlimit_resource_t {
 }
 
 /// A process's current usage of a resource.
-pub(super) fn used(pid: u32, resource: Resource) -> io::Result<u64> {
+pub fn used(pid: u32, resource: Resource) -> io::Result<u64> {
     match resource {
         Resource::Memory => data_size(pid),
         Resource::Descriptors => Ok(descriptors(pid)?.len() as u64),
@@ -28,7 +28,7 @@ pub(super) fn used(pid: u32, resource: Resource) -> io::Result<u64> {
 }
 
 /// The limit that leaves `spare` above the current usage.
-pub(super) fn with_spare(pid: u32, resource: Resource, spare: u64) -> io::Result<u64> {
+pub fn with_spare(pid: u32, resource: Resource, spare: u64) -> io::Result<u64> {
     match resource {
         Resource::Memory => Ok(data_size(pid)?.saturating_add(spare)),
         // A new descriptor gets the lowest number that is free.
@@ -45,7 +45,7 @@ pub(super) fn with_spare(pid: u32, resource: Resource, spare: u64) -> io::Result
 }
 
 /// Sets the soft limit, capped at the hard limit, and returns the previous value.
-pub(super) fn set(pid: u32, resource: Resource, limit: u64) -> io::Result<u64> {
+pub fn set(pid: u32, resource: Resource, limit: u64) -> io::Result<u64> {
     let mut old = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
     // SAFETY: the pointer is to a live rlimit; a null pointer means that nothing is set.
     Errno::result(unsafe { libc::prlimit(pid as i32, rlimit_id(resource), std::ptr::null(), &raw mut old) })?;
@@ -56,7 +56,7 @@ pub(super) fn set(pid: u32, resource: Resource, limit: u64) -> io::Result<u64> {
 }
 
 /// The current soft limit according to `/proc`, or `u64::MAX` if there is none.
-pub(super) fn soft_limit(pid: u32, resource: Resource) -> io::Result<u64> {
+pub fn soft_limit(pid: u32, resource: Resource) -> io::Result<u64> {
     let limits: Limits = parse(pid, "limits")?;
     let limit = match resource {
         Resource::Memory => limits.max_data_size,

@@ -10,10 +10,11 @@ use std::os::fd::AsRawFd;
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use duress_clock::HostClock;
 use duress_deploy_api::ProcessSpec;
 use nix::errno::Errno;
 
@@ -31,8 +32,7 @@ const CONTROL: i32 = 3;
 #[derive(Debug, Default)]
 pub(super) struct Spawner {
     pub(super) clocks: HostClocks,
-    /// Set when the host first starts an external program as a node.
-    tmp: Mutex<Option<PrivateTmp>>,
+    launcher: HostLauncher,
     /// Whether a process with a data directory has been started.
     has_node: AtomicBool,
 }
@@ -44,32 +44,62 @@ impl Spawner {
         namespace: &HostNamespace,
         spec: ProcessSpec,
     ) -> Result<LocalProcess, DeployError> {
-        let log = open_log(&spec.log)?;
         if let Some(data) = &spec.data_dir {
             // A faulty disk may be mounted there already, and a caller must be able to die while it waits for that.
             duress_disk::on_isolated_thread(|| fs::create_dir_all(data))
                 .map_err(|e| DeployError::kernel(format!("create {}", data.display()), e))?;
             self.has_node.store(true, Ordering::Relaxed);
         }
+        // The node monitor is part of the harness. Its timeouts and polls must follow the true clock.
+        let is_monitor = spec.program.is_none() && spec.data_dir.is_none() && self.has_node.load(Ordering::Relaxed);
+        let clock = self.clocks.started().filter(|_| !is_monitor);
+        let network = namespace.descriptor().map(|namespace| namespace.as_raw_fd());
+        let (child, control) = self.launcher.launch_in(host, &spec, network, clock.map(AsRef::as_ref))?;
+        LocalProcess::adopt(child, host, namespace, control, clock.cloned())
+            .map_err(|source| spawn_error(program_of(&spec), host, source))
+    }
+}
+
+/// Starts the processes of one host, each in its own session, with the host's name and private `/tmp`.
+#[derive(Debug, Default)]
+pub struct HostLauncher {
+    /// Set when the host first starts an external program as a node.
+    tmp: Mutex<Option<PrivateTmp>>,
+}
+
+impl HostLauncher {
+    /// Starts a process in the caller's network namespace, and returns it with the local end of its control channel.
+    /// The data directory must exist, and descriptor 3 of the caller must be in use.
+    ///
+    /// # Errors
+    /// If the log can't be opened or the program can't be executed.
+    pub fn launch(&self, host: &str, spec: &ProcessSpec) -> Result<(Child, Option<UnixStream>), DeployError> {
+        self.launch_in(host, spec, None, None)
+    }
+
+    fn launch_in(
+        &self,
+        host: &str,
+        spec: &ProcessSpec,
+        network: Option<i32>,
+        clock: Option<&HostClock>,
+    ) -> Result<(Child, Option<UnixStream>), DeployError> {
+        let log = open_log(&spec.log)?;
         let errors = log.try_clone().map_err(|e| DeployError::kernel("duplicate a descriptor", e))?;
         let control = spec.control.then(UnixStream::pair).transpose();
         let (ours, theirs) = control.map_err(|e| DeployError::kernel("create a control channel", e))?.unzip();
         let mounts =
-            self.mounts(&spec).map_err(|e| DeployError::kernel(format!("create a private /tmp for {host}"), e))?;
-        // The node monitor is part of the harness. Its timeouts and polls must follow the true clock.
-        let is_monitor = spec.program.is_none() && spec.data_dir.is_none() && self.has_node.load(Ordering::Relaxed);
-        let clock = self.clocks.started().filter(|_| !is_monitor);
+            self.mounts(spec).map_err(|e| DeployError::kernel(format!("create a private /tmp for {host}"), e))?;
 
-        let program = spec.program.as_deref().unwrap_or(Path::new(THIS_PROGRAM));
+        let program = program_of(spec);
         let mut command = Command::new(program);
-        command.args(&spec.args).envs(spec.env).stdin(Stdio::null()).stdout(log).stderr(errors);
+        command.args(&spec.args).envs(spec.env.iter().cloned()).stdin(Stdio::null()).stdout(log).stderr(errors);
         if spec.program.is_none() {
             command.arg0(program_name());
         }
         if let Some(directory) = &spec.working_dir {
             command.current_dir(directory);
         }
-        let network = namespace.descriptor().map(|namespace| namespace.as_raw_fd());
         let host_name = host.as_bytes().to_vec();
         let theirs_raw = theirs.as_ref().map(AsRawFd::as_raw_fd);
         let enter_host = move || {
@@ -88,10 +118,9 @@ impl Spawner {
                 command.spawn()
             }
         };
-        let process = child.and_then(|child| LocalProcess::adopt(child, host, namespace, ours, clock.cloned()));
-        let process = process.map_err(|source| spawn_error(program, host, source))?;
-        tracing::debug!(host, pid = process.pid(), program = %program.display(), "process started");
-        Ok(process)
+        let child = child.map_err(|source| spawn_error(program, host, source))?;
+        tracing::debug!(host, pid = child.id(), program = %program.display(), "process started");
+        Ok((child, ours))
     }
 
     /// Built-in targets do not use `/tmp`, and the programs of a container image have their own.
@@ -102,6 +131,10 @@ impl Spawner {
         }
         tmp.as_mut().map(|tmp| tmp.mounts(spec)).transpose()
     }
+}
+
+fn program_of(spec: &ProcessSpec) -> &Path {
+    spec.program.as_deref().unwrap_or(Path::new(THIS_PROGRAM))
 }
 
 fn spawn_error(program: &Path, host: &str, source: io::Error) -> DeployError {

@@ -177,7 +177,7 @@ fn configuration_files(directory: &Path) -> impl Iterator<Item = OsString> {
 
 /// The absolute paths in an argument, a shell script, a search path or JSON. A name may contain spaces, so
 /// each path is returned both with and without the words that follow it.
-fn absolute_paths(text: &OsStr) -> Vec<PathBuf> {
+pub fn absolute_paths(text: &OsStr) -> Vec<PathBuf> {
     let mut paths = Vec::new();
     for phrase in text.as_bytes().split(|byte| b"\"'`\\:;,=<>|&()[]{}\n\t\0".contains(byte)) {
         for part in phrase.split(|byte| *byte == b' ').chain([phrase]) {
