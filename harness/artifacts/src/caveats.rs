@@ -27,7 +27,7 @@ pub fn caveat(checked: &RunResults, directory: &RunDir, scenario: &Scenario) -> 
                 facts.assumes
             ));
         }
-        if !directory.is_simulated() && facts.caveat().is_none() {
+        if !directory.has_virtual_time() && facts.caveat().is_none() {
             let assumes = &facts.assumes;
             return Some(format!(
                 "The target assumes that {assumes}. An overloaded machine can break this assumption; use `--backend sim` to rule that out."

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use duress_core::history::{Event, EventKind, Time};
 use duress_engine::simulation::{simulator, trace};
-use duress_engine::{Engine, Failure, RunDir, assemble, check, files, program, replay, scenario};
+use duress_engine::{Engine, Failure, RunDir, assemble, check, files, program, program_sim, replay, scenario};
 use duress_hunt::{BUDGET, Case, Repro};
 use duress_report::diagram::Diagram;
 use duress_sim::SimRun;
@@ -18,6 +18,9 @@ use crate::{counterexample, messages};
 pub fn render(engine: &Engine, path: &Path, from: Option<Duration>, to: Option<Duration>) -> Result<Drawing, Failure> {
     let select_window = |default: (Time, Time)| (from.map_or(default.0, Time::from), to.map_or(default.1, Time::from));
     match DiagramSource::find(engine, path)? {
+        DiagramSource::Real(directory) if program_sim::executed(&directory) => {
+            from_history(engine, &directory, select_window)
+        }
         DiagramSource::Real(directory) => captured(engine, &directory, select_window),
         DiagramSource::Simulated(directory) => simulated(engine, &directory, select_window),
         DiagramSource::Finding(repro) => finding(engine, &repro, select_window),
@@ -59,6 +62,11 @@ impl DiagramSource {
     }
 
     fn finding(engine: &Engine, file: &Path) -> Result<DiagramSource, Failure> {
+        if let Some(header) = replay::ReproHeader::read(file) {
+            let gone =
+                || Failure::Usage(format!("the run of {} is gone; replay it, and draw the new run", file.display()));
+            return header.stored_run(file).map(DiagramSource::Real).ok_or_else(gone);
+        }
         let repro = Repro::parse(&files::read(file)?, &file.display().to_string(), &engine.definitions());
         Ok(DiagramSource::Finding(Box::new(repro.map_err(|error| Failure::Usage(error.to_string()))?)))
     }
@@ -98,12 +106,22 @@ fn simulated(
         "warning: {}. The diagram shows the stored operations and faults, without messages.",
         trace::mismatch(directory)
     ));
+    Ok(Drawing { same_run: Some(false), ..from_history(engine, directory, select_window)? })
+}
+
+/// Draws the operations and faults of a stored run, without running anything.
+fn from_history(
+    engine: &Engine,
+    directory: &RunDir,
+    select_window: impl Fn((Time, Time)) -> (Time, Time),
+) -> Result<Drawing, Failure> {
+    let scenario = scenario::stored(engine, directory)?;
     let checked = check::check(engine, directory, &scenario, &check::budget_of(&scenario).into(), |_| Ok(()))?;
     let run = checked.run().ok_or_else(|| Failure::Usage("the run's history is malformed".into()))?;
     let (from, to) = select_window(counterexample::window(&run, &checked.results.reports));
     let mut diagram = messages::operations(scenario.host_names(), run.events);
     diagram.note(to, "Stored history only: no messages are shown");
-    Ok(Drawing { from, to, svg: annotated_svg(diagram, run.events, from, to, true), same_run: Some(false) })
+    Ok(Drawing { from, to, svg: annotated_svg(diagram, run.events, from, to, true), same_run: None })
 }
 
 /// Draws a real run from its packet capture.

@@ -55,6 +55,8 @@ pub fn render_report(
         && assemble::require_simulatable(engine, scenario).is_ok()
     {
         commands.push(("Find and shrink", format!("{name} hunt {stored}")));
+    } else if checked.results.verdict == Verdict::Invalid && directory.has_virtual_time() {
+        commands.push(("Find and shrink", format!("{name} hunt {stored} --backend sim")));
     }
     commands.push(("Check again", format!("{name} check {}", shell_path(directory.path()))));
     let (from, to) = window(&run, reports);

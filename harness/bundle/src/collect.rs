@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use duress_engine::program_sim::{RECORD_FILE, RunFingerprint};
 use duress_engine::replay::{ReproHeader, finding_in};
 use duress_engine::simulation::{simulator, trace};
 use duress_engine::{Engine, Failure, RunDir, assemble, check, files, node_logs, program, scenario};
@@ -84,6 +85,8 @@ pub(crate) fn gather(engine: &Engine, from: &Path) -> Result<Gathered, Failure> 
         "coverage.json",
         "history.jsonl",
         trace::FILE,
+        RECORD_FILE,
+        RunFingerprint::FILE,
         "run.script",
         "report.html",
         "duress.log",

@@ -39,6 +39,7 @@ pub(crate) struct Issue<'a> {
     pub(crate) portable: Option<&'a PortableScenario>,
     pub(crate) mask: &'a Mask,
     pub(crate) simulated: bool,
+    pub(crate) simulated_programs: bool,
 }
 
 impl Issue<'_> {
@@ -99,7 +100,8 @@ impl Issue<'_> {
         let required = self.portable.into_iter().flat_map(PortableScenario::required).zip(1..);
         let variables: String =
             required.map(|(secret, number)| format!("{0}=\"${{{0}:-stand-in-{number}}}\" ", secret.variable)).collect();
-        format!("{variables}{name} replay {file}{consent}{world} --runs 10")
+        let options = if self.simulated_programs { String::new() } else { format!("{world} --runs 10") };
+        format!("{variables}{name} replay {file}{consent}{options}")
     }
 
     fn instructions(&self, text: &mut String, file: &Path) {
@@ -114,6 +116,10 @@ impl Issue<'_> {
             (Some(_), _) => "The simulation is deterministic. Add `--trace` to print every message.",
             (None, true) => {
                 "The simulation is deterministic, but another version of Duress may produce a different run."
+            }
+            (None, false) if self.simulated_programs => {
+                "The programs run in a deterministic simulator. The replay is exact with the same credentials and with \
+                 the binaries, CPU features and kernel in `fingerprint.json`. Add `--trace` to print messages and logs."
             }
             (None, false) => "The replay uses real processes and the same fault schedule. Some runs may pass.",
         };

@@ -15,6 +15,7 @@ mod mask;
 mod open;
 mod pack;
 mod portable;
+mod relocate;
 mod restore;
 mod secrets;
 #[cfg(test)]
@@ -23,4 +24,5 @@ mod tests;
 pub use archive::BundleEntry;
 pub use open::{BundleContent, is_bundle, open};
 pub use pack::{Bundle, BundleSource};
+pub use relocate::relocate;
 pub use restore::restore;

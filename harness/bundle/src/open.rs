@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use duress_checker_api::{Results, Verdict};
 use duress_engine::Failure;
+use duress_engine::program_sim::RunFingerprint;
 use serde_json::Value;
 use zip::ZipArchive;
 
@@ -28,8 +29,8 @@ const MAX_ENTRIES: usize = 10_000;
 pub enum BundleContent {
     /// A finding that replays exactly: the contents and name of its repro file.
     Finding(Vec<u8>, String),
-    /// A real run: its scenario, and the checkers that found a violation.
-    Run(Vec<u8>, Vec<String>),
+    /// A run of processes: its scenario, the checkers that found a violation, and its fingerprint if it was simulated.
+    Run(Vec<u8>, Vec<String>, Option<RunFingerprint>),
     /// A simulated run without a repro file: its scenario, and the checkers that found a violation.
     Simulation(Vec<u8>, Vec<String>),
 }
@@ -116,6 +117,15 @@ pub fn open(path: &Path) -> Result<(BundleContent, String), Failure> {
     let reports = results.into_iter().flat_map(|results| results.reports);
     let failed_checkers =
         reports.filter(|report| report.verdict == Verdict::Invalid).map(|report| report.checker.to_string());
-    let bundled = if archive.manifest["simulated"] == true { BundleContent::Simulation } else { BundleContent::Run };
-    Ok((bundled(scenario, failed_checkers.collect()), version))
+    if archive.manifest["simulated"] == true {
+        return Ok((BundleContent::Simulation(scenario, failed_checkers.collect()), version));
+    }
+    let mut fingerprint = None;
+    if archive.names().any(|name| name == RunFingerprint::FILE) {
+        let json = archive.read(RunFingerprint::FILE, MAX_DOCUMENT_BYTES)?;
+        fingerprint = Some(
+            serde_json::from_slice(&json).map_err(|e| archive.invalid(&format!("{}: {e}", RunFingerprint::FILE)))?,
+        );
+    }
+    Ok((BundleContent::Run(scenario, failed_checkers.collect(), fingerprint), version))
 }

@@ -5,6 +5,7 @@ use std::io;
 use std::io::{BufWriter, Write};
 use std::path::{Path, PathBuf};
 
+use duress_engine::program_sim::RunFingerprint;
 use duress_engine::{Engine, Failure, RunDir, scenario};
 use duress_hunt::Repro;
 use duress_scenario::Scenario;
@@ -73,6 +74,7 @@ impl BundleSource {
             portable: portable.as_ref(),
             mask: &mask,
             simulated,
+            simulated_programs: parts.iter().any(|part| part.name == RunFingerprint::FILE),
         };
         let attachment = output.file_name().filter(|_| !is_stdout).map_or(&*default_name, Path::new);
         let command = issue.command(output);

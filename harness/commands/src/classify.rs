@@ -21,7 +21,7 @@ Examples:
   duress classify --target paxos --set target.reads=local
 
 There are two experiments: a partition into halves with clients on both sides, and slow links without a
-partition. A target that cannot be simulated runs on real processes.
+partition. By default, a target of programs runs on real processes.
 
 Exit codes: 0 classified, 2 inconclusive, 254 harness failure, 255 usage error.";
 

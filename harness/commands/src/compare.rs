@@ -26,7 +26,7 @@ Examples:
   duress compare examples/paxos-crashes.yaml examples/quorum-r2w2.yaml
 
 Configuration A is SCENARIO with the options. Configuration B is OTHER, or A with the overrides of --with.
-Both run with the same seeds, on real processes if they cannot be simulated.
+Both run with the same seeds. By default, programs run as real processes.
 Each difference has a 95 % confidence interval.
 
 Exit codes: 0 compared, 2 too few conclusive runs, 254 harness failure, 255 usage error.";

@@ -20,6 +20,8 @@ Examples:
   duress doctor
   # Check a scenario's nodes, client, roles and faults
   duress doctor kv.yaml
+  # Check that its programs can be simulated, and that their runs repeat
+  duress doctor kv.yaml --backend sim
   # Check a backend and each family of faults
   duress doctor --backend docker
   # Check that a client follows the protocol, against a running server
@@ -41,7 +43,7 @@ pub(crate) struct DoctorArgs {
     #[arg(long, value_name = "ADDRESS", requires = "client")]
     pub(crate) at: Option<String>,
     /// The backend on which to start nodes and test each family of faults
-    #[arg(long = "backend", alias = "world", value_name = "NAME", value_parser = backends::real(), conflicts_with = "client")]
+    #[arg(long = "backend", alias = "world", value_name = "NAME", value_parser = backends::worlds(), conflicts_with = "client")]
     pub(crate) world: Option<String>,
     /// Override a scenario key, such as target.nodes=3; may be repeated
     #[arg(long = "set", value_name = "KEY=VALUE", conflicts_with = "client")]

@@ -17,7 +17,7 @@ use duress_checker_api::{Class, Verdict};
 use duress_engine::files::write;
 use duress_engine::hunt::{Finding, Hunt, HuntEvent, HuntOptions, HuntReport};
 use duress_engine::scenario::{describe, duration, fresh_seed, resolve};
-use duress_engine::{Failure, SIM, program};
+use duress_engine::{Failure, SIM, program, program_sim};
 use duress_fault::Kind;
 use duress_hunt::{Divergence, ExtraFaults, HuntProgress, HuntSummary, statistics};
 use duress_report::text::shell_path;
@@ -39,6 +39,8 @@ Examples:
   duress hunt --bug off-by-one-majority --nodes 4
   # Real processes, several clusters at once
   duress hunt examples/systems/redis.yaml --faults partition,kill,pause
+  # The same programs in virtual time, with an exact replay
+  duress hunt examples/systems/redis.yaml --backend sim
 
 Each seed varies the faults and their timing; the simulator also varies the network and the load. A failing run
 is shrunk and saved as a *.repro.yaml file for `duress replay`. Ctrl-C stops the hunt and reports the results
@@ -56,7 +58,7 @@ pub(crate) struct HuntArgs {
     #[command(flatten)]
     pub(crate) scenario_args: ScenarioArgs,
     /// Where to run (see `list backends`) [default: sim, or local for targets that run real programs]
-    #[arg(long, value_name = "NAME", value_parser = backends::worlds())]
+    #[arg(long, alias = "world", value_name = "NAME", value_parser = backends::worlds())]
     backend: Option<String>,
     /// Duration of each run's workload; simulated runs may be shorter [default: the scenario's]
     #[arg(long, value_name = "DURATION")]
@@ -64,7 +66,7 @@ pub(crate) struct HuntArgs {
     /// Number of runs, each with its own seed
     #[arg(long = "runs", alias = "seeds", value_name = "N", value_parser = seeds)]
     pub(crate) seeds: Option<u64>,
-    /// Time limit for the search [default: 60s, 10m on real processes, or none with --runs]
+    /// Time limit for the search [default: 60s, 10m for processes, or none with --runs]
     #[arg(long = "time-limit", alias = "time", value_name = "DURATION")]
     pub(crate) time: Option<String>,
     /// Number of threads, or of real clusters at once [default: one thread per core, or clusters up to 80 % CPU load]
@@ -77,7 +79,7 @@ pub(crate) struct HuntArgs {
     /// [default: in the simulator, those implied by the scenario's faults]
     #[arg(long, value_name = "KINDS", value_delimiter = ',')]
     pub(crate) also: Option<Vec<String>>,
-    /// Time limit for shrinking each finding [default: 30s, or 5m on real processes]
+    /// Time limit for shrinking each finding [default: 30s, or 5m for processes]
     #[arg(long, value_name = "DURATION")]
     pub(crate) shrink: Option<String>,
     #[command(flatten)]
@@ -111,7 +113,7 @@ pub(crate) fn hunt(args: &HuntArgs) -> Result<ExitCode, Failure> {
         resolve(engine(), scenario_args.scenario.as_deref(), &scenario_args.options(args.duration.as_deref()))?;
     let default = if engine().target_of(&scenario)?.machines().is_some() { SIM } else { backends::default() };
     match args.backend.as_deref().unwrap_or(default) {
-        SIM => simulated(args, scenario),
+        SIM if !program_sim::applies(engine(), &scenario) => simulated(args, scenario),
         backend => real::hunt(args, &scenario, backend),
     }
 }

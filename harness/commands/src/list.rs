@@ -197,8 +197,9 @@ fn section(section_name: &str, plugins: &PluginCatalog<'_>) -> List {
                     FaultFamily::ALL.map(|family| backend.takes(family).to_owned());
                 [backend.name().to_owned(), backend.about().to_owned(), links, frames, processes, clocks, disks]
             });
-            let sim = [SIM, "the deterministic simulator: state machines in virtual time", "", "", "", "", ""]
-                .map(str::to_owned);
+            let sim =
+                [SIM, "the deterministic simulator: state machines or programs in virtual time", "", "", "", "", ""]
+                    .map(str::to_owned);
             let title = "Backends (--backend; see `duress explain backends`)";
             let columns = &["name", "about", "links", "frames", "processes", "clocks", "disks"];
             List::with_json_columns(title, columns, real.chain([sim]))

@@ -1,16 +1,20 @@
 //! `duress replay`: repeats a finding, exactly in the simulator or approximately on a real cluster.
 
+mod programs;
 mod simulated;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::Args;
 use duress_bundle::BundleContent;
+use duress_checker_api::Verdict;
 use duress_deploy_api::Backend;
+use duress_engine::program_sim::RunFingerprint;
+use duress_engine::replay::programs::ProgramRepro;
 use duress_engine::replay::{ReproHeader, ReproSource, cluster, finding_in, stored_simulation};
 use duress_engine::scenario::{describe, fresh_seed};
-use duress_engine::{Failure, RunDir, SIM, assemble, exit, files, program, real, replay};
+use duress_engine::{Failure, RunDir, SIM, assemble, check, exit, files, program, real, replay};
 use duress_hunt::{Property, Repro};
 use duress_scenario::Scenario;
 
@@ -23,13 +27,15 @@ Examples:
   # Replay a hunt's finding exactly, with every message
   duress replay duress-runs/quorum-r1w1-hunt/latest --trace
   # Try to reproduce a violation on real processes
-  duress replay linearizable.repro.yaml --backend local --runs 5";
+  duress replay linearizable.repro.yaml --backend local --runs 5
+  # Stop simulated programs at a time of the history, and dump a node for gdb
+  duress replay set.repro.yaml --allow-programs --until 8.5s --core n2";
 
 #[derive(Debug, Args)]
 pub(crate) struct ReplayArgs {
-    /// A *.repro.yaml file, the directory of the hunt that found it, or a bundle
+    /// A *.repro.yaml file, the directory of the hunt that found it, a bundle, or a simulated run of programs
     pub(crate) file: PathBuf,
-    /// Show the full event log and a message sequence chart
+    /// Show the full event log, with a message sequence chart or the programs' logs
     #[arg(long)]
     pub(crate) trace: bool,
     /// Use sim for an exact replay, or a backend such as local to inject the faults on a real cluster [default: sim, or
@@ -56,15 +62,17 @@ pub(crate) struct ReplayArgs {
     /// Print the result as JSON
     #[arg(long)]
     pub(crate) json: bool,
+    #[command(flatten)]
+    debug: programs::DebugArgs,
 }
 
 const DEFAULT_STRETCH: u32 = 3;
 
 impl ReplayArgs {
-    /// The backend for an `input` that comes from real processes.
-    fn real_backend(&self, input: &str) -> Result<&'static dyn Backend, Failure> {
-        match self.world.as_deref().unwrap_or(backends::default()) {
-            SIM => Err(Failure::Usage(format!(
+    /// The backend for an `input` that comes from real processes or, if it was `simulated`, from simulated programs.
+    fn backend(&self, input: &str, simulated: bool) -> Result<&'static dyn Backend, Failure> {
+        match self.world.as_deref().unwrap_or(if simulated { SIM } else { backends::default() }) {
+            SIM if !simulated => Err(Failure::Usage(format!(
                 "the {input} holds a run on real processes, which cannot be simulated; remove --backend sim"
             ))),
             world => real::backend(engine(), world),
@@ -96,13 +104,17 @@ impl ReplayArgs {
 }
 
 pub(crate) fn replay(args: &ReplayArgs) -> Result<ExitCode, Failure> {
+    if let Some((run, header)) = simulated_run(&args.file) {
+        let file = run.scenario();
+        return replay_real_finding(&files::read(&file)?, &file.display().to_string(), header, args);
+    }
     let path = if args.file.is_dir() { finding_in(&args.file)? } else { args.file.clone() };
     let (bytes, file) = match duress_bundle::is_bundle(&path) {
         false => (files::read(&path)?, path.display().to_string()),
         true => match duress_bundle::open(&path)? {
             (BundleContent::Finding(bytes, name), _) => (bytes, name),
-            (BundleContent::Run(scenario, failed_checkers), version) => {
-                return replay_bundled_run(&scenario, &failed_checkers, &version, args);
+            (BundleContent::Run(scenario, failed_checkers, recorded), version) => {
+                return replay_bundled_run(&scenario, &failed_checkers, recorded, &version, args);
             }
             (BundleContent::Simulation(scenario, failed_checkers), _) => {
                 return replay_finding(
@@ -114,13 +126,25 @@ pub(crate) fn replay(args: &ReplayArgs) -> Result<ExitCode, Failure> {
         },
     };
     if let Some(header) = ReproHeader::parse(&bytes) {
-        return replay_real_finding(&bytes, &file, &header, args);
+        return replay_real_finding(&bytes, &file, header, args);
     }
     let (repro, source) = replay::parse(engine(), &bytes, &file, &path)?;
     replay_finding(repro, source, args)
 }
 
+/// The simulated run of programs at `path`, with the header that its repro would have. The checker of a run without a
+/// violation is empty.
+fn simulated_run(path: &Path) -> Option<(RunDir, ReproHeader)> {
+    let run = RunDir::latest(path).or_else(|| RunDir::open(path).ok())?;
+    let recorded = RunFingerprint::read(&run)?;
+    let mut reports = check::stored(&run).into_iter().flat_map(|results| results.reports);
+    let checker = reports.find(|report| report.verdict == Verdict::Invalid).map(|report| report.checker.to_string());
+    let version = recorded.version.clone();
+    Some((run, ReproHeader { checker: checker.unwrap_or_default(), version, run: None, simulation: Some(recorded) }))
+}
+
 fn replay_finding(mut repro: Repro, source: ReproSource, args: &ReplayArgs) -> Result<ExitCode, Failure> {
+    args.debug.refuse()?;
     assemble::require_simulatable(engine(), &repro.case.scenario)?;
     args.authorize(&mut repro.case.scenario)?;
     let repro = &repro;
@@ -130,16 +154,20 @@ fn replay_finding(mut repro: Repro, source: ReproSource, args: &ReplayArgs) -> R
     }
 }
 
-/// Repeats the scenario of a bundled real run.
+/// Repeats the scenario of a bundled run of processes.
 fn replay_bundled_run(
     scenario: &[u8],
     failed_checkers: &[String],
+    recorded: Option<RunFingerprint>,
     version: &str,
     args: &ReplayArgs,
 ) -> Result<ExitCode, Failure> {
-    let backend = args.real_backend("bundle")?;
+    let backend = args.backend("bundle", recorded.is_some())?;
     let mut scenario = duress_bundle::restore(engine(), &args.file, scenario, args.allow_programs, &args.out)?;
     args.authorize(&mut scenario)?;
+    if let Some(recorded) = recorded.filter(|_| backend.name() == SIM) {
+        return programs::replay(&ProgramRepro { scenario, checker: failed_checkers.first().cloned(), recorded }, args);
+    }
     if !args.json && version != env!("CARGO_PKG_VERSION") {
         println!("The bundle was written by Duress {version}; this is {}", program::version());
     }
@@ -147,9 +175,9 @@ fn replay_bundled_run(
     repeat_unchanged(backend, &scenario, &property, args)
 }
 
-/// Repeats the shrunk scenario of a hunt on real processes.
-fn replay_real_finding(bytes: &[u8], file: &str, header: &ReproHeader, args: &ReplayArgs) -> Result<ExitCode, Failure> {
-    let backend = args.real_backend("repro")?;
+/// Repeats the shrunk scenario of a hunt on real processes or simulated programs.
+fn replay_real_finding(bytes: &[u8], file: &str, header: ReproHeader, args: &ReplayArgs) -> Result<ExitCode, Failure> {
+    let backend = args.backend("repro", header.simulation.is_some())?;
     let (text, plugins) = (String::from_utf8_lossy(bytes), engine().definitions());
     let usage = |error: duress_scenario::Error| Failure::Usage(error.to_string());
     // Full validation reads the files that the scenario names, so it waits for consent too.
@@ -157,6 +185,10 @@ fn replay_real_finding(bytes: &[u8], file: &str, header: &ReproHeader, args: &Re
     let mut scenario = Scenario::parse(&text, file, &[], &plugins).map_err(usage)?;
     args.authorize(&mut scenario)?;
     scenario.seed.get_or_insert_with(fresh_seed);
+    if let Some(recorded) = header.simulation.filter(|_| backend.name() == SIM) {
+        let checker = Some(header.checker).filter(|name| !name.is_empty());
+        return programs::replay(&ProgramRepro { scenario, checker, recorded }, args);
+    }
     repeat_unchanged(backend, &scenario, &Property::Checker(header.checker.as_str().into()), args)
 }
 
@@ -167,6 +199,7 @@ fn repeat_unchanged(
     args: &ReplayArgs,
 ) -> Result<ExitCode, Failure> {
     args.require_stored_times()?;
+    args.debug.refuse()?;
     if !args.json {
         println!(
             "{}\nReplaying the same schedule on a real cluster; the outcome depends on timing.\n",
@@ -225,19 +258,12 @@ fn repeat_and_report(
     let (verdict, summary) = (tally.verdict(args.times), tally.description(property, args.times));
     if args.json {
         let property = property.name();
-        let counts = json::ReplayCounts {
-            shown: tally.reproduced,
-            valid: tally.valid,
-            other: tally.other,
-            unknown: tally.unknown,
-            failed: tally.failed,
-        };
         let verdict = verdict.as_ref().ok().copied();
         let result = json::ReplayOutput {
             verdict,
             property: property.to_string(),
             summary: summary.to_string(),
-            counts: Some(counts),
+            counts: Some((&tally).into()),
             runs: Some(runs),
             ..Default::default()
         };

@@ -9,7 +9,7 @@ use duress_artifacts::caveats::caveat;
 use duress_artifacts::counterexample::steps;
 use duress_artifacts::html::stored_report;
 use duress_checker_api::Verdict;
-use duress_engine::{RunDir, RunResults};
+use duress_engine::{RunDir, RunResults, program_sim};
 use duress_report::ci::CiRun;
 use duress_report::{ci, perfetto, terminal};
 use duress_scenario::Scenario;
@@ -64,6 +64,7 @@ pub(crate) fn show_with(
     explain: bool,
 ) {
     let caveat = caveat(checked, directory, scenario);
+    let record = program_sim::record(directory);
     if json {
         let output = json::RunOutput {
             run: directory.path().to_string_lossy().into_owned(),
@@ -73,6 +74,7 @@ pub(crate) fn show_with(
             again: rerun_command.to_string(),
             report: page.map(Path::to_string_lossy).map(String::from),
             anomalies: checked.results.reports.iter().flat_map(duress_isolation::checker::anomalies).collect(),
+            simulation: record.as_ref().map(Into::into),
         };
         return console::json(Some(scenario), &output);
     }
@@ -85,6 +87,9 @@ pub(crate) fn show_with(
     match page {
         Some(page) => println!("\nReport: {}", page.display()),
         None => println!("\nRun directory: {}", directory.path().display()),
+    }
+    if let Some(record) = record {
+        println!("Simulated {}", program_sim::describe(&record));
     }
 }
 

@@ -12,7 +12,7 @@ use duress_core::seed::Seed;
 use duress_deploy_api::{Backend, FaultFamily};
 use duress_engine::real::{LaunchOptions, online_checker};
 use duress_engine::scenario::describe;
-use duress_engine::{Failure, RunDir, RunResults, SIM, real};
+use duress_engine::{Failure, RunDir, RunResults, SIM, program_sim, real};
 use duress_fault::Kind;
 use duress_report::ci::CiCheck;
 use duress_scenario::Scenario;
@@ -23,11 +23,14 @@ use crate::{console, options, report_files, reports};
 
 pub(crate) fn run(args: &RunArgs) -> Result<ExitCode, Failure> {
     report_files::begin(&args.reports, args.perfetto.as_deref());
-    if args.world == SIM {
-        return simulated::run(args);
-    }
     let scenario_args = &args.scenario_args;
     let scenario = options::scenario(scenario_args, args.time.as_deref())?;
+    if args.world == SIM {
+        simulated::check_options(args)?;
+        if !program_sim::applies(engine(), &scenario) {
+            return simulated::run(args, &scenario);
+        }
+    }
     if args.stop_on_violation && online_checker::for_scenario(&scenario).is_none() {
         return Err(Failure::Usage(format!(
             "--stop-on-violation does not support the {} workload; use --workload register, list-append, \
@@ -86,10 +89,10 @@ pub(crate) fn run(args: &RunArgs) -> Result<ExitCode, Failure> {
 
 /// Prints a run's header, with everything needed to repeat it.
 fn announce(backend: &dyn Backend, scenario: &Scenario, directory: &Path, args: &RunArgs) {
-    if backend.name() != engine().default_backend() {
+    if ![SIM, engine().default_backend()].contains(&backend.name()) {
         println!("{}", capabilities(backend, scenario));
     }
-    println!("{}", describe(scenario));
+    println!("{}{}", describe(scenario), if backend.name() == SIM { ", simulated" } else { "" });
     console::print_path("Run directory", directory);
     if args.pcap {
         console::print_path("Packet capture", &directory.join(RunDir::CAPTURE));

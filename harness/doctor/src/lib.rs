@@ -4,5 +4,6 @@ mod check;
 pub mod client;
 pub mod host;
 pub mod scenario;
+mod simulation;
 
 pub use check::{Check, State};

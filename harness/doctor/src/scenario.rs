@@ -1,6 +1,6 @@
 //! `duress doctor SCENARIO`: verifies each part of a scenario with two short runs. The first, without faults, checks
 //! startup, operations and reported roles. The second checks that each fault kind takes effect and that the cluster
-//! recovers.
+//! recovers. In the simulator, each run is executed twice.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -11,13 +11,15 @@ use duress_checker_api::{Checker, Run, Settings, Verdict};
 use duress_core::history::{Event, EventKind, Outcome, jsonl};
 use duress_core::seed::Seed;
 use duress_deploy_api::Backend;
-use duress_engine::{Engine, Failure, RunDir, files, real};
+use duress_engine::program_sim::{self, SimulationOptions};
+use duress_engine::{Engine, Failure, RunDir, SIM, files, real};
 use duress_fault::standard_description;
 use duress_health::crashes::UnexpectedExits;
 use duress_run::RealRunSummary;
 use duress_scenario::{Override, Scenario};
 
-use crate::check::{Check, Diagnosis};
+use crate::check::{Check, Diagnosis, State};
+use crate::simulation;
 
 /// A trial run of the scenario with overrides.
 struct TrialRun {
@@ -79,6 +81,9 @@ fn run_trial(engine: &Engine, options: &Options<'_>, changes: &[String]) -> Resu
     let failed = |e: std::io::Error| Failure::infrastructure(&format!("cannot write to {}", out.display()), e);
     let directory = RunDir::create(engine, out, &format!("{}-doctor", scenario.name))?;
     std::fs::write(directory.scenario(), scenario.to_yaml()).map_err(failed)?;
+    if backend.name() == SIM {
+        program_sim::configure(&directory, &SimulationOptions { stops: true, ..SimulationOptions::default() })?;
+    }
     let run = real::execute(engine, backend, &directory, &scenario, real::LaunchOptions::QUIET, |_| ());
     let events = File::open(directory.history()).ok().and_then(|file| jsonl::read(BufReader::new(file)).ok());
     let ended = std::fs::read_to_string(directory.run_summary()).ok().and_then(|text| serde_json::from_str(&text).ok());
@@ -92,10 +97,41 @@ fn run_trial(engine: &Engine, options: &Options<'_>, changes: &[String]) -> Resu
     Ok(TrialRun { scenario, directory, events, ended, failed: run.err().map(|failure| failure.to_string()), violation })
 }
 
+/// Runs a trial. In the simulator, also repeats it and adds checks whose names end with `suffix`. Returns `None` if the
+/// simulation was aborted, because the target is not at fault then.
+fn checked_trial(
+    engine: &Engine,
+    options: &Options<'_>,
+    changes: &[String],
+    suffix: &str,
+    checks: &mut Vec<Check>,
+) -> Result<Option<TrialRun>, Failure> {
+    let trial = run_trial(engine, options, changes)?;
+    let Some(supported) = simulation::supported(&format!("simulation{suffix}"), &trial.directory) else {
+        return Ok(Some(trial));
+    };
+    let is_supported = supported.state == State::Ok;
+    checks.push(supported);
+    if is_supported && trial.failed.is_none() {
+        let second = run_trial(engine, options, changes)?;
+        checks.push(simulation::repeats(&format!("determinism{suffix}"), &trial.directory, &second.directory));
+    }
+    Ok(is_supported.then_some(trial))
+}
+
 /// Verifies each part of the scenario. A failed check means that the verdict of a full run would be unreliable.
 pub fn diagnose(engine: &Engine, options: &Options<'_>) -> Result<Vec<Check>, Failure> {
-    let baseline = run_trial(engine, options, &["faults=none".into(), "time=3s".into(), "limits.heal=null".into()])?;
-    let mut checks = vec![starts(&baseline)];
+    if options.select_backend == Some(SIM) {
+        let scenario = read(engine, options, &[])?;
+        if !program_sim::applies(engine, &scenario) {
+            let mut checks = vec![simulation::machines(engine, &scenario)?];
+            checks.extend(options.file.is_none().then(|| simulation::host(engine)).transpose()?);
+            return Ok(checks);
+        }
+    }
+    let (mut checks, changes) = (Vec::new(), ["faults=none", "time=3s", "limits.heal=null"].map(String::from));
+    let Some(baseline) = checked_trial(engine, options, &changes, "", &mut checks)? else { return Ok(checks) };
+    checks.push(starts(&baseline));
     if baseline.failed.is_some() {
         return Ok(checks);
     }
@@ -129,9 +165,11 @@ pub fn diagnose(engine: &Engine, options: &Options<'_>) -> Result<Vec<Check>, Fa
     let faults = format!("faults={{kinds: [{}], interval: 4s, duration: 1500ms}}", names.join(", "));
     // The schedule uses every kind once before it repeats one.
     let time = format!("time={}s", 4 * kinds.len() + 3);
-    let faulted = run_trial(engine, options, &[faults, time, "limits.heal=null".into()])?;
-    checks.extend(fault_checks(&faulted, &kinds));
-    checks.push(recovers(&faulted));
+    let changes = [faults, time, "limits.heal=null".into()];
+    if let Some(faulted) = checked_trial(engine, options, &changes, " under faults", &mut checks)? {
+        checks.extend(fault_checks(&faulted, &kinds));
+        checks.push(recovers(&faulted));
+    }
     Ok(checks)
 }
 

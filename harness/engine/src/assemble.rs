@@ -43,8 +43,7 @@ pub fn require_simulatable(engine: &Engine, scenario: &Scenario) -> Result<(), F
         return require_supported(engine, scenario, &fault_kinds(scenario));
     }
     Err(Failure::Usage(format!(
-        "the {} target runs real programs, which the simulator cannot run; use `duress run`, and vary --seed \
-         for other fault schedules",
+        "the {} target runs real programs, and this operation needs state machines; use `duress run` or `duress hunt`",
         scenario.target.kind()
     )))
 }

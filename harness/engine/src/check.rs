@@ -11,7 +11,7 @@ use duress_scenario::Scenario;
 
 #[cfg(feature = "check")]
 pub use self::recheck::{CheckedRun, check_run, check_trusted_run, find_run};
-use crate::{Engine, Failure, RunDir, assemble, node_logs, steps};
+use crate::{Engine, Failure, RunDir, assemble, node_logs, program_sim, steps};
 
 /// A run's history and results.
 pub struct RunResults {
@@ -62,6 +62,10 @@ pub fn check(
     accept: impl FnOnce(&[Box<dyn Checker>]) -> Result<(), Failure>,
 ) -> Result<RunResults, Failure> {
     let stored = history(directory)?;
+    if let Some(report) = program_sim::early_end(directory) {
+        let results = Results::from_reports(vec![report]);
+        return Ok(RunResults { results, facts: Vec::new(), stored, interrupted: false });
+    }
     let run = Run::new(&stored.events, stored.truncated).map_err(|e| unreadable(directory, &e))?;
     let checkers = assemble::checkers(engine, scenario, directory.manual_log().exists().then_some(&run));
     accept(&checkers)?;
@@ -88,8 +92,16 @@ fn final_checks(scenario: &Scenario, run: &Run<'_>) -> Option<Report> {
 
 /// Reads a run's history.
 pub fn history(directory: &RunDir) -> Result<StoredHistory, Failure> {
-    let file = std::fs::File::open(directory.history()).map_err(|e| unreadable(directory, &e))?;
-    jsonl::read(BufReader::with_capacity(1 << 20, file)).map_err(|e| unreadable(directory, &e))
+    let file = std::fs::File::open(directory.history()).map_err(|e| unreadable(directory, &e));
+    match file
+        .and_then(|file| jsonl::read(BufReader::with_capacity(1 << 20, file)).map_err(|e| unreadable(directory, &e)))
+    {
+        // A simulation can end before its first event.
+        Err(_) if program_sim::early_end(directory).is_some() => {
+            Ok(StoredHistory { events: Vec::new(), truncated: true })
+        }
+        read => read,
+    }
 }
 
 fn unreadable(directory: &RunDir, error: &dyn std::fmt::Display) -> Failure {
@@ -126,10 +138,13 @@ fn facts(directory: &RunDir) -> Vec<(String, String)> {
     let routine: [_; ROUTINE_FACTS] = [
         ("deployed in".to_string(), seconds(ended.deployed)),
         ("ready after".to_string(), seconds(ended.serving)),
-        (
-            "harness CPU".to_string(),
-            format!("{:.2} cores, and {:.2} for the clients", cores(ended.harness_cpu), cores(ended.clients_cpu)),
-        ),
+        match program_sim::record(directory) {
+            Some(record) => ("simulated".to_string(), program_sim::describe(&record)),
+            None => (
+                "harness CPU".to_string(),
+                format!("{:.2} cores, and {:.2} for the clients", cores(ended.harness_cpu), cores(ended.clients_cpu)),
+            ),
+        },
         (
             "all nodes recovered".to_string(),
             match ended.recovery {

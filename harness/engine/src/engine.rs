@@ -10,12 +10,13 @@ use duress_scenario::Scenario;
 use duress_workload_api::Workload;
 
 use crate::frontend::Silent;
-use crate::{Failure, Frontend, Registry};
+use crate::{Failure, Frontend, Registry, SIM};
 
 /// A set of plugins and a frontend. Cloning is cheap.
 #[derive(Clone)]
 pub struct Engine {
     registry: Arc<Registry>,
+    program_simulator: Option<&'static dyn Backend>,
     definitions: Arc<Definitions>,
     frontend: Arc<dyn Frontend>,
 }
@@ -36,7 +37,9 @@ impl From<&[&'static dyn TargetAdapter]> for Engine {
 
 impl Engine {
     /// An engine that discards warnings and handles no signals.
-    pub fn new(registry: Registry) -> Engine {
+    pub fn new(mut registry: Registry) -> Engine {
+        let program_simulator = registry.backends.iter().copied().find(|backend| backend.name() == SIM);
+        registry.backends.retain(|backend| backend.name() != SIM);
         let define =
             |checker: &&dyn Checker| plugin::CheckerDescriptor { name: checker.name(), options: checker.options() };
         let definitions = Definitions {
@@ -44,7 +47,12 @@ impl Engine {
             workloads: registry.workloads.iter().map(|workload| *workload as &dyn plugin::Workload).collect(),
             checkers: registry.checkers.iter().map(define).collect(),
         };
-        Engine { registry: Arc::new(registry), definitions: Arc::new(definitions), frontend: Arc::new(Silent) }
+        Engine {
+            registry: Arc::new(registry),
+            program_simulator,
+            definitions: Arc::new(definitions),
+            frontend: Arc::new(Silent),
+        }
     }
 
     /// Replaces the frontend.
@@ -99,14 +107,14 @@ impl Engine {
         Some(checker.with(options).unwrap_or_else(|| Box::new(checker)))
     }
 
-    /// All backends. The first is the default.
+    /// All backends for real processes. The first is the default.
     pub fn backends(&self) -> &[&'static dyn Backend] {
         &self.registry.backends
     }
 
-    /// The backend with this name.
+    /// The backend with this name. [`SIM`] names the program simulator.
     pub fn backend(&self, name: &str) -> Option<&'static dyn Backend> {
-        self.backends().iter().copied().find(|backend| backend.name() == name)
+        self.backends().iter().copied().chain(self.program_simulator).find(|backend| backend.name() == name)
     }
 
     /// The name of the default backend, or `local` if none is registered.

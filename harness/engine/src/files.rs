@@ -2,8 +2,12 @@
 
 use std::fs::File;
 use std::hash::{BuildHasher, RandomState};
-use std::io::{self, Write};
+use std::io::{self, Read, Write};
 use std::path::Path;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use xxhash_rust::xxh3::Xxh3;
 
 use crate::Failure;
 
@@ -15,7 +19,7 @@ pub fn read(file: &Path) -> Result<Vec<u8>, Failure> {
     let failed = |e: &dyn std::fmt::Display| Failure::Usage(format!("cannot read {}: {e}", file.display()));
     let mut bytes = Vec::new();
     let opened = std::fs::File::open(file).map_err(|e| failed(&e))?;
-    std::io::Read::read_to_end(&mut std::io::Read::take(opened, MAX_FILE + 1), &mut bytes).map_err(|e| failed(&e))?;
+    opened.take(MAX_FILE + 1).read_to_end(&mut bytes).map_err(|e| failed(&e))?;
     if bytes.len() as u64 > MAX_FILE {
         return Err(failed(&format!("larger than {} KiB, the limit for scenario and repro files", MAX_FILE >> 10)));
     }
@@ -32,4 +36,25 @@ pub fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let partial = path.with_extension(format!("{}.part", RandomState::new().hash_one(()) % 1_000_000_000));
     let written = File::create_new(&partial)?.write_all(bytes).and_then(|()| std::fs::rename(&partial, path));
     written.inspect_err(|_| _ = std::fs::remove_file(&partial))
+}
+
+/// The value in a regular file of at most 1 MiB. `None` if it is missing or malformed.
+pub(crate) fn read_json<T: DeserializeOwned>(file: &Path) -> Option<T> {
+    serde_json::from_slice(&file.is_file().then(|| read(file))?.ok()?).ok()
+}
+
+/// Writes a JSON file of a run directory.
+pub(crate) fn write_json(path: &Path, value: &impl Serialize) -> Result<(), Failure> {
+    let text = serde_json::to_string_pretty(value).map_err(io::Error::from);
+    text.and_then(|text| replace(path, (text + "\n").as_bytes()))
+        .map_err(|e| Failure::infrastructure(&format!("cannot write {}", path.display()), e))
+}
+
+/// The XXH3 hash of a file's contents.
+pub fn hash(path: &Path) -> io::Result<u128> {
+    let (mut file, mut hasher, mut buffer) = (File::open(path)?, Xxh3::new(), vec![0; 1 << 16]);
+    while let read @ 1.. = file.read(&mut buffer)? {
+        hasher.update(&buffer[..read]);
+    }
+    Ok(hasher.digest128())
 }

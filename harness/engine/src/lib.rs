@@ -8,7 +8,7 @@
 //! | read a scenario | [`scenario`] |
 //! | choose its generator, client policy and checkers | [`assemble`] |
 //! | execute it | [`simulation`], [`hunt`], [`replay`], `real` (feature `run`), `model_check` (feature `model-check`) |
-//! | store and check the run | [`run_dir`], [`check`], [`node_logs`] |
+//! | store and check the run | [`run_dir`], [`check`], [`node_logs`], [`program_sim`] |
 
 pub mod assemble;
 pub mod check;
@@ -23,6 +23,7 @@ mod interrupt;
 pub mod model_check;
 pub mod node_logs;
 pub mod program;
+pub mod program_sim;
 #[cfg(feature = "run")]
 pub mod real;
 mod registry;
@@ -41,6 +42,5 @@ pub use engine::Engine;
 pub use error::Failure;
 pub use frontend::Frontend;
 pub use interrupt::{Interrupt, Interruption};
-pub use registry::Registry;
+pub use registry::{Registry, SIM};
 pub use run_dir::RunDir;
-pub use simulation::SIM;

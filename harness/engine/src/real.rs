@@ -15,6 +15,7 @@ pub mod online_checker;
 mod plan;
 pub(crate) mod pool;
 mod preflight;
+mod program_trace;
 
 pub use admission::default_jobs;
 pub(crate) use batch::max_jobs;

@@ -5,6 +5,9 @@ use duress_checker_api::Checker;
 use duress_deploy_api::Backend;
 use duress_workload_api::Workload;
 
+/// The name of the simulator in `--backend`.
+pub const SIM: &str = "sim";
+
 /// All plugins of an [`Engine`](crate::Engine). If two have the same name, the first one is used.
 #[derive(Clone)]
 pub struct Registry {
@@ -14,7 +17,7 @@ pub struct Registry {
     pub workloads: Vec<&'static dyn Workload>,
     /// Checkers.
     pub checkers: Vec<&'static dyn Checker>,
-    /// Backends for real processes. The first is the default.
+    /// Backends for real processes. The first is the default. One named [`SIM`] simulates programs.
     pub backends: Vec<&'static dyn Backend>,
 }
 

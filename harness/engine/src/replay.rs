@@ -4,6 +4,8 @@
 pub mod cluster;
 mod exact;
 mod header;
+#[cfg(feature = "run")]
+pub mod programs;
 mod report;
 mod source;
 

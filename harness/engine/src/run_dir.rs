@@ -12,7 +12,7 @@ use std::time::SystemTime;
 
 use duress_scenario::Scenario;
 
-use crate::{Engine, Failure, files};
+use crate::{Engine, Failure, SIM, files};
 
 /// The name of the link to a scenario's latest run.
 const LATEST: &str = "latest";
@@ -168,9 +168,23 @@ impl RunDir {
         self.path.join("report.html")
     }
 
-    /// Whether the run was simulated. Simulated runs have no harness log.
+    /// The name of the file that names the run's backend.
+    pub const BACKEND: &str = "backend.txt";
+
+    /// The name of the run's backend. `None` for simulated state machines and for runs of version 0.1.
+    pub fn backend(&self) -> Option<String> {
+        let file = Some(self.path.join(RunDir::BACKEND)).filter(|file| file.is_file())?;
+        Some(String::from_utf8_lossy(&files::read(&file).ok()?).trim().to_owned())
+    }
+
+    /// Whether the run simulated state machines or programs.
+    pub fn has_virtual_time(&self) -> bool {
+        self.is_simulated() || self.backend().is_some_and(|name| name == SIM)
+    }
+
+    /// Whether the run simulated state machines. Such runs have no harness log.
     pub fn is_simulated(&self) -> bool {
-        !self.log().exists() && !self.run_summary().exists()
+        !self.log().exists() && !self.run_summary().exists() && self.backend().is_none()
     }
 
     /// The name of the file with every frame, if they were captured.

@@ -19,10 +19,8 @@ use duress_workload_api::Generator;
 use smol_str::ToSmolStr;
 
 use crate::files::write;
+pub use crate::registry::SIM;
 use crate::{Engine, Failure, RunDir, assemble};
-
-/// The name of the simulator in `--world`.
-pub const SIM: &str = "sim";
 
 /// A simulator, and the nodes of each target that it has run. Their allocations are reused between runs.
 struct SimRunner {

@@ -4,15 +4,13 @@
 //! Instead, every word that names an existing file counts as an input. A file too many only makes an entry run again.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::File;
 use std::io;
-use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use duress_engine::{Engine, assemble, files};
 use duress_scenario::Scenario;
 use serde_yaml::Value;
-use xxhash_rust::xxh3::Xxh3;
+use xxhash_rust::xxh3::xxh3_128;
 
 use crate::entry::today;
 use crate::file::{Entry, Expect};
@@ -57,7 +55,7 @@ impl Fingerprinter {
                 inputs += &format!("\n{name}={:?}", std::env::var_os(name));
             }
         }
-        Some(format!("{:032x}", xxhash_rust::xxh3::xxh3_128(inputs.as_bytes())))
+        Some(format!("{:032x}", xxh3_128(inputs.as_bytes())))
     }
 
     /// The hash of a file, or `None` if it cannot be read.
@@ -67,17 +65,11 @@ impl Fingerprinter {
 }
 
 fn hash_file(path: &Path) -> io::Result<u128> {
-    let (mut file, mut hasher) = (File::open(path)?, Xxh3::new());
-    let metadata = file.metadata()?;
+    let metadata = path.metadata()?;
     if metadata.len() > MAX_HASHED_BYTES {
-        hasher.update(format!("{} {:?}", metadata.len(), metadata.modified()?).as_bytes());
-        return Ok(hasher.digest128());
+        return Ok(xxh3_128(format!("{} {:?}", metadata.len(), metadata.modified()?).as_bytes()));
     }
-    let mut buffer = vec![0; 1 << 16];
-    while let read @ 1.. = file.read(&mut buffer)? {
-        hasher.update(&buffer[..read]);
-    }
-    Ok(hasher.digest128())
+    files::hash(path)
 }
 
 /// The canonical path if it exists, otherwise the absolute one.

@@ -64,7 +64,7 @@ pub(crate) async fn rerun(State(state): SharedState, Form(form): Form<RerunForm>
     if let Err((status, reason)) = may_run(&state.engine, &run, state.allow_programs) {
         return (status, Html(pages::text_page("The run was not started", &reason))).into_response();
     }
-    let simulated = run.is_simulated();
+    let simulated = run.has_virtual_time();
     let spawned = std::env::current_exe().and_then(|program| {
         let mut command = tokio::process::Command::new(program);
         command.arg("run").arg(&file).arg("--runs-dir").arg(state.store.path());

@@ -51,7 +51,7 @@ fn run(engine: &Engine, directory: &RunDir) -> Result<String, String> {
         check::recorded(directory).map_err(|failure| failure.to_string())?.ok_or("results.json is unreadable")?;
     let case = directory.is_simulated().then(|| trace::case(engine, &scenario)).flatten();
     let diagram = case.map(|case| messages::violation_diagram(engine, &checked, &case)).unwrap_or_default();
-    let backend = if directory.is_simulated() { " --backend sim" } else { "" };
+    let backend = if directory.has_virtual_time() { " --backend sim" } else { "" };
     let rerun_command = format!("{} run {}{backend}", program::name(), shell_path(&directory.scenario()));
     let page = html::render_report(engine, &checked, directory, &scenario, rerun_command, diagram);
     if page.is_empty() { Err("history.jsonl is malformed".into()) } else { Ok(page) }

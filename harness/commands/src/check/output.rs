@@ -90,7 +90,7 @@ impl Output {
     /// scenario, and it adds the results and the page where the run lacks them.
     pub(super) fn run(&self, run: &CheckedRun, as_recorded: bool) -> ExitCode {
         let CheckedRun { directory, scenario, checked } = run;
-        let world = if directory.is_simulated() { " --backend sim" } else { "" };
+        let world = if directory.has_virtual_time() { " --backend sim" } else { "" };
         let rerun_command = format!("{} run {}{world}", program::name(), shell_path(&directory.scenario()));
         let page = || {
             let diagram =

@@ -1,4 +1,4 @@
-//! `duress hunt` on real processes: its options and progress output.
+//! `duress hunt` on real processes or simulated programs: its options and progress output.
 
 use std::process::ExitCode;
 use std::time::Instant;
@@ -8,7 +8,7 @@ use duress_checker_api::{Class, text};
 use duress_core::seed::Seed;
 use duress_engine::hunt::real::{RealHunt, RealHuntEvent, RealHuntOptions};
 use duress_engine::scenario::{describe, duration};
-use duress_engine::{Failure, files, real};
+use duress_engine::{Failure, SIM, files, real};
 use duress_scenario::{Faults, Scenario, format_duration};
 
 use super::real_report::RealHuntReporter;
@@ -18,15 +18,16 @@ use crate::{console, json, reports};
 
 const DEFAULT_TRIES: u16 = 3;
 const DEFAULT_CONFIRM: u16 = 10;
+const DEFAULT_SIMULATED_CONFIRM: u16 = 2;
 const DEFAULT_SHRINK: &str = "5m";
 
 #[derive(Debug, Args)]
-#[command(next_help_heading = "Real processes")]
+#[command(next_help_heading = "Real processes and simulated programs")]
 pub(crate) struct RealHuntArgs {
     /// Runs without the failure before shrinking rejects a smaller schedule [default: 3]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=100))]
     tries: Option<u16>,
-    /// Reruns that measure how often a finding reproduces [default: 10]
+    /// Reruns that measure how often a finding reproduces [default: 10, or 2 in the simulator]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(0..=1000))]
     confirm: Option<u16>,
     /// Continue the scenario's latest hunt without repeating its runs
@@ -41,15 +42,17 @@ impl RealHuntArgs {
             [("--tries", self.tries.is_some()), ("--confirm", self.confirm.is_some()), ("--resume", self.resume)];
         given.iter().find(|(_, given)| *given).map_or(Ok(()), |(flag, _)| {
             Err(Failure::Usage(format!(
-                "{flag} applies only to real processes, and this hunt is simulated; remove it, or add --backend {}",
+                "{flag} applies only to real processes and simulated programs, and this hunt simulates state \
+                 machines; remove it, or add --backend {}",
                 engine().default_backend()
             )))
         })
     }
 }
 
-fn options(args: &HuntArgs) -> Result<RealHuntOptions, Failure> {
+fn options(args: &HuntArgs, backend: &str) -> Result<RealHuntOptions, Failure> {
     let shared = args.options()?;
+    let default_confirm = if backend == SIM { DEFAULT_SIMULATED_CONFIRM } else { DEFAULT_CONFIRM };
     Ok(RealHuntOptions {
         runs: shared.seeds,
         time: shared.time,
@@ -58,7 +61,7 @@ fn options(args: &HuntArgs) -> Result<RealHuntOptions, Failure> {
         also: shared.also.unwrap_or_default(),
         shrink: duration("--shrink", args.shrink.as_deref().unwrap_or(DEFAULT_SHRINK))?,
         tries: args.real.tries.unwrap_or(DEFAULT_TRIES).into(),
-        confirm: args.real.confirm.unwrap_or(DEFAULT_CONFIRM).into(),
+        confirm: args.real.confirm.unwrap_or(default_confirm).into(),
         resume: args.real.resume,
         out: args.scenario_args.out.clone(),
         regressions: shared.regressions,
@@ -66,7 +69,7 @@ fn options(args: &HuntArgs) -> Result<RealHuntOptions, Failure> {
 }
 
 pub(super) fn hunt(args: &HuntArgs, scenario: &Scenario, backend: &str) -> Result<ExitCode, Failure> {
-    let (options, as_json) = (options(args)?, args.scenario_args.json);
+    let (options, as_json) = (options(args, backend)?, args.scenario_args.json);
     let hunt = RealHunt::new(engine(), real::backend(engine(), backend)?, scenario, &options)?;
     live::interrupt_on_signal(hunt.interrupter())?;
     if !as_json {
@@ -112,7 +115,7 @@ fn announce(hunt: &RealHunt<'_>, options: &RealHuntOptions, backend: &str) {
     println!(
         "Backend {backend}: up to {} at once{}, for at most {}",
         text::count(hunt.jobs(), "cluster"),
-        if options.jobs.is_none() && hunt.jobs() > 1 { " as CPU load allows" } else { "" },
+        if options.jobs.is_none() && hunt.jobs() > 1 && backend != SIM { " as CPU load allows" } else { "" },
         limits.into_iter().flatten().collect::<Vec<_>>().join(" or ")
     );
     if let Faults::Scripted(_) = scenario.faults {
@@ -134,6 +137,10 @@ fn show_event(event: RealHuntEvent<'_>, options: &RealHuntOptions, began: Instan
     let clock = format!("{:>3}:{:02}", seconds / 60, seconds % 60);
     let seed = |scenario: &Scenario| scenario.seed.unwrap_or_default();
     match event {
+        RealHuntEvent::Repeated(run, record) => {
+            println!("{clock}  seed {} ran twice with the same trace hash, {}", seed(run), record.trace_hash)
+        }
+        RealHuntEvent::Diverged(divergence) => console::print_unwrapped(&format!("{clock}  warning: {divergence}")),
         RealHuntEvent::Regression(run, outcome) => println!("{clock}  regression seed {}: {outcome}", seed(run)),
         RealHuntEvent::Searched(run, outcome) => println!("{clock}  seed {}, {}: {outcome}", seed(run), faults(run)),
         RealHuntEvent::Rerun(run, outcome) => {

@@ -9,7 +9,7 @@ use duress_checker_api::{Report, text};
 use duress_core::seed::Seed;
 use duress_engine::hunt::real::{RealFinding, RealHuntReport, Totals};
 use duress_engine::scenario::describe;
-use duress_engine::{RunDir, RunResults, check, files, program, replay};
+use duress_engine::{RunDir, RunResults, SIM, check, files, program, replay};
 use duress_hunt::statistics;
 use duress_report::ci::{CiCheck, CiRun};
 use duress_report::html::{Finding, HtmlReport, counterexample_diagrams};
@@ -50,8 +50,11 @@ impl<'a> LoadedFinding<'a> {
         let report = report.cloned().unwrap_or_else(|| Report::invalid(checker, &finding.summary));
         let run = checked.as_ref().and_then(RunResults::run);
         let steps = run.map(|run| counterexample::steps_from_reports(&run, std::slice::from_ref(&report)));
-        let mut replay = format!("{} replay {} --runs {}", program::name(), shell_path(&finding.path), finding.tries);
-        if backend != engine().default_backend() {
+        let mut replay = format!("{} replay {}", program::name(), shell_path(&finding.path));
+        if backend != SIM || finding.exact < finding.reruns {
+            replay += &format!(" --runs {}", finding.tries);
+        }
+        if ![SIM, engine().default_backend()].contains(&backend) {
             replay += &format!(" --backend {backend}");
         }
         if replay::runs_programs(engine(), &finding.shrunk.scenario) {
@@ -88,9 +91,10 @@ impl<'a> LoadedFinding<'a> {
             tried: shrunk.runs,
             shrunk_completely: shrunk.complete,
             shrunk_in_s: shrunk.elapsed.as_secs_f64(),
-            trace_hash: String::new(),
+            trace_hash: shrunk.trace_hash().unwrap_or_default().into(),
             repro: Some(self.finding.path.display().to_string()),
-            repeatable: self.finding.reproduced > 0,
+            repeatable: self.finding.reproduced > 0
+                && (shrunk.trace_hash().is_none() || self.finding.exact == self.finding.reruns),
             history: self.finding.run.as_ref().map(|run| run.history().display().to_string()),
             real: Some(json::RealFindingRow {
                 signature: anomaly.signature.clone(),
@@ -127,14 +131,21 @@ impl<'a> RealHuntReporter<'a> {
         let Totals { valid, invalid, unknown, infrastructure, operations, faults, .. } = &self.report.totals;
         let [ok, fail, info] = operations.map(statistics::grouped);
         let faults: Vec<_> = faults.iter().map(|(kind, count)| format!("{count} {kind:#}")).collect();
-        vec![
+        let mut facts = vec![
             (
                 "Runs".into(),
                 format!("{valid} valid, {invalid} invalid, {unknown} unknown, {infrastructure} failed to run"),
             ),
             ("Operations".into(), format!("{ok} ok, {fail} fail, {info} info (indeterminate)")),
             ("Faults injected".into(), if faults.is_empty() { "none".into() } else { faults.join(", ") }),
-        ]
+        ];
+        if self.backend == SIM {
+            facts.push(("Virtual time".into(), text::span(self.report.totals.simulated)));
+        }
+        if self.report.divergence.is_some() {
+            facts.push(("Determinism".into(), "two runs of the first seed differ, so replay will not be exact".into()));
+        }
+        facts
     }
 
     fn undecided(&self) -> Vec<json::UndecidedRow> {
@@ -207,13 +218,17 @@ impl<'a> RealHuntReporter<'a> {
             failure_rate_at_most: statistics::upper_bound(totals.invalid, totals.invalid + totals.valid),
             operations: json::OutcomeCounts { ok, fail, info },
             events: 0,
-            simulated_s: 0.0,
+            simulated_s: totals.simulated.as_secs_f64(),
             elapsed_s: self.report.elapsed.as_secs_f64(),
             findings: self.findings.iter().map(LoadedFinding::json).collect(),
             facts: BTreeMap::new(),
             coverage: Vec::new(),
             assumption: None,
-            nondeterminism: None,
+            nondeterminism: self.report.divergence.as_ref().map(|divergence| {
+                let (event, lines) = divergence.first.clone().unzip();
+                let (first, second) = lines.map(|[first, second]| (first, second)).unzip();
+                json::DivergenceRow { seed: self.scenario.seed.unwrap_or_default(), event, first, second }
+            }),
             report: None,
             real: Some(json::RealHuntRow {
                 backend: self.backend.into(),

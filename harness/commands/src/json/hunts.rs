@@ -4,9 +4,12 @@ use std::collections::BTreeMap;
 
 use duress_checker_api::{Class, Verdict};
 use duress_engine::hunt::Finding;
+use duress_engine::replay::cluster::ReplayTally;
 use duress_hunt::CaseSize;
 use serde::Serialize;
 use smol_str::SmolStr;
+
+use super::simulation::SimulatedReplayRow;
 
 /// The output of `hunt`.
 #[derive(Serialize)]
@@ -40,7 +43,7 @@ pub(crate) struct HuntOutput {
     pub(crate) nondeterminism: Option<DivergenceRow>,
     /// The HTML report. `hunt.json` omits this field.
     pub(crate) report: Option<String>,
-    /// Present for a hunt on real processes, which leaves `events`, `simulated_s`, `facts` and `coverage` empty.
+    /// Present for a hunt on real processes or simulated programs, which leaves `events`, `facts` and `coverage` empty.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) real: Option<RealHuntRow>,
 }
@@ -161,7 +164,7 @@ pub(crate) struct FindingRow {
     pub(crate) repeatable: bool,
     /// The history file of a violation that is not repeatable.
     pub(crate) history: Option<String>,
-    /// Present for a finding on real processes, whose `trace_hash` is empty.
+    /// Present for a finding on real processes, whose `trace_hash` is empty, or in simulated programs.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) real: Option<RealFindingRow>,
 }
@@ -178,7 +181,7 @@ pub(crate) struct SizeRow {
     pub(crate) messages_left_to_chance: u64,
 }
 
-/// The output of `replay`. Real clusters add `counts` and `runs`; the simulator adds the other optional fields.
+/// The output of `replay`. Processes add `counts` and `runs`; the simulator adds the other optional fields.
 #[derive(Default, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct ReplayOutput {
@@ -216,6 +219,9 @@ pub(crate) struct ReplayOutput {
     pub(crate) counts: Option<ReplayCounts>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) runs: Option<Vec<ReplayRow>>,
+    /// Present for simulated programs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) simulation: Option<SimulatedReplayRow>,
 }
 
 /// A search of nearby seeds.
@@ -245,6 +251,12 @@ pub(crate) struct ReplayCounts {
     pub(crate) unknown: u32,
     /// Runs that could not be carried out.
     pub(crate) failed: u32,
+}
+
+impl From<&ReplayTally> for ReplayCounts {
+    fn from(&ReplayTally { reproduced, valid, other, unknown, failed, .. }: &ReplayTally) -> ReplayCounts {
+        ReplayCounts { shown: reproduced, valid, other, unknown, failed }
+    }
 }
 
 /// One replay on a real cluster.

@@ -10,6 +10,7 @@ mod generated_docs;
 mod histories;
 mod hunts;
 mod runs;
+mod simulation;
 mod tools;
 mod validation;
 
@@ -20,6 +21,7 @@ pub(crate) use envelope::*;
 pub(crate) use histories::*;
 pub(crate) use hunts::*;
 pub(crate) use runs::*;
+pub(crate) use simulation::*;
 pub(crate) use tools::*;
 pub(crate) use validation::*;
 

@@ -6,6 +6,8 @@ use duress_suite::EntryResult;
 use duress_suite::bisect::TestedCommit;
 use serde::Serialize;
 
+use super::simulation::SimulationRow;
+
 /// The output of `run`, and of `check` on a run directory.
 #[derive(Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -22,6 +24,9 @@ pub(crate) struct RunOutput {
     /// The HTML report.
     pub(crate) report: Option<String>,
     pub(crate) anomalies: Vec<AnomalyRecord>,
+    /// Present for simulated programs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) simulation: Option<SimulationRow>,
 }
 
 /// The output of `schedule`.

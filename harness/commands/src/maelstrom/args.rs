@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 
 use crate::args::ReportArgs;
+use crate::backends;
 
 const WORKLOADS: [&str; 10] = [
     "echo",
@@ -100,6 +101,9 @@ pub(super) struct TestArgs {
     /// Change any key of the scenario, as with `duress run`
     #[arg(long = "set", value_name = "KEY=VALUE")]
     pub(super) set: Vec<String>,
+    /// Where to run; sim is deterministic and uses virtual time
+    #[arg(long, alias = "world", value_name = "NAME", default_value = backends::default(), value_parser = backends::worlds())]
+    pub(super) backend: String,
     /// Seed of the operations and the fault schedule
     #[arg(long, value_name = "N")]
     pub(super) seed: Option<u64>,

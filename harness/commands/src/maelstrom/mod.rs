@@ -18,6 +18,7 @@ pub(crate) const EXAMPLES: &str = "\
 Examples:
   duress maelstrom test -w echo --bin ./echo --node-count 1 --time-limit 10
   duress maelstrom test -w broadcast --bin ./node --rate 100 --latency 100
+  duress maelstrom test -w broadcast --bin ./node --backend sim --seed 7
   duress maelstrom test -w lin-kv --bin ./raft --nemesis partition,kill
   duress maelstrom test -w txn-rw-register --bin ./txn \\
     --consistency-models read-committed --availability total

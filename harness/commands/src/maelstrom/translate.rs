@@ -12,7 +12,6 @@ use serde_json::json;
 
 use super::args::{JepsenArgs, TestArgs};
 use crate::args::{RunArgs, ScenarioArgs};
-use crate::frontend::engine;
 
 /// The shapes of Jepsen's partition nemesis. All of them separate nodes, and none affects clients or services.
 const GRUDGES: [Grudge; 4] = [Grudge::IsolateOne, Grudge::Halves, Grudge::MajorityMinority, Grudge::MajoritiesRing];
@@ -51,7 +50,7 @@ pub(super) fn translate(args: &TestArgs) -> Result<(RunArgs, Vec<String>), Failu
             json: args.json,
         },
         time: Some(format!("{}s", args.time_limit)),
-        world: engine().default_backend().into(),
+        world: args.backend.clone(),
         stop_on_violation: false,
         pcap: args.pcap,
         perfetto: None,

@@ -10,31 +10,37 @@ use duress_engine::scenario::describe;
 use duress_engine::simulation::{simulator, store};
 use duress_engine::{Failure, RunDir, assemble, check, signals};
 use duress_hunt::Case;
+use duress_scenario::Scenario;
 use duress_sim::SimOutcome;
 
 use crate::args::RunArgs;
 use crate::frontend::{engine, exit_interrupted};
 use crate::{console, options, report_files, reports};
 
-pub(super) fn run(args: &RunArgs) -> Result<ExitCode, Failure> {
+/// Refuses the options of real runs.
+pub(super) fn check_options(args: &RunArgs) -> Result<(), Failure> {
     if args.stop_on_violation {
         return Err(Failure::Usage("--stop-on-violation applies only to real runs; remove it or --backend sim".into()));
     }
     if args.pcap {
         return Err(Failure::Usage(
-            "--pcap applies only to real runs, because the simulator has no packets; use `duress diagram` to \
-             see the messages"
+            "--pcap applies only to real runs, because the simulator has no packets; use `duress diagram` or \
+             `duress replay --trace` to see the messages"
                 .into(),
         ));
     }
+    Ok(())
+}
+
+/// Simulates a scenario of state machines.
+pub(super) fn run(args: &RunArgs, scenario: &Scenario) -> Result<ExitCode, Failure> {
     let scenario_args = &args.scenario_args;
-    let scenario = options::scenario(scenario_args, args.time.as_deref())?;
-    assemble::require_simulatable(engine(), &scenario)?;
-    let directory = RunDir::with_scenario(engine(), &scenario_args.out, &scenario.name, &scenario)?;
+    assemble::require_simulatable(engine(), scenario)?;
+    let directory = RunDir::with_scenario(engine(), &scenario_args.out, &scenario.name, scenario)?;
     if !scenario_args.json {
-        println!("{}, simulated", describe(&scenario));
+        println!("{}, simulated", describe(scenario));
     }
-    let case = Case { counts_bytes: true, ..Case::from_scenario(&scenario) };
+    let case = Case { counts_bytes: true, ..Case::from_scenario(scenario) };
     let simulated = Arc::new(AtomicBool::new(false));
     let (finished, unfinished) = (simulated.clone(), directory.clone());
     signals::watch(move |_| {
@@ -51,20 +57,20 @@ pub(super) fn run(args: &RunArgs) -> Result<ExitCode, Failure> {
         console::print_path("Run directory", directory.path());
         println!();
     }
-    let checked = check::check_and_store(engine(), &directory, &scenario)?;
-    let rerun_command = options::rerun_command(&scenario, args);
+    let checked = check::check_and_store(engine(), &directory, scenario)?;
+    let rerun_command = options::rerun_command(scenario, args);
     if !args.reports.no_report {
         html::page(
             engine(),
             &checked,
             &directory,
-            &scenario,
+            scenario,
             rerun_command.clone(),
             violation_diagram(engine(), &checked, &case),
         );
     }
     let traced = reports::trace(&checked, args.perfetto.as_deref());
-    reports::show(&checked, &directory, &scenario, &rerun_command, scenario_args.json);
+    reports::show(&checked, &directory, scenario, &rerun_command, scenario_args.json);
     if !scenario_args.json {
         let simulated = run.stats.simulated.as_secs_f64();
         println!("Simulated {simulated:.2} s in {} events; trace hash {:016x}", run.stats.events, run.trace_hash);
@@ -75,7 +81,7 @@ pub(super) fn run(args: &RunArgs) -> Result<ExitCode, Failure> {
         }
         _ => {
             let ci_report =
-                ci::summarize(&checked, &directory, &scenario, scenario_args.scenario.as_deref(), &rerun_command);
+                ci::summarize(&checked, &directory, scenario, scenario_args.scenario.as_deref(), &rerun_command);
             let written = reports::publish(&args.reports, &[ci_report], scenario_args.json);
             Ok(report_files::exit_code(checked.results.verdict, written && traced))
         }

@@ -44,7 +44,7 @@ Examples:
   duress validate --run redis.conf sentinel.conf
 
 Each workload is simulated many times under the scenario's faults. A violation is reported with a minimal
-counterexample and a replay command. A target that cannot be simulated gets a few real runs instead.
+counterexample and a replay command. A target of programs gets a few whole runs instead.
 
 SCENARIO can also be a configuration file of PostgreSQL, Patroni, Redis, Valkey, Sentinel, etcd or
 ZooKeeper. Such a file is checked against static rules, and is run only with --run.
@@ -105,7 +105,7 @@ impl ValidateArgs {
             (_, Some(range)) => (duress_validate::boundary::max_trials(range), 3),
             _ => (workloads(self, scenario).len(), 5),
         };
-        let (jobs, each) = (self.backend.jobs(backend, scenario), duress_engine::real::estimate(scenarios, 1));
+        let (jobs, each) = (self.backend.jobs(backend, scenario), real::run_time(backend, scenario));
         let fitting = limit.map(|limit| (limit.div_duration_f64(each).floor() * jobs as f64) as u16);
         let runs = match fitting {
             Some(0) => {

@@ -9,7 +9,7 @@ use duress_artifacts::html;
 use duress_checker_api::{Report, Verdict, text};
 use duress_deploy_api::Backend;
 use duress_engine::real::{self, Batch, BatchRun, Keep};
-use duress_engine::{Failure, RunDir, SIM, assemble, program};
+use duress_engine::{Failure, RunDir, SIM, assemble, program, program_sim};
 use duress_report::ci::outcome_name;
 use duress_report::html::ListedRun;
 use duress_report::terminal;
@@ -27,8 +27,8 @@ pub(crate) const MAX_RUNS: u16 = 1_000;
 
 #[derive(Debug, Args)]
 pub(crate) struct BackendArgs {
-    /// Where to run [default: sim, or local if the target cannot be simulated]
-    #[arg(long, value_name = "NAME", value_parser = backends::worlds())]
+    /// Where to run [default: sim, or local for targets that run real programs]
+    #[arg(long, alias = "world", value_name = "NAME", value_parser = backends::worlds())]
     pub(crate) backend: Option<String>,
     /// Number of real clusters to run at a time [default: from the number of CPUs]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=64))]
@@ -36,21 +36,30 @@ pub(crate) struct BackendArgs {
 }
 
 impl BackendArgs {
-    /// The backend that runs `scenarios`, or `None` for the simulator. Refuses scenarios that it cannot run.
+    /// The backend that runs `scenarios`, or `None` for simulated state machines. Refuses scenarios that it cannot run.
     pub(crate) fn select(&self, scenarios: &[Scenario]) -> Result<Option<&'static dyn Backend>, Failure> {
         let is_machine = |one: &Scenario| engine().target_of(one).is_ok_and(|target| target.machines().is_some());
         let default = if scenarios.iter().all(is_machine) { SIM } else { backends::default() };
         match self.backend.as_deref().unwrap_or(default) {
+            SIM if scenarios.iter().all(|one| program_sim::applies(engine(), one)) => Ok(engine().backend(SIM)),
             SIM if self.jobs.is_some() => Err(needs_real_runs("--jobs")),
             SIM => scenarios.iter().try_for_each(|one| assemble::require_simulatable(engine(), one)).map(|()| None),
             name => real::backend(engine(), name).map(Some),
         }
     }
 
-    /// The default is half of a hunt's, because these commands measure times.
+    /// On real processes, the default is half of a hunt's, because these commands measure times.
     pub(crate) fn jobs(&self, backend: &dyn Backend, scenario: &Scenario) -> usize {
-        self.jobs.map_or_else(|| real::default_jobs(backend, scenario).div_ceil(2), usize::from)
+        let divisor = if backend.name() == SIM { 1 } else { 2 };
+        self.jobs.map_or_else(|| real::default_jobs(backend, scenario).div_ceil(divisor), usize::from)
     }
+}
+
+/// The approximate duration of one run.
+pub(crate) fn run_time(backend: &dyn Backend, scenario: &Scenario) -> Duration {
+    /// A cautious number of virtual seconds per real second.
+    const SIMULATION_SPEED: u32 = 4;
+    real::estimate(std::slice::from_ref(scenario), 1) / if backend.name() == SIM { SIMULATION_SPEED } else { 1 }
 }
 
 /// Refuses an option that the simulator would ignore.
@@ -97,7 +106,9 @@ impl RunPlan<'_> {
         let batch = Batch::new(engine(), backend, directory.path(), Some(jobs), Keep::Histories);
         hunt::live::interrupt_on_signal(batch.interrupter())?;
         let runner = RealRunner { batch, jobs, runs, on_run: Box::new(on_run) };
-        if !json {
+        if !json && backend.name() == SIM {
+            eprintln!("Starting {}, {} at a time", text::count(total, "simulated run"), jobs.min(total));
+        } else if !json {
             let time = rounded(runner.estimate(scenarios).mul_f64(rounds as f64));
             eprintln!("Starting {}, {} at a time: about {time}", text::count(total, "real run"), jobs.min(total));
         }
@@ -114,8 +125,8 @@ fn rounded(time: Duration) -> String {
 
 /// The command that repeats a stored run on its backend.
 pub(super) fn rerun_command(directory: &RunDir) -> String {
-    let backend = std::fs::read_to_string(directory.path().join("backend.txt")).unwrap_or_default();
-    let option = Some(backend.trim()).filter(|name| !["", backends::default()].contains(name));
+    let backend = directory.backend().unwrap_or_default();
+    let option = Some(backend.as_str()).filter(|name| !["", backends::default()].contains(name));
     let option = option.map(|name| format!(" --backend {}", shell_word(name))).unwrap_or_default();
     format!("{} run {}{option}", program::name(), shell_word(&relative_path(&directory.scenario())))
 }

@@ -1,8 +1,10 @@
-//! Hunts on real processes, where a seed fixes the schedule but not the outcome.
+//! Hunts on real processes, where a seed fixes the schedule but not the outcome, and on simulated programs, where it
+//! fixes both.
 //!
 //! The search and the shrinker see runs only through an `Executor`, so they work on any backend and are tested without
 //! processes. Every result goes to a journal. A resumed hunt starts from the beginning and finds its earlier runs there.
 
+mod determinism;
 mod driver;
 mod executor;
 mod journal;

@@ -11,6 +11,7 @@ use duress_deploy_api::{Backend, Network};
 use duress_scenario::Scenario;
 
 use super::pool::lock;
+use crate::SIM;
 
 /// The share of the machine's CPU time, and of its memory, that may be in use after another cluster has started.
 const BUDGET: f64 = 0.8;
@@ -29,6 +30,8 @@ pub fn default_jobs(backend: &dyn Backend, scenario: &Scenario) -> usize {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let is_paced = scenario.workload.rate().is_some() || scenario.workload.has_own_pace();
     match (shares_hosts(backend, scenario), is_paced) {
+        // A simulation keeps one core busy, and load does not affect its outcome.
+        _ if backend.name() == SIM => cores,
         (true, _) => 1,
         (false, true) => (2 * cores).min(MAX_DEFAULT_JOBS),
         (false, false) => (cores / 2).clamp(1, MAX_DEFAULT_JOBS),

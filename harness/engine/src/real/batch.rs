@@ -14,7 +14,8 @@ use super::admission::{Admission, default_jobs, shares_hosts};
 use super::launch::{LaunchOptions, execute};
 use super::pool::{self, lock};
 use super::preflight::check;
-use crate::{Engine, Failure, Frontend, Interrupt, Interruption, RunDir, RunResults, files};
+use crate::program_sim::{self, SimulationOptions, SimulationRecord};
+use crate::{Engine, Failure, Frontend, Interrupt, Interruption, RunDir, RunResults, SIM, files};
 
 /// The files that a [`Batch`] keeps. Runs that are not valid always keep all of theirs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,6 +34,8 @@ pub struct BatchRun {
     pub outcome: Result<RunResults, Failure>,
     /// The time for deploying, running and checking.
     pub elapsed: Duration,
+    /// The supervisor's record, if the run was simulated.
+    pub simulation: Option<SimulationRecord>,
 }
 
 /// A progress notification of [`Batch::run_all`].
@@ -67,7 +70,19 @@ impl<'a> Batch<'a> {
     pub fn new(engine: &Engine, backend: &'a dyn Backend, out: &Path, jobs: Option<usize>, keep: Keep) -> Batch<'a> {
         let active = Arc::new(ActiveRuns { parent: engine.clone(), stops: 0.into(), runs: Mutex::default() });
         let engine = engine.clone().with_frontend(active.clone());
-        Batch { engine, backend, out: out.into(), jobs, keep, admission: Admission::new(jobs.is_none()), active }
+        let admission = Admission::new(jobs.is_none() && backend.name() != SIM);
+        Batch { engine, backend, out: out.into(), jobs, keep, admission, active }
+    }
+
+    /// Whether the runs are simulated, so that a seed fixes the outcome.
+    pub fn is_simulated(&self) -> bool {
+        self.backend.name() == SIM
+    }
+
+    /// Refuses a scenario that the backend cannot run. Returns the maximum number of its runs at once.
+    pub(crate) fn validate(&self, scenario: &Scenario) -> Result<usize, Failure> {
+        check(&self.engine, self.backend, scenario)?;
+        max_jobs(self.backend, scenario, self.jobs)
     }
 
     /// A handle that stops all active runs and prevents new ones.
@@ -89,8 +104,7 @@ impl<'a> Batch<'a> {
     ) -> Result<Vec<Option<BatchRun>>, Failure> {
         let mut jobs = scenarios.len();
         for scenario in scenarios {
-            check(&self.engine, self.backend, scenario)?;
-            jobs = jobs.min(max_jobs(self.backend, scenario, self.jobs)?);
+            jobs = jobs.min(self.validate(scenario)?);
         }
         let finished = Mutex::new(BTreeMap::new());
         pool::for_each(jobs, scenarios.len(), &|index| {
@@ -113,23 +127,52 @@ impl<'a> Batch<'a> {
 
     /// Runs an [admitted](Batch::admit) scenario in `out/folder`.
     pub(crate) fn launch(&self, scenario: &Scenario, folder: &str) -> BatchRun {
+        self.prune(self.execute(scenario, folder, None))
+    }
+
+    /// Simulates a scenario in `out/folder` once for each of `options`, and keeps all files.
+    pub(crate) fn repeat(
+        &self,
+        scenario: &Scenario,
+        folder: &str,
+        jobs: usize,
+        options: &[SimulationOptions],
+        finished: &(dyn Fn(usize, BatchRun) + Sync),
+    ) {
+        pool::for_each(jobs, options.len(), &|index| {
+            self.admit(&|| true, &mut || finished(index, self.execute(scenario, folder, Some(&options[index]))));
+            !self.is_stopped()
+        });
+    }
+
+    fn execute(&self, scenario: &Scenario, folder: &str, options: Option<&SimulationOptions>) -> BatchRun {
         let began = Instant::now();
         let directory = match RunDir::create_unlinked(&self.engine, &self.out, folder) {
             Ok(directory) => directory,
-            Err(failure) => return BatchRun { directory: None, outcome: Err(failure), elapsed: began.elapsed() },
+            Err(failure) => {
+                return BatchRun { directory: None, outcome: Err(failure), elapsed: began.elapsed(), simulation: None };
+            }
         };
         // A sandbox dies with the thread that started it, so this thread waits for it.
         let outcome = files::write(&directory.scenario(), scenario.to_yaml().as_bytes())
+            .and_then(|()| options.map_or(Ok(()), |options| program_sim::configure(&directory, options)))
             .and_then(|()| execute(&self.engine, self.backend, &directory, scenario, LaunchOptions::QUIET, |_| {}));
         lock(&self.active.runs).remove(directory.path());
-        if outcome.as_ref().is_ok_and(|run| run.results.verdict == Verdict::Valid) {
-            directory.discard_node_data(&self.engine);
-            if self.keep == Keep::Failures {
-                directory.discard();
-                return BatchRun { directory: None, outcome, elapsed: began.elapsed() };
-            }
+        let simulation = program_sim::record(&directory);
+        BatchRun { directory: Some(directory), outcome, elapsed: began.elapsed(), simulation }
+    }
+
+    /// Deletes the files of a valid run that the batch does not keep.
+    pub(crate) fn prune(&self, mut run: BatchRun) -> BatchRun {
+        if run.outcome.as_ref().is_ok_and(|checked| checked.results.verdict == Verdict::Valid) {
+            self.discard_node_data(&run);
+            run.directory.take_if(|_| self.keep == Keep::Failures).inspect(RunDir::discard);
         }
-        BatchRun { directory: Some(directory), outcome, elapsed: began.elapsed() }
+        run
+    }
+
+    pub(crate) fn discard_node_data(&self, run: &BatchRun) {
+        run.directory.iter().for_each(|directory| directory.discard_node_data(&self.engine));
     }
 }
 

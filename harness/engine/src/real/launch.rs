@@ -11,7 +11,9 @@ use duress_checker_api::{Class, Verdict};
 use duress_deploy_api::{Backend, SandboxHandle};
 use duress_scenario::Scenario;
 
-use crate::{Engine, Failure, Interrupt, Interruption, RunDir, RunResults, check, exit};
+use super::program_trace;
+use crate::program_sim::{self, RunFingerprint};
+use crate::{Engine, Failure, Interrupt, Interruption, RunDir, RunResults, SIM, check, exit};
 
 /// The options of a real run that are not part of its scenario.
 #[derive(Clone, Copy, Debug)]
@@ -44,8 +46,18 @@ pub fn execute(
 ) -> Result<RunResults, Failure> {
     // The daemon of a long-running cluster did not create its directory, so it holds no lock yet.
     let _active = crate::run_dir::lock_active(directory.path());
-    crate::files::write(&directory.path().join("backend.txt"), format!("{}\n", backend.name()).as_bytes())?;
-    let (status, stops) = run_controller(engine, backend, directory.path(), options)?;
+    crate::files::write(&directory.path().join(RunDir::BACKEND), format!("{}\n", backend.name()).as_bytes())?;
+    let (mut status, stops) = run_controller(engine, backend, directory.path(), options)?;
+    if let Some(record) = program_sim::record(directory) {
+        RunFingerprint::store(directory, &record)?;
+        if record.aborted.is_some() || record.stopped {
+            // The supervisor ended the controller, and the results will give the reason.
+            status = ExitStatus::default();
+            // `duress check` recognizes a run by its history.
+            _ = std::fs::File::create_new(directory.history());
+        }
+        program_trace::merge(directory.path()).map_err(|e| Failure::infrastructure("cannot write the trace", e))?;
+    }
     if status.code() == Some(exit::USAGE.into()) {
         stops.finished();
         let log = directory.log();
@@ -98,7 +110,8 @@ fn run_controller(
     if let Some(socket) = options.control_socket {
         args.extend(["--hand".into(), socket.into()]);
     }
-    if options.quiet || !std::io::stderr().is_terminal() {
+    // A simulated controller must behave the same with and without a terminal.
+    if options.quiet || backend.name() == SIM || !std::io::stderr().is_terminal() {
         args.push("--quiet".into());
     }
     let controller = backend.enter(&args).map_err(|e| Failure::Infrastructure(e.to_string()))?;

@@ -7,7 +7,7 @@ use duress_scenario::Scenario;
 
 use super::external_target::ExternalTarget;
 use super::plan;
-use crate::{Engine, Failure, assemble};
+use crate::{Engine, Failure, SIM, assemble};
 
 /// The backend that `--backend` names.
 pub fn backend(engine: &Engine, world: &str) -> Result<&'static dyn Backend, Failure> {
@@ -24,12 +24,19 @@ const MAX_NODES: u16 = 32;
 pub fn check(engine: &Engine, backend: &dyn Backend, scenario: &Scenario) -> Result<(), Failure> {
     let nodes = scenario.target.nodes();
     if nodes > MAX_NODES {
-        return Err(Failure::Usage(format!(
-            "{nodes} nodes exceed the limit of {MAX_NODES} for real clusters; use `--backend sim` or `duress \
-             hunt`"
-        )));
+        let scope = match engine.target_of(scenario)?.machines() {
+            Some(_) => "real clusters; use `--backend sim` or `duress hunt`",
+            None => "clusters of programs",
+        };
+        return Err(Failure::Usage(format!("{nodes} nodes exceed the limit of {MAX_NODES} for {scope}")));
     }
-    assemble::require_supported(engine, scenario, &assemble::fault_kinds(scenario))?;
+    let kinds = assemble::fault_kinds(scenario);
+    assemble::require_supported(engine, scenario, &kinds)?;
+    if backend.name() == SIM && kinds.contains(&Kind::Descriptors) {
+        let message = "cannot inject descriptors: the simulator does not model that limit for programs; remove it from \
+                       `faults`, or use real processes";
+        return Err(Failure::Usage(message.into()));
+    }
     let Some(seed) = scenario.seed else { return Ok(()) };
     let heal_first = scenario.heal_first().is_some();
     let schedule = scenario.schedule(Seed(seed));

@@ -84,7 +84,7 @@ impl ReplayTally {
     }
 
     /// Counts a run, and returns its summary.
-    fn count(&mut self, property: &Property, results: &Results) -> String {
+    pub(super) fn count(&mut self, property: &Property, results: &Results) -> String {
         let invalid: Vec<&str> = results
             .reports
             .iter()

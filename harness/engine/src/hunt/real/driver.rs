@@ -9,6 +9,7 @@ use duress_deploy_api::Backend;
 use duress_hunt::Property;
 use duress_scenario::{Faults, Scenario};
 
+use super::determinism;
 use super::executor::ClusterExecutor;
 use super::journal::{Journal, Purpose};
 use super::outcome::RunOutcome;
@@ -18,6 +19,7 @@ use super::shrink::Shrinker;
 use super::swarm::Swarm;
 use super::trials::{RealHuntEvent, Trials};
 use crate::hunt::seeds::SeedStore;
+use crate::program_sim::RunFingerprint;
 use crate::real::pool::lock;
 use crate::real::{self, Batch, Keep};
 use crate::replay::ReproHeader;
@@ -143,15 +145,19 @@ impl<'a> RealHunt<'a> {
         let (began, options, scenario) = (Instant::now(), self.options, self.scenario());
         let _active = crate::run_dir::lock_active(self.directory.path());
         let trials = Trials { executor: &self.executor, journal: &self.journal, jobs: self.jobs, notify };
-        // The simulator derives other schedules from the same seeds, so it has its own file.
+        let (first_seed, is_simulated) = (scenario.seed.unwrap_or_default(), self.executor.batch.is_simulated());
+        let divergence =
+            is_simulated.then(|| determinism::check(&self.executor, &trials, &self.draw(first_seed))).flatten();
+        // A seed means another run in each simulator and on real processes, so each has its own file.
+        let suffix = if is_simulated { "sim" } else { "real" };
         let store =
-            options.regressions.as_ref().map(|folder| SeedStore::open(folder, &format!("{}.real", scenario.name)));
+            options.regressions.as_ref().map(|folder| SeedStore::open(folder, &format!("{}.{suffix}", scenario.name)));
         // A resumed hunt may have added its own seeds to the store, and must not count them twice.
         let is_new = |seed: &u64| trials.recorded(Purpose::Search, &self.draw(*seed), 0).is_none();
         let plan = SearchPlan {
             regressions: store.iter().flat_map(SeedStore::seeds).filter(is_new).collect(),
-            tries: options.tries,
-            first_seed: scenario.seed.unwrap_or_default(),
+            tries: if is_simulated && divergence.is_none() { 1 } else { options.tries },
+            first_seed,
             runs: options.runs.and_then(|runs| runs.try_into().ok()).unwrap_or(usize::MAX),
             time: self.time_limit().unwrap_or(Duration::MAX),
             keep_going: options.keep_going,
@@ -173,7 +179,7 @@ impl<'a> RealHunt<'a> {
             findings.push(finding);
         }
         let (interrupted, directory) = (self.executor.batch.is_stopped(), self.directory.clone());
-        Ok(RealHuntReport { findings, totals, interrupted, elapsed: began.elapsed(), directory })
+        Ok(RealHuntReport { findings, totals, divergence, interrupted, elapsed: began.elapsed(), directory })
     }
 
     fn draw(&self, seed: u64) -> Scenario {
@@ -205,6 +211,11 @@ impl<'a> RealHunt<'a> {
             (trials.notify)(RealHuntEvent::Confirming(&anomaly, &shrunk.scenario));
         }
         let (reproduced, reruns) = shrinker.confirm(&shrunk.scenario, confirm);
+        let confirmations =
+            (0..confirm).filter_map(|attempt| trials.recorded(Purpose::Confirm, &shrunk.scenario, attempt));
+        let exact = confirmations
+            .filter(|rerun| rerun.simulation.is_some() && rerun.trace_hash() == shrunk.trace_hash())
+            .count();
         let stem = file_stem(&anomaly.checker);
         let file = match earlier.iter().filter(|finding| file_stem(&finding.anomaly.checker) == stem).count() {
             0 => format!("{stem}.repro.yaml"),
@@ -225,6 +236,7 @@ impl<'a> RealHunt<'a> {
             shrunk,
             tries,
             reproduced,
+            exact,
             reruns,
         }
     }
@@ -238,8 +250,9 @@ fn file_stem(checker: &str) -> String {
 fn store_repro(finding: &RealFinding, runs: u64) -> Result<(), Failure> {
     let (checker, run) = (finding.anomaly.checker.clone(), finding.shrunk.outcome.run.clone());
     let remarks: String = finding.remarks(runs).iter().map(|line| format!("# {line}\n")).collect();
-    let header = ReproHeader { checker, version: program::version(), run };
-    let text = format!("{header}\n{remarks}{}", finding.shrunk.scenario.to_yaml());
+    let simulation = finding.run.as_ref().and_then(RunFingerprint::read);
+    let header = ReproHeader { checker, version: program::version(), run, simulation };
+    let text = format!("{header}\n{remarks}{}{}", finding.shrunk.scenario.to_yaml(), header.trailer());
     files::replace(&finding.path, text.as_bytes())
         .map_err(|e| Failure::infrastructure(&format!("cannot write {}", finding.path.display()), e))
 }

@@ -10,8 +10,9 @@ use duress_scenario::Scenario;
 use super::journal::Purpose;
 use super::outcome::{RunOutcome, without_numbers};
 use super::trials::Executor;
-use crate::real::Batch;
+use crate::program_sim::SimulationRecord;
 use crate::real::pool::lock;
+use crate::real::{Batch, BatchRun};
 use crate::{Engine, Failure, RunDir, files};
 
 /// The number of searched runs with the same result that keep their histories and logs.
@@ -37,6 +38,32 @@ impl<'a> ClusterExecutor<'a> {
             has_worked: false.into(),
             misconfigured: Mutex::default(),
         }
+    }
+
+    /// Summarizes a finished run. Returns `None` if it was interrupted.
+    pub(super) fn outcome(&self, run: BatchRun, purpose: Purpose) -> Option<RunOutcome> {
+        let mut outcome = match run.outcome {
+            Ok(checked) if !checked.interrupted || checked.results.verdict == Verdict::Invalid => {
+                self.has_worked.store(true, Ordering::SeqCst);
+                RunOutcome::new(&checked.results, &checked.stored.events)
+            }
+            Ok(_) | Err(Failure::Interrupted(_)) => {
+                run.directory.inspect(RunDir::discard);
+                return None;
+            }
+            Err(failure @ Failure::Usage(_)) if !self.has_worked.load(Ordering::SeqCst) => {
+                lock(&self.misconfigured).get_or_insert(failure);
+                return None;
+            }
+            Err(failure) => {
+                RunOutcome::infrastructure(run.directory.as_ref().and_then(logged_error).unwrap_or(failure.to_string()))
+            }
+        };
+        outcome.simulation = run.simulation.map(|record| SimulationRecord { files: BTreeMap::new(), ..record });
+        if let Some(directory) = &run.directory {
+            self.prune(directory, &mut outcome, purpose);
+        }
+        Some(outcome)
     }
 
     /// Deletes the files that add nothing to earlier runs. Notes the remaining ones in `outcome`.
@@ -68,28 +95,11 @@ impl Executor for ClusterExecutor<'_> {
     }
 
     fn execute(&self, scenario: &Scenario, purpose: Purpose) -> Option<RunOutcome> {
-        let run = self.batch.launch(scenario, RunDir::HUNT_RUNS);
-        let mut outcome = match run.outcome {
-            Ok(checked) if !checked.interrupted || checked.results.verdict == Verdict::Invalid => {
-                self.has_worked.store(true, Ordering::SeqCst);
-                RunOutcome::new(&checked.results, &checked.stored.events)
-            }
-            Ok(_) | Err(Failure::Interrupted(_)) => {
-                run.directory.inspect(RunDir::discard);
-                return None;
-            }
-            Err(failure @ Failure::Usage(_)) if !self.has_worked.load(Ordering::SeqCst) => {
-                lock(&self.misconfigured).get_or_insert(failure);
-                return None;
-            }
-            Err(failure) => {
-                RunOutcome::infrastructure(run.directory.as_ref().and_then(logged_error).unwrap_or(failure.to_string()))
-            }
-        };
-        if let Some(directory) = &run.directory {
-            self.prune(directory, &mut outcome, purpose);
-        }
-        Some(outcome)
+        self.outcome(self.batch.launch(scenario, RunDir::HUNT_RUNS), purpose)
+    }
+
+    fn is_deterministic(&self) -> bool {
+        self.batch.is_simulated()
     }
 }
 

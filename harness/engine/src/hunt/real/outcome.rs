@@ -7,6 +7,7 @@ use duress_core::history::{Event, EventKind, Outcome};
 use serde::{Deserialize, Serialize};
 
 use super::pin::{Injection, injections};
+use crate::program_sim::SimulationRecord;
 
 /// Metrics of the set and queue checkers that count one kind of anomaly, the most severe first.
 const ANOMALY_METRICS: [&str; 4] = ["unexpected", "lost", "duplicated", "stale"];
@@ -54,6 +55,9 @@ pub struct RunOutcome {
     /// Whether that directory still has the nodes' data.
     #[serde(default)]
     pub(super) has_data: bool,
+    /// The record of a simulated run, without its list of files.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) simulation: Option<SimulationRecord>,
 }
 
 impl RunOutcome {
@@ -81,6 +85,7 @@ impl RunOutcome {
             operations,
             run: None,
             has_data: false,
+            simulation: None,
         }
     }
 
@@ -95,6 +100,15 @@ impl RunOutcome {
 
     pub(super) fn is_infrastructure(&self) -> bool {
         matches!(self.undecided, Some((Class::Infrastructure, _)))
+    }
+
+    /// Whether the simulator could not handle something that a program did.
+    pub(super) fn is_aborted(&self) -> bool {
+        self.simulation.as_ref().is_some_and(|record| record.aborted.is_some())
+    }
+
+    pub(super) fn trace_hash(&self) -> Option<&str> {
+        self.simulation.as_ref().map(|record| record.trace_hash.as_str())
     }
 
     /// The main anomaly of each failed checker.

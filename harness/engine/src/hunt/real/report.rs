@@ -12,6 +12,7 @@ use super::pin::schedule;
 use super::search::{Totals, UndecidedRuns};
 use super::shrink::ShrunkSchedule;
 use crate::RunDir;
+use crate::program_sim::StopDivergence;
 
 /// An anomaly, with the smallest schedule that has shown it.
 pub struct RealFinding {
@@ -33,6 +34,8 @@ pub struct RealFinding {
     pub tries: usize,
     /// The number of `reruns` that showed the anomaly.
     pub reproduced: usize,
+    /// The number of simulated `reruns` with the same trace hash as `run`.
+    pub exact: usize,
     /// The number of fresh runs of the shrunk scenario.
     pub reruns: usize,
     /// The run of `original`.
@@ -58,9 +61,16 @@ impl RealFinding {
         vec![
             format!("In {} of {runs} runs, first with seed {}.", self.seeds.len(), self.seeds[0]),
             format!("{result} ({}, up to {} per candidate).{end}", text::count(*tried as usize, "run"), self.tries),
-            match self.reruns {
-                0 => "The reproduction rate was not measured.".into(),
-                reruns => format!("Reproduced in {} of {reruns} reruns.", self.reproduced),
+            match (self.reruns, self.shrunk.trace_hash()) {
+                (0, _) => "The reproduction rate was not measured.".into(),
+                (reruns, Some(hash)) if self.exact == reruns => {
+                    format!("Repeated exactly in {reruns} of {reruns} reruns: trace hash {hash}.")
+                }
+                (reruns, Some(_)) => format!(
+                    "Reproduced in {} of {reruns} reruns, with the same trace in {}. Replay will not be exact.",
+                    self.reproduced, self.exact
+                ),
+                (reruns, None) => format!("Reproduced in {} of {reruns} reruns.", self.reproduced),
             },
         ]
     }
@@ -87,6 +97,8 @@ pub struct RealHuntReport {
     pub findings: Vec<RealFinding>,
     /// The counts of the search.
     pub totals: Totals,
+    /// The difference between two simulations of the first seed.
+    pub divergence: Option<StopDivergence>,
     /// Whether the user stopped the hunt.
     pub interrupted: bool,
     /// The duration of the search and of all reruns.

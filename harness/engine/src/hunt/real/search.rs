@@ -13,7 +13,7 @@ use super::outcome::{Anomaly, RunOutcome, without_numbers};
 use super::trials::Trials;
 use crate::real::pool::{self, lock};
 
-/// The number of consecutive infrastructure failures that ends a search.
+/// The number of consecutive infrastructure failures or aborted simulations that ends a search.
 const MAX_FAILURE_STREAK: u32 = 5;
 
 /// The seeds and limits of a search.
@@ -66,8 +66,12 @@ pub struct Totals {
     pub operations: [u64; 3],
     /// The number of injected faults of each kind.
     pub faults: BTreeMap<Kind, u64>,
-    /// Whether consecutive infrastructure failures ended the search.
+    /// Whether consecutive infrastructure failures or aborted simulations ended the search.
     pub gave_up: bool,
+    /// The unknown runs that the simulator could not finish.
+    pub aborted: u64,
+    /// The virtual time of all simulated runs.
+    pub simulated: Duration,
 }
 
 impl Totals {
@@ -78,7 +82,9 @@ impl Totals {
 
     /// The reason why these runs do not justify `valid`, even without a violation.
     pub(super) fn doubt(&self) -> Option<(Class, &'static str)> {
-        if self.gave_up || (self.infrastructure > 0 && self.infrastructure == self.runs()) {
+        if self.aborted > 0 {
+            Some((Class::Inconclusive, "some runs could not be simulated to their end"))
+        } else if self.gave_up || (self.infrastructure > 0 && self.infrastructure == self.runs()) {
             Some((Class::Infrastructure, "the runs could not be carried out"))
         } else if self.undecided.iter().any(|runs| runs.class == Class::Unavailable) {
             Some((Class::Unavailable, "the cluster was unavailable or did not recover in some runs"))
@@ -103,6 +109,8 @@ impl Totals {
         for kind in outcome.injections.iter().filter_map(|injection| Kind::named(&injection.event.kind)) {
             *self.faults.entry(kind).or_default() += 1;
         }
+        self.aborted += u64::from(outcome.is_aborted());
+        self.simulated += Duration::from_nanos(outcome.simulation.as_ref().map_or(0, |record| record.virtual_ns));
         match &outcome.undecided {
             None if outcome.is_valid() => self.valid += 1,
             None => self.invalid += 1,
@@ -161,7 +169,8 @@ pub(super) fn search(
         }
         trials.run(purpose, &draw(seed), attempt, &wanted, &|outcome| {
             let state = &mut *lock(&state);
-            state.failure_streak = if outcome.is_infrastructure() { state.failure_streak + 1 } else { 0 };
+            let failed = outcome.is_infrastructure() || outcome.is_aborted();
+            state.failure_streak = if failed { state.failure_streak + 1 } else { 0 };
             state.gave_up |= state.failure_streak >= MAX_FAILURE_STREAK;
             if purpose == Purpose::Search || !outcome.is_valid() {
                 state.add(index, seed, outcome);

@@ -73,12 +73,18 @@ impl Shrinker<'_> {
     /// Replaces `best` with a candidate that shows the anomaly, preferring earlier ones. Returns whether there was one.
     fn improve(&self, best: &mut ShrunkSchedule, candidates: Vec<(Vec<TimedFault>, Duration)>) -> bool {
         let build = |(faults, time)| Scenario { faults: script(faults), time, ..best.scenario.clone() };
-        let mut candidates: Vec<Scenario> =
+        let candidates: Vec<Scenario> =
             candidates.into_iter().filter_map(|one| validated(&build(one), self.plugins).ok()).collect();
         let (count, total) = (candidates.len(), candidates.len() * self.tries);
         let trial = |index: usize| (index % count, index / count);
+        // Removing a fault shifts all later timing, so a deterministic run can miss the anomaly by chance too.
+        let variant = |candidate: usize, attempt: usize| {
+            let offset = if self.trials.executor.is_deterministic() { attempt as u64 } else { 0 };
+            let scenario = &candidates[candidate];
+            Scenario { seed: scenario.seed.map(|seed| seed.wrapping_add(offset)), ..scenario.clone() }
+        };
         let recorded = (0..total).map(trial).filter_map(|(candidate, attempt)| {
-            Some(((candidate, attempt), self.trials.recorded(Purpose::Shrink, &candidates[candidate], attempt)?))
+            Some(((candidate, attempt), self.trials.recorded(Purpose::Shrink, &variant(candidate, attempt), attempt)?))
         });
         let outcomes = Mutex::new(recorded.collect::<BTreeMap<_, _>>());
         let fails = |outcome: &RunOutcome| outcome.showing(self.anomaly).is_some();
@@ -86,15 +92,15 @@ impl Shrinker<'_> {
         pool::for_each(self.trials.jobs, total, &|index| {
             let (candidate, attempt) = trial(index);
             let record = |outcome| _ = lock(&outcomes).insert((candidate, attempt), outcome);
-            self.trials.run(Purpose::Shrink, &candidates[candidate], attempt, &wanted, &record)
+            self.trials.run(Purpose::Shrink, &variant(candidate, attempt), attempt, &wanted, &record)
         });
         let outcomes = lock(&outcomes);
         best.runs += outcomes.len() as u64;
-        let Some(((candidate, _), outcome)) = outcomes.iter().find(|(_, outcome)| fails(outcome)) else {
+        let Some(((candidate, attempt), outcome)) = outcomes.iter().find(|(_, outcome)| fails(outcome)) else {
             best.complete &= outcomes.len() == total;
             return false;
         };
-        (best.scenario, best.outcome) = (candidates.swap_remove(*candidate), outcome.clone());
+        (best.scenario, best.outcome) = (variant(*candidate, *attempt), outcome.clone());
         true
     }
 
@@ -113,6 +119,11 @@ impl Shrinker<'_> {
 }
 
 impl ShrunkSchedule {
+    /// The trace hash of the failing run, if it was simulated.
+    pub fn trace_hash(&self) -> Option<&str> {
+        self.outcome.trace_hash()
+    }
+
     /// The remaining faults.
     pub fn faults(&self) -> Vec<TimedFault> {
         schedule(&self.scenario)

@@ -7,10 +7,15 @@ use duress_scenario::Scenario;
 
 use super::journal::{Journal, Purpose, TrialKey};
 use super::outcome::{Anomaly, RunOutcome};
+use crate::program_sim::{SimulationRecord, StopDivergence};
 use crate::real::pool::lock;
 
 /// A progress notification of [`RealHunt::run`](super::RealHunt::run). It may arrive on any thread.
 pub enum RealHuntEvent<'a> {
+    /// Two simulations of the first seed were identical.
+    Repeated(&'a Scenario, &'a SimulationRecord),
+    /// Two simulations of the first seed differed.
+    Diverged(&'a StopDivergence),
     /// A regression seed has been run.
     Regression(&'a Scenario, &'a RunOutcome),
     /// A new seed has been run.
@@ -34,6 +39,11 @@ pub(super) trait Executor: Sync {
 
     /// Returns `None` if the run was interrupted.
     fn execute(&self, scenario: &Scenario, purpose: Purpose) -> Option<RunOutcome>;
+
+    /// Whether a seed fixes the outcome, so that another try needs another seed.
+    fn is_deterministic(&self) -> bool {
+        false
+    }
 }
 
 /// An executor whose results are journaled and reported.
@@ -73,14 +83,19 @@ impl Trials<'_> {
 
     fn execute(&self, purpose: Purpose, scenario: &Scenario, attempt: usize) -> Option<RunOutcome> {
         let outcome = self.executor.execute(scenario, purpose)?;
-        if let Err(error) = lock(self.journal).record(TrialKey::new(purpose, scenario, attempt), &outcome) {
+        self.record(purpose, scenario, attempt, &outcome);
+        Some(outcome)
+    }
+
+    /// Journals and reports the result of a new run.
+    pub(super) fn record(&self, purpose: Purpose, scenario: &Scenario, attempt: usize, outcome: &RunOutcome) {
+        if let Err(error) = lock(self.journal).record(TrialKey::new(purpose, scenario, attempt), outcome) {
             (self.notify)(RealHuntEvent::JournalFailed(&error));
         }
         (self.notify)(match purpose {
-            Purpose::Regression => RealHuntEvent::Regression(scenario, &outcome),
-            Purpose::Search => RealHuntEvent::Searched(scenario, &outcome),
-            Purpose::Shrink | Purpose::Confirm => RealHuntEvent::Rerun(scenario, &outcome),
+            Purpose::Regression => RealHuntEvent::Regression(scenario, outcome),
+            Purpose::Search => RealHuntEvent::Searched(scenario, outcome),
+            Purpose::Shrink | Purpose::Confirm => RealHuntEvent::Rerun(scenario, outcome),
         });
-        Some(outcome)
     }
 }

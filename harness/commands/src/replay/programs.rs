@@ -1,0 +1,183 @@
+//! Prints the replay of a simulated run of programs, with its trace and core dumps.
+
+use std::fs::File;
+use std::io::{BufRead, BufReader};
+use std::process::ExitCode;
+
+use clap::Args;
+use duress_artifacts::{counterexample, html};
+use duress_checker_api::Verdict;
+use duress_engine::program_sim::{self, SimulationOptions, SimulationRecord, TRACE_FILE};
+use duress_engine::real::{self, Batch, Keep};
+use duress_engine::replay::programs::{ProgramReplay, ProgramRepro};
+use duress_engine::scenario::{describe, duration};
+use duress_engine::{Failure, RunDir, SIM, exit, program};
+use duress_report::text::shell_path;
+use duress_scenario::Scenario;
+
+use super::ReplayArgs;
+use crate::frontend::engine;
+use crate::{console, hunt, json, reports};
+
+#[derive(Debug, Args)]
+#[command(next_help_heading = "Simulated programs")]
+pub(super) struct DebugArgs {
+    /// Stop the cluster at this time of the history, and write core dumps
+    #[arg(long, value_name = "TIME", conflicts_with = "times")]
+    until: Option<String>,
+    /// The node that gets a core dump [default: every node]
+    #[arg(long, value_name = "NODE", requires = "until")]
+    core: Option<String>,
+}
+
+impl DebugArgs {
+    /// Refuses these options in any other replay.
+    pub(super) fn refuse(&self) -> Result<(), Failure> {
+        match self.until {
+            Some(_) => Err(Failure::Usage("--until applies only to a replay of programs in the simulator".into())),
+            None => Ok(()),
+        }
+    }
+}
+
+fn options(args: &ReplayArgs, scenario: &Scenario) -> Result<SimulationOptions, Failure> {
+    args.require_stored_times()?;
+    if args.search.is_some() {
+        return Err(Failure::Usage(format!(
+            "--search applies only to state machines; `{} hunt REPRO --backend sim` tries other seeds",
+            program::name()
+        )));
+    }
+    let DebugArgs { until, core } = &args.debug;
+    let nodes = scenario.node_names();
+    if let Some(name) = core.as_ref().filter(|name| !nodes.iter().any(|node| node == *name)) {
+        return Err(Failure::Usage(format!("--core {name}: no such node; the nodes are {}", nodes.join(", "))));
+    }
+    let until = until.as_ref().map(|text| duration("--until", text)).transpose()?;
+    let until_ns = until.map(|time| time.as_nanos().try_into().unwrap_or(u64::MAX));
+    Ok(SimulationOptions { trace: args.trace, until_ns, core: core.clone(), ..SimulationOptions::default() })
+}
+
+pub(super) fn replay(repro: &ProgramRepro, args: &ReplayArgs) -> Result<ExitCode, Failure> {
+    let (scenario, options) = (&repro.scenario, options(args, &repro.scenario)?);
+    let batch = Batch::new(engine(), real::backend(engine(), SIM)?, &args.out, None, Keep::Histories);
+    hunt::live::interrupt_on_signal(batch.interrupter())?;
+    if !args.json {
+        println!("{}, simulated\n", describe(scenario));
+    }
+    let replay = repro.replay(&batch, args.times, &options, &|number, directory, summary| {
+        if args.times > 1 && !args.json {
+            println!("{number:>4} of {}: {summary}   {}", args.times, directory.path().display());
+        }
+    })?;
+    let ProgramReplay { directory, checked, .. } = &replay;
+    directory.make_latest(engine());
+    let record = program_sim::record(directory).unwrap_or_default();
+    if let Some(until) = args.debug.until.as_ref().filter(|_| !record.stopped && record.aborted.is_none()) {
+        let end = checked.stored.events.last().map(|event| event.time).unwrap_or_default();
+        return Err(Failure::Usage(format!("--until {until}: the run ends at {end}")));
+    }
+    let rerun_command = format!("{} replay {} --allow-programs", program::name(), shell_path(&args.file));
+    html::page(engine(), checked, directory, scenario, rerun_command.clone(), String::new());
+    let verdict = replay.verdict(args.times)?;
+    if args.json {
+        console::json(Some(scenario), &output(repro, &replay, &record, verdict, args));
+        return Ok(exit::code_for(verdict));
+    }
+    if args.trace {
+        show_trace(directory).map_err(|e| Failure::infrastructure("cannot read the trace", e))?;
+    }
+    if args.trace || args.times > 1 {
+        println!();
+    }
+    match args.debug.until.as_ref().filter(|_| record.stopped) {
+        Some(until) => show_cores(until, directory, &record),
+        None => reports::show(checked, directory, scenario, &rerun_command, false),
+    }
+    console::print_path("Node logs", &directory.path().join("nodes"));
+    let differences = differences(repro, &replay, &record);
+    if !differences.is_empty() {
+        println!("\nThe environment differs from the recorded run:\n  {}", differences.join("\n  "));
+    }
+    if !record.stopped {
+        show_comparison(repro, &replay, verdict);
+    }
+    Ok(exit::code_for(verdict))
+}
+
+fn differences(repro: &ProgramRepro, replay: &ProgramReplay, record: &SimulationRecord) -> Vec<String> {
+    replay.fingerprint.differences(&repro.recorded, !record.stopped)
+}
+
+fn show_trace(directory: &RunDir) -> std::io::Result<()> {
+    for line in BufReader::new(File::open(directory.path().join(TRACE_FILE))?).split(b'\n') {
+        console::print_unwrapped(&String::from_utf8_lossy(&line?));
+    }
+    Ok(())
+}
+
+fn show_cores(until: &str, directory: &RunDir, record: &SimulationRecord) {
+    println!("Stopped at {until}. A partial run has no verdict, and its trace hash is not compared.");
+    if record.cores.is_empty() {
+        println!("No core dump was written: the selected nodes had no process at that time.");
+    }
+    for core in &record.cores {
+        let file = directory.path().join(&core.file);
+        console::print_unwrapped(&format!("Core dump: gdb {} {}", shell_path(&core.executable), shell_path(&file)));
+    }
+}
+
+fn show_comparison(repro: &ProgramRepro, replay: &ProgramReplay, verdict: Verdict) {
+    let recorded = &repro.recorded;
+    if let Some(cause) = replay.cause(recorded) {
+        println!("\nTHE RUN DIFFERS from the recorded run, whose trace hash is {}.\n{cause}", recorded.trace_hash);
+        if replay.exact == 0 && replay.fingerprint.message_hash == recorded.message_hash {
+            println!("All messages and their times are as recorded.");
+        }
+        if repro.checker.is_some() && replay.tally.reproduced == 0 {
+            let file = shell_path(&replay.directory.scenario());
+            println!("Try the schedule with other seeds: {} hunt {file} --backend sim", program::name());
+        }
+    }
+    println!("\n{}: {}", verdict.to_string().to_uppercase(), replay.summary(repro));
+}
+
+fn output(
+    repro: &ProgramRepro,
+    replay: &ProgramReplay,
+    record: &SimulationRecord,
+    verdict: Verdict,
+    args: &ReplayArgs,
+) -> json::ReplayOutput {
+    let path = |file: &std::path::Path| replay.directory.path().join(file).display().to_string();
+    let cores =
+        record.cores.iter().map(|core| json::CoreRow { file: path(&core.file), executable: path(&core.executable) });
+    let runs = replay.runs.iter().map(|(run, summary)| json::ReplayRow {
+        run: run.path().display().to_string(),
+        said: if record.stopped { "stopped".into() } else { summary.clone() },
+    });
+    let is_whole = !record.stopped;
+    json::ReplayOutput {
+        verdict: Some(verdict),
+        property: repro.checker.clone().unwrap_or_default(),
+        summary: if is_whole { replay.summary(repro) } else { "stopped by --until".into() },
+        story: Some(counterexample::steps(&replay.checked)),
+        times: Some(args.times),
+        same_run: is_whole.then(|| replay.is_exact()),
+        why_another: is_whole.then(|| replay.cause(&repro.recorded).map(String::from)),
+        trace_hash: Some(record.trace_hash.clone()),
+        written_by: Some(repro.recorded.version.clone()),
+        still_occurs: is_whole.then_some(replay.tally.reproduced > 0),
+        counts: Some((&replay.tally).into()),
+        runs: Some(runs.collect()),
+        simulation: Some(json::SimulatedReplayRow {
+            run: replay.directory.path().display().to_string(),
+            first: record.into(),
+            exact: replay.exact,
+            differences: differences(repro, replay, record),
+            trace: args.trace.then(|| path(TRACE_FILE.as_ref())),
+            cores: cores.collect(),
+        }),
+        ..Default::default()
+    }
+}

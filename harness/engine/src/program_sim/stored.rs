@@ -1,0 +1,42 @@
+//! Reads and writes the files of a run that the supervisor shares with the engine.
+
+use duress_checker_api::{Class, Report};
+use duress_program_sim_api::{OPTIONS_FILE, RECORD_FILE, SimulationOptions, SimulationRecord};
+
+use crate::{Failure, RunDir, SIM, files};
+
+/// The name of the report that explains why a simulation ended early.
+pub const CHECKER: &str = "simulation";
+
+/// Whether the program simulator executed this run.
+pub fn executed(directory: &RunDir) -> bool {
+    directory.backend().is_some_and(|name| name == SIM) || directory.path().join(RECORD_FILE).exists()
+}
+
+/// Stores the options of a run that is about to start.
+pub fn configure(directory: &RunDir, options: &SimulationOptions) -> Result<(), Failure> {
+    files::write_json(&directory.path().join(OPTIONS_FILE), options)
+}
+
+/// The supervisor's record, if the run has a readable one.
+pub fn record(directory: &RunDir) -> Option<SimulationRecord> {
+    files::read_json(&directory.path().join(RECORD_FILE))
+}
+
+/// The only report of a simulation that ended early. Its history is not checked, because the target may have been
+/// misled by the call that the simulator could not handle.
+pub(crate) fn early_end(directory: &RunDir) -> Option<Report> {
+    let summary = match record(directory) {
+        Some(SimulationRecord { aborted: Some(reason), .. }) => format!("The simulation could not continue: {reason}"),
+        Some(SimulationRecord { stopped: true, .. }) => "The simulation was stopped by --until".into(),
+        None if executed(directory) => format!("The simulation did not finish: {RECORD_FILE} is missing or unreadable"),
+        _ => return None,
+    };
+    Some(Report::unknown(CHECKER, Class::Inconclusive, summary))
+}
+
+/// The duration, cost and hash of a run, in one line.
+pub fn describe(record: &SimulationRecord) -> String {
+    let [simulated, cpu] = [record.virtual_ns, record.cpu_ns].map(|nanos| nanos as f64 / 1e9);
+    format!("{simulated:.2} s in {cpu:.2} s of CPU time; trace hash {}", record.trace_hash)
+}

@@ -1,0 +1,138 @@
+//! Replays a simulated run of programs, and compares it with the recorded run.
+
+use std::sync::Mutex;
+
+use duress_checker_api::{Verdict, text};
+use duress_hunt::Property;
+use duress_scenario::Scenario;
+
+use super::cluster::ReplayTally;
+use crate::program_sim::{RunFingerprint, SimulationOptions};
+use crate::real::pool::lock;
+use crate::real::{Batch, BatchRun};
+use crate::{Failure, RunDir, RunResults};
+
+/// A recorded run, from a repro, a bundle or a run directory.
+pub struct ProgramRepro {
+    /// The scenario, with its seed.
+    pub scenario: Scenario,
+    /// The checker that found the run invalid, if any did.
+    pub checker: Option<String>,
+    /// The hashes and the environment.
+    pub recorded: RunFingerprint,
+}
+
+/// The result of replaying a [`ProgramRepro`] one or more times.
+pub struct ProgramReplay {
+    /// The number of runs with each outcome.
+    pub tally: ReplayTally,
+    /// The number of runs with the recorded trace hash.
+    pub exact: u32,
+    /// The directory and a summary of each run.
+    pub runs: Vec<(RunDir, String)>,
+    /// The directory of the first run.
+    pub directory: RunDir,
+    /// The results of the first run.
+    pub checked: RunResults,
+    /// The fingerprint of the first run.
+    pub fingerprint: RunFingerprint,
+}
+
+#[derive(Default)]
+struct Progress {
+    tally: ReplayTally,
+    exact: u32,
+    runs: Vec<(RunDir, String)>,
+    first: Option<BatchRun>,
+}
+
+impl ProgramRepro {
+    /// Runs the scenario `times` times, one run per core. `options` apply to the first run. `finished` receives the
+    /// number, the directory and a summary of each run.
+    pub fn replay(
+        &self,
+        batch: &Batch<'_>,
+        times: u32,
+        options: &SimulationOptions,
+        finished: &(dyn Fn(usize, &RunDir, &str) + Sync),
+    ) -> Result<ProgramReplay, Failure> {
+        let jobs = batch.validate(&self.scenario)?;
+        let mut each = vec![options.clone()];
+        each.resize(times as usize, SimulationOptions::default());
+        let progress = Mutex::new(Progress::default());
+        batch.repeat(&self.scenario, &format!("{}-replay", self.scenario.name), jobs, &each, &|index, run| {
+            let progress = &mut *lock(&progress);
+            let summary = self.count(&run, progress);
+            if let Some(directory) = &run.directory {
+                finished(progress.runs.len() + 1, directory, &summary);
+                // A reopened directory holds no lock, and so no descriptor.
+                progress.runs.extend(RunDir::open(directory.path()).map(|directory| (directory, summary)));
+            }
+            match index {
+                0 => progress.first = Some(run),
+                _ => batch.discard_node_data(&run),
+            }
+        });
+        let Progress { mut tally, exact, runs, first } = std::mem::take(&mut *lock(&progress));
+        tally.interrupted = batch.is_stopped();
+        let interrupted = || Failure::Interrupted("the replay was interrupted before its first run had ended".into());
+        let first = first.ok_or_else(interrupted)?;
+        let checked = first.outcome?;
+        let directory = first.directory.filter(|_| !checked.interrupted).ok_or_else(interrupted)?;
+        let fingerprint = RunFingerprint::read(&directory).unwrap_or_default();
+        Ok(ProgramReplay { tally, exact, runs, directory, checked, fingerprint })
+    }
+
+    /// Counts a run, and returns its summary.
+    fn count(&self, run: &BatchRun, progress: &mut Progress) -> String {
+        let results = match &run.outcome {
+            Ok(checked) => &checked.results,
+            Err(failure) => {
+                progress.tally.failed += 1;
+                return format!("failed to run: {failure}");
+            }
+        };
+        let outcome = progress.tally.count(&Property::Checker(self.checker.as_deref().unwrap_or("").into()), results);
+        let outcome = if self.checker.is_some() { outcome } else { results.verdict.to_string() };
+        let is_exact = run.simulation.as_ref().is_some_and(|record| record.trace_hash == self.recorded.trace_hash);
+        progress.exact += u32::from(is_exact);
+        format!("{}, {outcome}", if is_exact { "exact" } else { "differs" })
+    }
+}
+
+impl ProgramReplay {
+    /// Whether every run had the recorded trace hash.
+    pub fn is_exact(&self) -> bool {
+        self.exact as usize == self.runs.len()
+    }
+
+    /// The overall verdict. A run that differs from the recorded one is never valid.
+    pub fn verdict(&self, times: u32) -> Result<Verdict, Failure> {
+        Ok(self.tally.verdict(times)?.merge(if self.is_exact() { Verdict::Valid } else { Verdict::Unknown }))
+    }
+
+    /// The counts in one line.
+    pub fn summary(&self, repro: &ProgramRepro) -> String {
+        let mut line = format!("{} of {} repeated exactly", self.exact, text::count(self.runs.len(), "run"));
+        if let Some(checker) = &repro.checker {
+            line += &format!("; {checker} violation reproduced in {}", self.tally.reproduced);
+        }
+        line + if self.tally.interrupted { "; interrupted" } else { "" }
+    }
+
+    /// The likely cause, if a run differs from the recorded one.
+    pub fn cause(&self, recorded: &RunFingerprint) -> Option<&'static str> {
+        if self.is_exact() || (self.tally.interrupted && self.exact > 0) {
+            None
+        } else if self.exact > 0 {
+            Some("Only some runs differ, so a program depends on an input that the simulator does not control.")
+        } else if self.fingerprint.differences(recorded, true).is_empty() {
+            Some(
+                "The binaries, libraries, CPU and kernel are as recorded. The scenario or a file that a program reads \
+                 has changed, or a program depends on an input that the simulator does not control.",
+            )
+        } else {
+            Some("An exact replay needs the recorded binaries, libraries, CPU features and kernel.")
+        }
+    }
+}

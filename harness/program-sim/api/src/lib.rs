@@ -1,0 +1,70 @@
+//! The files through which the engine and the program simulator communicate.
+//!
+//! All of them are in the run directory, and the simulated programs must not observe them.
+
+mod relocated;
+mod trace;
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use serde::{Deserialize, Serialize};
+
+pub use relocated::{RelocatedFile, RelocatedScenario};
+pub use trace::{RAW_TRACE_FILE, trace_text};
+
+/// [`SimulationOptions`] as JSON. Without this file, the defaults apply.
+pub const OPTIONS_FILE: &str = "simulation-options.json";
+/// A [`SimulationRecord`] as JSON. The supervisor writes it however the run ends.
+pub const RECORD_FILE: &str = "simulation.json";
+/// One line per stop of a thread, with everything that the trace hash covers.
+pub const STOPS_FILE: &str = "stops.log";
+/// One line per message and log entry, in virtual time.
+pub const TRACE_FILE: &str = "trace.log";
+
+/// Debugging options. None of them changes the course of the run.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(default)]
+pub struct SimulationOptions {
+    /// Whether to write [`STOPS_FILE`].
+    pub stops: bool,
+    /// Whether to write [`TRACE_FILE`].
+    pub trace: bool,
+    /// The time at which to end the run, in nanoseconds on the clock of the history and of [`TRACE_FILE`].
+    pub until_ns: Option<u64>,
+    /// The node whose processes get a core dump at `until_ns`. `None` stands for every node.
+    pub core: Option<String>,
+}
+
+/// The supervisor's account of a run.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(default)]
+pub struct SimulationRecord {
+    /// The hash of all stops, as 16 hexadecimal digits.
+    pub trace_hash: String,
+    /// The hash of all messages and their times, as 16 hexadecimal digits.
+    pub message_hash: String,
+    /// The number of stops.
+    pub stops: u64,
+    /// The virtual duration of the run, including start-up, in nanoseconds.
+    pub virtual_ns: u64,
+    /// The real CPU time of the supervisor and all programs, in nanoseconds.
+    pub cpu_ns: u64,
+    /// The reason why the simulation could not continue. It names the system call or the address.
+    pub aborted: Option<String>,
+    /// Whether the run ended at [`SimulationOptions::until_ns`].
+    pub stopped: bool,
+    /// The core dumps that were written.
+    pub cores: Vec<CoreDump>,
+    /// The binaries, libraries and scripts in use: from the path that the programs saw to the path on this machine.
+    pub files: BTreeMap<String, PathBuf>,
+}
+
+/// The core dump of one process.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+pub struct CoreDump {
+    /// The dump, relative to the run directory.
+    pub file: PathBuf,
+    /// The path of the process's executable on this machine.
+    pub executable: PathBuf,
+}
