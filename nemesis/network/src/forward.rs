@@ -18,10 +18,11 @@ use nix::sys::eventfd::EventFd;
 use nix::sys::time::TimeSpec;
 use nix::sys::timerfd::{ClockId, Expiration, TimerFd, TimerFlags, TimerSetTimeFlags};
 
+use crate::active::{ActiveFlow, ActiveRule};
 use crate::counter::add;
 use crate::delay::{DelayQueue, DelayedFrame};
 use crate::frame::{Destination, MacTable, OFFLOAD_HEADER};
-use crate::links::{ActiveFlow, ActiveRule, Shared, monotonic};
+use crate::links::{Shared, monotonic};
 use crate::options::FabricOptions;
 use crate::priority::request_short_time_slice;
 use crate::quota::Quotas;

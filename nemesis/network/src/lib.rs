@@ -25,6 +25,7 @@
 //!
 //! The fabric does not depend on targets, IP addressing or schedules.
 
+mod active;
 mod burst;
 mod capture;
 mod counter;
@@ -46,6 +47,7 @@ mod source_port;
 mod switch;
 mod tunnel;
 
+pub use active::{ActiveFlow, ActiveRule, FrameRule};
 pub use burst::{BurstResult, BurstSpec};
 pub use capture::CaptureStats;
 pub use links::{FabricLinks, FlowRule, LinkCounters};
@@ -54,6 +56,7 @@ pub use options::FabricOptions;
 pub use port::PortId;
 pub use probe::{PROBE_PORT, PROBE_WAIT, Prober};
 pub use rule::{ALL, DelayDistribution, Delivery, DropCause, FrameAction, FrameInfo, Link, PayloadFlip, Rule, decide};
+pub use shaper::Shaper;
 pub use source_port::SourcePort;
 pub use switch::{Fabric, FabricError, PortSpec};
 pub use tunnel::{Tunnel, destination_address};

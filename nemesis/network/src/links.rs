@@ -5,11 +5,11 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
 
 pub use duress_deploy_api::flows::FlowRule;
 pub use duress_deploy_api::links::LinkCounters;
 
+use crate::active::{ActiveFlow, ActiveRule};
 use crate::capture::{CaptureStats, Tap};
 use crate::port::PortId;
 use crate::rule::{Link, Rule};
@@ -60,42 +60,6 @@ pub(crate) struct Shared {
     missed: Vec<AtomicU64>,
     /// The packet capture, if enabled.
     tap: Option<Tap>,
-}
-
-/// An active rule, with flags precomputed for the per-frame path.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct ActiveRule {
-    pub(crate) rule: Rule,
-    /// When the flap period last changed, in monotonic nanoseconds. Other rule changes keep the flap's phase.
-    pub(crate) since: u64,
-    /// Whether the rule injects any fault.
-    pub(crate) is_faulty: bool,
-    /// Whether frames may have to be held back or changed.
-    pub(crate) needs_queue: bool,
-}
-
-/// An active flow rule.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct ActiveFlow {
-    pub(crate) flow: FlowRule,
-    /// When the rule was set, in monotonic nanoseconds.
-    pub(crate) since: u64,
-}
-
-impl ActiveRule {
-    pub(crate) fn change(&mut self, rule: Rule, now: u64) {
-        if self.rule.flap != rule.flap {
-            self.since = now;
-        }
-        let without_drops = Rule { drop: false, loss: 0, black_hole: None, flap: None, ..rule };
-        *self =
-            ActiveRule { rule, since: self.since, is_faulty: !rule.is_open(), needs_queue: !without_drops.is_open() };
-    }
-
-    /// The time elapsed since `since`.
-    pub(crate) fn age(&self, now: u64) -> Duration {
-        Duration::from_nanos(now.saturating_sub(self.since))
-    }
 }
 
 /// Nanoseconds on the clock that frames are timed by.
@@ -241,8 +205,7 @@ impl FabricLinks {
         let (now, mut all) = (monotonic(), self.shared.flows());
         for (link, flows) in changes {
             let current = &mut all[self.shared.link_index(*link)];
-            let since = |flow| current.iter().find(|old| old.flow == flow).map_or(now, |old| old.since);
-            *current = flows.iter().map(|&flow| ActiveFlow { flow, since: since(flow) }).collect();
+            *current = ActiveFlow::replacing(current, flows, now);
         }
         self.shared.generation.fetch_add(1, Ordering::Release);
     }
@@ -290,6 +253,8 @@ impl std::fmt::Debug for FabricLinks {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
 
     fn links(n: usize) -> FabricLinks {

@@ -7,7 +7,7 @@ const QUEUE_NANOS: u64 = 100_000_000;
 
 /// Models a link that transmits queued frames one at a time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Shaper {
+pub struct Shaper {
     /// When the last queued frame finishes transmitting.
     free_at: u64,
 }
@@ -15,7 +15,7 @@ pub(crate) struct Shaper {
 impl Shaper {
     /// Queues a frame on a link of `rate` bits per second. Returns when its transmission ends, or `None` if the queue
     /// is full.
-    pub(crate) fn admit(&mut self, now: u64, bytes: usize, rate: u64) -> Option<u64> {
+    pub fn admit(&mut self, now: u64, bytes: usize, rate: u64) -> Option<u64> {
         let rate = rate.max(1);
         let starts = self.free_at.max(now);
         if starts - now > Self::max_wait(rate) {

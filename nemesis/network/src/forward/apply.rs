@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::fmt::Write as _;
 
 use super::Forwarder;
-use super::flows::FrameRule;
+use crate::active::FrameRule;
 use crate::capture::Direction;
 use crate::counter::add;
 use crate::delay::DelayedFrame;
