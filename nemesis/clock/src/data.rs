@@ -1,6 +1,7 @@
 //! The data page from which the stub reads its clock settings. The layout and arithmetic here must match `stub/*.s`.
 
 pub use duress_deploy_api::clocks::Clock;
+use duress_deploy_api::clocks::Reading;
 
 /// The true value of a clock, in nanoseconds.
 pub(crate) fn now(clock: Clock) -> i64 {
@@ -54,6 +55,18 @@ impl ClockSetting {
             time = time.wrapping_add(self.strobe_offset);
         }
         time.max(0)
+    }
+
+    /// The state of `clock` at the true time `now`.
+    pub(crate) fn reading(&self, clock: Clock, now: i64, reads: u64) -> Reading {
+        Reading {
+            clock,
+            skewed: self.active,
+            at_ns: now,
+            ahead_ns: self.skewed_time(now) - now,
+            rate_ppm: if self.active { self.rate as f64 / ONE as f64 * 1e6 } else { 0.0 },
+            reads,
+        }
     }
 
     /// The skewed time without the strobe.

@@ -24,6 +24,8 @@
 //!
 //! Relative timeouts, `CLOCK_MONOTONIC_RAW`, `CLOCK_TAI` and CPU-time clocks always stay true. Both
 //! ways need permission to trace the processes. Linux on x86-64 and AArch64.
+//!
+//! [`ClockModel`] is the same arithmetic without any process, for simulated hosts.
 
 mod data;
 mod error;
@@ -38,6 +40,7 @@ mod watch;
 
 pub use data::Clock;
 pub use error::ClockError;
+pub use host::model::ClockModel;
 pub use host::{HostClock, supervise};
 pub use patch::{Change, ClockState, Reading, process_tree, read, skew};
-pub use watch::{ClockSamples, watch};
+pub use watch::{ClockSamples, sample, watch};

@@ -14,18 +14,8 @@ use crate::{ClockError, stub, vdso};
 /// Computes a process's clock state from its data page and whether its vDSO is patched.
 pub(crate) fn state(replaced: bool, page: Option<&DataPage>) -> ClockState {
     let settings = page.filter(|_| replaced).map(DataPage::settings).unwrap_or_default();
-    let reading = |clock: Clock| {
-        let setting = settings[clock as usize];
-        let now = data::now(clock);
-        Reading {
-            clock,
-            skewed: setting.active,
-            at_ns: now,
-            ahead_ns: setting.skewed_time(now) - now,
-            rate_ppm: if setting.active { setting.rate as f64 / ONE as f64 * 1e6 } else { 0.0 },
-            reads: page.map_or(0, |page| page.reads(clock)),
-        }
-    };
+    let reads = |clock| page.map_or(0, |page| page.reads(clock));
+    let reading = |clock: Clock| settings[clock as usize].reading(clock, data::now(clock), reads(clock));
     ClockState { replaced, clocks: Clock::ALL.map(reading) }
 }
 

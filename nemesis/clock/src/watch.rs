@@ -20,11 +20,14 @@ pub fn watch(pid: i32, timeout: Duration, is_done: impl Fn(&ClockSamples) -> boo
 }
 
 /// Calls `read` repeatedly until `is_done` accepts the samples or `timeout` has passed.
-pub(crate) fn sample(
-    read: impl Fn() -> Result<ClockState, ClockError>,
+///
+/// # Errors
+/// The first error of `read`.
+pub fn sample<E>(
+    read: impl Fn() -> Result<ClockState, E>,
     timeout: Duration,
     is_done: impl Fn(&ClockSamples) -> bool,
-) -> Result<ClockSamples, ClockError> {
+) -> Result<ClockSamples, E> {
     let deadline = Instant::now() + timeout;
     let mut samples = ClockSamples::new(read()?);
     while !is_done(&samples) && Instant::now() < deadline {

@@ -73,6 +73,11 @@ impl Deadline {
         }
     }
 
+    /// Whether a heal has moved the deadline.
+    pub(super) fn has_moved(&self) -> bool {
+        self.effective != self.requested
+    }
+
     /// The true time at which the deadline expires under `setting`: in the past if it has expired, or
     /// [`NEVER`]. Never zero, which would disarm a timer.
     pub(super) fn expiry(&self, setting: &ClockSetting, now: i64) -> i64 {

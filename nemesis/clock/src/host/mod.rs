@@ -13,6 +13,7 @@ mod calls;
 mod deadline;
 mod filter;
 mod install;
+pub(crate) mod model;
 mod protocol;
 mod ptrace;
 mod registers;

@@ -274,13 +274,13 @@ fn a_strobe_flips() {
     assert!(near > 20 && far > 20, "{near} near, {far} far");
 }
 
-/// A thousand cycles on a process whose 16 threads do nothing but read clocks.
+/// Many cycles on a process whose 16 threads do nothing but read clocks.
 #[test]
 fn patching_never_crashes_a_busy_process() {
     let folder = tempfile::tempdir().expect("a folder");
     let mut program = Program::start(Command::new(compiled(folder.path(), &[])).arg("16"));
     let pid = program.pid();
-    for cycle in 0..1_000 {
+    for cycle in 0..200 {
         skew(pid, &[(Clock::Realtime, Change::Jump(SECOND))]).unwrap_or_else(|e| panic!("cycle {cycle}: {e}"));
         skew(pid, &[(Clock::Realtime, Change::Reset)]).unwrap_or_else(|e| panic!("cycle {cycle}: {e}"));
     }

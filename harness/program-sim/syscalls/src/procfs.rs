@@ -1,0 +1,40 @@
+//! Reads the real state of traced processes from `/proc`.
+
+use std::ffi::OsString;
+use std::fs;
+use std::os::unix::ffi::OsStringExt;
+use std::path::PathBuf;
+
+use duress_supervisor::{Context, Errno, Pid, Tid};
+
+/// The value of an `AT_*` entry in the auxiliary vector; see getauxval(3).
+pub(crate) fn auxiliary_value(pid: Pid, key: u64) -> Result<u64, Errno> {
+    let bytes = fs::read(format!("/proc/{pid}/auxv"))?;
+    let (entries, _) = bytes.as_chunks::<8>().0.as_chunks::<2>();
+    let entry = entries.iter().find(|[name, _]| u64::from_ne_bytes(*name) == key);
+    entry.map(|[_, value]| u64::from_ne_bytes(*value)).ok_or(Errno(libc::ENOENT))
+}
+
+/// The open descriptors of a thread, in ascending order.
+pub(crate) fn descriptors(tid: Tid) -> impl Iterator<Item = i32> {
+    let entries = fs::read_dir(format!("/proc/{tid}/fd")).into_iter().flatten().flatten();
+    entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok())
+}
+
+/// Whether a signal (1 to 64) is pending for a thread or its process.
+pub(crate) fn is_pending(tid: Tid, signal: i32) -> bool {
+    let status = fs::read_to_string(format!("/proc/{tid}/status")).unwrap_or_default();
+    let mut sets = status.lines().filter_map(|line| line.strip_prefix("SigPnd:").or(line.strip_prefix("ShdPnd:")));
+    sets.any(|set| u64::from_str_radix(set.trim(), 16).is_ok_and(|set| (set >> (signal - 1)) & 1 != 0))
+}
+
+/// Makes the path argument of an `*at` call absolute, without following links.
+pub(crate) fn absolute_path(cx: &Context, tid: Tid, directory: i32, address: u64) -> Option<PathBuf> {
+    let path = PathBuf::from(OsString::from_vec(cx.read_string(tid, address).ok()?));
+    let base = match directory {
+        _ if path.is_absolute() => return Some(path),
+        libc::AT_FDCWD => format!("/proc/{tid}/cwd"),
+        fd => format!("/proc/{tid}/fd/{fd}"),
+    };
+    Some(fs::read_link(base).ok()?.join(path).components().collect())
+}

@@ -1,0 +1,182 @@
+//! The clocks of all hosts, as functions of virtual time.
+//!
+//! Skew has the same meaning as on the local backend: it affects readings and absolute deadlines, while relative
+//! timeouts, `CLOCK_MONOTONIC_RAW` and `CLOCK_TAI` stay true.
+
+use std::cell::{Cell, RefCell, RefMut};
+use std::collections::BTreeMap;
+
+use duress_clock::{Change, Clock, ClockError, ClockModel, ClockState};
+use duress_supervisor::{Call, Context, Errno, Host, HostClocks, Nanos, Pid, Tid};
+
+use super::units::SECOND;
+use super::vdso::{Page, READ_COST};
+
+/// The wall-clock time at which every simulation starts: 2030-01-01 00:00:00 UTC, in nanoseconds.
+pub const EPOCH_NS: u64 = 1_893_456_000 * SECOND;
+/// The uptime of every host at the start. Programs subtract timeouts from it, so it must not be small.
+pub(crate) const UPTIME: Nanos = 86_400 * SECOND;
+/// The shortest interval at which a deadline on a CPU clock is checked.
+const CPU_POLL_INTERVAL: Nanos = 4_000_000;
+
+/// The quantity that a clock ID measures.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Source {
+    /// A clock that can be skewed.
+    Host(Host, Clock),
+    /// Virtual time plus a constant.
+    True(Nanos),
+    ProcessCpu(Pid),
+    ThreadCpu(Tid),
+}
+
+impl Source {
+    /// Decodes a clock ID of the calling thread.
+    pub(super) fn of(cx: &Context, call: &Call, id: i32) -> Result<Source, Errno> {
+        // A negative ID holds a complemented process or thread ID, a thread flag, and two bits for the kind.
+        let owner = |own| Some(if id >> 3 == -1 { own } else { !(id >> 3) }).filter(|tid| cx.pid(*tid).is_some());
+        let source = match id {
+            libc::CLOCK_PROCESS_CPUTIME_ID => Some(Source::ProcessCpu(call.pid)),
+            libc::CLOCK_THREAD_CPUTIME_ID => Some(Source::ThreadCpu(call.tid)),
+            libc::CLOCK_MONOTONIC_RAW => Some(Source::True(UPTIME)),
+            libc::CLOCK_TAI => Some(Source::True(EPOCH_NS)),
+            0.. => skewable(id).map(|clock| Source::Host(call.host, clock)),
+            _ if id & 3 == 3 => None,
+            _ if id & 4 == 0 => owner(call.pid).map(Source::ProcessCpu),
+            _ => owner(call.tid).map(Source::ThreadCpu),
+        };
+        source.ok_or(Errno(libc::EINVAL))
+    }
+
+    /// The source that measures relative timeouts on this clock.
+    pub(super) fn relative(self) -> Source {
+        if self.is_cpu() { self } else { Source::True(0) }
+    }
+
+    pub(super) fn is_cpu(self) -> bool {
+        matches!(self, Source::ProcessCpu(_) | Source::ThreadCpu(_))
+    }
+}
+
+fn skewable(id: i32) -> Option<Clock> {
+    match id {
+        libc::CLOCK_REALTIME | libc::CLOCK_REALTIME_COARSE | libc::CLOCK_REALTIME_ALARM => Some(Clock::Realtime),
+        libc::CLOCK_MONOTONIC | libc::CLOCK_MONOTONIC_COARSE => Some(Clock::Monotonic),
+        libc::CLOCK_BOOTTIME | libc::CLOCK_BOOTTIME_ALARM => Some(Clock::Boottime),
+        _ => None,
+    }
+}
+
+/// The value of an unskewed clock.
+fn true_time(clock: Clock, now: Nanos) -> i64 {
+    now.saturating_add(if clock.is_monotonic() { UPTIME } else { EPOCH_NS }).min(i64::MAX as u64) as i64
+}
+
+#[derive(Debug)]
+struct HostState {
+    models: [ClockModel; 3],
+    reads: [u64; 3],
+}
+
+/// The clocks of all hosts.
+#[derive(Debug, Default)]
+pub(crate) struct ClockTable {
+    hosts: RefCell<BTreeMap<Host, HostState>>,
+    /// The time of the latest stop or change, for [`HostClocks`], which has no context.
+    now: Cell<Nanos>,
+}
+
+impl ClockTable {
+    fn host(&self, host: Host) -> RefMut<'_, HostState> {
+        let new = || HostState { models: Clock::ALL.map(ClockModel::new), reads: [0; 3] };
+        RefMut::map(self.hosts.borrow_mut(), |hosts| hosts.entry(host).or_insert_with(new))
+    }
+
+    /// The wall clock of a host, in nanoseconds.
+    pub(crate) fn wall_time(&self, cx: &Context, host: Host) -> u64 {
+        self.time(cx, Source::Host(host, Clock::Realtime))
+    }
+
+    /// The value of a clock, in nanoseconds.
+    pub(super) fn time(&self, cx: &Context, source: Source) -> u64 {
+        match source {
+            Source::Host(host, clock) => self.host(host).models[clock as usize].time(true_time(clock, cx.now())) as u64,
+            Source::True(offset) => cx.now().saturating_add(offset),
+            Source::ProcessCpu(pid) => cx.cpu_time(pid),
+            Source::ThreadCpu(tid) => cx.thread_cpu_time(tid),
+        }
+    }
+
+    /// Like [`Self::time`], and counts as a read by a program.
+    pub(super) fn read(&self, cx: &Context, source: Source) -> u64 {
+        if let Source::Host(host, clock) = source {
+            self.host(host).reads[clock as usize] += 1;
+        }
+        self.time(cx, source)
+    }
+
+    /// The instant at which a clock reaches `value`. For a CPU clock, a future instant is only an estimate.
+    pub(super) fn expiry(&self, cx: &Context, source: Source, value: u64) -> Nanos {
+        match source {
+            Source::Host(host, clock) => self.skewed_expiry(host, clock, value, cx.now()),
+            Source::True(offset) => value.saturating_sub(offset),
+            Source::ProcessCpu(_) | Source::ThreadCpu(_) => match value.saturating_sub(self.time(cx, source)) {
+                0 => cx.now(),
+                left => cx.now().saturating_add(left.max(CPU_POLL_INTERVAL)),
+            },
+        }
+    }
+
+    fn skewed_expiry(&self, host: Host, clock: Clock, value: u64, now: Nanos) -> Nanos {
+        let Ok(value) = i64::try_from(value) else { return Nanos::MAX };
+        match self.host(host).models[clock as usize].expiry(value, true_time(clock, now)) {
+            i64::MAX => Nanos::MAX,
+            expiry => (expiry - true_time(clock, 0)).max(0) as Nanos,
+        }
+    }
+
+    /// The vDSO's data for a thread of `host` that resumes at `now`.
+    pub(super) fn page(&self, host: Host, now: Nanos) -> Page {
+        self.now.set(now);
+        let mut page = Page { times: [now.saturating_add(UPTIME); 4], steps: [READ_COST; 4], ..Page::default() };
+        for (clock, model) in Clock::ALL.into_iter().zip(&self.host(host).models) {
+            page.times[clock as usize] = model.time(true_time(clock, now)) as u64;
+            page.steps[clock as usize] = model.advance(READ_COST as i64) as u64;
+        }
+        page
+    }
+
+    pub(super) fn count_reads(&self, host: Host, reads: &[u64]) {
+        self.host(host).reads.iter_mut().zip(reads).for_each(|(total, new)| *total += new);
+    }
+
+    pub(super) fn change(
+        &self,
+        host: Host,
+        restart: bool,
+        changes: &[(Clock, Change)],
+        now: Nanos,
+    ) -> Result<(), ClockError> {
+        self.now.set(now);
+        let models = &mut self.host(host).models;
+        Clock::ALL
+            .into_iter()
+            .try_for_each(|clock| models[clock as usize].change(restart, changes, true_time(clock, now)))
+    }
+
+    pub(super) fn state(&self, host: Host, now: Nanos) -> ClockState {
+        let HostState { models, reads } = &*self.host(host);
+        let reading = |clock| models[clock as usize].reading(true_time(clock, now), reads[clock as usize]);
+        ClockState { replaced: true, clocks: Clock::ALL.map(reading) }
+    }
+}
+
+impl HostClocks for ClockTable {
+    fn instant(&self, host: Host, clock: i32, reading: u64) -> Nanos {
+        self.skewed_expiry(host, skewable(clock).unwrap_or(Clock::Monotonic), reading, self.now.get())
+    }
+
+    fn after(&self, _host: Host, start: Nanos, duration: u64) -> Nanos {
+        start.saturating_add(duration)
+    }
+}
