@@ -12,6 +12,26 @@ use std::{fs, io};
 use duress_core::seed::Seed;
 use duress_deploy_api::data::{DataOperation, DataReport, PREPARED_MARKER};
 
+use crate::FuseDisk;
+
+impl FuseDisk {
+    /// Like [`change_data`], for a directory on this disk: active faults do not apply, and the change is durable.
+    ///
+    /// # Errors
+    /// As [`change_data`].
+    pub fn change_data(&self, directory: &Path, operation: &DataOperation) -> io::Result<DataReport> {
+        // Copies are stored outside the disk, and are discarded while the node runs.
+        if matches!(operation, DataOperation::Discard(_)) {
+            return change_data(directory, operation);
+        }
+        let report = self.without_faults(|| change_data(directory, operation))?;
+        if matches!(operation, DataOperation::Wipe | DataOperation::Restore(_)) {
+            self.checkpoint().map_err(io::Error::other)?;
+        }
+        Ok(report)
+    }
+}
+
 /// Applies an operation to a directory that no running process is changing. A copy is stored in the sibling directory
 /// `<directory>.copy-<number>`.
 ///

@@ -25,6 +25,7 @@ mod intercept;
 mod isolated_thread;
 mod mount;
 mod overlay;
+mod probe;
 mod server;
 mod tree;
 mod volume;
@@ -35,9 +36,10 @@ pub use error::DiskError;
 pub use intercept::intercept_syncs;
 pub use isolated_thread::on_isolated_thread;
 pub use mount::{FuseDisk, open_device};
+pub use probe::Prober;
 pub use tree::PROBE_PREFIX;
 pub use volume::{
     DiskConditions, DiskCounters, FlippedBit, LossReport, LossTotals, LostChange, LostPath, Model, PowerCut,
-    SyncBehavior,
+    SyncBehavior, VirtualClock,
 };
 pub use wire::DEVICE;

@@ -17,7 +17,7 @@ use crate::delay::Delays;
 use crate::server::{Server, Shared};
 use crate::tree::ROOT;
 use crate::volume::{DiskConditions, DiskCounters, FlippedBit, LossReport, LossTotals, Model, PowerCut, Volume};
-use crate::{DiskError, on_isolated_thread, wire};
+use crate::{DiskError, VirtualClock, on_isolated_thread, wire};
 
 /// How long to wait for the server threads after unmounting.
 const UNMOUNT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -56,7 +56,7 @@ impl FuseDisk {
     /// # Errors
     /// If the device is unusable, the directory is unreadable, or mounting fails.
     pub fn mount(directory: &Path) -> Result<FuseDisk, DiskError> {
-        FuseDisk::mount_with(directory, false)
+        FuseDisk::mount_with(directory, false, None)
     }
 
     /// Like [`mount`](FuseDisk::mount), but files go through the page cache on every kernel. [`mount`](FuseDisk::mount)
@@ -65,12 +65,26 @@ impl FuseDisk {
     /// # Errors
     /// As [`mount`](FuseDisk::mount).
     pub fn mount_cached(directory: &Path) -> Result<FuseDisk, DiskError> {
-        FuseDisk::mount_with(directory, true)
+        FuseDisk::mount_with(directory, true, None)
     }
 
-    fn mount_with(directory: &Path, cached: bool) -> Result<FuseDisk, DiskError> {
+    /// Like [`mount`](FuseDisk::mount), but deterministic and in virtual time. The disk never delays a reply: the caller
+    /// delays calls and [counts](FuseDisk::count_slowed) them. Before any other method, the caller makes a `statfs`
+    /// call on the mount, which waits for the kernel's queued requests and makes the disk read the clock.
+    ///
+    /// # Errors
+    /// As [`mount`](FuseDisk::mount).
+    pub fn mount_simulated(directory: &Path, clock: VirtualClock) -> Result<FuseDisk, DiskError> {
+        FuseDisk::mount_with(directory, false, Some(clock))
+    }
+
+    fn mount_with(directory: &Path, cached: bool, clock: Option<VirtualClock>) -> Result<FuseDisk, DiskError> {
         let device = open_device()?;
-        let volume = Mutex::new(Some(Volume::open(directory)?));
+        let mut volume = Volume::open(directory)?;
+        if let Some(clock) = clock {
+            volume.simulate(clock);
+        }
+        let volume = Mutex::new(Some(volume));
         let options = format!(
             "fd={},rootmode=40000,user_id={},group_id={},allow_other,default_permissions",
             device.as_raw_fd(),
@@ -106,7 +120,7 @@ impl FuseDisk {
         let mut reads_begin_to_fail = false;
         if let Some(volume) = self.shared.lock().as_mut() {
             // Background work that was due belongs to the old conditions. If it fails, so does the next request.
-            let _ = volume.tick(Instant::now());
+            let _ = volume.tick(volume.now());
             let before = volume.conditions;
             change(&mut volume.conditions);
             self.shared.delays.shorten(volume.conditions.slow);
@@ -180,6 +194,13 @@ impl FuseDisk {
     /// How many calls of programs have tried to write, resize, create, rename or remove a file.
     pub fn modifications(&self) -> u64 {
         self.shared.lock().as_ref().map_or(0, |volume| volume.modifications)
+    }
+
+    /// Counts a call that a simulation has delayed because the disk is slow.
+    pub fn count_slowed(&self) {
+        if let Some(volume) = self.shared.lock().as_mut() {
+            volume.counters.slowed += 1;
+        }
     }
 
     /// The active faults.
@@ -271,9 +292,9 @@ impl FuseDisk {
         let unmounted = umount2(&self.directory, MntFlags::MNT_DETACH);
         self.shared.delays.close();
         let threads = std::mem::take(&mut *self.threads.lock().unwrap_or_else(PoisonError::into_inner));
-        // The server ends once the last user of the mount is gone.
+        // The server ends once the last user of the mount is gone. Simulated users are stopped and cannot leave.
         let deadline = Instant::now() + UNMOUNT_TIMEOUT;
-        while !threads.iter().all(JoinHandle::is_finished) && Instant::now() < deadline {
+        while !volume.is_simulated() && !threads.iter().all(JoinHandle::is_finished) && Instant::now() < deadline {
             thread::sleep(Duration::from_millis(1));
         }
         volume.close().map_err(|error| self.error("write back", error))?;
@@ -286,13 +307,16 @@ impl FuseDisk {
     }
 
     /// Makes the kernel write back and drop its pages of all open files, including mapped ones.
-    fn drop_cached_pages(&self) {
+    pub fn drop_cached_pages(&self) {
         let open = |volume: &Volume| {
             let open = volume.tree.inodes.iter().filter(|(_, inode)| inode.opens > 0);
             open.map(|(number, _)| *number).collect::<Vec<_>>()
         };
         let inodes = self.shared.lock().as_ref().map(open).unwrap_or_default();
         inodes.into_iter().for_each(|inode| self.invalidate(inode));
+        if let Some(volume) = self.shared.lock().as_mut() {
+            volume.apply_all_pages();
+        }
     }
 
     fn invalidate_flipped(&self, flip: Option<&FlippedBit>) {

@@ -1,11 +1,13 @@
 //! The FUSE server: turns each request of the kernel into a call on the [`Volume`].
 
+mod simulated;
+
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
 use std::fs::File;
 use std::os::unix::ffi::OsStringExt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, SystemTime};
 
 use nix::errno::Errno;
 
@@ -82,7 +84,10 @@ impl Server {
                 op::READ | op::WRITE | op::FSYNC | op::FSYNCDIR => volume.delay(request.inode),
                 _ => Duration::ZERO,
             };
-            let result = volume.tick(Instant::now()).and_then(|()| self.handle(volume, &mut request));
+            let result = simulated::intercept(volume, request.clone()).transpose().unwrap_or_else(|| {
+                volume.tick(volume.now())?;
+                self.handle(volume, &mut request)
+            });
             if delay.is_zero() {
                 drop(guard);
                 wire::reply(&shared.device, unique, result);
@@ -98,7 +103,7 @@ impl Server {
         let inode = request.inode;
         let done = |()| Body::default();
         match request.opcode {
-            op::INIT => wire::handshake(request).map(|(body, maps_direct_files)| {
+            op::INIT => wire::handshake(request, volume.is_simulated()).map(|(body, maps_direct_files)| {
                 self.cached |= !maps_direct_files;
                 body
             }),

@@ -3,6 +3,7 @@
 mod durability;
 mod flip;
 mod power;
+mod simulated;
 #[cfg(test)]
 mod tests;
 
@@ -27,6 +28,8 @@ use crate::backing::{Backing, set_mode};
 use crate::content::{FileContent, MAX_LENGTH};
 use crate::tree::{Directory, InodeKind, InodeTree, Owner, ROOT, errno, is_probe_name};
 use durability::Pending;
+use simulated::Simulation;
+pub use simulated::VirtualClock;
 
 /// This many of the latest unsynced writes are remembered, for a power loss to tear or reorder.
 const MAX_RECENT: usize = 256;
@@ -61,6 +64,7 @@ pub(crate) struct Volume {
     unsynced: u64,
     /// The flipped bits that have been neither restored nor overwritten.
     flips: Vec<FlippedBit>,
+    simulation: Option<Simulation>,
 }
 
 impl Volume {
@@ -117,11 +121,13 @@ impl Volume {
             recent: VecDeque::new(),
             unsynced: 0,
             flips: Vec::new(),
+            simulation: None,
         })
     }
 
     /// Removes the probe files, makes everything else durable, and releases the directory.
     pub(crate) fn close(mut self) -> io::Result<()> {
+        self.apply_all_pages();
         let names = self.tree.directory(ROOT)?.entries.keys().filter(|name| is_probe_name(name)).cloned();
         for name in names.collect::<Vec<_>>() {
             self.tree.unlink(ROOT, &name, false)?;
@@ -174,7 +180,8 @@ impl Volume {
 
     /// How long the reply to a read, write or sync of an inode is held back. Counts the call if it is.
     pub(crate) fn delay(&mut self, inode: u64) -> Duration {
-        let slow = self.conditions.slow;
+        // A simulation delays the calls itself.
+        let slow = if self.is_simulated() { Duration::ZERO } else { self.conditions.slow };
         if !slow.is_zero() {
             self.count(inode, |counters| &mut counters.slowed);
         }
@@ -184,14 +191,14 @@ impl Volume {
     /// Notes an attempt to change a name.
     fn name_changes(&mut self, name: &OsStr) {
         self.modifications += u64::from(!is_probe_name(name));
-        self.pending.metadata_changed();
+        self.pending.metadata_changed(self.now());
     }
 
     /// Creates a file, a directory, a link, a socket or a pipe.
     pub(crate) fn make(&mut self, parent: u64, name: &OsStr, kind: InodeKind, owner: Owner) -> nix::Result<u64> {
         match kind {
             // Empty directories, such as the mount points of a container's volumes, store no data.
-            InodeKind::Directory(_) => self.pending.metadata_changed(),
+            InodeKind::Directory(_) => self.pending.metadata_changed(self.now()),
             _ => self.name_changes(name),
         }
         self.check_space(parent)?;
@@ -240,7 +247,7 @@ impl Volume {
             _ => return Err(Errno::EINVAL),
         };
         if let (0, Some(replaced)) = (flags, replaced) {
-            self.pending.order(inode);
+            self.pending.order(inode, self.now());
             self.forget_if_gone(replaced);
         }
         match self.model {
@@ -263,7 +270,7 @@ impl Volume {
     /// Closes a file.
     pub(crate) fn close_file(&mut self, inode: u64, handle: u64) -> nix::Result<()> {
         if handle == self.epoch {
-            self.pending.closed(inode);
+            self.pending.closed(inode, self.now());
             self.tree.close(inode)?;
             self.forget_if_gone(inode);
         }
@@ -319,7 +326,7 @@ impl Volume {
         })?;
         self.tree.inode_mut(inode)?.touch();
         if !is_probe {
-            self.pending.written(inode);
+            self.pending.written(inode, self.now());
             if self.recent.len() == MAX_RECENT {
                 self.recent.pop_front();
             }
@@ -383,7 +390,7 @@ impl Volume {
         if grows { self.check_space(inode) } else { self.check_writable(inode) }?;
         self.modify_content(inode, work)?;
         if !is_probe {
-            self.pending.resized(inode, empties);
+            self.pending.resized(inode, empties, self.now());
         }
         self.tree.inode_mut(inode)?.touch();
         self.tree.release_object(inode);

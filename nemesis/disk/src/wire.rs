@@ -43,6 +43,7 @@ pub(crate) mod op {
     pub(crate) const RELEASEDIR: u32 = 29;
     pub(crate) const FSYNCDIR: u32 = 30;
     pub(crate) const CREATE: u32 = 35;
+    pub(crate) const INTERRUPT: u32 = 36;
     pub(crate) const BATCH_FORGET: u32 = 42;
     pub(crate) const FALLOCATE: u32 = 43;
     pub(crate) const RENAME2: u32 = 45;
@@ -51,6 +52,7 @@ pub(crate) mod op {
 }
 
 /// A request: the fields of its header, and its unread arguments.
+#[derive(Clone)]
 pub(crate) struct Request<'a> {
     pub(crate) opcode: u32,
     /// Identifies the request in its reply.
@@ -164,8 +166,8 @@ impl Body {
 }
 
 /// Answers `FUSE_INIT`. Also returns whether the kernel allows shared mappings of files opened for direct IO,
-/// as Linux does since 6.6.
-pub(crate) fn handshake(request: &mut Request<'_>) -> nix::Result<(Body, bool)> {
+/// as Linux does since 6.6. With `in_order`, readahead is synchronous and no request overtakes a background one.
+pub(crate) fn handshake(request: &mut Request<'_>, in_order: bool) -> nix::Result<(Body, bool)> {
     const ASYNC_READ: u32 = 1;
     const BIG_WRITES: u32 = 1 << 5;
     const MAX_PAGES: u32 = 1 << 22;
@@ -178,10 +180,12 @@ pub(crate) fn handshake(request: &mut Request<'_>) -> nix::Result<(Body, bool)> 
         return Err(Errno::EPROTO);
     }
     let [offered_2] = if offered & INIT_EXT == 0 { [0] } else { request.u32s()? };
-    let flags = offered & (ASYNC_READ | BIG_WRITES | MAX_PAGES | INIT_EXT);
+    // Zero keeps the kernel's two 16-bit limits on background requests.
+    let (async_read, background) = if in_order { (0, u32::MAX) } else { (ASYNC_READ, 0) };
+    let flags = offered & (async_read | BIG_WRITES | MAX_PAGES | INIT_EXT);
     let flags_2 = offered_2 & DIRECT_IO_ALLOW_MMAP;
-    // The zero keeps the kernel's limits on background requests; the one is the resolution of times, in ns.
-    let mut body = Body::default().u32s(&[7, 39, readahead, flags, 0, MAX_WRITE, 1]);
+    // The one is the resolution of times, in ns.
+    let mut body = Body::default().u32s(&[7, 39, readahead, flags, background, MAX_WRITE, 1]);
     body.0.extend([(MAX_WRITE / 4096) as u16, 0].into_iter().flat_map(u16::to_ne_bytes));
     Ok((body.u32s(&[flags_2]).u32s(&[0; 7]), flags_2 != 0))
 }

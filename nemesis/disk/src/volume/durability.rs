@@ -43,29 +43,29 @@ pub(super) struct Pending {
 }
 
 impl Pending {
-    pub(super) fn metadata_changed(&mut self) {
-        self.uncommitted_since.get_or_insert_with(Instant::now);
+    pub(super) fn metadata_changed(&mut self, now: Instant) {
+        self.uncommitted_since.get_or_insert(now);
     }
 
-    pub(super) fn written(&mut self, inode: u64) {
-        self.dirty.entry(inode).or_insert_with(Instant::now);
+    pub(super) fn written(&mut self, inode: u64, now: Instant) {
+        self.dirty.entry(inode).or_insert(now);
     }
 
-    pub(super) fn resized(&mut self, inode: u64, emptied: bool) {
-        self.metadata_changed();
+    pub(super) fn resized(&mut self, inode: u64, emptied: bool, now: Instant) {
+        self.metadata_changed(now);
         self.resized.insert(inode);
         self.emptied.extend(emptied.then_some(inode));
     }
 
-    pub(super) fn closed(&mut self, inode: u64) {
+    pub(super) fn closed(&mut self, inode: u64, now: Instant) {
         if self.emptied.remove(&inode) {
-            self.order(inode);
+            self.order(inode, now);
         }
     }
 
     /// Includes a file's data in the next commit.
-    pub(super) fn order(&mut self, inode: u64) {
-        self.metadata_changed();
+    pub(super) fn order(&mut self, inode: u64, now: Instant) {
+        self.metadata_changed(now);
         self.ordered.insert(inode);
     }
 

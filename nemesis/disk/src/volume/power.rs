@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
-use std::time::Instant;
 
 use duress_core::seed::Seed;
 
@@ -22,7 +21,7 @@ impl Write {
 impl Volume {
     /// Discards everything that is not durable, except what `cut` lets survive, and invalidates all open files.
     pub(crate) fn power_loss(&mut self, cut: PowerCut) -> nix::Result<LossReport> {
-        self.tick(Instant::now())?;
+        self.tick(self.now())?;
         if self.needs_commit(cut) {
             self.commit()?;
         }

@@ -1,0 +1,89 @@
+//! A volume in virtual time, whose state does not depend on when the kernel sends its background requests.
+//!
+//! - The volume reads the clock only for requests whose caller waits, because virtual time stands still meanwhile.
+//!   A release is handled in queue order, at the time of the preceding request.
+//! - The kernel writes dirty mapped pages back whenever it likes. They are set aside until an operation before which
+//!   the kernel would have written them in any case.
+//! - Readahead is synchronous, and forgetting an inode has no effect.
+
+use std::collections::BTreeMap;
+use std::ops::{Range, RangeBounds};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+use super::Volume;
+use crate::content::PAGE;
+
+/// The time of a simulation. Clones share it.
+#[derive(Clone, Debug, Default)]
+pub struct VirtualClock(Arc<AtomicU64>);
+
+impl VirtualClock {
+    /// Sets the nanoseconds since the start of the simulation.
+    pub fn set(&self, nanos: u64) {
+        self.0.store(nanos, Ordering::Release);
+    }
+}
+
+/// The additional state of a volume in virtual time.
+#[derive(Debug)]
+pub(super) struct Simulation {
+    clock: VirtualClock,
+    /// The instant that stands for the start of the simulation.
+    origin: Instant,
+    /// The latest reading of the clock.
+    now: Instant,
+    /// The handle and the content of each page that was set aside, by inode and offset.
+    pages: BTreeMap<(u64, u64), (u64, Vec<u8>)>,
+}
+
+impl Volume {
+    pub(crate) fn simulate(&mut self, clock: VirtualClock) {
+        let origin = Instant::now();
+        self.simulation = Some(Simulation { clock, origin, now: origin, pages: BTreeMap::new() });
+    }
+
+    pub(crate) fn is_simulated(&self) -> bool {
+        self.simulation.is_some()
+    }
+
+    /// The real time, or the latest reading of the virtual clock.
+    pub(crate) fn now(&self) -> Instant {
+        self.simulation.as_ref().map_or_else(Instant::now, |simulation| simulation.now)
+    }
+
+    pub(crate) fn read_clock(&mut self) {
+        if let Some(simulation) = &mut self.simulation {
+            simulation.now = simulation.origin + Duration::from_nanos(simulation.clock.0.load(Ordering::Acquire));
+        }
+    }
+
+    /// Sets aside pages that the kernel has written back.
+    pub(crate) fn defer_pages(&mut self, inode: u64, handle: u64, offset: u64, data: &[u8]) {
+        let Some(simulation) = &mut self.simulation else { return };
+        for (index, page) in (0..).zip(data.chunks(PAGE as usize)) {
+            simulation.pages.insert((inode, offset + index * PAGE), (handle, page.to_vec()));
+        }
+    }
+
+    /// Writes the deferred pages of a file that overlap a range of bytes.
+    pub(crate) fn apply_pages(&mut self, inode: u64, bytes: Range<u64>) -> nix::Result<()> {
+        self.apply((inode, bytes.start / PAGE * PAGE)..(inode, bytes.end))
+    }
+
+    /// Writes all deferred pages. As in the kernel's writeback, no caller learns of a failure.
+    pub(crate) fn apply_all_pages(&mut self) {
+        let _ = self.apply(..);
+    }
+
+    fn apply(&mut self, range: impl RangeBounds<(u64, u64)>) -> nix::Result<()> {
+        let Some(simulation) = &mut self.simulation else { return Ok(()) };
+        let pages: Vec<_> = simulation.pages.extract_if(range, |_, _| true).collect();
+        let mut result = Ok(());
+        for ((inode, offset), (handle, page)) in pages {
+            result = result.and(self.write(inode, handle, offset, &page, false));
+        }
+        result
+    }
+}
