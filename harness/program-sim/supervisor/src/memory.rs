@@ -1,0 +1,118 @@
+//! Access to the memory of traced processes. A bad address gives `EFAULT`, as it does in the kernel.
+#![expect(unsafe_code, reason = "values are copied between address spaces as bytes")]
+
+use crate::{Context, Errno, Tid, sys};
+
+pub(crate) const PAGE: u64 = 4096;
+/// The bytes below the stack pointer that the ABI reserves for leaf functions.
+const RED_ZONE: u64 = 128;
+
+/// A type that can be copied to and from a traced process.
+///
+/// # Safety
+/// The type has no padding, and every bit pattern is a valid value.
+pub unsafe trait Plain: Copy {}
+
+macro_rules! plain {
+    ($($type:ty),*) => {$(
+        // SAFETY: the type consists of integers without padding.
+        unsafe impl Plain for $type {}
+    )*};
+}
+plain!(u8, u16, u32, u64, usize, i8, i16, i32, i64, libc::pollfd, libc::user_regs_struct);
+// SAFETY: an array adds no padding to its elements.
+unsafe impl<T: Plain, const N: usize> Plain for [T; N] {}
+
+pub(crate) fn zeroed<T: Plain>() -> T {
+    // SAFETY: every bit pattern is valid.
+    unsafe { std::mem::zeroed() }
+}
+
+pub(crate) fn bytes_of<T: Plain>(value: &T) -> &[u8] {
+    // SAFETY: without padding, all bytes are initialized.
+    unsafe { std::slice::from_raw_parts(std::ptr::from_ref(value).cast(), size_of::<T>()) }
+}
+
+pub(crate) fn bytes_of_mut<T: Plain>(value: &mut T) -> &mut [u8] {
+    // SAFETY: all bytes are initialized, and every bit pattern is valid.
+    unsafe { std::slice::from_raw_parts_mut(std::ptr::from_mut(value).cast(), size_of::<T>()) }
+}
+
+fn span(address: u64, length: usize) -> libc::iovec {
+    libc::iovec { iov_base: address as *mut _, iov_len: length }
+}
+
+fn complete(copied: isize, length: usize) -> Result<(), Errno> {
+    if sys::check(copied as i64)? as usize == length { Ok(()) } else { Err(Errno(libc::EFAULT)) }
+}
+
+impl Context {
+    /// Fills `buffer` from a thread's memory.
+    pub fn read(&self, tid: Tid, address: u64, buffer: &mut [u8]) -> Result<(), Errno> {
+        let (local, remote) = (span(buffer.as_mut_ptr() as u64, buffer.len()), span(address, buffer.len()));
+        // SAFETY: `local` describes `buffer`, and the kernel checks `remote`.
+        complete(unsafe { libc::process_vm_readv(tid, &local, 1, &remote, 1, 0) }, buffer.len())
+    }
+
+    /// Copies `bytes` to a thread's memory.
+    pub fn write(&self, tid: Tid, address: u64, bytes: &[u8]) -> Result<(), Errno> {
+        let (local, remote) = (span(bytes.as_ptr() as u64, bytes.len()), span(address, bytes.len()));
+        // SAFETY: `local` describes `bytes`, which are only read, and the kernel checks `remote`.
+        complete(unsafe { libc::process_vm_writev(tid, &local, 1, &remote, 1, 0) }, bytes.len())
+    }
+
+    /// Reads `length` bytes. The vector grows in steps, so that a bogus length fails before it exhausts memory.
+    pub fn read_vec(&self, tid: Tid, address: u64, length: usize) -> Result<Vec<u8>, Errno> {
+        let mut bytes = Vec::new();
+        while bytes.len() < length {
+            let start = bytes.len();
+            bytes.resize(length.min(start + (1 << 20)), 0);
+            self.read(tid, address + start as u64, &mut bytes[start..])?;
+        }
+        Ok(bytes)
+    }
+
+    /// Reads a C string shorter than `PATH_MAX`, without its terminator.
+    pub fn read_string(&self, tid: Tid, address: u64) -> Result<Vec<u8>, Errno> {
+        let mut bytes = Vec::new();
+        while bytes.len() < libc::PATH_MAX as usize {
+            let start = bytes.len();
+            let next = address + start as u64;
+            // The following page may be unmapped.
+            bytes.resize(start + (PAGE - next % PAGE).min(256) as usize, 0);
+            self.read(tid, next, &mut bytes[start..])?;
+            if let Some(length) = bytes[start..].iter().position(|&byte| byte == 0) {
+                bytes.truncate(start + length);
+                return Ok(bytes);
+            }
+        }
+        Err(Errno(libc::ENAMETOOLONG))
+    }
+
+    /// Reads a value.
+    pub fn get<T: Plain>(&self, tid: Tid, address: u64) -> Result<T, Errno> {
+        let mut value = zeroed();
+        self.read(tid, address, bytes_of_mut(&mut value))?;
+        Ok(value)
+    }
+
+    /// Writes a value.
+    pub fn put<T: Plain>(&self, tid: Tid, address: u64, value: &T) -> Result<(), Errno> {
+        self.write(tid, address, bytes_of(value))
+    }
+
+    /// Reads a `timespec` as nanoseconds, saturating at `i64::MAX`. A field out of range gives `EINVAL`.
+    pub fn read_timespec(&self, tid: Tid, address: u64) -> Result<u64, Errno> {
+        match self.get::<[i64; 2]>(tid, address)? {
+            [seconds @ (0..), nanos @ 0..1_000_000_000] => {
+                Ok(seconds.saturating_mul(1_000_000_000).saturating_add(nanos) as u64)
+            }
+            _ => Err(Errno(libc::EINVAL)),
+        }
+    }
+
+    /// The address of `length` unused bytes on a thread's stack. Goroutines have only a few hundred to spare.
+    pub fn scratch(&self, tid: Tid, length: usize) -> u64 {
+        self.registers(tid).rsp.saturating_sub(RED_ZONE).saturating_sub(length as u64) & !15
+    }
+}

@@ -1,0 +1,258 @@
+//! Processes: their hosts and descriptors, pausing, throttling and death.
+
+use std::os::fd::OwnedFd;
+
+use crate::calls::signalfd::SignalPipe;
+use crate::context::Event;
+use crate::sys::{self, Resume, Status};
+use crate::thread::State;
+use crate::{Context, End, Errno, Host, Nanos, Pid, Tid, Wake};
+
+pub(crate) struct Process {
+    /// The threads in the order of their creation.
+    pub threads: Vec<Tid>,
+    pub parent: Pid,
+    /// The thread that forked the process.
+    pub creator: Tid,
+    /// The ancestor that the first process forked, possibly the process itself.
+    pub family: Pid,
+    /// Whether `creator` is suspended in `vfork`.
+    pub vforked: bool,
+    /// The signal to send when `creator` exits, or 0.
+    pub parent_death_signal: i32,
+    pub signal_pipes: Vec<SignalPipe>,
+    /// Whether a signal has stopped the process.
+    pub group_stopped: bool,
+    /// The stop signal or `SIGCONT` that the parent has not waited for yet.
+    pub job_change: Option<i32>,
+    paused: bool,
+    /// The time for which the process runs at the start of each period, and the period, which is positive.
+    duty_cycle: Option<(Nanos, Nanos)>,
+    /// The virtual CPU time of the threads that have exited.
+    exited_cpu_time: Nanos,
+    pidfd: OwnedFd,
+}
+
+impl Process {
+    pub(crate) fn new(pid: Pid, parent: Pid, creator: Tid, family: Pid) -> Result<Self, Errno> {
+        Ok(Self {
+            threads: vec![pid],
+            parent,
+            creator,
+            family,
+            vforked: false,
+            parent_death_signal: 0,
+            signal_pipes: Vec::new(),
+            group_stopped: false,
+            job_change: None,
+            paused: false,
+            duty_cycle: None,
+            exited_cpu_time: 0,
+            pidfd: sys::pidfd_open(pid)?,
+        })
+    }
+
+    /// The state in which runnable threads wait, if the process may not run now.
+    pub(crate) fn hold(&self, now: Nanos) -> Option<State> {
+        if self.paused || self.group_stopped {
+            return Some(State::Held(None));
+        }
+        let (run, period) = self.duty_cycle?;
+        (now % period >= run).then(|| State::Held(Some(now - now % period + period)))
+    }
+}
+
+impl Context {
+    pub(crate) fn process(&self, tid: Tid) -> Result<&Process, Errno> {
+        self.processes.get(&self.thread(tid)?.pid).ok_or(Errno(libc::ESRCH))
+    }
+
+    pub(crate) fn process_mut(&mut self, tid: Tid) -> Result<&mut Process, Errno> {
+        let pid = self.thread(tid)?.pid;
+        self.processes.get_mut(&pid).ok_or(Errno(libc::ESRCH))
+    }
+
+    pub(crate) fn select_processes(&self, select: impl Fn(Pid, &Process) -> bool) -> Vec<Pid> {
+        self.processes.iter().filter(|&(&pid, process)| select(pid, process)).map(|(&pid, _)| pid).collect()
+    }
+
+    /// The first process.
+    pub fn controller(&self) -> Pid {
+        self.controller
+    }
+
+    /// The process of a live thread.
+    pub fn pid(&self, tid: Tid) -> Option<Pid> {
+        self.thread(tid).ok().map(|thread| thread.pid)
+    }
+
+    /// All live processes, in ascending order.
+    pub fn processes(&self) -> Vec<Pid> {
+        self.processes.keys().copied().collect()
+    }
+
+    /// The threads of a process, in the order of their creation.
+    pub fn threads(&self, pid: Pid) -> Vec<Tid> {
+        self.process(pid).map(|process| process.threads.clone()).unwrap_or_default()
+    }
+
+    /// The live processes among a child of the first process and its descendants, including orphans.
+    pub fn family(&self, pid: Pid) -> Vec<Pid> {
+        self.select_processes(|_, process| process.family == pid)
+    }
+
+    /// The host of a live thread or of the process whose exit is being reported, and 0 otherwise.
+    pub fn host(&self, tid: Tid) -> Host {
+        match (self.thread(tid), self.events.front()) {
+            (Ok(thread), _) => thread.host,
+            (_, Some(&Event::Exit { pid, host, .. })) if pid == tid => host,
+            _ => 0,
+        }
+    }
+
+    /// Moves a process to a host.
+    pub fn set_host(&mut self, pid: Pid, host: Host) {
+        self.threads.values_mut().filter(|thread| thread.pid == pid).for_each(|thread| thread.host = host);
+    }
+
+    /// Sets the host of the processes that a thread forks from now on.
+    pub fn set_child_host(&mut self, tid: Tid, host: Host) {
+        if let Ok(thread) = self.thread_mut(tid) {
+            thread.child_host = Some(host);
+        }
+    }
+
+    /// Duplicates a thread's descriptor into the supervisor. A peer sees no end of file while the duplicate is open.
+    pub fn borrow(&self, tid: Tid, fd: i32) -> Result<OwnedFd, Errno> {
+        sys::pidfd_getfd(&self.process(tid)?.pidfd, fd)
+    }
+
+    /// The virtual time for which a thread has run.
+    pub fn thread_cpu_time(&self, tid: Tid) -> Nanos {
+        self.thread(tid).map_or(0, |thread| thread.cpu_time)
+    }
+
+    /// The virtual time for which the past and present threads of a process have run.
+    pub fn cpu_time(&self, pid: Pid) -> Nanos {
+        self.process(pid).map_or(0, |process| {
+            process.exited_cpu_time + process.threads.iter().map(|&tid| self.thread_cpu_time(tid)).sum::<Nanos>()
+        })
+    }
+
+    /// Pauses or resumes a process, without a signal. Resuming also ends a stop by `SIGSTOP`.
+    pub fn set_paused(&mut self, pid: Pid, paused: bool) {
+        self.reschedule(pid, |process| {
+            process.paused = paused;
+            process.group_stopped &= paused;
+        });
+    }
+
+    /// Lets a process run only at the start of each period. The pair is the running time and the period.
+    pub fn set_duty_cycle(&mut self, pid: Pid, duty_cycle: Option<(Nanos, Nanos)>) {
+        self.reschedule(pid, |process| process.duty_cycle = duty_cycle.filter(|&(run, period)| run < period));
+    }
+
+    /// Whether a process is paused or stopped by a signal.
+    pub fn is_paused(&self, pid: Pid) -> bool {
+        self.process(pid).is_ok_and(|process| process.paused || process.group_stopped)
+    }
+
+    /// Whether a process is [paused](Self::is_paused) or in the idle part of its duty cycle.
+    pub fn is_stopped(&self, pid: Pid) -> bool {
+        self.process(pid).is_ok_and(|process| process.hold(self.now).is_some())
+    }
+
+    /// Applies a change that may stop or continue a process.
+    pub(crate) fn reschedule(&mut self, pid: Pid, change: impl FnOnce(&mut Process)) {
+        let Ok(process) = self.process_mut(pid) else { return };
+        change(process);
+        for tid in self.threads(pid) {
+            if self.has_turn(tid) {
+                self.enqueue(tid);
+            }
+            self.release(tid);
+        }
+    }
+
+    /// Kills a process. Its descriptors are closed when this returns.
+    pub fn kill(&mut self, pid: Pid) {
+        if let Some(pid) = self.pid(pid) {
+            sys::kill(pid, libc::SIGKILL);
+            self.reap(pid);
+        }
+    }
+
+    /// Waits until a dying thread is gone, and returns its `wait` status.
+    pub(crate) fn reap_thread(&mut self, tid: Tid) -> i32 {
+        loop {
+            match self.wait_in_kernel(tid, tid) {
+                Ok((_, Status::Dead(status))) => return status,
+                Ok(_) => sys::resume(tid, Resume::Continue, 0),
+                Err(_) => return libc::SIGKILL,
+            }
+        }
+    }
+
+    /// Waits until a dying process is gone. The kernel notifies the parent only then, at a deterministic point.
+    pub(crate) fn reap(&mut self, pid: Pid) {
+        let Ok(&Process { parent, .. }) = self.process(pid) else { return };
+        let (host, threads) = (self.host(pid), self.threads(pid));
+        let mut status = 0;
+        // The kernel reports the first thread only after all others have been reaped.
+        for &tid in threads.iter().rev() {
+            status = self.reap_thread(tid);
+        }
+        self.end_vfork(pid);
+        self.processes.remove(&pid);
+        self.events.push_back(Event::Exit { pid, host, status });
+        for tid in threads {
+            self.forget_thread(tid);
+        }
+        // As PID 1, the supervisor inherits the process's zombie children.
+        while let Ok((tid, _)) = sys::wait(-1, libc::WNOHANG) {
+            if self.threads.contains_key(&tid) {
+                self.lost(tid);
+            }
+        }
+        self.recheck_shared_futexes();
+        self.child_changed(parent);
+        if pid == self.controller {
+            self.end.get_or_insert(End::Exited(status));
+        }
+    }
+
+    /// Wakes the threads of a process that wait for children or handle `SIGCHLD`.
+    pub(crate) fn child_changed(&mut self, parent: Pid) {
+        self.unpark_all(Wake::Recheck, |thread| {
+            thread.pid == parent
+                && thread.call.is_some_and(|call| matches!(call.number, libc::SYS_wait4 | libc::SYS_waitid))
+        });
+        self.signal_sent(parent);
+    }
+
+    /// Removes the record of a reaped thread.
+    pub(crate) fn forget_thread(&mut self, tid: Tid) {
+        self.set_state(tid, State::Exited);
+        if let Some(thread) = self.threads.remove(&tid)
+            && let Some(process) = self.processes.get_mut(&thread.pid)
+        {
+            process.threads.retain(|&other| other != tid);
+            process.exited_cpu_time += thread.cpu_time;
+        }
+        for child in self.select_processes(|_, child| child.creator == tid && child.parent_death_signal != 0) {
+            self.signal(child, self.process(child).map_or(0, |child| child.parent_death_signal));
+        }
+    }
+
+    /// Lets the creator of a process continue if it waits in `vfork`.
+    pub(crate) fn end_vfork(&mut self, pid: Pid) {
+        if let Ok(process) = self.process_mut(pid)
+            && std::mem::take(&mut process.vforked)
+        {
+            let creator = process.creator;
+            if self.pid(creator).is_some() && self.finish_call(creator).is_ok() {
+                self.enqueue(creator);
+            }
+        }
+    }
+}

@@ -1,0 +1,71 @@
+//! The facts about traced threads that only /proc offers.
+
+use std::fs::File;
+use std::io::Read;
+use std::ops::Range;
+
+use crate::{Pid, Tid};
+
+/// Reads a file of a thread. The text is empty if the thread is gone.
+pub(crate) fn read(tid: Tid, name: &str) -> String {
+    let mut bytes = Vec::with_capacity(4096);
+    let _ = File::open(format!("/proc/{tid}/{name}")).and_then(|mut file| file.read_to_end(&mut bytes));
+    String::from_utf8_lossy(&bytes).into_owned()
+}
+
+/// The rest of the line that starts with `label`.
+pub(crate) fn field<'a>(text: &'a str, label: &str) -> &'a str {
+    text.lines().find_map(|line| line.strip_prefix(label)).unwrap_or_default().trim()
+}
+
+pub(crate) fn hex(text: &str) -> Option<u64> {
+    u64::from_str_radix(text, 16).ok()
+}
+
+/// The process to which a pidfd refers.
+pub(crate) fn pidfd_target(tid: Tid, fd: i32) -> Option<Pid> {
+    field(&read(tid, &format!("fdinfo/{fd}")), "Pid:").parse().ok()
+}
+
+/// A line of /proc/PID/maps.
+pub(crate) struct Mapping {
+    pub range: Range<u64>,
+    pub writable: bool,
+    pub shared: bool,
+    pub device: u64,
+    pub inode: u64,
+    pub path: String,
+    offset: u64,
+}
+
+impl Mapping {
+    fn parse(line: &str) -> Option<Self> {
+        let mut fields = line.splitn(6, ' ');
+        let (start, end) = fields.next()?.split_once('-')?;
+        let permissions = fields.next()?;
+        let offset = hex(fields.next()?)?;
+        let (major, minor) = fields.next()?.split_once(':')?;
+        Some(Self {
+            range: hex(start)?..hex(end)?,
+            writable: permissions.contains('w'),
+            shared: permissions.contains('s'),
+            offset,
+            device: hex(major)? << 32 | hex(minor)?,
+            inode: fields.next()?.parse().ok()?,
+            path: fields.next().unwrap_or_default().trim().to_owned(),
+        })
+    }
+
+    /// The position in the mapped file of an address in the range.
+    pub(crate) fn file_offset(&self, address: u64) -> u64 {
+        self.offset + (address - self.range.start)
+    }
+}
+
+pub(crate) fn mappings(tid: Tid) -> Vec<Mapping> {
+    read(tid, "maps").lines().filter_map(Mapping::parse).collect()
+}
+
+pub(crate) fn mapping_at(tid: Tid, address: u64) -> Option<Mapping> {
+    mappings(tid).into_iter().find(|mapping| mapping.range.contains(&address))
+}

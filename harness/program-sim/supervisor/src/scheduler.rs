@@ -1,0 +1,157 @@
+//! The run queue, and the deadlines and descriptors for which threads wait.
+
+use std::collections::BTreeSet;
+use std::os::fd::AsRawFd;
+
+use crate::thread::{State, Thread};
+use crate::{Context, Nanos, Tid, Wait, Wake, sys};
+
+/// Threads that become runnable within this time of each other run in random order. No thread starves, since its rank
+/// is the time at which it was queued plus a jitter below this bound.
+const MAX_JITTER: Nanos = 50_000;
+/// The largest number of stops in one turn.
+const MAX_TURN: u64 = 64;
+/// Later deadlines, about 146 years away, are a program's way to wait forever.
+const FOREVER: Nanos = 1 << 62;
+
+/// Indexes of the threads' states.
+#[derive(Default)]
+pub(crate) struct Queues {
+    ready: BTreeSet<(u64, Tid)>,
+    deadlines: BTreeSet<(Nanos, Tid)>,
+    /// The descriptors of parked threads, kept in the form that `poll` takes.
+    descriptors: Vec<libc::pollfd>,
+    /// The thread that waits for each element of `descriptors`.
+    pollers: Vec<Tid>,
+}
+
+impl Queues {
+    fn insert(&mut self, tid: Tid, state: &State) {
+        self.deadlines.extend(deadline(state).map(|deadline| (deadline, tid)));
+        match state {
+            State::Ready(rank) => _ = self.ready.insert((*rank, tid)),
+            State::Parked(wait) => {
+                for (fd, events) in &wait.descriptors {
+                    self.descriptors.push(libc::pollfd { fd: fd.as_raw_fd(), events: *events, revents: 0 });
+                    self.pollers.push(tid);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn remove(&mut self, tid: Tid, state: &State) {
+        if let Some(deadline) = deadline(state) {
+            self.deadlines.remove(&(deadline, tid));
+        }
+        match state {
+            State::Ready(rank) => _ = self.ready.remove(&(*rank, tid)),
+            State::Parked(wait) => {
+                if let Some(first) = self.pollers.iter().position(|&poller| poller == tid) {
+                    self.pollers.drain(first..first + wait.descriptors.len());
+                    self.descriptors.drain(first..first + wait.descriptors.len());
+                }
+            }
+            _ => {}
+        }
+    }
+
+    pub(crate) fn is_idle(&self) -> bool {
+        self.ready.is_empty()
+    }
+
+    pub(crate) fn next_deadline(&self) -> Option<Nanos> {
+        self.deadlines.first().map(|&(deadline, _)| deadline)
+    }
+}
+
+fn deadline(state: &State) -> Option<Nanos> {
+    match state {
+        State::Parked(Wait { deadline, .. }) | State::Held(deadline) => deadline.filter(|&at| at < FOREVER),
+        _ => None,
+    }
+}
+
+impl Context {
+    pub(crate) fn set_state(&mut self, tid: Tid, state: State) {
+        let Some(thread) = self.threads.get_mut(&tid) else { return };
+        if !matches!(state, State::Parked(_)) {
+            self.futexes.leave(thread);
+        }
+        self.queues.remove(tid, &thread.state);
+        self.queues.insert(tid, &state);
+        thread.state = state;
+    }
+
+    pub(crate) fn has_turn(&self, tid: Tid) -> bool {
+        self.end.is_none() && self.thread(tid).is_ok_and(|thread| matches!(thread.state, State::Running))
+    }
+
+    pub(crate) fn enqueue(&mut self, tid: Tid) {
+        let jitter = self.random("rank", self.host(tid).into()) % MAX_JITTER;
+        self.set_state(tid, State::Ready(self.now + jitter));
+    }
+
+    /// Ends the wait of a parked thread with [`Wake::Explicit`].
+    pub fn wake(&mut self, tid: Tid) {
+        self.unpark(tid, Wake::Explicit);
+    }
+
+    pub(crate) fn unpark(&mut self, tid: Tid, reason: Wake) {
+        if let Ok(Thread { state: State::Parked(_), call: Some(call), .. }) = self.thread_mut(tid) {
+            call.woken = Some(reason);
+            self.enqueue(tid);
+        }
+    }
+
+    pub(crate) fn unpark_all(&mut self, reason: Wake, select: impl Fn(&Thread) -> bool) {
+        let selected: Vec<Tid> =
+            self.threads.values().filter(|thread| select(thread)).map(|thread| thread.tid).collect();
+        for tid in selected {
+            self.unpark(tid, reason);
+        }
+    }
+
+    /// Queues a held thread. It is held again if its process is still stopped when its turn comes.
+    pub(crate) fn release(&mut self, tid: Tid) {
+        if let Ok(Thread { state: State::Held(_), .. }) = self.thread(tid) {
+            self.enqueue(tid);
+        }
+    }
+
+    pub(crate) fn expire_deadlines(&mut self) {
+        while self.queues.next_deadline().is_some_and(|deadline| deadline <= self.now)
+            && let Some((_, tid)) = self.queues.deadlines.pop_first()
+        {
+            self.unpark(tid, Wake::Deadline);
+            self.release(tid);
+        }
+    }
+
+    pub(crate) fn poll_descriptors(&mut self) {
+        if self.queues.descriptors.is_empty() {
+            return;
+        }
+        if let Err(errno) = sys::poll(&mut self.queues.descriptors) {
+            return self.abort(format!("cannot poll the descriptors of blocked threads: {errno}"));
+        }
+        let polled = self.queues.descriptors.iter().zip(&self.queues.pollers);
+        let ready: Vec<Tid> = polled.filter(|(descriptor, _)| descriptor.revents != 0).map(|(_, &tid)| tid).collect();
+        for tid in ready {
+            self.unpark(tid, Wake::Ready);
+        }
+    }
+
+    /// Picks the next thread, and the number of stops after which it is preempted.
+    pub(crate) fn next_turn(&mut self) -> Option<(Tid, u64)> {
+        loop {
+            let (_, tid) = self.queues.ready.pop_first()?;
+            if let Some(held) = self.process(tid).ok().and_then(|process| process.hold(self.now)) {
+                self.set_state(tid, held);
+            } else {
+                self.set_state(tid, State::Running);
+                return Some((tid, 1 + self.random("turn", self.host(tid).into()) % MAX_TURN));
+            }
+        }
+    }
+}

@@ -1,0 +1,188 @@
+//! Signal delivery.
+//!
+//! The kernel keeps masks, handlers and pending signals. Signals are only sent while their receivers are stopped, so
+//! a thread takes one at a deterministic point: when it continues or unblocks the signal. The supervisor wakes a
+//! parked receiver and interrupts its call. It also replaces `SIGKILL` and stop signals, which would act on several
+//! threads concurrently.
+
+use crate::inject::{ERESTARTNOHAND, ERESTARTSYS};
+use crate::sys::{self, Resume, SignalInfo};
+use crate::thread::{State, Thread};
+use crate::{Call, Context, Errno, Interrupt, Pid, Tid, Wait, Wake, procfs};
+
+/// The set that contains only `signal`, which is between 1 and 64.
+pub(crate) const fn bit(signal: i32) -> u64 {
+    1 << (signal - 1)
+}
+
+const IGNORED_BY_DEFAULT: u64 = bit(libc::SIGCHLD) | bit(libc::SIGCONT) | bit(libc::SIGURG) | bit(libc::SIGWINCH);
+const STOPPING: u64 = bit(libc::SIGSTOP) | bit(libc::SIGTSTP) | bit(libc::SIGTTIN) | bit(libc::SIGTTOU);
+
+/// The signal sets of a thread.
+pub(crate) struct SignalSets {
+    /// Pending for the thread or its process. The kernel queues even ignored signals for a traced process.
+    pub pending: u64,
+    caught: u64,
+    /// Ignored explicitly or by default.
+    ignored: u64,
+}
+
+impl SignalSets {
+    pub(crate) fn of(tid: Tid) -> Self {
+        let status = procfs::read(tid, "status");
+        let set = |label| procfs::hex(procfs::field(&status, label)).unwrap_or(0);
+        let caught = set("SigCgt:");
+        let ignored = set("SigIgn:") | IGNORED_BY_DEFAULT & !caught;
+        Self { pending: set("SigPnd:") | set("ShdPnd:"), caught, ignored }
+    }
+}
+
+/// Clears the real CPU times in the information about a child.
+pub(crate) fn without_cpu_times(mut info: SignalInfo) -> SignalInfo {
+    if info[0] == libc::SIGCHLD {
+        info[8..12].fill(0);
+    }
+    info
+}
+
+impl Context {
+    /// Sends a signal to a process.
+    pub fn signal(&mut self, pid: Pid, signal: i32) {
+        if let Some(pid) = self.pid(pid) {
+            sys::kill(pid, kernel_signal(signal));
+            self.apply_signal(pid, None, signal);
+        }
+    }
+
+    /// Sends a signal to one thread.
+    pub fn signal_thread(&mut self, tid: Tid, signal: i32) {
+        if let Some(pid) = self.pid(tid) {
+            sys::kill_thread(pid, tid, kernel_signal(signal));
+            self.apply_signal(pid, Some(tid), signal);
+        }
+    }
+
+    /// Wakes the receivers of signals that the caller has queued for a process or any of its threads.
+    pub fn signal_sent(&mut self, pid: Pid) {
+        self.wake_receivers(pid, &self.threads(pid));
+    }
+
+    /// Does the supervisor's part of sending a signal, after the kernel was sent its [`kernel_signal`].
+    pub(crate) fn apply_signal(&mut self, pid: Pid, thread: Option<Tid>, signal: i32) {
+        match signal {
+            0 => return,
+            libc::SIGKILL => return self.kill(pid),
+            libc::SIGSTOP => return self.job_control(pid, signal),
+            libc::SIGCONT => self.job_control(pid, signal),
+            _ => {}
+        }
+        match thread {
+            Some(tid) => self.wake_receivers(pid, &[tid]),
+            None => self.signal_sent(pid),
+        }
+    }
+
+    /// Stops a process, or continues it on `SIGCONT`.
+    fn job_control(&mut self, pid: Pid, signal: i32) {
+        let Ok(process) = self.process(pid) else { return };
+        let (parent, stop) = (process.parent, signal != libc::SIGCONT);
+        if process.group_stopped != stop {
+            self.reschedule(pid, |process| (process.group_stopped, process.job_change) = (stop, Some(signal)));
+            self.child_changed(parent);
+        }
+    }
+
+    fn wake_receivers(&mut self, pid: Pid, candidates: &[Tid]) {
+        let mut assigned = 0;
+        for &tid in candidates {
+            let Ok(thread) = self.thread_mut(tid) else { continue };
+            thread.signalled = true;
+            let sets = SignalSets::of(tid);
+            let accepted = sets.pending & self.accepted_signals(tid, &sets);
+            if accepted == 0 {
+                continue;
+            }
+            self.unpark(tid, Wake::Recheck);
+            // The first thread to continue takes a process's signal. Linux prefers the main thread, and programs such
+            // as CPython rely on that, so the oldest receiver runs next.
+            if accepted & !assigned != 0 && !self.has_turn(tid) {
+                self.set_state(tid, State::Ready(0));
+                if let Some(&sender) = candidates.iter().find(|&&other| self.has_turn(other)) {
+                    self.enqueue(sender);
+                }
+            }
+            assigned |= accepted;
+        }
+        if let Some(&tid) = candidates.first() {
+            self.fill_signal_pipes(pid, tid);
+        }
+    }
+
+    /// The signals on which a thread would act if it ran now.
+    fn accepted_signals(&self, tid: Tid, sets: &SignalSets) -> u64 {
+        match self.thread(tid) {
+            Err(_) | Ok(Thread { state: State::Vforking | State::Exited, .. }) => 0,
+            Ok(Thread { state: State::Parked(wait), call, .. }) => {
+                let sigwait = call.filter(|call| call.number == libc::SYS_rt_sigtimedwait);
+                let awaited = sigwait.and_then(|call| self.get(tid, call.args[0]).ok()).unwrap_or(0u64);
+                awaited | self.interrupting_signals(tid, wait, sets)
+            }
+            Ok(_) => !sys::signal_mask(tid) & !sets.ignored,
+        }
+    }
+
+    fn interrupting_signals(&self, tid: Tid, wait: &Wait, sets: &SignalSets) -> u64 {
+        let blocked = match wait.mask {
+            _ if wait.interrupt == Interrupt::Never => u64::MAX,
+            0 => sys::signal_mask(tid),
+            address => self.get(tid, address).unwrap_or(u64::MAX),
+        };
+        !blocked & !sets.ignored
+    }
+
+    /// Whether a pending signal interrupts the wait that a thread is about to begin.
+    pub(crate) fn is_interrupted(&mut self, tid: Tid, wait: &Wait) -> bool {
+        let Ok(thread @ Thread { signalled: true, .. }) = self.thread_mut(tid) else { return false };
+        let sets = SignalSets::of(tid);
+        thread.signalled = sets.pending != 0;
+        thread.signalled && sets.pending & self.interrupting_signals(tid, wait, &sets) != 0
+    }
+
+    /// Ends a call so that the kernel delivers the pending signal, and then fails or restarts the call.
+    pub(crate) fn interrupt(&mut self, call: &Call, wait: &Wait) {
+        if wait.mask != 0 {
+            // This returns at once, and leaves the temporary mask active until the handler starts.
+            self.execute(call.tid, libc::SYS_rt_sigsuspend, [wait.mask, 8, 0, 0, 0, 0]);
+        }
+        let value = match wait.interrupt {
+            Interrupt::Return(value) => value,
+            Interrupt::Fail => -ERESTARTNOHAND,
+            Interrupt::Restart | Interrupt::Never => -ERESTARTSYS,
+        };
+        self.complete(call, value);
+    }
+
+    /// Acts on the signal at whose delivery a thread has stopped.
+    pub(crate) fn deliver(&mut self, tid: Tid, signal: i32, info: SignalInfo) -> Result<(), Errno> {
+        let sets = SignalSets::of(tid);
+        let thread = self.thread_mut(tid)?;
+        let pid = thread.pid;
+        thread.signalled = sets.pending != 0;
+        if (sets.caught | sets.ignored) & bit(signal) != 0 {
+            sys::set_signal_info(tid, without_cpu_times(info));
+            thread.signal = signal;
+        } else if STOPPING & bit(signal) != 0 {
+            self.job_control(pid, signal);
+        } else {
+            thread.signal = signal;
+            thread.resume(Resume::Continue);
+            self.reap(pid);
+        }
+        Ok(())
+    }
+}
+
+/// The signal to send through the kernel. Signal 0 only checks that the receiver exists and may be signalled.
+pub(crate) fn kernel_signal(signal: i32) -> i32 {
+    if matches!(signal, libc::SIGKILL | libc::SIGSTOP) { 0 } else { signal }
+}

@@ -1,0 +1,80 @@
+//! Runs the cases of `cases.c` under the supervisor, with the real kernel as the oracle.
+#![cfg(all(target_os = "linux", target_arch = "x86_64"))]
+
+use std::collections::BTreeSet;
+use std::process::Command;
+use std::time::Duration;
+
+use duress_supervisor::{Config, End, Report, Rule, Subsystem, run};
+use tempfile::{NamedTempFile, TempPath};
+
+/// Passes every call that the supervisor does not handle, except the unimplemented `tuxcall`.
+struct Passthrough;
+
+impl Subsystem for Passthrough {
+    fn name(&self) -> &'static str {
+        "passthrough"
+    }
+
+    fn rules(&self) -> Vec<Rule> {
+        (0..500).filter(|&number| number != libc::SYS_tuxcall).map(Rule::Pass).collect()
+    }
+}
+
+fn compile() -> TempPath {
+    let program = NamedTempFile::new().unwrap().into_temp_path();
+    assert!(Command::new("cc").args(["tests/cases.c", "-pthread", "-o"]).arg(&program).status().unwrap().success());
+    program
+}
+
+/// The stop hash is cleared, since thread IDs repeat only in a new PID namespace.
+fn simulate(case: &str, config: Config) -> Report {
+    let config = Config { args: vec![case.into()], time_limit: Some(1_000_000_000), ..config };
+    Report { stop_hash: 0, ..run(config, vec![Box::new(Passthrough)]).unwrap() }
+}
+
+#[test]
+fn programs_behave_as_on_linux_and_repeat() {
+    let program = compile();
+    let seeded = |case, seed| simulate(case, Config { seed, ..Config::new(&program) });
+    for case in [
+        "mutex",
+        "priority-mutex",
+        "shared-futexes",
+        "restart",
+        "suspend",
+        "synchronous-signals",
+        "job-control",
+        "spawn",
+        "bad-arguments",
+        "exec-in-thread",
+        "main-exits-first",
+        "spin",
+    ] {
+        assert!(Command::new(&program).arg(case).status().unwrap().success(), "{case} on Linux");
+        for seed in 0..3 {
+            let report = seeded(case, seed);
+            assert_eq!(report.end, End::Exited(0), "{case}, seed {seed}");
+            assert_eq!(report, seeded(case, seed), "{case}, seed {seed}");
+        }
+    }
+    let schedules: BTreeSet<_> = (0..5).map(|seed| seeded("mutex", seed).virtual_time).collect();
+    assert!(schedules.len() > 1, "the seed does not change the schedule");
+}
+
+#[test]
+fn long_computation_leaves_no_trace() {
+    let program = compile();
+    assert_eq!(simulate("computation", Config::new(&program)), simulate("nothing", Config::new(&program)));
+}
+
+#[test]
+fn hangs_and_unsupported_calls_abort_with_their_cause() {
+    let program = compile();
+    for (case, cause) in
+        [("counting-spin", "at address 0x"), ("deadlock", "waits in pause"), ("unsupported", "tuxcall")]
+    {
+        let end = simulate(case, Config { spin_limit: Duration::from_millis(100), ..Config::new(&program) }).end;
+        assert!(matches!(&end, End::Aborted(reason) if reason.contains(cause)), "{case}: {end:?}");
+    }
+}
