@@ -2,7 +2,11 @@
 
 use std::process::ExitCode;
 
+use duress_simulated::Simulator;
+
 use crate::{Plugins, Targets};
+
+static SIMULATOR: Simulator = Simulator { relocate: duress_bundle::relocate };
 
 /// Runs the Duress command line for `targets`, with the arguments of this process.
 ///
@@ -18,7 +22,8 @@ pub fn main(targets: Targets) -> ExitCode {
 impl Plugins<'_> {
     /// Like [`main`], with all of these plugins.
     pub fn main(&self) -> ExitCode {
-        let backends = [duress_local::BACKEND, duress_docker::BACKEND, duress_qemu::BACKEND, duress_ssh::BACKEND];
+        let backends =
+            [duress_local::BACKEND, duress_docker::BACKEND, duress_qemu::BACKEND, duress_ssh::BACKEND, &SIMULATOR];
         duress_commands::main(self.registry(&backends), duress_docs::PAGES, duress_docs::examples)
     }
 }

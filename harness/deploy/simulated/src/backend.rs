@@ -1,0 +1,120 @@
+//! The backend plugin.
+
+use std::ffi::OsString;
+use std::fs::{self, File};
+use std::io;
+use std::os::fd::IntoRawFd;
+use std::path::{Path, PathBuf};
+
+use duress_deploy_api::{
+    Backend, DeployOptions, Deployment, Error, FaultFamily, HostSpec, Placement, SandboxHandle, UnsupportedFamily,
+};
+use duress_program_sim_api::{OPTIONS_FILE, RelocatedScenario, SimulationOptions};
+use nix::sys::resource::{Resource, setrlimit};
+use serde::Deserialize;
+
+use crate::sandbox::{self, BASE, EXECUTABLE, RUN_DIRECTORY, Sandbox};
+use crate::simulation;
+
+const SCENARIO_FILE: &str = "scenario.yaml";
+const SCRIPT_FILE: &str = "run.script";
+/// The programs' limit on open files: the kernel's default hard limit, which every user can set.
+const MAX_OPEN_FILES: u64 = 4096;
+
+/// Moves a scenario, given as YAML, and its files below a root directory.
+pub type Relocate = fn(yaml: &str, root: &str) -> Result<RelocatedScenario, String>;
+
+/// The backend that simulates unmodified programs.
+#[derive(Debug)]
+pub struct Simulator {
+    /// Must give a scenario and its copy from a bundle the same layout.
+    pub relocate: Relocate,
+}
+
+impl Backend for Simulator {
+    fn name(&self) -> &'static str {
+        "sim"
+    }
+
+    fn about(&self) -> &'static str {
+        "unmodified programs in deterministic virtual time"
+    }
+
+    fn takes(&self, family: FaultFamily) -> &'static str {
+        match family {
+            FaultFamily::Disks => duress_local::BACKEND.takes(family),
+            _ => "user namespaces, ptrace and seccomp",
+        }
+    }
+
+    fn lacks(&self, family: FaultFamily, places: &Placement) -> Option<UnsupportedFamily> {
+        // The machine was probed before the run, and the probe itself can't be simulated.
+        let is_simulated = std::env::args_os().next().is_some_and(|name| name == EXECUTABLE);
+        if is_simulated { None } else { duress_local::BACKEND.lacks(family, places) }
+    }
+
+    fn check(&self, hosts: &[HostSpec], places: &Placement) -> Result<(), Error> {
+        simulation::check_machine()?;
+        duress_local::BACKEND.check(hosts, places)
+    }
+
+    fn enter(&self, args: &[OsString]) -> Result<Box<dyn SandboxHandle>, Error> {
+        sandbox::enter(args)
+    }
+
+    /// The process that `enter` started never returns from here. It repeats its command line under the supervisor.
+    fn prepare(&self) -> Result<(), Error> {
+        let failed = |e| Error::failed(format!("cannot run the simulation: {e}"));
+        if sandbox::is_entered() {
+            std::process::exit(self.supervise_controller().map_err(failed)?);
+        }
+        prepare_controller().map_err(failed)
+    }
+
+    /// An interrupt ends the supervisor, and never reaches the controller.
+    fn interrupted(&self) -> bool {
+        false
+    }
+
+    fn up(&self, hosts: &[HostSpec], _options: &DeployOptions) -> Result<Box<dyn Deployment>, Error> {
+        simulation::deploy(hosts)
+    }
+}
+
+impl Simulator {
+    fn supervise_controller(&self) -> io::Result<i32> {
+        #[derive(Deserialize)]
+        struct Seeded {
+            seed: u64,
+        }
+        let mut args: Vec<OsString> = std::env::args_os().skip(1).collect();
+        let directory = args.iter_mut().skip_while(|arg| *arg != "--run").nth(1);
+        let directory = directory.ok_or_else(|| io::Error::other("--run is missing"))?;
+        let directory = PathBuf::from(std::mem::replace(directory, RUN_DIRECTORY.into()));
+        let options = read_if_present(&directory.join(OPTIONS_FILE))?;
+        let options = options.map_or_else(|| Ok(SimulationOptions::default()), |json| serde_json::from_slice(&json))?;
+        let scenario =
+            (self.relocate)(&fs::read_to_string(directory.join(SCENARIO_FILE))?, BASE).map_err(io::Error::other)?;
+        let yaml = scenario.yaml.clone();
+        let Seeded { seed } = duress_yaml::from_str(&yaml).map_err(io::Error::other)?;
+
+        let sandbox = Sandbox::create(scenario)?;
+        sandbox.add_input(SCENARIO_FILE, yaml.as_bytes())?;
+        if let Some(script) = read_if_present(&directory.join(SCRIPT_FILE))? {
+            sandbox.add_input(SCRIPT_FILE, &script)?;
+        }
+        sandbox.run(&directory, &|| simulation::simulate(&sandbox, EXECUTABLE, &args, seed, &options))
+    }
+}
+
+fn read_if_present(path: &Path) -> io::Result<Option<Vec<u8>>> {
+    path.exists().then(|| fs::read(path)).transpose()
+}
+
+fn prepare_controller() -> io::Result<()> {
+    // Spawning overwrites descriptor 3 with the control channel, so nothing else may get that number.
+    let _ = File::open("/dev/null")?.into_raw_fd();
+    // Under a lower hard limit, runs are still repeatable for this user.
+    let _ = setrlimit(Resource::RLIMIT_NOFILE, MAX_OPEN_FILES, MAX_OPEN_FILES);
+    Ok(())
+}

@@ -1,0 +1,70 @@
+//! Follows the logs of nodes and sidecars, so that each line gets the virtual time at which it was written.
+
+use std::collections::BTreeMap;
+use std::ffi::OsStr;
+use std::fs::{self, File};
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+
+/// Logs that the harness writes. `messages.log` repeats the messages of a Maelstrom node.
+const IGNORED: [&str; 2] = ["attendant", "messages"];
+
+struct Log {
+    file: File,
+    /// The bytes after the last line break.
+    partial: Vec<u8>,
+}
+
+/// The logs in the `nodes` directory of a run.
+pub(super) struct Logs {
+    directory: PathBuf,
+    /// By source: `n1` for a node's main program, `n1/sentinel` for a sidecar.
+    open: BTreeMap<String, Log>,
+}
+
+impl Logs {
+    pub(super) fn new(run_directory: &Path) -> Logs {
+        Logs { directory: run_directory.join("nodes"), open: BTreeMap::new() }
+    }
+
+    /// Opens the logs that have appeared since the last call.
+    pub(super) fn discover(&mut self) -> io::Result<()> {
+        let list = |directory: &Path| fs::read_dir(directory).into_iter().flatten().flatten();
+        for node in list(&self.directory) {
+            for entry in list(&node.path()) {
+                if let Some(source) = source(&node.file_name(), &entry.file_name())
+                    && !self.open.contains_key(&source)
+                    && entry.file_type()?.is_file()
+                {
+                    self.open.insert(source, Log { file: File::open(entry.path())?, partial: Vec::new() });
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Reports the source and text of each new line. With `flush`, that includes lines without a line break.
+    pub(super) fn read(&mut self, flush: bool, mut report: impl FnMut(&str, &[u8])) -> io::Result<()> {
+        for (source, Log { file, partial }) in &mut self.open {
+            // Without `take`, each call would also ask for the file's size and position.
+            if file.take(u64::MAX).read_to_end(partial)? == 0 && !flush {
+                continue;
+            }
+            let mut consumed = 0;
+            for line in partial.split_inclusive(|byte| *byte == b'\n').filter(|line| flush || line.ends_with(b"\n")) {
+                report(source, line.trim_ascii_end());
+                consumed += line.len();
+            }
+            partial.drain(..consumed);
+        }
+        Ok(())
+    }
+}
+
+fn source(node: &OsStr, file: &OsStr) -> Option<String> {
+    let (node, file) = (node.to_str()?, file.to_str()?);
+    match file.strip_suffix(".log") {
+        Some(sidecar) => (!IGNORED.contains(&sidecar)).then(|| format!("{node}/{sidecar}")),
+        None => (file == "log").then(|| node.to_owned()),
+    }
+}

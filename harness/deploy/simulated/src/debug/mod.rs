@@ -1,0 +1,150 @@
+//! `replay --trace` and `replay --until`: a subsystem that observes a run without changing it.
+//!
+//! It stops no additional system call, charges no time and writes its files only after the last stop.
+
+mod core_dump;
+mod logs;
+mod trace;
+
+use std::cell::RefCell;
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+use std::{fs, io};
+
+use duress_program_sim_api::{CoreDump, RAW_TRACE_FILE, SimulationOptions};
+use duress_supervisor::{Context, Errno, Host, Nanos, Pid, Subsystem, Tid, control};
+use duress_virtual_network::Network;
+
+use self::logs::Logs;
+use self::trace::Trace;
+
+const NAME: &str = "debugger";
+
+/// Reports that the history has just started, and names the hosts from number 1. The controller calls this in every
+/// run, because it must not know the debugging options.
+pub(crate) fn mark_origin(hosts: Vec<String>) -> io::Result<()> {
+    control::call(NAME, &hosts)
+}
+
+/// Filled when the run ends. The executables have their paths in the sandbox.
+type CoreDumps = Rc<RefCell<Vec<CoreDump>>>;
+
+pub(crate) struct Debugger {
+    options: SimulationOptions,
+    directory: PathBuf,
+    /// Time 0 of the history. It is late by the few microseconds that the controller takes to report it.
+    origin: Option<Nanos>,
+    hosts: Vec<String>,
+    logs: Logs,
+    trace: Rc<RefCell<Trace>>,
+    halted: bool,
+    cores: CoreDumps,
+}
+
+impl Debugger {
+    pub(crate) fn new(options: &SimulationOptions, directory: &Path, network: &mut Network) -> (Debugger, CoreDumps) {
+        let (trace, cores) = (Rc::<RefCell<Trace>>::default(), CoreDumps::default());
+        if options.trace {
+            let trace = trace.clone();
+            network.set_tap(Box::new(move |packet| trace.borrow_mut().packet(packet)));
+        }
+        let debugger = Debugger {
+            options: options.clone(),
+            directory: directory.to_owned(),
+            origin: None,
+            hosts: Vec::new(),
+            logs: Logs::new(directory),
+            trace,
+            halted: false,
+            cores: cores.clone(),
+        };
+        (debugger, cores)
+    }
+
+    fn halt_if_due(&mut self, cx: &mut Context) {
+        if self.next_deadline().is_some_and(|deadline| cx.now() >= deadline) {
+            self.halted = true;
+            cx.halt();
+        }
+    }
+
+    fn read_logs(&mut self, cx: &mut Context, flush: bool) {
+        let result = self.logs.read(flush, |source, line| self.trace.borrow_mut().log_line(cx.now(), source, line));
+        abort_on_error(cx, "read a log", result);
+    }
+
+    fn dump_cores(&self, cx: &Context) -> io::Result<()> {
+        let executable = |tid: Tid| fs::read_link(format!("/proc/{tid}/exe"));
+        let harness = executable(cx.controller())?;
+        for (host, name) in (1..).zip(&self.hosts) {
+            let folder = Path::new("nodes").join(name);
+            let is_node = self.directory.join(&folder).is_dir();
+            if !is_node || self.options.core.as_ref().is_some_and(|chosen| chosen != name) {
+                continue;
+            }
+            for pid in cx.processes() {
+                let threads = cx.threads(pid);
+                let Some(thread) = threads.first().filter(|thread| cx.host(**thread) == host) else { continue };
+                let executable = executable(*thread)?;
+                // The node's monitor or relay is not part of the target.
+                if executable != harness {
+                    let file = folder.join(format!("core.{pid}"));
+                    core_dump::write(pid, &threads, &self.directory.join(&file))?;
+                    self.cores.borrow_mut().push(CoreDump { file, executable });
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+fn abort_on_error(cx: &mut Context, action: &str, result: io::Result<()>) {
+    if let Err(error) = result {
+        cx.abort(format!("cannot {action}: {error}"));
+    }
+}
+
+impl Subsystem for Debugger {
+    fn name(&self) -> &'static str {
+        NAME
+    }
+
+    fn control(&mut self, cx: &mut Context, _: Tid, request: &[u8]) -> Result<Vec<u8>, Errno> {
+        self.origin = Some(cx.now());
+        control::serve(request, |hosts| self.hosts = hosts)
+    }
+
+    /// A program's log is created before the program starts.
+    fn exec(&mut self, cx: &mut Context, _: Pid) {
+        if self.options.trace {
+            abort_on_error(cx, "open a log", self.logs.discover());
+        }
+    }
+
+    fn next_deadline(&self) -> Option<Nanos> {
+        Some(self.origin?.saturating_add(self.options.until_ns?))
+    }
+
+    fn settle(&mut self, cx: &mut Context) {
+        self.halt_if_due(cx);
+    }
+
+    fn after_stop(&mut self, cx: &mut Context, _: Tid, _: Host) {
+        if self.options.trace {
+            self.read_logs(cx, false);
+        }
+        self.halt_if_due(cx);
+    }
+
+    fn finish(&mut self, cx: &mut Context) {
+        if self.options.trace {
+            self.read_logs(cx, true);
+            let result = self.trace.take().write(self.origin.unwrap_or(0), &self.directory.join(RAW_TRACE_FILE));
+            abort_on_error(cx, "write the trace", result);
+        }
+        if self.halted {
+            let result = self.dump_cores(cx);
+            abort_on_error(cx, "write a core dump", result);
+        }
+    }
+}

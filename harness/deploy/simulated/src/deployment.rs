@@ -1,0 +1,116 @@
+//! The hosts of a simulation, as the traced controller sees them.
+
+use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
+use std::path::Path;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+use std::{fmt, fs};
+
+use duress_deploy_api::clocks::Clocks;
+use duress_deploy_api::data::{DataOperation, DataReport};
+use duress_deploy_api::disks::Disks;
+use duress_deploy_api::links::Links;
+use duress_deploy_api::{Deployment, Error, HostSpec, Process, ProcessSpec, UnsupportedFamily};
+use duress_local::{EtcHosts, HostLauncher};
+use duress_supervisor::Host;
+use duress_syscalls::VirtualClocks;
+use duress_virtual_disk::VirtualDisks;
+use duress_virtual_network::VirtualLinks;
+
+use crate::process::SimulatedProcess;
+use crate::process_control::Request;
+
+/// The host of the controller. The deployment's hosts are numbered from 1.
+const CONTROLLER: Host = 0;
+
+struct SimulatedDeployment {
+    hosts: BTreeMap<String, (Host, HostLauncher)>,
+    /// `None` on a machine without `/etc/hosts`.
+    etc_hosts: Option<Mutex<EtcHosts>>,
+    links: VirtualLinks,
+    clocks: VirtualClocks,
+    disks: VirtualDisks,
+}
+
+pub(crate) fn deploy(hosts: &[HostSpec]) -> Result<Box<dyn Deployment>, Error> {
+    let names = || hosts.iter().map(|host| host.name.clone());
+    crate::debug::mark_origin(names().collect())
+        .map_err(|e| Error::failed(format!("cannot reach the supervisor: {e}")))?;
+    let numbered = || names().zip(CONTROLLER + 1..);
+    let etc_hosts =
+        EtcHosts::install(std::iter::empty()).inspect_err(|e| tracing::warn!("host name lookup is unavailable: {e}"));
+    let deployment = SimulatedDeployment {
+        hosts: numbered().map(|(name, number)| (name, (number, HostLauncher::default()))).collect(),
+        etc_hosts: etc_hosts.ok().map(Mutex::new),
+        links: VirtualLinks::up(names().map(Into::into).collect())?,
+        clocks: VirtualClocks::new(numbered().collect()),
+        disks: VirtualDisks::new(numbered().collect()),
+    };
+    deployment.publish_addresses()?;
+    Ok(Box::new(deployment))
+}
+
+impl SimulatedDeployment {
+    fn publish_addresses(&self) -> Result<(), Error> {
+        let Some(file) = &self.etc_hosts else { return Ok(()) };
+        let entries = self.hosts.keys().filter_map(|name| Some((self.address(name)?, name.as_str())));
+        let written = file.lock().unwrap_or_else(PoisonError::into_inner).write(entries);
+        written.map_err(|e| Error::failed(format!("cannot write /etc/hosts: {e}")))
+    }
+}
+
+impl fmt::Debug for SimulatedDeployment {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("SimulatedDeployment").field("hosts", &self.hosts).finish_non_exhaustive()
+    }
+}
+
+impl Deployment for SimulatedDeployment {
+    fn address(&self, host: &str) -> Option<Ipv4Addr> {
+        self.links.address(host)
+    }
+
+    fn renumber(&self, host: &str) -> Result<Ipv4Addr, Error> {
+        let address = self.links.renumber(host)?;
+        self.publish_addresses()?;
+        Ok(address)
+    }
+
+    fn answers(&self, from: &str, address: Ipv4Addr, timeout: Duration) -> Result<bool, Error> {
+        self.links.answers(from, address, timeout)
+    }
+
+    fn spawn(&self, host: &str, spec: ProcessSpec) -> Result<Arc<dyn Process>, Error> {
+        let (number, launcher) = self.hosts.get(host).ok_or_else(|| Error::failed(format!("unknown host {host:?}")))?;
+        for directory in [spec.log.parent(), spec.data_dir.as_deref()].into_iter().flatten() {
+            fs::create_dir_all(directory)
+                .map_err(|e| Error::failed(format!("cannot create {}: {e}", directory.display())))?;
+        }
+        Request::SpawnOn(*number).send()?;
+        let launched = launcher.launch(host, &spec);
+        Request::SpawnOn(CONTROLLER).send()?;
+        let (child, control) = launched?;
+        Ok(Arc::new(SimulatedProcess::adopt(child, control)?))
+    }
+
+    fn links(&self) -> Result<&dyn Links, UnsupportedFamily> {
+        Ok(&self.links)
+    }
+
+    fn clocks(&self) -> Result<&dyn Clocks, UnsupportedFamily> {
+        Ok(&self.clocks)
+    }
+
+    fn disks(&self) -> Result<&dyn Disks, UnsupportedFamily> {
+        Ok(&self.disks)
+    }
+
+    fn change_data(&self, host: &str, directory: &Path, operation: &DataOperation) -> Result<DataReport, Error> {
+        self.disks.change_data(host, directory, operation)
+    }
+
+    fn cpu_time(&self) -> Duration {
+        duress_local::cpu_time_self()
+    }
+}

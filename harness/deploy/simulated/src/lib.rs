@@ -1,0 +1,25 @@
+//! The `sim` backend for unmodified programs: a whole real run, executed deterministically in virtual time.
+//!
+//! [`Simulator`] enters a [`sandbox`] and starts the supervisor there, whose first traced process is the ordinary
+//! controller. Nodes, monitors and clients are its descendants. The controller's deployment injects and measures faults
+//! through control calls to the supervisor's subsystems.
+//!
+//! On other architectures than x86-64, the backend refuses every run.
+
+mod backend;
+#[cfg(target_arch = "x86_64")]
+mod debug;
+#[cfg(target_arch = "x86_64")]
+mod deployment;
+#[cfg(target_arch = "x86_64")]
+mod loaded_files;
+#[cfg(target_arch = "x86_64")]
+mod process;
+#[cfg(target_arch = "x86_64")]
+mod process_control;
+pub mod sandbox;
+#[cfg_attr(not(target_arch = "x86_64"), path = "unsupported.rs")]
+mod simulation;
+
+pub use backend::{Relocate, Simulator};
+pub use simulation::simulate;

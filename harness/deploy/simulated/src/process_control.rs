@@ -1,0 +1,130 @@
+//! The supervisor's end of process faults. A request names a child of the controller, and acts on its whole tree.
+
+use std::collections::BTreeMap;
+use std::io;
+
+use duress_deploy_api::{DutyCycle, Error, Resource};
+use duress_local::limits;
+use duress_supervisor::{Context, Errno, Host, Nanos, Pid, Rule, Subsystem, Tid, control};
+use serde::{Deserialize, Serialize};
+
+const NAME: &str = "processes";
+/// A whole slice of a duty cycle, in parts per million.
+const WHOLE_SLICE: u32 = 1_000_000;
+
+/// A control call. Queries reply with a number, and commands with 0.
+#[derive(Clone, Copy, Debug, Deserialize, Serialize)]
+pub(crate) enum Request {
+    /// Places the calling thread's future children on a host.
+    SpawnOn(Host),
+    /// Succeeds even if the root of the tree has exited.
+    Kill(Pid),
+    /// Fails if the root of the tree has exited.
+    Live(Pid, Operation),
+}
+
+/// An operation on a live process. Limits and CPU time concern only the root of its tree.
+#[derive(Clone, Copy, Debug, Deserialize, Serialize)]
+pub(crate) enum Operation {
+    Signal(i32),
+    SetPaused(bool),
+    Slow(Option<DutyCycle>),
+    /// Replies with 1 if every process of the tree is stopped.
+    IsStopped,
+    CpuTime,
+    Used(Resource),
+    Limit(Resource),
+    LimitWithSpare(Resource, u64),
+    SetLimit(Resource, Option<u64>),
+}
+
+impl Request {
+    pub(crate) fn send(self) -> Result<u64, Error> {
+        control::call(NAME, &self).map_err(|e| Error::failed(format!("the supervisor did not answer {self:?}: {e}")))?
+    }
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct ProcessControl {
+    /// The running time and period of each throttled process.
+    duty_cycles: BTreeMap<Pid, (Nanos, Nanos)>,
+    /// The soft limits before their first change.
+    original_limits: BTreeMap<(Pid, Resource), u64>,
+}
+
+impl ProcessControl {
+    fn apply(&mut self, cx: &mut Context, root: Pid, operation: Operation) -> io::Result<u64> {
+        let mut tree = cx.family(root).into_iter();
+        match operation {
+            Operation::IsStopped => return Ok(tree.all(|pid| cx.is_stopped(pid)).into()),
+            Operation::CpuTime => return Ok(cx.cpu_time(root)),
+            Operation::Used(resource) => return limits::used(root as u32, resource),
+            Operation::Limit(resource) => return limits::soft_limit(root as u32, resource),
+            Operation::LimitWithSpare(resource, spare) => return limits::with_spare(root as u32, resource, spare),
+            Operation::Signal(signal) => cx.signal(root, signal),
+            Operation::SetPaused(paused) => tree.for_each(|pid| cx.set_paused(pid, paused)),
+            Operation::Slow(cycle) => {
+                let cycle = cycle.filter(|cycle| cycle.share < WHOLE_SLICE).map(|DutyCycle { share, slice }| {
+                    ((slice * share / WHOLE_SLICE).as_nanos() as Nanos, slice.as_nanos() as Nanos)
+                });
+                tree.for_each(|pid| self.throttle(cx, pid, cycle));
+            }
+            Operation::SetLimit(resource, limit) => {
+                if let Some(limit) = limit.or_else(|| self.original_limits.get(&(root, resource)).copied()) {
+                    let previous = limits::set(root as u32, resource, limit)?;
+                    self.original_limits.entry((root, resource)).or_insert(previous);
+                }
+            }
+        }
+        Ok(0)
+    }
+
+    fn throttle(&mut self, cx: &mut Context, pid: Pid, cycle: Option<(Nanos, Nanos)>) {
+        cx.set_duty_cycle(pid, cycle);
+        match cycle {
+            Some(cycle) => self.duty_cycles.insert(pid, cycle),
+            None => self.duty_cycles.remove(&pid),
+        };
+    }
+}
+
+impl Subsystem for ProcessControl {
+    fn name(&self) -> &'static str {
+        NAME
+    }
+
+    /// The calls that give a new process its host's name and `/tmp`.
+    fn rules(&self) -> Vec<Rule> {
+        [libc::SYS_mount, libc::SYS_umount2, libc::SYS_sethostname].map(Rule::Pass).into()
+    }
+
+    fn control(&mut self, cx: &mut Context, tid: Tid, request: &[u8]) -> Result<Vec<u8>, Errno> {
+        control::serve(request, |request: Request| match request {
+            Request::SpawnOn(host) => {
+                cx.set_child_host(tid, host);
+                Ok(0)
+            }
+            Request::Kill(root) => {
+                cx.family(root).into_iter().for_each(|pid| cx.kill(pid));
+                Ok(0)
+            }
+            Request::Live(root, _) if !cx.family(root).contains(&root) => {
+                Err(Error::gone(format!("process {root} has exited")))
+            }
+            Request::Live(root, operation) => self
+                .apply(cx, root, operation)
+                .map_err(|e| Error::failed(format!("cannot access the limits of process {root}: {e}"))),
+        })
+    }
+
+    fn fork(&mut self, cx: &mut Context, parent: Pid, child: Pid) {
+        if let Some(&cycle) = self.duty_cycles.get(&parent) {
+            self.throttle(cx, child, Some(cycle));
+        }
+    }
+
+    fn exit(&mut self, _cx: &mut Context, pid: Pid, _status: i32) {
+        self.duty_cycles.remove(&pid);
+        self.original_limits.retain(|(limited, _), _| *limited != pid);
+    }
+}

@@ -1,0 +1,114 @@
+//! Copies the scenario's files into the simulation, and the results out of it.
+
+use std::collections::BTreeSet;
+use std::ffi::OsStr;
+use std::fs::{self, File, Permissions};
+use std::io::{self, Read, Seek, SeekFrom};
+use std::os::unix::fs::{PermissionsExt, symlink};
+use std::path::{Path, PathBuf};
+
+use duress_program_sim_api::{RelocatedFile, RelocatedScenario};
+use nix::errno::Errno;
+use nix::unistd::{Whence, lseek};
+
+use super::root::{self, BASE, EXECUTABLE, sorted_entries, staged};
+
+/// The mount point of the project's original directory.
+const ORIGINAL: &str = "/duress/original";
+
+/// The absolute paths in a scenario and in its text files.
+pub(super) fn named_paths(scenario: &RelocatedScenario) -> BTreeSet<PathBuf> {
+    let texts = scenario.files.values().filter_map(|file| std::str::from_utf8(&file.bytes).ok());
+    texts.chain([scenario.yaml.as_str()]).flat_map(|text| duress_local::absolute_paths(text.as_ref())).collect()
+}
+
+/// Writes the scenario's files, and links the files next to them, which a program may load without naming them.
+pub(super) fn stage(scenario: &RelocatedScenario) -> io::Result<()> {
+    for (path, file) in &scenario.files {
+        let path = staged(path);
+        path.parent().map_or(Ok(()), fs::create_dir_all)?;
+        fs::write(&path, &file.bytes)?;
+        fs::set_permissions(&path, Permissions::from_mode(if file.is_executable { 0o755 } else { 0o644 }))?;
+    }
+    scenario.directories.keys().try_for_each(|directory| fs::create_dir_all(staged(directory)))?;
+    let Some(project) = project(scenario).filter(|project| project.is_dir()) else { return Ok(()) };
+    root::bind(project, ORIGINAL.as_ref())?;
+    for (directory, original) in &scenario.directories {
+        // Python lists the directories that it imports from, so any unrelated file there would change the run.
+        let is_listed = scenario.files.iter().any(|(path, file)| path.starts_with(directory) && is_python(file));
+        for entry in sorted_entries(original).unwrap_or_default() {
+            let (Some(name), Ok(relative)) = (entry.file_name(), entry.strip_prefix(project)) else { continue };
+            let link = staged(directory.join(name));
+            if !link.exists() && (!is_listed || is_library(&entry)) {
+                symlink(Path::new(ORIGINAL).join(relative), link)?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// The original directory that contains all others.
+fn project(scenario: &RelocatedScenario) -> Option<&PathBuf> {
+    scenario.directories.values().next()
+}
+
+fn is_python(file: &RelocatedFile) -> bool {
+    let interpreter = file.bytes.strip_prefix(b"#!").and_then(|rest| rest.split(|byte| *byte == b'\n').next());
+    file.original.extension().is_some_and(|extension| extension == "py")
+        || interpreter.is_some_and(|line| String::from_utf8_lossy(line).contains("python"))
+}
+
+fn is_library(path: &Path) -> bool {
+    path.ends_with("node_modules") || matches!(path.extension().and_then(OsStr::to_str), Some("class" | "jar" | "so"))
+}
+
+/// The machine's path for a path of the simulation. `None` for a file that the run itself created.
+pub(super) fn on_machine(scenario: &RelocatedScenario, path: &Path) -> Option<PathBuf> {
+    if path == Path::new(EXECUTABLE) {
+        std::env::current_exe().ok()
+    } else if let Ok(relative) = path.strip_prefix(ORIGINAL) {
+        Some(project(scenario)?.join(relative))
+    } else if path.starts_with(BASE) {
+        scenario.files.get(path).map(|file| file.original.clone())
+    } else {
+        Some(path.into())
+    }
+}
+
+/// Copies a tree without its pipes and sockets. Existing files are kept, and symbolic links are not followed.
+pub(super) fn copy_tree(source: &Path, target: &Path) -> io::Result<()> {
+    let mut pending = vec![(source.to_owned(), target.to_owned())];
+    while let Some((source, target)) = pending.pop() {
+        for entry in fs::read_dir(source)? {
+            let entry = entry?;
+            let (kind, copy) = (entry.file_type()?, target.join(entry.file_name()));
+            if kind.is_dir() {
+                fs::create_dir_all(&copy)?;
+                pending.push((entry.path(), copy));
+            } else if copy.symlink_metadata().is_ok() {
+                continue;
+            } else if kind.is_symlink() {
+                symlink(entry.path().read_link()?, copy)?;
+            } else if kind.is_file() {
+                copy_sparse(&entry.path(), &copy)?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Copies a file and keeps its holes. Databases preallocate logs that are far larger than their contents.
+fn copy_sparse(source: &Path, target: &Path) -> io::Result<()> {
+    let (mut source, mut target) = (File::open(source)?, File::create_new(target)?);
+    let mut end = 0;
+    loop {
+        let start = match lseek(&source, end, Whence::SeekData) {
+            Err(Errno::ENXIO) => return target.set_len(source.metadata()?.len()),
+            start => start?,
+        };
+        end = lseek(&source, start, Whence::SeekHole)?;
+        source.seek(SeekFrom::Start(start as u64))?;
+        target.seek(SeekFrom::Start(start as u64))?;
+        io::copy(&mut (&source).take((end - start) as u64), &mut target)?;
+    }
+}

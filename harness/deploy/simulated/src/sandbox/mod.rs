@@ -1,0 +1,200 @@
+//! The sandbox of a simulation, which looks the same wherever and by whomever the run is started.
+//!
+//! It is nested in the sandbox of the `local` backend, which guarantees that nothing outlives the run. That sandbox's
+//! inner process prepares the file system and forks the supervisor as the init of another PID namespace. However the
+//! supervisor ends, all programs end with it, and its parent copies their results to the real run directory.
+#![expect(unsafe_code, reason = "the supervisor is forked")]
+
+mod cpu;
+mod environment;
+mod files;
+mod root;
+
+use std::ffi::OsString;
+use std::fs::{self, File};
+use std::io;
+use std::path::Path;
+use std::process::ExitStatus;
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use duress_deploy_api::{Error, SandboxHandle};
+use duress_local::PidFd;
+use duress_program_sim_api::{RECORD_FILE, RelocatedScenario, SimulationRecord};
+use nix::sched::{CloneFlags, unshare};
+use nix::sys::resource::{RLIM_INFINITY, Resource, UsageWho, getrlimit, getrusage, setrlimit};
+use nix::sys::signal::{Signal, kill};
+use nix::sys::stat::{Mode, umask};
+use nix::sys::time::TimeValLike;
+use nix::sys::wait::{WaitStatus, waitpid};
+use nix::unistd::{ForkResult, Pid, dup2_stderr, dup2_stdin, dup2_stdout, fork};
+
+pub(crate) use root::BASE;
+pub use root::{EXECUTABLE, RUN_DIRECTORY};
+
+/// The exit code for a harness or infrastructure failure.
+const INFRASTRUCTURE: i32 = 254;
+/// The standard output and error of the supervisor and the first program. They must not see the user's terminal.
+const OUTPUT: &str = "/duress/output";
+/// The supervisor's [`SimulationRecord`], with the paths of the simulation.
+const RECORD: &str = "/duress/record";
+const INTERRUPT_POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// The stack limit, which also determines the address of every mapping.
+const STACK_BYTES: u64 = 8 << 20;
+
+/// Re-executes this program with `args` in a sandbox, on one CPU. That process must call [`Sandbox::create`].
+///
+/// # Errors
+/// If the sandbox cannot be entered.
+pub fn enter(args: &[OsString]) -> Result<Box<dyn SandboxHandle>, Error> {
+    let (sandbox, claim) = cpu::on_free_cpu(|| duress_local::BACKEND.enter(args))
+        .map_err(|e| Error::failed(format!("cannot pin the simulation to a CPU: {e}")))?;
+    Ok(Box::new(PinnedSandbox { sandbox: sandbox?, claim: Mutex::new(Some(claim)) }))
+}
+
+/// Whether this process was started by [`enter`], and has yet to call [`Sandbox::create`].
+pub fn is_entered() -> bool {
+    std::process::id() == 1
+}
+
+struct PinnedSandbox {
+    sandbox: Box<dyn SandboxHandle>,
+    claim: Mutex<Option<cpu::CpuClaim>>,
+}
+
+impl SandboxHandle for PinnedSandbox {
+    fn interrupt(&self) -> Result<(), Error> {
+        self.sandbox.interrupt()
+    }
+
+    fn kill(&self) -> Result<(), Error> {
+        self.sandbox.kill()
+    }
+
+    fn wait(&self) -> Result<ExitStatus, Error> {
+        let status = self.sandbox.wait();
+        self.claim.lock().unwrap_or_else(PoisonError::into_inner).take();
+        status
+    }
+}
+
+/// The prepared file system and environment of a simulation.
+#[derive(Debug)]
+pub struct Sandbox {
+    scenario: RelocatedScenario,
+    environment: Vec<(OsString, OsString)>,
+    /// The user's mask, which applies to the results.
+    umask: Mode,
+}
+
+impl Sandbox {
+    /// Initializes the process that [`enter`] started. It must still have a single thread.
+    ///
+    /// # Errors
+    /// If a namespace or a mount cannot be created.
+    pub fn create(scenario: RelocatedScenario) -> io::Result<Sandbox> {
+        duress_local::BACKEND.prepare().map_err(io::Error::other)?;
+        let umask = umask(Mode::from_bits_truncate(0o022));
+        let environment = environment::for_scenario(&scenario, &|name| std::env::var(name).ok());
+        let mut named = files::named_paths(&scenario);
+        named.extend(environment.values().flat_map(|value| duress_local::absolute_paths(value.as_ref())));
+        root::create(&named)?;
+        files::stage(&scenario)?;
+        root::finish()?;
+        let environment = environment.into_iter().map(|(name, value)| (name.into(), value.into())).collect();
+        Ok(Sandbox { scenario, environment, umask })
+    }
+
+    /// The environment variables of the first program.
+    pub fn environment(&self) -> Vec<(OsString, OsString)> {
+        self.environment.clone()
+    }
+
+    /// Writes a file to the [`RUN_DIRECTORY`].
+    pub(crate) fn add_input(&self, name: &str, contents: &[u8]) -> io::Result<()> {
+        fs::write(root::staged(RUN_DIRECTORY).join(name), contents)
+    }
+
+    /// Calls `supervise` in a new process inside the sandbox, and returns its exit code. Afterwards `directory` has
+    /// the record and the contents of the [`RUN_DIRECTORY`].
+    ///
+    /// # Errors
+    /// If the process cannot be started, or the results cannot be written.
+    pub fn run(
+        &self,
+        directory: &Path,
+        supervise: &dyn Fn() -> io::Result<(i32, SimulationRecord)>,
+    ) -> io::Result<i32> {
+        let output = File::options().create(true).append(true).open(root::staged(OUTPUT))?;
+        unshare(CloneFlags::CLONE_NEWPID)?;
+        // SAFETY: `create` has checked that this process has one thread, so the child's memory is consistent.
+        let ForkResult::Parent { child } = (unsafe { fork() })? else {
+            std::process::exit(become_supervisor(output, supervise).unwrap_or_else(|error| {
+                eprintln!("duress: the supervisor failed: {error}");
+                INFRASTRUCTURE
+            }))
+        };
+        let code = wait_or_interrupt(child)?;
+        // The reader of standard error may be gone.
+        let _ = io::copy(&mut File::open(root::staged(OUTPUT))?, &mut io::stderr());
+        umask(self.umask);
+        files::copy_tree(&root::staged(RUN_DIRECTORY), directory)?;
+        fs::write(directory.join(RECORD_FILE), serde_json::to_string_pretty(&self.record(code)?)? + "\n")?;
+        Ok(code)
+    }
+
+    /// Completes the supervisor's record with the CPU time and the machine's paths.
+    fn record(&self, code: i32) -> io::Result<SimulationRecord> {
+        let written = fs::read(root::staged(RECORD)).ok().and_then(|json| serde_json::from_slice(&json).ok());
+        let mut record = written.unwrap_or_else(|| {
+            let reason = match duress_local::sandbox::interrupted() {
+                true => "the run was interrupted".into(),
+                false => format!("the supervisor failed with exit code {code}"),
+            };
+            SimulationRecord { aborted: Some(reason), ..SimulationRecord::default() }
+        });
+        for processes in [UsageWho::RUSAGE_SELF, UsageWho::RUSAGE_CHILDREN] {
+            let usage = getrusage(processes)?;
+            record.cpu_ns += (usage.user_time() + usage.system_time()).num_nanoseconds() as u64;
+        }
+        let on_machine = |path: &Path| files::on_machine(&self.scenario, path);
+        let used = record.files.values().chain(self.scenario.files.keys());
+        record.files = used.filter_map(|path| Some((path.display().to_string(), on_machine(path)?))).collect();
+        for core in &mut record.cores {
+            core.executable = on_machine(&core.executable).unwrap_or_else(|| core.executable.clone());
+        }
+        Ok(record)
+    }
+}
+
+fn become_supervisor(output: File, supervise: &dyn Fn() -> io::Result<(i32, SimulationRecord)>) -> io::Result<i32> {
+    root::enter()?;
+    nix::unistd::setsid()?;
+    dup2_stdin(File::open("/dev/null")?)?;
+    dup2_stdout(&output)?;
+    dup2_stderr(output)?;
+    let limits =
+        [(Resource::RLIMIT_STACK, STACK_BYTES), (Resource::RLIMIT_CORE, 0), (Resource::RLIMIT_NOFILE, RLIM_INFINITY)];
+    for (resource, limit) in limits {
+        let hard = getrlimit(resource)?.1;
+        setrlimit(resource, limit.min(hard), hard)?;
+    }
+    let (code, record) = supervise()?;
+    fs::write(RECORD, serde_json::to_vec(&record)?)?;
+    Ok(code)
+}
+
+/// Returns the supervisor's exit code. An interrupt kills it, because a simulation has nothing to heal.
+fn wait_or_interrupt(supervisor: Pid) -> io::Result<i32> {
+    let handle = PidFd::open(supervisor.as_raw() as u32)?;
+    while !handle.wait_for_exit(INTERRUPT_POLL_INTERVAL)? {
+        if duress_local::sandbox::interrupted() {
+            kill(supervisor, Signal::SIGKILL)?;
+        }
+    }
+    Ok(match waitpid(supervisor, None)? {
+        WaitStatus::Exited(_, code) => code,
+        WaitStatus::Signaled(_, signal, _) => 128 + signal as i32,
+        _ => INFRASTRUCTURE,
+    })
+}

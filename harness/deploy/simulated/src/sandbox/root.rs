@@ -1,0 +1,109 @@
+//! The file system of a simulation: the machine's, with a fresh `/tmp` and the run's files below `/duress`.
+//!
+//! An unprivileged user can't create `/duress`, so the root is a tmpfs into which the machine's directories are bound.
+
+use std::collections::BTreeSet;
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::fs::symlink;
+use std::path::{Path, PathBuf};
+
+use nix::mount::{MsFlags, mount};
+use nix::sched::{CloneFlags, unshare};
+
+/// The directory of everything that belongs to the simulation.
+pub(crate) const BASE: &str = "/duress";
+/// The run directory, as simulated programs see it.
+pub const RUN_DIRECTORY: &str = "/duress/run";
+/// This executable, as simulated programs see it.
+pub const EXECUTABLE: &str = "/duress/bin/duress";
+pub(super) const HOME: &str = "/duress/home";
+
+/// The mount point of the root until it is entered. It belongs to the sandbox's own `/proc`, so it hides no user's file.
+const STAGING: &str = "/proc/sys";
+/// Directories that would expose the machine's load, or sockets of name services outside the simulation.
+const HIDDEN: [&str; 4] = ["/sys/fs/cgroup", "/run/nscd", "/run/systemd", "/var/lib/sss"];
+const NONE: Option<&str> = None;
+
+/// The location of a path of the simulation for a process that has not [entered](enter) the root.
+pub(super) fn staged(path: impl AsRef<Path>) -> PathBuf {
+    let path = path.as_ref();
+    Path::new(STAGING).join(path.strip_prefix("/").unwrap_or(path))
+}
+
+/// Creates the root. The entries of the machine's `/tmp` that hold one of the `named` paths stay visible.
+pub(super) fn create(named: &BTreeSet<PathBuf>) -> io::Result<()> {
+    mount_tmpfs("/", "mode=755")?;
+    // Keeps the root out of the recursive binds below it.
+    mount(NONE, STAGING, NONE, MsFlags::MS_UNBINDABLE, NONE)?;
+    for directory in [RUN_DIRECTORY, HOME] {
+        mount_tmpfs(directory, "mode=755")?;
+    }
+    mount_tmpfs("/tmp", "mode=1777")?;
+    fs::create_dir(staged("/proc"))?;
+    if std::env::current_exe().and_then(|executable| bind(&executable, EXECUTABLE.as_ref())).is_err() {
+        // The file has been replaced since this process started.
+        fs::copy("/proc/self/exe", staged(EXECUTABLE))?;
+    }
+    let resolved: Vec<PathBuf> = named.iter().filter_map(|path| path.canonicalize().ok()).collect();
+    let in_tmp = named.iter().chain(&resolved).filter(|path| path.starts_with("/tmp"));
+    let mut entries = sorted_entries("/".as_ref())?;
+    entries.extend(in_tmp.map(|path| path.components().take(3).collect::<PathBuf>()));
+    for entry in entries.iter().filter(|entry| staged(entry).symlink_metadata().is_err()) {
+        if let Ok(target) = entry.read_link() {
+            symlink(target, staged(entry))?;
+        } else if entry.is_dir() || entry.is_file() {
+            bind(entry, entry)?;
+        }
+    }
+    if let Ok(file) = fs::canonicalize("/etc/resolv.conf") {
+        // Lookups that /etc/hosts does not answer are refused at once.
+        let resolver = staged(RUN_DIRECTORY).join("resolv.conf");
+        fs::write(&resolver, "nameserver 127.0.0.1\n")?;
+        mount(Some(&resolver), &staged(file), NONE, MsFlags::MS_BIND, NONE)?;
+        fs::remove_file(resolver)?;
+    }
+    for directory in HIDDEN.iter().filter(|directory| staged(directory).is_dir()) {
+        mount_tmpfs(directory, "mode=755")?;
+    }
+    Ok(())
+}
+
+/// Moves the calling process, the first of its PID namespace, into the root.
+pub(super) fn enter() -> io::Result<()> {
+    unshare(CloneFlags::CLONE_NEWNS)?;
+    let flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_NOEXEC;
+    mount(Some("proc"), &staged("/proc"), Some("proc"), flags, NONE)?;
+    std::env::set_current_dir(STAGING)?;
+    // A plain chroot would forbid the user namespaces of `root: false`, and pivot_root fails on an initramfs.
+    mount(Some("."), "/", NONE, MsFlags::MS_MOVE, NONE)?;
+    std::os::unix::fs::chroot(".")?;
+    std::env::set_current_dir(HOME)
+}
+
+/// Makes the root's mounts ordinary ones, after the last [`bind`].
+pub(super) fn finish() -> io::Result<()> {
+    Ok(mount(NONE, STAGING, NONE, MsFlags::MS_PRIVATE, NONE)?)
+}
+
+/// Makes the machine's file or directory `source` visible at `target`.
+pub(super) fn bind(source: &Path, target: &Path) -> io::Result<()> {
+    let point = staged(target);
+    if source.is_dir() {
+        fs::create_dir_all(&point)?;
+    } else {
+        point.parent().map_or(Ok(()), fs::create_dir_all)?;
+        File::create_new(&point)?;
+    }
+    mount(Some(source), &point, NONE, MsFlags::MS_BIND | MsFlags::MS_REC, NONE)
+        .map_err(|errno| io::Error::other(format!("cannot bind {}: {errno}", source.display())))
+}
+
+fn mount_tmpfs(target: &str, options: &str) -> io::Result<()> {
+    fs::create_dir_all(staged(target))?;
+    Ok(mount(Some("tmpfs"), &staged(target), Some("tmpfs"), MsFlags::MS_NOSUID, Some(options))?)
+}
+
+pub(super) fn sorted_entries(directory: &Path) -> io::Result<BTreeSet<PathBuf>> {
+    fs::read_dir(directory)?.map(|entry| Ok(entry?.path())).collect()
+}

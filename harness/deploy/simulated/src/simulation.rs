@@ -1,0 +1,78 @@
+//! Assembles the supervisor and its subsystems.
+
+use std::ffi::OsString;
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::process::ExitStatusExt;
+use std::path::Path;
+use std::process::ExitStatus;
+
+use duress_deploy_api::Error;
+use duress_program_sim_api::{STOPS_FILE, SimulationOptions, SimulationRecord};
+use duress_supervisor::{Config, End, Subsystem};
+use duress_virtual_disk::DiskSubsystem;
+use duress_virtual_network::Network;
+
+use crate::debug::Debugger;
+pub(crate) use crate::deployment::deploy;
+use crate::loaded_files::LoadedFiles;
+use crate::process_control::ProcessControl;
+use crate::sandbox::{RUN_DIRECTORY, Sandbox};
+
+/// Checks that the kernel allows tracing. Yama's lower levels do not restrict the root of a user namespace.
+pub(crate) fn check_machine() -> Result<(), Error> {
+    if fs::read_to_string("/proc/sys/kernel/yama/ptrace_scope").is_ok_and(|scope| scope.trim() == "3") {
+        return Err(Error::failed("simulating programs requires ptrace, which kernel.yama.ptrace_scope = 3 disables"));
+    }
+    Ok(())
+}
+
+/// Runs a program and its descendants in virtual time, from within [`Sandbox::run`]. Returns the program's exit code,
+/// or 0 if the record says that the simulation ended first.
+///
+/// # Errors
+/// If the supervisor or the program cannot be started.
+pub fn simulate(
+    sandbox: &Sandbox,
+    program: &str,
+    args: &[OsString],
+    seed: u64,
+    options: &SimulationOptions,
+) -> io::Result<(i32, SimulationRecord)> {
+    let directory = Path::new(RUN_DIRECTORY);
+    let mut network = Network::new(seed)?;
+    let (debugger, cores) = Debugger::new(options, directory, &mut network);
+    let loaded = LoadedFiles::default();
+    // The first subsystem that claims a call handles it, so generic I/O comes last.
+    let mut subsystems: Vec<Box<dyn Subsystem>> =
+        vec![Box::new(debugger), Box::new(loaded.clone()), Box::new(ProcessControl::default()), Box::new(network)];
+    subsystems.extend(duress_syscalls::subsystems());
+    subsystems.push(Box::new(DiskSubsystem::default()));
+    subsystems.push(Box::new(duress_syscalls::Io::default()));
+
+    // The file exists with and without the option, so that descriptor and inode numbers do not depend on it.
+    let stops = File::create(directory.join(STOPS_FILE))?;
+    let (trace, _unused) = if options.stops { (Some(stops), None) } else { (None, Some(stops)) };
+    let config = Config { args: args.into(), env: sandbox.environment(), seed, trace, ..Config::new(program) };
+    let report = duress_supervisor::run(config, subsystems)?;
+    if !options.stops {
+        fs::remove_file(directory.join(STOPS_FILE))?;
+    }
+
+    let mut record = SimulationRecord {
+        trace_hash: format!("{:016x}", report.stop_hash),
+        message_hash: format!("{:016x}", report.message_hash),
+        stops: report.stops,
+        virtual_ns: report.virtual_time,
+        cores: cores.take(),
+        files: loaded.take().map(|path| (path.display().to_string(), path)).collect(),
+        ..SimulationRecord::default()
+    };
+    let mut status = ExitStatus::default();
+    match report.end {
+        End::Exited(raw) => status = ExitStatus::from_raw(raw),
+        End::Halted => record.stopped = true,
+        End::Aborted(reason) => record.aborted = Some(reason),
+    }
+    Ok((status.code().unwrap_or(128 + status.signal().unwrap_or(0)), record))
+}
