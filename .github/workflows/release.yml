@@ -15,6 +15,7 @@ jobs:
       - name: Check that the tag matches the version
         run: grep -Fx "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
       - run: rustup toolchain install
+      - run: cargo xtask check doc
       - run: cargo xtask dist "$(uname -m)"
         env:
           DURESS_REPOSITORY: ${{ github.server_url }}/${{ github.repository }}

@@ -15,7 +15,7 @@ target:
   kind: exec
   nodes: 3
   prepare: [{run: [sh, -c, "echo {index} >myid"]}]
-  command: [java, -Xmx256m, -XX:-UsePerfData, -cp, /usr/share/java/zookeeper.jar, org.apache.zookeeper.server.quorum.QuorumPeerMain, "{files}/zoo.cfg"]
+  command: [java, -Xmx256m, -XX:-UsePerfData, -XX:TieredStopAtLevel=1, -cp, /usr/share/java/zookeeper.jar, org.apache.zookeeper.server.quorum.QuorumPeerMain, "{files}/zoo.cfg"]
   files:
     zoo.cfg: |
       tickTime=200

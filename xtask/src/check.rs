@@ -1,4 +1,4 @@
-//! `cargo xtask check`: everything that CI checks.
+//! `cargo xtask check`: linters and tests.
 
 use std::path::Path;
 use std::process::Command;
@@ -31,14 +31,19 @@ const RAFT_EXAMPLE: &str = "examples/raft-rs";
 
 /// Runs the given steps, or all steps if there is none.
 pub(crate) fn run(root: &Path, steps: &[Step]) -> Result<(), String> {
-    if steps.is_empty() { run_all(root) } else { collect_errors(steps.iter().map(|step| run_step(root, *step))) }
+    let steps = if steps.is_empty() { Step::value_variants() } else { steps };
+    let (tests, others): (Vec<Step>, Vec<Step>) = steps.iter().partition(|step| matches!(step, Step::Test));
+    if tests.is_empty() || others.is_empty() {
+        collect_errors(steps.iter().map(|step| run_step(root, *step)))
+    } else {
+        run_with_tests(root, &others)
+    }
 }
 
 /// Tests with real clusters mostly wait, so the other steps run next to them, at the lowest priority.
-fn run_all(root: &Path) -> Result<(), String> {
+fn run_with_tests(root: &Path, others: &[Step]) -> Result<(), String> {
     execute(&mut cargo(root, &["test", "--workspace", "--no-run", "--quiet"]))?;
-    let others = Step::value_variants().iter().filter(|step| !matches!(step, Step::Test));
-    let names = others.filter_map(Step::to_possible_value).map(|step| step.get_name().to_owned());
+    let names = others.iter().filter_map(Step::to_possible_value).map(|step| step.get_name().to_owned());
     let mut background = tool(root, "nice", &["-n", "19"]);
     // The build may have replaced the file of this executable.
     background.arg(format!("/proc/{}/exe", std::process::id())).arg("check").args(names);
