@@ -109,7 +109,7 @@ fn simulated(
     Ok(Drawing { same_run: Some(false), ..from_history(engine, directory, select_window)? })
 }
 
-/// Draws the operations and faults of a stored run, without running anything.
+/// Draws the operations and faults of a stored run, and its messages if it has a trace. No program is run.
 fn from_history(
     engine: &Engine,
     directory: &RunDir,
@@ -120,7 +120,16 @@ fn from_history(
     let run = checked.run().ok_or_else(|| Failure::Usage("the run's history is malformed".into()))?;
     let (from, to) = select_window(counterexample::window(&run, &checked.results.reports));
     let mut diagram = messages::operations(scenario.host_names(), run.events);
-    diagram.note(to, "Stored history only: no messages are shown");
+    let trace = directory.path().join(program_sim::TRACE_FILE);
+    if trace.is_file() {
+        crate::program_trace::draw(&trace, from, to, &mut diagram)
+            .map_err(|e| Failure::infrastructure("cannot read the trace", e))?;
+    } else {
+        diagram.note(to, "Stored history only: no messages are shown");
+        if program_sim::executed(directory) {
+            engine.warn("note: this run has no trace. For messages, draw the run that `replay --trace` stores.");
+        }
+    }
     Ok(Drawing { from, to, svg: annotated_svg(diagram, run.events, from, to, true), same_run: None })
 }
 

@@ -10,3 +10,4 @@ pub mod counterexample;
 pub mod diagram;
 pub mod html;
 pub mod messages;
+mod program_trace;
