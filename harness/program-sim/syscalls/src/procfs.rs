@@ -21,11 +21,12 @@ pub(crate) fn descriptors(tid: Tid) -> impl Iterator<Item = i32> {
     entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok())
 }
 
-/// Whether a signal (1 to 64) is pending for a thread or its process.
-pub(crate) fn is_pending(tid: Tid, signal: i32) -> bool {
-    let status = fs::read_to_string(format!("/proc/{tid}/status")).unwrap_or_default();
-    let mut sets = status.lines().filter_map(|line| line.strip_prefix("SigPnd:").or(line.strip_prefix("ShdPnd:")));
-    sets.any(|set| u64::from_str_radix(set.trim(), 16).is_ok_and(|set| (set >> (signal - 1)) & 1 != 0))
+/// Whether a signal (1 to 64) is in any of the named sets of a thread's `status` file.
+pub(crate) fn is_in_signal_sets(tid: Tid, names: &[&str], signal: i32) -> bool {
+    let status = fs::read(format!("/proc/{tid}/status")).unwrap_or_default();
+    let status = String::from_utf8_lossy(&status);
+    let mut sets = status.lines().filter_map(|line| line.split_once(':')).filter(|(name, _)| names.contains(name));
+    sets.any(|(_, set)| u64::from_str_radix(set.trim(), 16).is_ok_and(|set| (set >> (signal - 1)) & 1 != 0))
 }
 
 /// Makes the path argument of an `*at` call absolute, without following links.

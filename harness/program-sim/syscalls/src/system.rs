@@ -13,6 +13,7 @@ const EMULATED: &[i64] = &[
     libc::SYS_getpriority,
     libc::SYS_ioprio_get,
     libc::SYS_ioprio_set,
+    libc::SYS_personality,
     libc::SYS_sched_getaffinity,
     libc::SYS_sched_getparam,
     libc::SYS_sched_getscheduler,
@@ -41,6 +42,7 @@ const HARMLESS: &[i64] = &[
     libc::SYS_msgget,
     libc::SYS_open_tree,
     libc::SYS_pivot_root,
+    libc::SYS_process_vm_readv,
     libc::SYS_sched_get_priority_max,
     libc::SYS_sched_get_priority_min,
     libc::SYS_semctl,
@@ -63,7 +65,6 @@ const HARMLESS: &[i64] = &[
     libc::SYS_shmget,
     libc::SYS_umount2,
     libc::SYS_uname,
-    libc::SYS_unshare,
 ];
 
 /// Optional kernel features that would expose the real machine. They fail with `ENOSYS`.
@@ -76,7 +77,9 @@ const ABSENT: &[i64] = &[
     libc::SYS_kcmp,
     libc::SYS_keyctl,
     libc::SYS_landlock_create_ruleset,
+    libc::SYS_memfd_secret,
     libc::SYS_perf_event_open,
+    libc::SYS_process_madvise,
     libc::SYS_quotactl,
     libc::SYS_request_key,
     libc::SYS_sched_getattr,
@@ -140,6 +143,7 @@ impl Subsystem for System {
             libc::SYS_sched_setaffinity if cx.get::<u8>(call.tid, third)? & 1 == 0 => return Err(Errno(libc::EINVAL)),
             libc::SYS_sched_getparam => cx.put(call.tid, second, &0_u32)?,
             libc::SYS_sched_rr_get_interval => cx.put(call.tid, second, &[0_u64; 2])?,
+            libc::SYS_personality => return Ok(Outcome::Return(libc::ADDR_NO_RANDOMIZE.into())),
             // The kernel returns 20 minus the nice value.
             libc::SYS_getpriority => return Ok(Outcome::Return(20)),
             libc::SYS_sysinfo => {

@@ -45,6 +45,9 @@ fn process(cx: &Context, tid: Tid, is_thread: bool, parts: &[&str]) -> Content {
         |name| fs::read(format!("/proc/{tid}/{name}")).ok().map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
     let cpu_time = || if is_thread { cx.thread_cpu_time(tid) } else { cx.cpu_time(tid) };
     let text = match *parts {
+        ["cgroup"] => Some("0::/\n".into()),
+        // Process 1 is the supervisor, whose arguments and memory differ between runs.
+        _ if tid == 1 => None,
         ["task", tid, ref rest @ ..] => {
             return tid.parse().map_or(Content::Missing, |tid| process(cx, tid, true, rest));
         }
@@ -53,7 +56,6 @@ fn process(cx: &Context, tid: Tid, is_thread: bool, parts: &[&str]) -> Content {
             return Content::Real;
         }
         ["gid_map" | "setgroups" | "uid_map"] => return Content::Real,
-        ["cgroup"] => Some("0::/\n".into()),
         ["mounts"] => Some(MOUNTS.into()),
         ["mountinfo"] => Some(MOUNT_INFO.into()),
         ["oom_adj" | "oom_score" | "oom_score_adj"] => Some("0\n".into()),

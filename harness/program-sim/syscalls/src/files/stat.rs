@@ -1,5 +1,7 @@
 //! Rewrites the results of the `stat` and `statfs` families.
 
+use std::os::unix::fs::MetadataExt;
+
 use duress_supervisor::{Call, Context, Errno};
 
 use super::inodes::Inodes;
@@ -49,7 +51,8 @@ fn rewrite(real: Stat, inodes: &mut Inodes, keep_time: bool) -> Stat {
     let id = (real.device, real.inode);
     let (device, inode) = inodes.translate(id);
     let time = match inodes.modified(id) {
-        None if keep_time => real.times[1],
+        // The scenario's files are fresh copies on the root file system.
+        None if keep_time && std::fs::metadata("/").is_ok_and(|root| root.dev() != real.device) => real.times[1],
         time => Format::Timespec.encode(time.unwrap_or(EPOCH_NS - UPTIME)),
     };
     // A directory with one link has an unknown number of subdirectories, as on Btrfs.

@@ -5,6 +5,7 @@ pub(crate) mod control;
 mod posix_timer;
 mod timerfd;
 mod timers;
+pub(crate) mod tsc;
 pub(crate) mod units;
 mod vdso;
 
@@ -17,8 +18,8 @@ use self::clocks::{ClockTable, Source, UPTIME};
 use self::timers::Timers;
 use self::units::{Format, SECOND, TICK};
 use self::vdso::{READ_COST, Vdso};
-use crate::machine::{CPU_GHZ, RESIDENT_KB};
-use crate::results::{checked, put_optional};
+use crate::machine::RESIDENT_KB;
+use crate::results::put_optional;
 
 const CALLS: [i64; 10] = [
     libc::SYS_adjtimex,
@@ -77,15 +78,6 @@ impl Time {
         // The fields `precision`, `tolerance`, `time` and `tick`.
         timex[7..12].copy_from_slice(&[1, 500 << 16, seconds, micros, TICK / 1_000]);
         cx.put(call.tid, address, &timex)
-    }
-
-    fn prepare_program(&self, cx: &mut Context, pid: Pid) -> Result<(), Errno> {
-        // All other processes inherit the setting.
-        if pid == cx.controller() {
-            let trap_rdtsc = [libc::PR_SET_TSC as u64, libc::PR_TSC_SIGSEGV as u64, 0, 0, 0, 0];
-            checked(cx.execute(pid, libc::SYS_prctl, trap_rdtsc))?;
-        }
-        self.vdso.as_ref().map_or(Ok(()), |vdso| vdso.install(cx, pid))
     }
 }
 
@@ -189,32 +181,13 @@ impl Subsystem for Time {
 
     fn exec(&mut self, cx: &mut Context, pid: Pid) {
         self.timers.exec(pid);
-        if let Err(error) = self.prepare_program(cx, pid) {
+        if let Some(Err(error)) = self.vdso.as_ref().map(|vdso| vdso.install(cx, pid)) {
             cx.abort(format!("cannot install the virtual clocks in process {pid}: {error}"));
         }
     }
 
     fn exit(&mut self, _cx: &mut Context, pid: Pid, _status: i32) {
         self.timers.exit(pid);
-    }
-
-    fn trap(&mut self, cx: &mut Context, tid: Tid) -> bool {
-        const RDTSC: [u8; 2] = [0x0f, 0x31];
-        const RDTSCP: [u8; 3] = [0x0f, 0x01, 0xf9];
-        let mut registers = cx.registers(tid);
-        if cx.get(tid, registers.rip) == Ok(RDTSC) {
-            registers.rip += 2;
-        } else if cx.get(tid, registers.rip) == Ok(RDTSCP) {
-            registers.rip += 3;
-            registers.rcx = 0;
-        } else {
-            return false;
-        }
-        cx.charge(READ_COST);
-        let cycles = cx.now().wrapping_add(UPTIME).wrapping_mul(CPU_GHZ);
-        (registers.rdx, registers.rax) = (cycles >> 32, cycles & 0xffff_ffff);
-        cx.set_registers(tid, registers);
-        true
     }
 
     fn next_deadline(&self) -> Option<Nanos> {

@@ -40,7 +40,7 @@ impl PosixTimer {
     pub(super) fn expire(&mut self, cx: &mut Context, pid: Pid, id: i32, count: u64, periodic: bool) {
         let Some(signal) = self.signal else { return };
         let count = i32::try_from(count).unwrap_or(i32::MAX);
-        self.sent &= periodic && procfs::is_pending(self.thread.unwrap_or(pid), signal);
+        self.sent &= periodic && procfs::is_in_signal_sets(self.thread.unwrap_or(pid), &["SigPnd", "ShdPnd"], signal);
         if self.sent {
             self.overruns = self.overruns.saturating_add(count);
             return;

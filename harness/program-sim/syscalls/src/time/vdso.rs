@@ -17,7 +17,7 @@ use crate::results::checked;
 pub(super) const READ_COST: Nanos = 100;
 /// After this many reads in a row the vDSO makes a system call, which lets other threads run.
 const MAX_READS: u64 = 200;
-const IMAGE_SIZE: usize = 1024;
+const IMAGE_SIZE: usize = 2048;
 
 std::arch::global_asm!(
     include_str!("vdso.s"),

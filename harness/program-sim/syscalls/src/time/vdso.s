@@ -26,6 +26,9 @@ duress_vdso:
     .quad 10, .Lvdso_slots - .Lvdso_strings     // DT_STRSZ
     .quad 11, 24                                // DT_SYMENT
     .quad 14, 1                                 // DT_SONAME
+    .quad 0x6ffffff0, .Lvdso_versym - duress_vdso
+    .quad 0x6ffffffc, .Lvdso_verdef - duress_vdso
+    .quad 0x6ffffffd, 2                         // DT_VERDEFNUM
     .quad 0, 0
 
 .Lvdso_symbols:
@@ -39,9 +42,21 @@ duress_vdso:
 .Lvdso_hash:
     .long 1, 5, 1, 0, 2, 3, 4, 0                // one bucket that chains all symbols
 
+    // Go requires symbol versions. Each definition has a revision, flags, index and count, then a hash, two offsets
+    // and its name. The first one describes the file.
+.Lvdso_verdef:
+    .short 1, 1, 1, 1
+    .long 0x0deebfa1, 20, 28, 1, 0
+    .short 1, 0, 2, 1
+    .long 0x03ae75f6, 20, 0, .Lvdso_version - .Lvdso_strings, 0
+.Lvdso_versym:
+    .short 0, 2, 2, 2, 2
+
 .Lvdso_strings:
     .byte 0
     .asciz "linux-vdso.so.1"
+.Lvdso_version:
+    .asciz "LINUX_2.6"
     .irp name, clock_gettime, gettimeofday, time, getcpu
 .Lvdso_name_\name:
     .asciz "__vdso_\name"
