@@ -23,8 +23,6 @@ use crate::probes::wait_until_serving;
 use crate::read_back::{read_back, wait_for_replicas};
 use crate::{ControlChannel, Progress, RealRunSummary, RunError, RunPlan, StopSignal};
 
-/// The pause between two checks of the operation limit.
-const LIMIT_POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// How long actions and membership changes may continue after the stop signal.
 const STOP_GRACE: Duration = Duration::from_secs(2);
 
@@ -248,7 +246,7 @@ impl Driver<'_> {
         tokio::select! {
             () = sleep(self.plan.config.time) => {}
             () = idle => {}
-            () = history_full(&self.lifecycle, &self.progress) => self.summary.history_full = true,
+            () = self.progress.wait_for_completed(self.plan.config.max_operations) => self.summary.history_full = true,
             () = self.cluster.recorder.stop_requested() => self.summary.seen_enough = true,
             () = stopped(&mut self.stop) => return Milestone::Interrupted,
         }
@@ -313,17 +311,6 @@ impl Driver<'_> {
         summary.captured = cluster.site.captured().map(|captured| (captured.frames, captured.missed));
         cluster.site.down()?;
         Ok(summary)
-    }
-}
-
-/// Waits until the history has reached its operation limit.
-async fn history_full(lifecycle: &Lifecycle<'_>, progress: &Progress) {
-    loop {
-        sleep(LIMIT_POLL_INTERVAL).await;
-        let counts = progress.snapshot();
-        if lifecycle.is_history_full(counts.ok + counts.fail + counts.info) {
-            return;
-        }
     }
 }
 

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use duress_core::history::{Outcome, Phase};
+use tokio::sync::Notify;
 
 /// Counters shared between a run and its progress display.
 #[derive(Clone, Debug, Default)]
@@ -19,6 +20,9 @@ struct Inner {
     /// The total latency of all operations, in microseconds.
     busy: AtomicU64,
     state: Mutex<State>,
+    /// The number of completed operations from which `reached` is notified.
+    awaited: AtomicU64,
+    reached: Notify,
 }
 
 #[derive(Debug, Default)]
@@ -66,6 +70,21 @@ impl Progress {
             Outcome::Info => &self.0.info,
         };
         counter.fetch_add(1, Ordering::Relaxed);
+        if self.completed() >= self.0.awaited.load(Ordering::Relaxed) {
+            self.0.reached.notify_one();
+        }
+    }
+
+    fn completed(&self) -> u64 {
+        [&self.0.ok, &self.0.fail, &self.0.info].iter().map(|counter| counter.load(Ordering::Relaxed)).sum()
+    }
+
+    /// Waits until `count` operations have completed. Supports one waiter at a time.
+    pub(crate) async fn wait_for_completed(&self, count: u64) {
+        self.0.awaited.store(count, Ordering::Relaxed);
+        while self.completed() < count {
+            self.0.reached.notified().await;
+        }
     }
 
     pub(crate) fn phase(&self, phase: Phase) {

@@ -1,5 +1,6 @@
 //! Timestamps, orders and writes the events of a run.
 
+use std::fs::File;
 use std::io::{self, Write};
 use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -30,7 +31,7 @@ pub struct Recorder {
 #[derive(Debug)]
 struct Shared {
     started: Instant,
-    queue: Mutex<Option<Sender<Event>>>,
+    queue: Mutex<Option<Sink>>,
     /// Whether the online checker has requested the end of the main phase.
     stop: watch::Receiver<bool>,
     /// How many events have been recorded and not yet taken by the writer.
@@ -41,13 +42,36 @@ struct Shared {
     writer: Mutex<Option<JoinHandle<io::Result<()>>>>,
 }
 
+#[derive(Debug)]
+enum Sink {
+    /// The queue of the writer thread.
+    Writer(Sender<Event>),
+    /// The file, or the first error in writing to it.
+    File(io::Result<File>),
+}
+
 impl Recorder {
     /// Starts a history in a new file, optionally with an online checker.
     ///
     /// # Errors
     /// If the file exists or can't be created.
     pub fn create(path: &Path, online_checker: Option<OnlineCheck>) -> io::Result<Recorder> {
-        Recorder::writing_to(std::fs::File::create_new(path)?, online_checker, MAX_QUEUED)
+        Recorder::writing_to(File::create_new(path)?, online_checker, MAX_QUEUED)
+    }
+
+    /// Starts a history without a writer thread. In virtual time a write never waits, and a thread switch is costly.
+    pub(crate) fn create_synchronous(path: &Path) -> io::Result<Recorder> {
+        Ok(Recorder {
+            shared: Arc::new(Shared {
+                queue: Mutex::new(Some(Sink::File(Ok(File::create_new(path)?)))),
+                started: Instant::now(),
+                stop: watch::channel(false).1,
+                queued: Arc::default(),
+                max_queued: usize::MAX,
+                broken: watch::Sender::new(false),
+                writer: Mutex::default(),
+            }),
+        })
     }
 
     fn writing_to(
@@ -69,7 +93,7 @@ impl Recorder {
         Ok(Recorder {
             shared: Arc::new(Shared {
                 started: Instant::now(),
-                queue: Mutex::new(Some(sender)),
+                queue: Mutex::new(Some(Sink::Writer(sender))),
                 stop,
                 queued,
                 max_queued,
@@ -115,10 +139,18 @@ impl Recorder {
             *queue = None;
             self.shared.broken.send_replace(true);
         }
-        if let Some(sender) = &*queue {
-            // A writer that is gone has met an error, which `finish` reports.
-            for kind in std::iter::once(kind).chain(second) {
-                let _ = sender.send(Event { time, kind });
+        for event in std::iter::once(kind).chain(second).map(|kind| Event { time, kind }) {
+            match &mut *queue {
+                // A writer that is gone has met an error, which `finish` reports.
+                Some(Sink::Writer(sender)) => drop(sender.send(event)),
+                Some(Sink::File(Ok(file))) => {
+                    let mut line = Vec::new();
+                    if let Err(error) = jsonl::write(&event, &mut line).and_then(|()| file.write_all(&line)) {
+                        *queue = Some(Sink::File(Err(error)));
+                        self.shared.broken.send_replace(true);
+                    }
+                }
+                Some(Sink::File(Err(_))) | None => {}
             }
         }
         time
@@ -129,7 +161,9 @@ impl Recorder {
     /// # Errors
     /// When some of it could not be written.
     pub fn finish(&self) -> io::Result<()> {
-        self.shared.queue.lock().unwrap_or_else(PoisonError::into_inner).take();
+        if let Some(Sink::File(file)) = self.shared.queue.lock().unwrap_or_else(PoisonError::into_inner).take() {
+            return file.map(drop);
+        }
         let writer = self.shared.writer.lock().unwrap_or_else(PoisonError::into_inner).take();
         match writer.map(JoinHandle::join) {
             Some(Ok(Ok(()))) if *self.shared.broken.borrow() => {

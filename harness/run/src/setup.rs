@@ -48,7 +48,11 @@ async fn run_recorded(
     stop: StopSignal,
 ) -> Result<RealRunSummary, RunError> {
     capabilities::check(backend, &plan.placement, &plan.config.schedule, plan.config.heal_first.is_some())?;
-    let recorder = Recorder::create(&plan.directory.join("history.jsonl"), plan.online_checker.take())?;
+    let history = plan.directory.join("history.jsonl");
+    let recorder = match plan.online_checker.take() {
+        None if is_simulated(backend) => Recorder::create_synchronous(&history)?,
+        online_checker => Recorder::create(&history, online_checker)?,
+    };
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     recorder.record(EventKind::Header(header(&plan.config, u64::try_from(now.as_millis()).unwrap_or(u64::MAX))));
     let result = tokio::select! {
@@ -106,9 +110,14 @@ async fn deploy_and_run(
     tokio::select! {
         biased;
         // The target is not blamed for its behaviour after the infrastructure loses a host.
-        lost = wait_for_lost_host(&cluster) => Err(lost),
+        lost = wait_for_lost_host(&cluster), if !is_simulated(backend) => Err(lost),
         ended = driver.run(wakeups) => ended,
     }
+}
+
+/// Whether the run executes in virtual time, where no host can be lost and every system call is expensive.
+fn is_simulated(backend: &dyn Backend) -> bool {
+    backend.name() == "sim"
 }
 
 /// Waits until the site loses a host, which may never happen.

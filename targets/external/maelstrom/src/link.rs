@@ -4,10 +4,12 @@
 //! its backoff would hold up later ones. So a link sends every message once, and uses flow control to lose nothing
 //! on a healthy network. Each link has its own socket, so that senders do not compete for one receive buffer.
 
+use std::fs::File;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
+use std::os::unix::fs::FileExt;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use nix::sys::socket::{setsockopt, sockopt};
@@ -155,7 +157,15 @@ pub(crate) fn overflows() -> u64 {
         u16::from_str_radix(port, 16).ok().filter(|port| (FIRST_PORT..FIRST_PORT + MAX_HOSTS).contains(port))?;
         socket.split_whitespace().next_back()?.parse::<u64>().ok()
     };
-    std::fs::read_to_string("/proc/self/net/udp").unwrap_or_default().lines().filter_map(drops).sum()
+    // The table stays open, because it is polled and system calls are expensive in the simulator.
+    static SOCKETS: LazyLock<io::Result<File>> = LazyLock::new(|| File::open("/proc/self/net/udp"));
+    let (mut table, mut page) = (Vec::new(), [0; 4096]);
+    while let Ok(file) = &*SOCKETS
+        && let Ok(length @ 1..) = file.read_at(&mut page, table.len() as u64)
+    {
+        table.extend_from_slice(&page[..length]);
+    }
+    String::from_utf8_lossy(&table).lines().filter_map(drops).sum()
 }
 
 #[cfg(test)]
