@@ -9,10 +9,8 @@ use std::io;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::names::CONTROL_CALL;
 use crate::{Call, Context, Errno, Outcome, Subsystem, sys};
-
-/// A system call number far above those of Linux.
-pub(crate) const NUMBER: i64 = 0xd0e5;
 
 /// Sends a request to the subsystem with the given [name](Subsystem::name).
 ///
@@ -39,7 +37,15 @@ fn exchange(name: &str, request: &[u8], capacity: usize) -> io::Result<Vec<u8>> 
     let mut reply = vec![0u8; capacity];
     // SAFETY: the supervisor accesses only the three buffers, within their lengths. The kernel rejects the number.
     let length = sys::check(unsafe {
-        libc::syscall(NUMBER, name.as_ptr(), name.len(), request.as_ptr(), request.len(), reply.as_mut_ptr(), capacity)
+        libc::syscall(
+            CONTROL_CALL,
+            name.as_ptr(),
+            name.len(),
+            request.as_ptr(),
+            request.len(),
+            reply.as_mut_ptr(),
+            capacity,
+        )
     })
     .map_err(|errno| io::Error::from_raw_os_error(errno.0))? as usize;
     if length > capacity {

@@ -8,95 +8,24 @@
 //! [`Subsystem`]s that the caller passes to [`run`]. The crate is empty except on x86-64 Linux.
 #![cfg(all(target_os = "linux", target_arch = "x86_64"))]
 
-mod calls;
+mod call;
+mod config;
 mod context;
 pub mod control;
 mod filter;
-mod inject;
 mod launch;
-mod memory;
 mod names;
-mod process;
+mod plain;
 mod procfs;
-mod scheduler;
-mod signals;
-mod spin;
 mod subsystem;
 mod supervisor;
+mod switching;
 mod sys;
-mod thread;
-mod trace;
-mod watchdog;
 
-use std::ffi::OsString;
-use std::fs::File;
-use std::path::PathBuf;
-use std::time::Duration;
-
+pub use call::{Call, Errno, Host, HostClocks, Interrupt, Nanos, Outcome, Pid, Rule, Tid, Wait, Wake};
+pub use config::{Config, End, Report};
 pub use context::Context;
-pub use memory::Plain;
 pub use names::syscall_name;
-pub use subsystem::{Call, Errno, Host, HostClocks, Interrupt, Nanos, Outcome, Pid, Rule, Subsystem, Tid, Wait, Wake};
+pub use plain::Plain;
+pub use subsystem::Subsystem;
 pub use supervisor::run;
-
-/// The first process of a simulation, and the simulation's limits.
-#[derive(Debug)]
-pub struct Config {
-    /// The executable. `PATH` is not searched.
-    pub program: PathBuf,
-    /// The arguments after the program's name.
-    pub args: Vec<OsString>,
-    /// The complete environment.
-    pub env: Vec<(OsString, OsString)>,
-    /// The source of every random decision.
-    pub seed: u64,
-    /// Receives one line per stop. Equal runs write equal lines, up to the ` # ` that starts a comment.
-    pub trace: Option<File>,
-    /// The virtual time at which the simulation aborts.
-    pub time_limit: Option<Nanos>,
-    /// The CPU time that a thread may use between two stops before the simulation aborts.
-    pub spin_limit: Duration,
-}
-
-impl Config {
-    /// Runs `program` with seed 0, no arguments and an empty environment.
-    pub fn new(program: impl Into<PathBuf>) -> Self {
-        Self {
-            program: program.into(),
-            args: Vec::new(),
-            env: Vec::new(),
-            seed: 0,
-            trace: None,
-            time_limit: None,
-            spin_limit: Duration::from_secs(20),
-        }
-    }
-}
-
-/// The reason why a simulation ended.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum End {
-    /// The first process exited with this `wait` status.
-    Exited(i32),
-    /// A subsystem called [`Context::halt`].
-    Halted,
-    /// The simulation could not continue, so its result is unknown.
-    Aborted(String),
-}
-
-/// The summary of a finished simulation.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Report {
-    /// The reason why the simulation ended.
-    pub end: End,
-    /// A hash of every stop's thread, time, call, instruction and stack pointers, and simulated result.
-    pub stop_hash: u64,
-    /// A hash of every message's time, hosts and bytes.
-    pub message_hash: u64,
-    /// The number of stops.
-    pub stops: u64,
-    /// The number of messages.
-    pub messages: u64,
-    /// The virtual time at the end.
-    pub virtual_time: Nanos,
-}

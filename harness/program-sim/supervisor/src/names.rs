@@ -1,5 +1,8 @@
 //! Names of the x86-64 system calls.
 
+/// The number of control calls, far above those of Linux.
+pub(crate) const CONTROL_CALL: i64 = 0xd0e5;
+
 /// The calls numbered from 0.
 const ORIGINAL: &str = "\
     read write open close stat fstat lstat poll lseek mmap mprotect munmap brk rt_sigaction rt_sigprocmask \
@@ -45,7 +48,7 @@ const UNIFIED: &str = "\
 /// The name of a system call, or `syscall_N` for an unknown number.
 pub fn syscall_name(number: i64) -> String {
     let name = match number as usize {
-        _ if number == crate::control::NUMBER => Some("control"),
+        _ if number == CONTROL_CALL => Some("control"),
         index @ ..FIRST_UNIFIED => ORIGINAL.split(' ').nth(index),
         index => UNIFIED.split(' ').nth(index - FIRST_UNIFIED),
     };

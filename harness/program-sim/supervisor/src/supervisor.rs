@@ -2,16 +2,17 @@
 
 use std::io;
 
-use crate::calls::{self, Builtin};
-use crate::context::Event;
+use crate::context::process::Process;
+use crate::context::spin::Stop;
+use crate::context::thread::{State, Thread};
+use crate::context::trace::{Cause, Trace};
+use crate::context::{Event, calls};
 use crate::filter::Rules;
-use crate::process::Process;
-use crate::spin::Stop;
-use crate::thread::{State, Thread};
-use crate::trace::{Cause, Trace};
+use crate::names::CONTROL_CALL;
+use crate::subsystem::Builtin;
 use crate::{
-    Call, Config, Context, End, Errno, Nanos, Outcome, Pid, Report, Subsystem, Tid, Wait, control, launch, sys,
-    syscall_name,
+    Call, Config, Context, End, Errno, Nanos, Outcome, Pid, Report, Subsystem, Tid, Wait, control, launch, switching,
+    sys, syscall_name,
 };
 
 /// The virtual time that a stop takes. Computation between stops takes none.
@@ -26,7 +27,8 @@ const MAX_SPIN_DOUBLINGS: u32 = 10;
 /// Simulates a program and its descendants until the program exits, and then kills the remaining processes.
 ///
 /// For repeatable process IDs, the caller must be PID 1 of a new PID namespace, with that namespace's /proc mounted.
-/// It should be pinned to one core. The supervisor takes over `SIGALRM` and reaps all children of the calling thread.
+/// It should be pinned to one core. The supervisor takes over `SIGALRM` and `SIGSEGV`, and reaps all children of the
+/// calling thread.
 ///
 /// # Errors
 /// If the program cannot be started and traced, or the trace cannot be written.
@@ -38,13 +40,16 @@ pub fn run(mut config: Config, mut subsystems: Vec<Box<dyn Subsystem>>) -> io::R
         subsystem.start(&mut cx);
         rules.add(index, subsystem.rules());
     }
+    switching::prepare();
     let pid = launch::launch(&config, &mut rules.compile())?;
     let mut supervisor = Supervisor { cx, subsystems, rules, settled: 0, unsettled: false };
     if let Err(errno) = supervisor.adopt(pid) {
         supervisor.cx.kill(pid);
         return Err(io::Error::other(format!("cannot execute {}: {errno}", config.program.display())));
     }
+    switching::trap_rdtsc(true);
     let end = supervisor.simulate(config.time_limit.unwrap_or(Nanos::MAX));
+    switching::trap_rdtsc(false);
     supervisor.each(|subsystem, cx| subsystem.finish(cx));
     let cx = &mut supervisor.cx;
     // A subsystem may abort while it finishes.
@@ -213,8 +218,11 @@ impl Supervisor {
 
     fn dispatch(&mut self, call: &Call) -> Result<(), Errno> {
         let (mut outcome, mut handler) = (Ok(Outcome::Next), 0);
-        if call.number == control::NUMBER {
+        if call.number == CONTROL_CALL {
+            // A subsystem may start threads, which would inherit the trap.
+            switching::trap_rdtsc(false);
             outcome = control::answer(&mut self.cx, &mut self.subsystems, call);
+            switching::trap_rdtsc(true);
         } else if let Some(handlers) = self.rules.handlers(call.number) {
             for index in handlers {
                 (outcome, handler) = (self.subsystems[index].syscall(&mut self.cx, call), index);

@@ -7,7 +7,7 @@
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
 use std::time::Duration;
 
-use crate::memory::{Plain, bytes_of_mut, zeroed};
+use crate::plain::{Plain, bytes_of_mut, zeroed};
 use crate::{Errno, Pid, Tid};
 
 pub(crate) type Registers = libc::user_regs_struct;

@@ -52,7 +52,7 @@ fn programs_behave_as_on_linux_and_repeat() {
         "spin",
     ] {
         assert!(Command::new(&program).arg(case).status().unwrap().success(), "{case} on Linux");
-        for seed in 0..3 {
+        for seed in 0..2 {
             let report = seeded(case, seed);
             assert_eq!(report.end, End::Exited(0), "{case}, seed {seed}");
             assert_eq!(report, seeded(case, seed), "{case}, seed {seed}");

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::os::fd::AsRawFd;
 
-use crate::thread::{State, Thread};
+use super::thread::{State, Thread};
 use crate::{Context, Nanos, Tid, Wait, Wake, sys};
 
 /// Threads that become runnable within this time of each other run in random order. No thread starves, since its rank

@@ -2,10 +2,10 @@
 
 use std::os::fd::OwnedFd;
 
-use crate::calls::signalfd::SignalPipe;
+use super::calls::signalfd::SignalPipe;
+use super::thread::State;
 use crate::context::Event;
 use crate::sys::{self, Resume, Status};
-use crate::thread::State;
 use crate::{Context, End, Errno, Host, Nanos, Pid, Tid, Wake};
 
 pub(crate) struct Process {

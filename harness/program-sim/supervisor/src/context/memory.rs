@@ -1,42 +1,12 @@
 //! Access to the memory of traced processes. A bad address gives `EFAULT`, as it does in the kernel.
-#![expect(unsafe_code, reason = "values are copied between address spaces as bytes")]
+#![expect(unsafe_code, reason = "raw system calls")]
 
+use crate::plain::{Plain, bytes_of, bytes_of_mut, zeroed};
 use crate::{Context, Errno, Tid, sys};
 
 pub(crate) const PAGE: u64 = 4096;
 /// The bytes below the stack pointer that the ABI reserves for leaf functions.
 const RED_ZONE: u64 = 128;
-
-/// A type that can be copied to and from a traced process.
-///
-/// # Safety
-/// The type has no padding, and every bit pattern is a valid value.
-pub unsafe trait Plain: Copy {}
-
-macro_rules! plain {
-    ($($type:ty),*) => {$(
-        // SAFETY: the type consists of integers without padding.
-        unsafe impl Plain for $type {}
-    )*};
-}
-plain!(u8, u16, u32, u64, usize, i8, i16, i32, i64, libc::pollfd, libc::user_regs_struct);
-// SAFETY: an array adds no padding to its elements.
-unsafe impl<T: Plain, const N: usize> Plain for [T; N] {}
-
-pub(crate) fn zeroed<T: Plain>() -> T {
-    // SAFETY: every bit pattern is valid.
-    unsafe { std::mem::zeroed() }
-}
-
-pub(crate) fn bytes_of<T: Plain>(value: &T) -> &[u8] {
-    // SAFETY: without padding, all bytes are initialized.
-    unsafe { std::slice::from_raw_parts(std::ptr::from_ref(value).cast(), size_of::<T>()) }
-}
-
-pub(crate) fn bytes_of_mut<T: Plain>(value: &mut T) -> &mut [u8] {
-    // SAFETY: all bytes are initialized, and every bit pattern is valid.
-    unsafe { std::slice::from_raw_parts_mut(std::ptr::from_mut(value).cast(), size_of::<T>()) }
-}
 
 fn span(address: u64, length: usize) -> libc::iovec {
     libc::iovec { iov_base: address as *mut _, iov_len: length }

@@ -1,10 +1,10 @@
 //! Calls that create, replace and end threads. Each runs to completion before any other thread continues.
 
 use crate::context::Event;
-use crate::inject::result;
-use crate::process::Process;
+use crate::context::inject::result;
+use crate::context::process::Process;
+use crate::context::thread::{State, Thread};
 use crate::sys::{self, Resume, Status};
-use crate::thread::{State, Thread};
 use crate::{Call, Context, Errno, Outcome};
 
 /// The code segment selector of 64-bit programs.

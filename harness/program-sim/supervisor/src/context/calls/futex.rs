@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::thread::Thread;
+use crate::context::thread::Thread;
 use crate::{Call, Context, Errno, Interrupt, Nanos, Outcome, Pid, Tid, Wait, Wake, procfs};
 
 const ANY: u32 = u32::MAX;
@@ -190,7 +190,7 @@ fn lock(cx: &mut Context, call: &Call) -> Result<Outcome, Errno> {
             let deadline = deadline(cx, call)?;
             cx.put(call.tid, address, &(word | WAITERS))?;
             cx.join_futex(call.tid, key(call, address)?, ANY);
-            let interrupt = Interrupt::Return(-crate::inject::ERESTARTNOINTR);
+            let interrupt = Interrupt::Return(-crate::context::inject::ERESTARTNOINTR);
             Ok(Outcome::Park(Wait { deadline, interrupt, ..Wait::default() }))
         }
     }

@@ -1,4 +1,15 @@
-//! The state of a simulation, with its clock and randomness. Other modules add methods by topic.
+//! The state of a simulation, with its clock and randomness. The submodules add methods by topic.
+
+pub(crate) mod calls;
+mod inject;
+mod memory;
+pub(crate) mod process;
+mod scheduler;
+mod signals;
+pub(crate) mod spin;
+pub(crate) mod thread;
+pub(crate) mod trace;
+mod watchdog;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -7,13 +18,13 @@ use std::time::Duration;
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use crate::calls::futex::Futexes;
-use crate::memory::zeroed;
-use crate::process::Process;
-use crate::scheduler::Queues;
-use crate::thread::{State, Thread};
-use crate::trace::{Trace, mix};
-use crate::watchdog::Watchdog;
+use self::calls::futex::Futexes;
+use self::process::Process;
+use self::scheduler::Queues;
+use self::thread::{State, Thread};
+use self::trace::{Trace, mix};
+use self::watchdog::Watchdog;
+use crate::plain::zeroed;
 use crate::{
     Call, Config, End, Errno, Host, HostClocks, Nanos, Outcome, Pid, Tid, Wait, Wake, procfs, sys, syscall_name,
 };
@@ -91,6 +102,11 @@ impl Context {
     /// A thread's x87 and SSE registers, in the layout of `fxsave`.
     pub fn float_registers(&self, tid: Tid) -> Result<[u8; 512], Errno> {
         sys::float_registers(tid)
+    }
+
+    /// The signals that a thread blocks. Bit 0 is signal 1.
+    pub fn signal_mask(&self, tid: Tid) -> u64 {
+        sys::signal_mask(tid)
     }
 
     /// The current virtual time.

@@ -1,6 +1,6 @@
 //! Waiting for children. The kernel runs the call without blocking, and again whenever a child has changed.
 
-use crate::inject::result;
+use crate::context::inject::result;
 use crate::{Call, Context, Errno, Outcome, Pid, Wait, procfs, sys};
 
 /// The `wait` status of a continued child.

@@ -1,8 +1,9 @@
 //! Runs system calls in a stopped thread, and completes the thread's own call.
 
+use super::thread::{NO_CALL, State, arguments};
+use crate::names::CONTROL_CALL;
 use crate::sys::{self, Registers, Resume, SYSCALL, Status};
-use crate::thread::{NO_CALL, State, arguments};
-use crate::{Call, Context, Errno, Tid, control};
+use crate::{Call, Context, Errno, Tid};
 
 // The kernel's internal results for a call that a signal interrupts. Signal delivery replaces them.
 /// Restarts the call unless a handler without `SA_RESTART` runs.
@@ -89,7 +90,7 @@ impl Context {
     fn enter_at(&mut self, tid: Tid, registers: Registers) -> Result<(), Errno> {
         let mask = sys::signal_mask(tid);
         sys::set_signal_mask(tid, u64::MAX);
-        sys::set_registers(tid, Registers { rax: control::NUMBER as u64, orig_rax: NO_CALL, ..registers });
+        sys::set_registers(tid, Registers { rax: CONTROL_CALL as u64, orig_rax: NO_CALL, ..registers });
         loop {
             sys::resume(tid, Resume::Continue, 0);
             match self.wait_in_kernel(tid, tid)?.1 {

@@ -11,10 +11,11 @@ use std::time::Duration;
 
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-use crate::memory::{PAGE, bytes_of, bytes_of_mut};
-use crate::signals::bit;
+use super::memory::PAGE;
+use super::signals::bit;
+use super::thread::NO_CALL;
+use crate::plain::{bytes_of, bytes_of_mut};
 use crate::sys::{self, Registers, Resume, SYSCALL, Status};
-use crate::thread::NO_CALL;
 use crate::{Context, Errno, Tid, procfs};
 
 /// The CPU time before the first probe, and that probe's length in instructions. Both double with each probe, so that

@@ -1,6 +1,6 @@
 //! The supervisor's record of a traced thread.
 
-use crate::calls::futex;
+use super::calls::futex;
 use crate::sys::{self, Registers, Resume};
 use crate::{Call, Host, Nanos, Pid, Tid, Wait};
 

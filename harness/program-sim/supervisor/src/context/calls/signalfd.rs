@@ -10,9 +10,9 @@ use std::os::fd::AsRawFd;
 use std::os::unix::fs::MetadataExt;
 
 use super::signal::read_set;
-use crate::inject::result;
-use crate::memory::bytes_of;
-use crate::signals::SignalSets;
+use crate::context::inject::result;
+use crate::context::signals::SignalSets;
+use crate::plain::bytes_of;
 use crate::sys::{self, SignalInfo};
 use crate::{Call, Context, Errno, Outcome, Pid, Tid};
 
@@ -46,19 +46,19 @@ pub(super) fn create(cx: &mut Context, call: &Call, flags: u64) -> Result<Outcom
         let pipe = cx.process_mut(call.pid)?.signal_pipes.iter_mut().find(|pipe| identity(&pipe.writer) == wanted);
         pipe.ok_or(Errno(libc::EINVAL))?.signals = signals;
     }
-    cx.fill_signal_pipes(call.pid, call.tid);
+    cx.fill_signal_pipes(call.pid, call.tid, 0);
     Ok(Outcome::Return(fd.into()))
 }
 
 impl Context {
-    /// Moves the pending signals that a thread blocks to its process's pipes.
-    pub(crate) fn fill_signal_pipes(&mut self, pid: Pid, tid: Tid) {
+    /// Moves the pending signals that a thread blocks to its process's pipes, except those that a thread has accepted.
+    pub(crate) fn fill_signal_pipes(&mut self, pid: Pid, tid: Tid, accepted: u64) {
         let Ok(process) = self.process_mut(pid) else { return };
         let mut pipes = std::mem::take(&mut process.signal_pipes);
         pipes.retain(|pipe| pipe.events() & libc::POLLERR == 0);
         // The newest pipe comes first: a child may keep open an older one that the process itself has closed.
         for pipe in pipes.iter_mut().rev() {
-            let signals = pipe.signals & sys::signal_mask(tid);
+            let signals = pipe.signals & sys::signal_mask(tid) & !accepted;
             while SignalSets::of(tid).pending & signals != 0
                 && pipe.events() == libc::POLLOUT
                 && let Ok(info) = self.dequeue_signal(tid, signals)

@@ -6,9 +6,9 @@ use std::io::{self, BufWriter, Write};
 
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-use crate::memory::bytes_of;
+use super::thread::arguments;
+use crate::plain::bytes_of;
 use crate::sys::Registers;
-use crate::thread::arguments;
 use crate::{Call, Context, Host, Tid, syscall_name};
 
 /// Folds `words` into a running hash.

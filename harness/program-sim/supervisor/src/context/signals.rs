@@ -5,9 +5,9 @@
 //! parked receiver and interrupts its call. It also replaces `SIGKILL` and stop signals, which would act on several
 //! threads concurrently.
 
-use crate::inject::{ERESTARTNOHAND, ERESTARTSYS};
+use super::inject::{ERESTARTNOHAND, ERESTARTSYS};
+use super::thread::{State, Thread};
 use crate::sys::{self, Resume, SignalInfo};
-use crate::thread::{State, Thread};
 use crate::{Call, Context, Errno, Interrupt, Pid, Tid, Wait, Wake, procfs};
 
 /// The set that contains only `signal`, which is between 1 and 64.
@@ -114,7 +114,7 @@ impl Context {
             assigned |= accepted;
         }
         if let Some(&tid) = candidates.first() {
-            self.fill_signal_pipes(pid, tid);
+            self.fill_signal_pipes(pid, tid, assigned);
         }
     }
 

@@ -1,8 +1,8 @@
 //! Calls that send signals or wait for them.
 
 use super::wait::selects;
-use crate::inject::result;
-use crate::signals::{SignalSets, kernel_signal, without_cpu_times};
+use crate::context::inject::result;
+use crate::context::signals::{SignalSets, kernel_signal, without_cpu_times};
 use crate::{Call, Context, Errno, Interrupt, Outcome, Pid, Wait, procfs};
 
 /// Handles a call whose argument at `position` is a signal, and whose previous argument names the receiver.

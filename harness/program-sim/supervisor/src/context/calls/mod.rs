@@ -1,0 +1,96 @@
+//! The system calls that the supervisor handles itself.
+#![expect(non_upper_case_globals, reason = "patterns use libc's names of system calls")]
+
+pub(crate) mod futex;
+pub(crate) mod lifecycle;
+mod signal;
+pub(crate) mod signalfd;
+mod wait;
+
+use libc::*;
+
+use crate::context::thread::State;
+use crate::{Call, Context, Errno, Nanos, Outcome, Rule};
+
+#[rustfmt::skip]
+const STOPPED: &[i64] = &[
+    SYS_clone, SYS_fork, SYS_vfork, SYS_execve, SYS_execveat, SYS_exit, SYS_exit_group, SYS_wait4, SYS_waitid,
+    SYS_set_tid_address, SYS_unshare, SYS_futex, SYS_sched_yield, SYS_kill, SYS_tkill, SYS_tgkill,
+    SYS_rt_sigqueueinfo, SYS_rt_tgsigqueueinfo, SYS_pidfd_send_signal, SYS_pause, SYS_rt_sigsuspend,
+    SYS_rt_sigtimedwait, SYS_signalfd, SYS_signalfd4, SYS_mincore,
+];
+
+#[rustfmt::skip]
+const PASSED: &[i64] = &[
+    SYS_brk, SYS_mmap, SYS_munmap, SYS_mprotect, SYS_mremap, SYS_madvise, SYS_msync, SYS_mlock, SYS_mlock2,
+    SYS_munlock, SYS_mlockall, SYS_munlockall, SYS_rt_sigaction, SYS_rt_sigprocmask, SYS_rt_sigpending,
+    SYS_rt_sigreturn, SYS_restart_syscall, SYS_sigaltstack, SYS_set_robust_list, SYS_get_robust_list, SYS_arch_prctl,
+    SYS_getpid, SYS_gettid, SYS_getppid, SYS_getpgid, SYS_getpgrp, SYS_getsid, SYS_setsid, SYS_setpgid,
+    SYS_pidfd_open, SYS_pidfd_getfd,
+];
+
+/// Optional features that would reveal the real machine or bypass the supervisor. Programs fall back without them.
+#[rustfmt::skip]
+const ABSENT: &[i64] = &[
+    SYS_clone3, SYS_rseq, SYS_membarrier, SYS_futex_waitv, SYS_seccomp, SYS_userfaultfd, SYS_get_mempolicy,
+    SYS_set_mempolicy, SYS_mbind, SYS_move_pages, SYS_migrate_pages, SYS_pkey_alloc, SYS_pkey_free, SYS_pkey_mprotect,
+    SYS_mseal,
+];
+
+/// The time for which a yield deschedules a thread. It doubles with every fourth yield, up to about a millisecond, so
+/// that a long wait in a yielding loop takes few stops.
+const YIELD_BACKOFF: Nanos = 5_000;
+const MAX_YIELD_DOUBLINGS: u32 = 8;
+
+pub(crate) fn rules() -> Vec<Rule> {
+    let options = [PR_SET_PDEATHSIG, PR_GET_PDEATHSIG, PR_SET_DUMPABLE, PR_SET_SECCOMP];
+    let mut rules = options.map(|option| Rule::StopIf(SYS_prctl, 0, option as u32)).to_vec();
+    rules.extend(STOPPED.iter().map(|&number| Rule::Stop(number)));
+    rules.extend(PASSED.iter().map(|&number| Rule::Pass(number)));
+    rules.extend(ABSENT.iter().map(|&number| Rule::Fail(number, ENOSYS)));
+    rules
+}
+
+pub(crate) fn handle(cx: &mut Context, call: &Call) -> Result<Outcome, Errno> {
+    match call.number {
+        SYS_futex => futex::futex(cx, call),
+        SYS_sched_yield => yield_turn(cx, call),
+        SYS_clone => lifecycle::clone(cx, call, call.args[0] as i32),
+        SYS_fork => lifecycle::clone(cx, call, 0),
+        SYS_vfork => lifecycle::clone(cx, call, CLONE_VFORK),
+        SYS_execve | SYS_execveat => lifecycle::exec(cx, call),
+        SYS_exit => lifecycle::exit_thread(cx, call),
+        SYS_exit_group => lifecycle::exit_process(cx, call),
+        SYS_set_tid_address => {
+            cx.thread_mut(call.tid)?.clear_tid = call.args[0];
+            Ok(Outcome::Native)
+        }
+        SYS_unshare if call.args[0] as i32 & CLONE_NEWPID != 0 => Ok(cx.unsupported(call, "CLONE_NEWPID")),
+        SYS_prctl => lifecycle::prctl(cx, call),
+        SYS_wait4 => wait::wait4(cx, call),
+        SYS_waitid => wait::waitid(cx, call),
+        SYS_kill | SYS_tkill | SYS_rt_sigqueueinfo | SYS_pidfd_send_signal => signal::send(cx, call, 1),
+        SYS_tgkill | SYS_rt_tgsigqueueinfo => signal::send(cx, call, 2),
+        SYS_pause | SYS_rt_sigsuspend => signal::suspend(cx, call),
+        SYS_rt_sigtimedwait => signal::timed_wait(cx, call),
+        SYS_signalfd => signalfd::create(cx, call, 0),
+        SYS_signalfd4 => signalfd::create(cx, call, call.args[3]),
+        SYS_mincore => residency(cx, call),
+        _ => Ok(Outcome::Next),
+    }
+}
+
+fn yield_turn(cx: &mut Context, call: &Call) -> Result<Outcome, Errno> {
+    let thread = cx.thread_mut(call.tid)?;
+    let backoff = YIELD_BACKOFF << (thread.yields / 4).min(MAX_YIELD_DOUBLINGS);
+    thread.yields = thread.yields.saturating_add(1);
+    cx.set_state(call.tid, State::Held(Some(cx.now + backoff)));
+    Ok(Outcome::Return(0))
+}
+
+/// Reports all mapped pages as resident, whatever the real page cache holds.
+fn residency(cx: &mut Context, call: &Call) -> Result<Outcome, Errno> {
+    crate::context::inject::result(cx.execute_call(call))?;
+    cx.write(call.tid, call.args[2], &vec![1; call.args[1].div_ceil(crate::context::memory::PAGE) as usize])?;
+    Ok(Outcome::Return(0))
+}
