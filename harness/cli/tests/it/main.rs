@@ -22,6 +22,8 @@ mod output;
 mod planted_bugs;
 mod releases;
 mod schedule;
+#[cfg(target_arch = "x86_64")]
+mod simulated;
 mod stored_runs;
 mod suite;
 mod support;

@@ -1,0 +1,127 @@
+//! The seed alone determines a run, in every supported runtime.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use duress_testkit::requires;
+use serde_json::Value;
+
+use crate::support::{BINARY, Workspace, assert_verdict, finish, printed, report, root};
+
+/// The kill is last, because a slow restart would delay any later fault.
+const FAULTS: &str = "[{at: 100ms, duration: 400ms, partition: {links: [[n1, n2]]}}, \
+                       {at: 600ms, duration: 200ms, pause: n2}, {at: 900ms, duration: 200ms, kill: n3}]";
+
+/// A workspace with copies of some files of a directory in the repository.
+fn workspace_with(directory: &str, files: &[&str]) -> Workspace {
+    let workspace = Workspace::new();
+    for file in files {
+        fs::copy(root().join(directory).join(file), workspace.path(file)).unwrap();
+    }
+    workspace
+}
+
+fn test_node(files: &[&str]) -> Workspace {
+    workspace_with("harness/cli/tests/programs/runtimes", files)
+}
+
+pub(super) fn tokio_node() -> Workspace {
+    let workspace = test_node(&["tokio.yaml"]);
+    let built = Path::new(BINARY).with_file_name("examples/tokio-node");
+    fs::copy(built, workspace.path("tokio-node")).expect("`cargo build --example tokio-node` has run");
+    workspace
+}
+
+/// Runs a tool that must succeed, and returns its output.
+pub(super) fn tool(workspace: &Workspace, program: &str, args: &[&str]) -> String {
+    let mut command = Command::new(program);
+    command.args(args).current_dir(workspace.path(""));
+    let output = finish(command);
+    assert!(output.status.success(), "{}", printed(&output));
+    printed(&output)
+}
+
+/// Simulates `NAME.yaml` briefly under [`FAULTS`].
+pub(super) fn simulate(workspace: &Workspace, name: &str, seed: u64) -> Value {
+    let line = format!("run {name}.yaml --backend sim --json --duration 1500ms --rate 20 --seed {seed}");
+    let mut command = workspace.command(&line);
+    command.args(["--set", &format!("faults={FAULTS}")]);
+    let output = finish(command);
+    assert_eq!(output.status.code(), Some(0), "{}", printed(&output));
+    serde_json::from_slice(&output.stdout).unwrap()
+}
+
+fn assert_deterministic(workspace: &Workspace, name: &str, checker: &str) {
+    let [first, again, other] = [1, 1, 2].map(|seed| {
+        let run = simulate(workspace, name, seed);
+        assert_verdict(&run["results"], checker, "valid");
+        let file = |file| (file, workspace.read(&format!("duress-runs/{name}/latest/{file}")));
+        let hash = |hash| (hash, run["simulation"][hash].to_string());
+        [file("nodes/n3/log"), file("history.jsonl"), hash("message_hash"), hash("trace_hash")]
+    });
+    for ((first, again), other) in first.iter().zip(&again).zip(&other) {
+        assert_eq!(first, again, "the same seed gave different runs");
+        assert_ne!(first, other, "different seeds gave the same run");
+    }
+}
+
+#[requires("userns", "python3")]
+#[test]
+fn python() {
+    assert_deterministic(&test_node(&["python.yaml", "node.py"]), "python", "set-full");
+}
+
+#[requires("userns", "node")]
+#[test]
+fn node() {
+    assert_deterministic(&test_node(&["node.yaml", "node.js"]), "node", "set-full");
+}
+
+#[requires("userns", "go")]
+#[test]
+fn go() {
+    let workspace = test_node(&["go.yaml", "node.go"]);
+    tool(&workspace, "go", &["build", "-o", "go-node", "node.go"]);
+    assert_deterministic(&workspace, "go", "set-full");
+}
+
+#[requires("userns", "javac")]
+#[test]
+fn java() {
+    let workspace = test_node(&["java.yaml", "Node.java"]);
+    tool(&workspace, "javac", &["-J-XX:TieredStopAtLevel=1", "-XDstringConcat=inline", "Node.java"]);
+    assert_deterministic(&workspace, "java", "set-full");
+}
+
+#[requires("userns")]
+#[test]
+fn tokio() {
+    assert_deterministic(&tokio_node(), "tokio", "set-full");
+}
+
+#[requires("userns", "redis-server", "python3")]
+#[test]
+fn redis_with_sentinel() {
+    let workspace = workspace_with("examples/systems", &["redis.yaml", "redis.py", "resp.py"]);
+    assert_deterministic(&workspace, "redis", "set-replicas");
+}
+
+#[requires("userns", "etcd")]
+#[test]
+fn etcd() {
+    assert_deterministic(&workspace_with("examples/systems", &["etcd.yaml"]), "etcd", "linearizable");
+}
+
+#[requires("userns", "perl")]
+#[test]
+fn an_unsupported_call_is_named_and_makes_the_run_unknown() {
+    let workspace = Workspace::new();
+    let command = format!("[perl, -e, 'syscall({}, -1, 0, 0, 0, 0)']", nix::libc::SYS_mq_timedreceive);
+    workspace
+        .write("s.yaml", &format!("target: {{kind: maelstrom, command: {command}, serves: echo}}\nworkload: echo"));
+    let (code, run) = workspace.run("run s.yaml --backend sim --json");
+    assert_eq!(code, 2, "{run:#}");
+    assert_verdict(&run["results"], "simulation", "unknown");
+    assert!(report(&run["results"], "simulation").to_string().contains("mq_timedreceive"), "{run:#}");
+}
