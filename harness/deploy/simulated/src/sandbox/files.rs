@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::fs::{self, File, Permissions};
 use std::io::{self, Read, Seek, SeekFrom};
-use std::os::unix::fs::{PermissionsExt, symlink};
+use std::os::unix::fs::{OpenOptionsExt, PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 
 use duress_program_sim_api::{RelocatedFile, RelocatedScenario};
@@ -97,9 +97,11 @@ pub(super) fn copy_tree(source: &Path, target: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Copies a file and keeps its holes. Databases preallocate logs that are far larger than their contents.
+/// Copies a file and keeps its mode and holes. Databases preallocate logs that are far larger than their contents.
 fn copy_sparse(source: &Path, target: &Path) -> io::Result<()> {
-    let (mut source, mut target) = (File::open(source)?, File::create_new(target)?);
+    let mut source = File::open(source)?;
+    let mode = source.metadata()?.permissions().mode() & 0o777;
+    let mut target = File::options().write(true).create_new(true).mode(mode).open(target)?;
     let mut end = 0;
     loop {
         let start = match lseek(&source, end, Whence::SeekData) {

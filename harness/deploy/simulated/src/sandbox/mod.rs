@@ -12,7 +12,7 @@ mod root;
 
 use std::ffi::OsString;
 use std::fs::{self, File};
-use std::io;
+use std::io::{self, Write};
 use std::path::Path;
 use std::process::ExitStatus;
 use std::sync::{Mutex, PoisonError};
@@ -135,8 +135,10 @@ impl Sandbox {
             }))
         };
         let code = wait_or_interrupt(child)?;
+        let output = fs::read(root::staged(OUTPUT))?;
+        let output = String::from_utf8_lossy(&output).replace(RUN_DIRECTORY, &directory.to_string_lossy());
         // The reader of standard error may be gone.
-        let _ = io::copy(&mut File::open(root::staged(OUTPUT))?, &mut io::stderr());
+        let _ = io::stderr().write_all(output.as_bytes());
         umask(self.umask);
         files::copy_tree(&root::staged(RUN_DIRECTORY), directory)?;
         fs::write(directory.join(RECORD_FILE), serde_json::to_string_pretty(&self.record(code)?)? + "\n")?;
