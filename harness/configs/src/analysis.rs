@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::str::FromStr;
 
-use crate::redis::syntax::Directive;
 use crate::{Location, Product};
 
 /// The limit on the findings of one impact that an analysis keeps.
@@ -259,4 +258,12 @@ impl Analysis {
 /// The canonical form of a boolean.
 pub(crate) fn on_off(value: bool) -> String {
     if value { "on" } else { "off" }.into()
+}
+
+/// One line of a Redis or Sentinel file: a name in lower case and its unquoted arguments.
+#[derive(Clone, Debug)]
+pub(crate) struct Directive {
+    pub(crate) name: String,
+    pub(crate) arguments: Vec<String>,
+    pub(crate) at: Location,
 }

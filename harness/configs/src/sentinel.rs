@@ -5,8 +5,9 @@ use std::net::IpAddr;
 
 use crate::Guarantee::{Durability, Failover};
 use crate::Impact::{Rejected, Undetermined, Violates, Warning};
+use crate::analysis::Directive;
 use crate::catalog::Kind;
-use crate::redis::syntax::{self, Directive};
+use crate::redis::syntax;
 use crate::redis::{self, rules::NO_REMEDY};
 use crate::shared_rules::reject_value;
 use crate::source::{Loader, Source, quote};

@@ -5,8 +5,8 @@ pub(crate) mod syntax;
 
 use std::sync::LazyLock;
 
-use self::syntax::Directive;
 use crate::Impact::Rejected;
+use crate::analysis::Directive;
 use crate::analysis::on_off;
 use crate::catalog::{Catalog, Kind, choose};
 use crate::shared_rules::{reject_unknown, reject_value, warn_removed};

@@ -3,17 +3,10 @@
 use std::path::{Path, PathBuf};
 
 use crate::Impact::{Rejected, Warning};
+use crate::analysis::Directive;
 use crate::shared_rules::reject_byte_order_mark;
 use crate::source::{Loader, MAX_FILES, Source, locate, quote};
 use crate::{Analysis, Error, Location};
-
-/// One line: a name in lower case and its unquoted arguments.
-#[derive(Clone, Debug)]
-pub(crate) struct Directive {
-    pub(crate) name: String,
-    pub(crate) arguments: Vec<String>,
-    pub(crate) at: Location,
-}
 
 /// The directives of `file` and of its includes, in the order that the server reads them.
 pub(crate) fn read(file: &Source, loader: &mut Loader, analysis: &mut Analysis) -> Result<Vec<Directive>, Error> {

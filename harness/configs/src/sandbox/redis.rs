@@ -9,9 +9,9 @@ use super::{
     DEFAULT_NODES, DeployError, Deployment, Failover, Programs, is_plain, minority, node_count, node_names, number,
     unsupported, value,
 };
+use crate::analysis::Directive;
 use crate::catalog::Kind;
 use crate::redis::DIRECTIVES;
-use crate::redis::syntax::Directive;
 use crate::{Analysis, Product};
 
 /// Text directives that name nothing outside the server.

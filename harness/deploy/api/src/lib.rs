@@ -25,7 +25,6 @@ pub mod data;
 mod deployment;
 pub mod disks;
 mod error;
-pub mod flows;
 mod hosts;
 pub mod links;
 mod process;
@@ -37,6 +36,7 @@ pub use capability::{FaultFamily, UnsupportedFamily};
 pub use deployment::{CaptureStats, Deployment, SuspendableHosts};
 pub use error::{Error, ErrorKind};
 pub use hosts::{HostImage, HostSize, HostSpec, Network, Placement};
+pub use links::flows;
 pub use process::{
     AcceptProbe, DutyCycle, Exit, Process, ProcessActivity, ProcessId, ProcessSpec, ProcessState, Resource,
 };

@@ -1,12 +1,14 @@
 //! Link faults: the rules of directed links, and the probes that verify them.
 
+pub mod flows;
+
 use std::fmt;
 use std::time::Duration;
 
 pub use duress_core::seed::DelayDistribution;
 use serde::{Deserialize, Serialize};
 
-use crate::flows::Flows;
+use self::flows::Flows;
 use crate::{Error, Host};
 
 /// A directed link: from the first host to the second.

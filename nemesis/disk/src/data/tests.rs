@@ -1,3 +1,5 @@
+//! Tests of wiping, restoring and damaging data directories.
+
 use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
 
 use duress_deploy_api::data::FileDamage;

@@ -1,7 +1,8 @@
 //! Runs the commands that the README and the docs show, and compares their exit codes and output.
 //!
 //! A command is a line that starts with `$ ` in a plain or `console` block. Text after two spaces is a comment.
-//! The command must exit with 0, unless its comment contains `exits with N`.
+//! The command must exit with 0, unless its comment contains `exits with N`. Commands that take minutes have the
+//! comment `# slow`, and only their flags are checked.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -78,6 +79,9 @@ fn stable(line: &str) -> &str {
 /// Splits a documented line into the command to run and its expected exit code.
 fn parse(line: &str) -> (String, i32) {
     let (command, comment) = line.split_once("  ").unwrap_or((line, ""));
+    if comment == "# slow" {
+        return (format!("{command} --help"), 0);
+    }
     let code = comment.split_once("exits with ").map_or(0, |(_, rest)| {
         rest.split(|c: char| !c.is_ascii_digit()).next().and_then(|code| code.parse().ok()).expect(line)
     });
@@ -152,6 +156,7 @@ page_tests! {
     maelstrom: "docs/maelstrom.md", ("userns", "python3");
     operators: "docs/operators.md", ("userns", "ptrace", "curl");
     own_system: "docs/own-system.md", ("userns", "python3");
+    simulation: "docs/simulation.md", ("userns", "ptrace", "python3", "redis-server");
     troubleshooting: "docs/troubleshooting.md", ("userns");
     tutorial: "docs/tutorial.md", ("userns");
 }

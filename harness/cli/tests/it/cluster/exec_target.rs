@@ -123,7 +123,7 @@ fn a_startup_failure_shows_the_node_log() {
 }
 
 #[test]
-fn rejects_invalid_options_and_simulation() {
+fn rejects_invalid_options() {
     let folder = tempfile::tempdir().unwrap();
     let path = scenario(folder.path(), "exec sleep 1000", "  environment: {PEERS: \"{nodse}\"}\n");
     let output = finish(duress(&["schedule", path.to_str().unwrap()]));
@@ -132,12 +132,6 @@ fn rejects_invalid_options_and_simulation() {
     assert!(tokens.contains("shell.yaml:7") && tokens.contains("unknown placeholder `{nodse}`"), "{tokens}");
     let text = printed(&finish(duress(&["schedule", KV, "--set", "target.sidecars.a.command=['{typo}']"])));
     assert!(text.contains("target.sidecars.a.command.0: unknown placeholder"), "{text}");
-    for command in [&["hunt", KV, "--backend", "sim"][..], &["run", KV, "--world", "sim"]] {
-        let output = finish(duress(command));
-        let tokens = String::from_utf8_lossy(&output.stderr).into_owned();
-        assert_eq!(output.status.code(), Some(255), "{tokens}");
-        assert!(tokens.contains("real programs") && tokens.contains("duress run"), "{tokens}");
-    }
 }
 
 #[requires("userns")]
