@@ -12,7 +12,7 @@ fn redis_scenario(command: &str, rest: &str) -> String {
         "target:\n  kind: exec\n  nodes: 1\n  port: 6379\n  \
          command: [sh, -c, '{command} && exec redis-server --bind {{address}} --protected-mode no']\n  \
          client: {{redis: {{read: 'GET {{key}}', write: 'SET {{key}} {{value}}'}}}}\n\
-         workload: {{kind: register, rate: 10}}\n{rest}"
+         workload: {{kind: register, rate: 25}}\n{rest}"
     )
 }
 
@@ -44,7 +44,7 @@ fn clock_faults_are_verified_and_reach_child_processes() {
     let faults = "duration: 8s\nfaults:
       - {at: 100ms, duration: 1500ms, clock-jump: {hosts: n1, by: 48h}}
       - {at: 2s, duration: 1s, clock-rate: {hosts: n1, by: 2x, clocks: all}}
-      - {at: 3500ms, duration: 1s, clock-strobe: {hosts: n1, by: 200ms, every: 10ms}}
+      - {at: 3500ms, duration: 1s, clock-strobe: {hosts: n1, by: 200ms, every: 1ms}}
       - {at: 5s, duration: 1s, clock-freeze: n1}
       - {at: 6500ms, duration: 1s, suspend: n1}";
     let workspace = Workspace::new();
