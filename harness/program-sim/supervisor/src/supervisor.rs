@@ -197,6 +197,7 @@ impl Supervisor {
                 let call = thread.decode_call(now);
                 (thread.call, thread.spins) = (Some(call), 0);
                 cx.record_stop(tid, Cause::Call(call.number), &registers);
+                cx.throttle_polling(&call);
             }
             Stop::Signal(signal) => {
                 cx.record_stop(tid, Cause::Signal(signal), &registers);
@@ -254,7 +255,7 @@ impl Supervisor {
             self.cx.interrupt(&call, &wait);
         } else {
             let thread = self.cx.thread_mut(call.tid)?;
-            (thread.call, thread.yields) = (Some(call), 0);
+            (thread.call, thread.yields, thread.polls) = (Some(call), 0, 0);
             self.cx.set_state(call.tid, State::Parked(wait));
         }
         Ok(())

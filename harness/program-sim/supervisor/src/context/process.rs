@@ -1,12 +1,18 @@
 //! Processes: their hosts and descriptors, pausing, throttling and death.
 
+use std::fs::File;
 use std::os::fd::OwnedFd;
 
-use super::calls::signalfd::SignalPipe;
 use super::thread::State;
 use crate::context::Event;
 use crate::sys::{self, Resume, Status};
 use crate::{Context, End, Errno, Host, Nanos, Pid, Tid, Wake};
+
+/// The supervisor's end of a simulated signalfd.
+pub(crate) struct SignalPipe {
+    pub writer: File,
+    pub signals: u64,
+}
 
 pub(crate) struct Process {
     /// The threads in the order of their creation.

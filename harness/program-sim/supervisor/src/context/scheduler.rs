@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::os::fd::AsRawFd;
 
 use super::thread::{State, Thread};
-use crate::{Context, Nanos, Tid, Wait, Wake, sys};
+use crate::{Call, Context, Nanos, Tid, Wait, Wake, sys};
 
 /// Threads that become runnable within this time of each other run in random order. No thread starves, since its rank
 /// is the time at which it was queued plus a jitter below this bound.
@@ -13,6 +13,17 @@ const MAX_JITTER: Nanos = 50_000;
 const MAX_TURN: u64 = 64;
 /// Later deadlines, about 146 years away, are a program's way to wait forever.
 const FOREVER: Nanos = 1 << 62;
+
+/// The calls of a busy wait.
+#[rustfmt::skip]
+const POLLING: [i64; 10] = [
+    libc::SYS_clock_gettime, libc::SYS_gettimeofday, libc::SYS_time, libc::SYS_poll, libc::SYS_ppoll, libc::SYS_select,
+    libc::SYS_pselect6, libc::SYS_epoll_wait, libc::SYS_epoll_pwait, libc::SYS_epoll_pwait2,
+];
+/// After this many polling calls in a row, each further call takes a step longer, up to the maximum.
+const FREE_POLLS: u64 = 1_000;
+const POLL_BACKOFF_STEP: Nanos = 1_000;
+const MAX_POLL_BACKOFF: Nanos = 1_000_000;
 
 /// Indexes of the threads' states.
 #[derive(Default)]
@@ -139,6 +150,16 @@ impl Context {
         let ready: Vec<Tid> = polled.filter(|(descriptor, _)| descriptor.revents != 0).map(|(_, &tid)| tid).collect();
         for tid in ready {
             self.unpark(tid, Wake::Ready);
+        }
+    }
+
+    /// Slows down a busy wait, which would otherwise take a million stops per virtual second.
+    pub(crate) fn throttle_polling(&mut self, call: &Call) {
+        let Ok(thread) = self.thread_mut(call.tid) else { return };
+        thread.polls = if POLLING.contains(&call.number) { thread.polls + 1 } else { 0 };
+        if let Some(excess) = thread.polls.checked_sub(FREE_POLLS) {
+            let backoff = (excess * POLL_BACKOFF_STEP).min(MAX_POLL_BACKOFF);
+            self.set_state(call.tid, State::Held(Some(self.now + backoff)));
         }
     }
 

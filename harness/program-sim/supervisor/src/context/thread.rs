@@ -1,6 +1,5 @@
 //! The supervisor's record of a traced thread.
 
-use super::calls::futex;
 use crate::sys::{self, Registers, Resume};
 use crate::{Call, Host, Nanos, Pid, Tid, Wait};
 
@@ -24,6 +23,13 @@ pub(crate) enum State {
     Exited,
 }
 
+/// The identity of a futex word. The order of keys must not affect the simulation, since inode numbers are real.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum FutexKey {
+    Private { pid: Pid, address: u64 },
+    Shared { device: u64, inode: u64, offset: u64 },
+}
+
 pub(crate) struct Thread {
     pub tid: Tid,
     pub pid: Pid,
@@ -42,7 +48,7 @@ pub(crate) struct Thread {
     /// Whether a signal may be pending. It saves reading /proc before most waits.
     pub signalled: bool,
     /// The futex in whose queue the thread waits.
-    pub futex: Option<futex::Key>,
+    pub futex: Option<FutexKey>,
     /// The address to clear and wake at exit, or 0; see set_tid_address(2).
     pub clear_tid: u64,
     /// The host of processes that the thread forks, if not its own.
@@ -52,6 +58,8 @@ pub(crate) struct Thread {
     pub spins: u32,
     /// The number of yields since the thread was last parked.
     pub yields: u32,
+    /// The number of consecutive calls that only read a clock or polled, without parking.
+    pub polls: u64,
     /// A reply that exceeded the buffer of the last control call.
     pub control_reply: Vec<u8>,
 }
@@ -76,6 +84,7 @@ impl Thread {
             cpu_time: 0,
             spins: 0,
             yields: 0,
+            polls: 0,
             control_reply: Vec::new(),
         })
     }

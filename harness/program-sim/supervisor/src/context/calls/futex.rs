@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::context::thread::Thread;
+use crate::context::thread::{FutexKey, Thread};
 use crate::{Call, Context, Errno, Interrupt, Nanos, Outcome, Pid, Tid, Wait, Wake, procfs};
 
 const ANY: u32 = u32::MAX;
@@ -12,16 +12,9 @@ const WAITERS: u32 = 1 << 31;
 const OWNER_DIED: u32 = 1 << 30;
 const OWNER: u32 = OWNER_DIED - 1;
 
-/// The identity of a futex word. The order of keys must not affect the simulation, since inode numbers are real.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Key {
-    Private { pid: Pid, address: u64 },
-    Shared { device: u64, inode: u64, offset: u64 },
-}
-
 /// The waiters of each futex with their bit sets, in the order of arrival.
 #[derive(Default)]
-pub(crate) struct Futexes(BTreeMap<Key, Vec<(Tid, u32)>>);
+pub(crate) struct Futexes(BTreeMap<FutexKey, Vec<(Tid, u32)>>);
 
 impl Futexes {
     pub(crate) fn leave(&mut self, thread: &mut Thread) {
@@ -35,13 +28,13 @@ impl Futexes {
         }
     }
 
-    fn waiters(&self, key: Key, bits: u32, limit: usize) -> Vec<(Tid, u32)> {
+    fn waiters(&self, key: FutexKey, bits: u32, limit: usize) -> Vec<(Tid, u32)> {
         self.0.get(&key).into_iter().flatten().filter(|waiter| waiter.1 & bits != 0).take(limit).copied().collect()
     }
 }
 
 impl Context {
-    fn join_futex(&mut self, tid: Tid, key: Key, bits: u32) {
+    fn join_futex(&mut self, tid: Tid, key: FutexKey, bits: u32) {
         if let Some(thread) = self.threads.get_mut(&tid) {
             self.futexes.leave(thread);
             thread.futex = Some(key);
@@ -49,7 +42,7 @@ impl Context {
         }
     }
 
-    fn wake_futex(&mut self, key: Key, bits: u32, limit: usize) -> i64 {
+    fn wake_futex(&mut self, key: FutexKey, bits: u32, limit: usize) -> i64 {
         let waiters = self.futexes.waiters(key, bits, limit);
         for &(tid, _) in &waiters {
             self.wake(tid);
@@ -59,7 +52,7 @@ impl Context {
 
     /// Wakes a thread that waits for the word which an exiting thread has cleared.
     pub(crate) fn wake_joiner(&mut self, pid: Pid, address: u64) {
-        self.wake_futex(Key::Private { pid, address }, ANY, 1);
+        self.wake_futex(FutexKey::Private { pid, address }, ANY, 1);
     }
 
     /// Lets waiters notice the robust mutexes that the kernel marked when their owner died. Those are never private.
@@ -78,21 +71,21 @@ fn operation(call: &Call) -> i32 {
     call.args[1] as i32 & !(libc::FUTEX_PRIVATE_FLAG | libc::FUTEX_CLOCK_REALTIME)
 }
 
-fn key(call: &Call, address: u64) -> Result<Key, Errno> {
+fn key(call: &Call, address: u64) -> Result<FutexKey, Errno> {
     if !address.is_multiple_of(4) {
         return Err(Errno(libc::EINVAL));
     }
     if !is_private(call) {
         let mapping = procfs::mapping_at(call.tid, address).ok_or(Errno(libc::EFAULT))?;
         if mapping.shared {
-            return Ok(Key::Shared {
+            return Ok(FutexKey::Shared {
                 device: mapping.device,
                 inode: mapping.inode,
                 offset: mapping.file_offset(address),
             });
         }
     }
-    Ok(Key::Private { pid: call.pid, address })
+    Ok(FutexKey::Private { pid: call.pid, address })
 }
 
 /// The kernel wakes one waiter even if the count is not positive.

@@ -4,7 +4,7 @@
 pub(crate) mod futex;
 pub(crate) mod lifecycle;
 mod signal;
-pub(crate) mod signalfd;
+mod signalfd;
 mod wait;
 
 use libc::*;

@@ -11,15 +11,11 @@ use std::os::unix::fs::MetadataExt;
 
 use super::signal::read_set;
 use crate::context::inject::result;
+use crate::context::process::SignalPipe;
 use crate::context::signals::SignalSets;
 use crate::plain::bytes_of;
 use crate::sys::{self, SignalInfo};
 use crate::{Call, Context, Errno, Outcome, Pid, Tid};
-
-pub(crate) struct SignalPipe {
-    writer: File,
-    signals: u64,
-}
 
 impl SignalPipe {
     /// `POLLERR` if the process has closed the pipe, and `POLLOUT` if a record fits.
