@@ -36,6 +36,9 @@ const CALLS: [i64; 10] = [
 
 /// A relative sleep takes this much longer than requested: the default timer slack of Linux.
 const TIMER_SLACK: Nanos = 50_000;
+/// The shortest relative sleep, as on a kernel with a 1000 Hz tick. Go's monitor thread sleeps for 20 µs at a time,
+/// which would cause a third of a Go server's stops.
+const MIN_SLEEP: Nanos = 1_000_000;
 
 /// The subsystem for time.
 #[derive(Debug)]
@@ -59,7 +62,7 @@ impl Time {
         let requested = cx.read_timespec(call.tid, sleep.request)?;
         let deadline = match sleep.absolute {
             true => self.clocks.expiry(cx, source, requested),
-            false => cx.deadline_after(call, requested.saturating_add(TIMER_SLACK)),
+            false => cx.deadline_after(call, requested.saturating_add(TIMER_SLACK).max(MIN_SLEEP)),
         };
         if deadline <= cx.now() {
             return Ok(Outcome::Return(0));
