@@ -63,7 +63,8 @@ struct FaultState {
     disks: disks::DiskFaultState,
     data: data::DataFaultState,
     /// The processes that were suspended last, by host.
-    suspended: BTreeMap<Host, ProcessId>,
+    /// The number is the lead of its monotonic clock at that time, in nanoseconds.
+    suspended: BTreeMap<Host, (ProcessId, i64)>,
     /// The number of faults that keep each node's machine suspended.
     suspended_machines: BTreeMap<Host, usize>,
     /// The old and the new address of nodes that have come back under another one.

@@ -29,7 +29,11 @@ impl Nemesis {
     ) -> Result<(), RunError> {
         for host in &resolved.hosts {
             if let Some(process) = self.cluster.process_id(host) {
-                faults.suspended.insert(host.clone(), process);
+                // An earlier clock fault may have left the monotonic clock ahead.
+                let (cluster, name) = (self.cluster.clone(), host.clone());
+                let state = blocking(move || cluster.site.clocks().ok()?.read(&name, process).ok()).await?;
+                let lead_ns = state.map_or(0, |state| state.reading(Clock::Monotonic).ahead_ns.max(0));
+                faults.suspended.insert(host.clone(), (process, lead_ns));
             }
         }
         self.skew_clocks(&self.with_own_clocks(resolved), FROZEN, real).await?;
@@ -104,8 +108,9 @@ impl Nemesis {
             return findings;
         }
         for host in &active.resolved.hosts {
+            let Some(&(suspended, lead_ns)) = faults.suspended.get(host) else { continue };
             // A restarted process sees the true time.
-            let process = self.cluster.process_id(host).filter(|process| faults.suspended.get(host) == Some(process));
+            let process = self.cluster.process_id(host).filter(|process| *process == suspended);
             let Some(process) = process.filter(|_| self.cluster.process_state(host) == ProcessState::Running) else {
                 continue;
             };
@@ -118,7 +123,8 @@ impl Nemesis {
             };
             match blocking(read).await.and_then(|read| Ok(read?)) {
                 Ok((state, machine)) => {
-                    let behind = machine.as_secs_f64() * 1e3 - state.reading(Clock::Monotonic).ahead_ns as f64 / 1e6;
+                    let lost_ns = lead_ns - state.reading(Clock::Monotonic).ahead_ns;
+                    let behind = machine.as_secs_f64() * 1e3 + lost_ns as f64 / 1e6;
                     findings.add_metric("behind_ms", host, behind);
                     findings.record((format!("the clocks of {host} are {behind:.3} ms behind"), behind > 0.0));
                 }
