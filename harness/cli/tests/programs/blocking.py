@@ -48,6 +48,7 @@ def unix_connections():
     blocks(server.accept, lambda: clients[0].connect("socket"))
     clients[1].connect("socket")
     blocks(lambda: clients[2].connect("socket"), server.accept)
+    os.unlink("socket")
 
 
 def waits_for(fd):
@@ -87,6 +88,7 @@ def named_pipes():
     os.mkfifo("fifo")
     assert blocks(lambda: open("fifo").read(), lambda: open("fifo", "w").write("x")) == "x"
     blocks(lambda: open("fifo", "w").write("x"), lambda: open("fifo").read())
+    os.unlink("fifo")
 
 
 def splices():
