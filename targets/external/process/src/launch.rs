@@ -24,7 +24,8 @@ pub(crate) fn command(node: &NodePlan, folder: &Path, exits: &ExitFile) -> Vec<S
         let prepared = quoted_path("prepared");
         // Sync the prepared files, so that a simulated power loss can only lose later writes.
         let steps: String = node.prepare.iter().map(|step| format!("{} </dev/null && ", line(step))).collect();
-        script += &format!("[ -e {prepared} ] || {{ {steps}find . -exec sync {{}} + && : >{prepared}; }} || exit 1\n");
+        let sync = r"find . \( -type f -o -type d \) -exec sync {} +";
+        script += &format!("[ -e {prepared} ] || {{ {steps}{sync} && : >{prepared}; }} || exit 1\n");
     }
     // A missing program is a mistake in the scenario, so it stops the node before anything is tested.
     for (name, program) in &node.sidecars {
