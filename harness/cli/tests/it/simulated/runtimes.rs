@@ -52,7 +52,17 @@ pub(super) fn simulate(workspace: &Workspace, name: &str, seed: u64) -> Value {
     serde_json::from_slice(&output.stdout).unwrap()
 }
 
+/// `python3` may be a version manager's shell script, which takes longer to simulate than the rest of the test.
+fn bypass_python_shim(workspace: &Workspace, scenario: &str) {
+    let text = workspace.read(scenario);
+    if text.contains("python3") {
+        let interpreter = tool(workspace, "python3", &["-c", "import sys; print(sys.executable)"]);
+        workspace.write(scenario, &text.replace("python3", interpreter.trim()));
+    }
+}
+
 fn assert_deterministic(workspace: &Workspace, name: &str, checker: &str) {
+    bypass_python_shim(workspace, &format!("{name}.yaml"));
     let [first, again, other] = [1, 1, 2].map(|seed| {
         let run = simulate(workspace, name, seed);
         assert_verdict(&run["results"], checker, "valid");
