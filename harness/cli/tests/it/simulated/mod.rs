@@ -4,5 +4,6 @@ mod debugging;
 mod hunts;
 mod machine;
 mod disks;
+mod network;
 mod runtimes;
 mod sandbox;

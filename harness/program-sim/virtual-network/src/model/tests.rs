@@ -1,3 +1,5 @@
+//! Tests of TCP under link faults.
+
 use std::net::SocketAddrV4;
 use std::time::Duration;
 
