@@ -1,0 +1,86 @@
+//! Hunts, replays and bundles of simulated programs, and the runs that cannot be repeated or finished.
+
+use duress_testkit::requires;
+use serde_json::{Value, json};
+
+use crate::support::{Workspace, assert_verdict, report, root};
+
+const FAULTS: &str =
+    "[{at: 100ms, duration: 100ms, pause: n1}, {at: 300ms, duration: 1s, partition: {links: [[n1, n2]]}}]";
+
+/// A workspace with `lossy.yaml`: two broadcast nodes without retries, which first execute the Python code `prelude`.
+fn broadcast(prelude: &str, faults: &str) -> Workspace {
+    let workspace = Workspace::new();
+    let node = std::fs::read_to_string(root().join("examples/maelstrom/broadcast.py")).unwrap();
+    workspace.write("broadcast.py", &format!("{prelude}\n{node}"));
+    let target = json!({
+        "kind": "maelstrom", "nodes": 2, "serves": "broadcast", "settle": "500ms",
+        "command": ["python3", "-S", "{here}/broadcast.py"], "environment": {"GOSSIP": "once"},
+    });
+    let rest = "workload: {kind: broadcast, rate: 20}\nduration: 1500ms\nseed: 1";
+    workspace.write("lossy.yaml", &format!("target: {target}\nfaults: {faults}\n{rest}\n"));
+    workspace
+}
+
+#[track_caller]
+fn expect(workspace: &Workspace, line: &str, code: i32) -> Value {
+    let (actual, output) = workspace.run(&format!("{line} --json"));
+    assert_eq!(actual, code, "{line}: {output:#}");
+    output
+}
+
+#[requires("userns", "python3")]
+#[test]
+fn a_finding_is_shrunk_and_replays_exactly_until_its_program_changes() {
+    let workspace = broadcast("", FAULTS);
+    let hunt = expect(&workspace, "hunt lossy.yaml --backend sim --runs 1 --tries 1 --confirm 0 --jobs 1", 1);
+    let finding = &hunt["findings"][0];
+    assert_eq!((&hunt["nondeterminism"], &finding["faults"]), (&Value::Null, &json!(1)), "{hunt:#}");
+    let repro = finding["repro"].as_str().unwrap();
+    expect(&workspace, &format!("diagram {repro} --output lossy.svg"), 0);
+
+    let recipient = Workspace::new();
+    expect(&workspace, &format!("bundle {repro} --output {}", recipient.path("bug.zip").display()), 0);
+    for input in ["bug.zip", repro, finding["real"]["run"].as_str().unwrap()] {
+        expect(&recipient, &format!("replay {input}"), 255);
+    }
+    let replay = expect(&recipient, "replay bug.zip --allow-programs --trace", 1);
+    assert_eq!((&replay["same_run"], &replay["trace_hash"]), (&json!(true), &finding["trace_hash"]), "{replay:#}");
+    assert_eq!((&replay["counts"]["shown"], &replay["simulation"]["differences"]), (&json!(1), &json!([])));
+    expect(&recipient, "diagram duress-runs/lossy-replay --from 0s --to 1s --output lossy.svg", 0);
+    assert!(recipient.read("lossy.svg").contains("gossip"));
+
+    workspace.write(
+        "broadcast.py",
+        &format!("import os; os.environ['GOSSIP'] = 'repeated'{}", workspace.read("broadcast.py")),
+    );
+    let fixed = expect(&workspace, &format!("replay {repro} --allow-programs"), 2);
+    assert_eq!((&fixed["same_run"], &fixed["counts"]["valid"]), (&json!(false), &json!(1)), "{fixed:#}");
+    assert_eq!(fixed["simulation"]["differences"], json!(["changed files: /duress/files/project/broadcast.py"]));
+}
+
+#[requires("userns", "python3")]
+#[test]
+fn a_hunt_shows_where_state_from_outside_makes_two_runs_differ() {
+    let outside = Workspace::new();
+    let workspace = broadcast("import os; os.makedirs(os.environ['STATE'] + '/started', exist_ok=True)", "none");
+    let line =
+        format!("hunt lossy.yaml --backend sim --runs 1 --set target.environment.STATE={}", outside.path("").display());
+    let divergence = &expect(&workspace, &format!("{line} --jobs 1 --duration 500ms"), 0)["nondeterminism"];
+    assert!(divergence["event"].is_u64() && divergence["first"] != divergence["second"], "{divergence:#}");
+}
+
+#[requires("userns", "python3")]
+#[test]
+fn an_unsupported_call_is_unknown_in_every_command() {
+    let workspace = broadcast("import ctypes; ctypes.CDLL(None).mq_notify(0, None)", "none");
+    for line in ["run lossy.yaml --backend sim", "check duress-runs/lossy/latest"] {
+        let results = &expect(&workspace, line, 2)["results"];
+        assert_verdict(results, "simulation", "unknown");
+        assert!(report(results, "simulation")["summary"].as_str().unwrap().contains("mq_notify"), "{results:#}");
+    }
+    let hunt = expect(&workspace, "hunt lossy.yaml --backend sim --runs 1", 2);
+    assert!(hunt["real"]["undecided"][0]["reason"].as_str().unwrap().contains("mq_notify"), "{hunt:#}");
+    let check = &expect(&workspace, "doctor lossy.yaml --backend sim", 254)["checks"][0];
+    assert_eq!((&check["name"], &check["state"]), (&json!("simulation"), &json!("lacking")));
+}
