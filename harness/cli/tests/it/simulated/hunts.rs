@@ -3,8 +3,21 @@
 use duress_testkit::requires;
 use serde_json::{Value, json};
 
+use super::runtimes::tool;
 use crate::support::{Workspace, assert_verdict, report, root};
 
+const SCENARIO: &str = "\
+target:
+  kind: maelstrom
+  nodes: 2
+  command: [python3, -S, '{here}/broadcast.py']
+  environment: {GOSSIP: once}
+  serves: broadcast
+  settle: 500ms
+workload: {kind: broadcast, rate: 20}
+duration: 1500ms
+seed: 1
+";
 const FAULTS: &str =
     "[{at: 100ms, duration: 100ms, pause: n1}, {at: 300ms, duration: 1s, partition: {links: [[n1, n2]]}}]";
 
@@ -13,12 +26,9 @@ fn broadcast(prelude: &str, faults: &str) -> Workspace {
     let workspace = Workspace::new();
     let node = std::fs::read_to_string(root().join("examples/maelstrom/broadcast.py")).unwrap();
     workspace.write("broadcast.py", &format!("{prelude}\n{node}"));
-    let target = json!({
-        "kind": "maelstrom", "nodes": 2, "serves": "broadcast", "settle": "500ms",
-        "command": ["python3", "-S", "{here}/broadcast.py"], "environment": {"GOSSIP": "once"},
-    });
-    let rest = "workload: {kind: broadcast, rate: 20}\nduration: 1500ms\nseed: 1";
-    workspace.write("lossy.yaml", &format!("target: {target}\nfaults: {faults}\n{rest}\n"));
+    // A version manager's shim is slow to simulate.
+    let python = tool(&workspace, "python3", &["-c", "import sys; print(sys.executable)"]);
+    workspace.write("lossy.yaml", &format!("{SCENARIO}faults: {faults}\n").replace("python3", python.trim()));
     workspace
 }
 
@@ -66,7 +76,7 @@ fn a_hunt_shows_where_state_from_outside_makes_two_runs_differ() {
     let workspace = broadcast("import os; os.makedirs(os.environ['STATE'] + '/started', exist_ok=True)", "none");
     let line =
         format!("hunt lossy.yaml --backend sim --runs 1 --set target.environment.STATE={}", outside.path("").display());
-    let divergence = &expect(&workspace, &format!("{line} --jobs 1 --duration 500ms"), 0)["nondeterminism"];
+    let divergence = &expect(&workspace, &format!("{line} --jobs 1 --duration 1s"), 0)["nondeterminism"];
     assert!(divergence["event"].is_u64() && divergence["first"] != divergence["second"], "{divergence:#}");
 }
 

@@ -179,8 +179,13 @@ pub(super) fn search(
     });
     let state = lock(&state);
     let (mut totals, mut groups) = (Totals { gave_up: state.gave_up, ..Totals::default() }, Vec::<FailureGroup>::new());
-    // Runs finish out of order. The example of a group is the run that kept the most files.
     let mut finished: Vec<_> = state.finished.values().collect();
+    if trials.executor.is_deterministic() && !plan.keep_going {
+        // Ignore the later seeds that were already running, so that the findings do not depend on the number of jobs.
+        let first_failure = finished.iter().position(|(_, outcome)| !outcome.failed.is_empty());
+        finished.truncate(first_failure.map_or(usize::MAX, |position| position + 1));
+    }
+    // Runs finish out of order. The example of a group is the run that kept the most files.
     finished.sort_by_key(|(_, outcome)| (!outcome.has_data, outcome.run.is_none()));
     for (seed, outcome) in finished {
         totals.add(*seed, outcome);
