@@ -88,7 +88,8 @@ pub(crate) fn show_with(
         Some(page) => println!("\nReport: {}", page.display()),
         None => println!("\nRun directory: {}", directory.path().display()),
     }
-    if let Some(record) = record {
+    // A supervisor that was killed has reported no hash.
+    if let Some(record) = record.filter(|record| !record.trace_hash.is_empty()) {
         println!("Simulated {}", program_sim::describe(&record));
     }
 }

@@ -90,13 +90,13 @@ pub fn assess(
     let by_rule = rules.iter().find(|rule| rule.breaks).map(|rule| rule.what);
     let safety = if by_rule.is_some() { SafetyVerdict::Unsafe } else { safety };
     let runs: u64 = completed.iter().map(|trial| trial.hunt_result.runs).sum();
-    let real_runs = text::count(runs as usize, "real run");
+    let whole_runs = text::count(runs as usize, "run");
     let real = completed.iter().filter(|_| trials.real.is_some()).map(|trial| &trial.hunt_result);
     let (failed, unknown) = real.fold((0, 0), |(failed, unknown), one| (failed + one.failed, unknown + one.unknown));
     let summary = match (safety, completed.iter().flat_map(|trial| &trial.findings).next(), by_rule) {
-        _ if failed > 0 => format!("UNSAFE: {failed} of {real_runs} had a violation."),
-        (SafetyVerdict::Unknown, ..) if unknown > 0 => format!("UNKNOWN: {unknown} of {real_runs} had no verdict."),
-        (SafetyVerdict::Safe, ..) if trials.real.is_some() => format!("SAFE: no violation in {real_runs}."),
+        _ if failed > 0 => format!("UNSAFE: {failed} of {whole_runs} had a violation."),
+        (SafetyVerdict::Unknown, ..) if unknown > 0 => format!("UNKNOWN: {unknown} of {whole_runs} had no verdict."),
+        (SafetyVerdict::Safe, ..) if trials.real.is_some() => format!("SAFE: no violation in {whole_runs}."),
         (SafetyVerdict::Safe, ..) => format!("SAFE: no violation in {} simulated runs.", statistics::grouped(runs)),
         (SafetyVerdict::Unknown, ..) if completed.iter().any(|trial| trial.hunt_result.interrupted) => {
             format!("UNKNOWN: interrupted after {} runs.", statistics::grouped(runs))

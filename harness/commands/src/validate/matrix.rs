@@ -28,7 +28,7 @@ pub(super) fn matrix(
     let count = cell_count(&axes);
     if !args.scenario_args.json {
         let each = match &trials.real {
-            Some(real) => format!("with {}", duress_checker_api::text::count(real.runs.into(), "real run")),
+            Some(real) => format!("with {}", duress_checker_api::text::count(real.runs.into(), "run")),
             None => format!("for up to {}", format_duration(trials.time)),
         };
         println!("{}\nTesting {count} combinations {each} each\n", scenario::describe(scenario));

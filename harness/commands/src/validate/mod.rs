@@ -109,8 +109,7 @@ impl ValidateArgs {
         let fitting = limit.map(|limit| (limit.div_duration_f64(each).floor() * jobs as f64) as u16);
         let runs = match fitting {
             Some(0) => {
-                let message =
-                    format!("--time-limit is shorter than one real run, which takes about {} s", each.as_secs());
+                let message = format!("--time-limit is shorter than one run, which takes about {} s", each.as_secs());
                 return Err(Failure::Usage(message));
             }
             Some(fitting) => fitting.min(self.runs.unwrap_or(MAX_RUNS)),
