@@ -44,9 +44,9 @@ const RULES: &[Rule] = &[
         forbidden: &[TERMINAL, MODEL_CHECKER],
     },
     Rule {
-        crates: &["harness/deploy", "nemesis/clock", "nemesis/disk", "nemesis/network"],
+        crates: &["harness/deploy", "harness/program-sim", "nemesis/clock", "nemesis/disk", "nemesis/network"],
         except: &[],
-        may_use: &[],
+        may_use: &["harness/yaml"],
         forbidden: &[TERMINAL, MODEL_CHECKER],
     },
     Rule {

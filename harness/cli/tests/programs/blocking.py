@@ -1,6 +1,18 @@
 """Blocks in each family of I/O calls and checks the results. It must pass on Linux and in the simulator."""
 
-import ctypes, errno, fcntl, mmap, os, select, signal, socket, struct, threading, time
+# Descriptors stay open on purpose, and each closure is used within its iteration.
+# ruff: noqa: SIM115, B023
+import ctypes
+import errno
+import fcntl
+import mmap
+import os
+import select
+import signal
+import socket
+import struct
+import threading
+import time
 
 libc = ctypes.CDLL(None, use_errno=True)
 DELAY = 0.02

@@ -1,7 +1,14 @@
 """Checks timers and file metadata, with assertions that also hold on Linux itself, and prints values that differ
 between any two real runs."""
 
-import ctypes, mmap, os, resource, select, signal, struct, time
+import ctypes
+import mmap
+import os
+import resource
+import select
+import signal
+import struct
+import time
 
 libc = ctypes.CDLL(None, use_errno=True)
 MS = 1_000_000
@@ -105,7 +112,7 @@ def randomness():
 
 
 def system():
-    names = "uptime stat meminfo loadavg self/stat self/statm self/status self/maps self/mountinfo".split()
+    names = ["uptime", "stat", "meminfo", "loadavg", "self/stat", "self/statm", "self/status", "self/maps", "self/mountinfo"]
     return os.cpu_count(), os.sched_getaffinity(0), libc.sched_getcpu(), [read(f"/proc/{name}") for name in names]
 
 

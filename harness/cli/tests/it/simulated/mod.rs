@@ -1,9 +1,9 @@
 //! Unmodified programs in the simulator.
 
 mod debugging;
+mod disks;
 mod hunts;
 mod machine;
-mod disks;
 mod network;
 mod runtimes;
 mod sandbox;

@@ -1,6 +1,11 @@
 """Socket behaviour that programs rely on. Every assertion holds on Linux, and must hold in the simulator."""
 
-import errno, os, select, signal, struct, threading
+import errno
+import os
+import select
+import signal
+import struct
+import threading
 from socket import *
 
 
