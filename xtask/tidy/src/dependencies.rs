@@ -46,7 +46,7 @@ const RULES: &[Rule] = &[
     Rule {
         crates: &["harness/deploy", "harness/program-sim", "nemesis/clock", "nemesis/disk", "nemesis/network"],
         except: &[],
-        may_use: &["harness/yaml"],
+        may_use: &[&["harness/yaml"]],
         forbidden: &[TERMINAL, MODEL_CHECKER],
     },
     Rule {
