@@ -90,7 +90,7 @@ impl ClientPlan {
         let declared = |mut names: Vec<&'static str>| {
             names.sort_by_key(|name| (OPERATIONS.iter().position(|known| known == name), *name));
             names.dedup();
-            (Cow::Owned(names), false)
+            (Cow::<[&str]>::Owned(names), false)
         };
         let without_transactions =
             |config: &Config<String>| declared(config.templates.operations().filter(|name| *name != "txn").collect());
