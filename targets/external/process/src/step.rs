@@ -62,7 +62,7 @@ impl Call {
                 },
                 Call::Mongodb { server, command } => match duress_clients::mongodb_command(*server, command).await {
                     Ok(reply) => finished(StepStatus::Succeeded, "succeeded", reply, ""),
-                    // A rejected command cannot be told from a broken connection.
+                    // A rejected command is indistinguishable from a broken connection.
                     Err(why) => finished(StepStatus::NoReply, "failed", String::new(), &why),
                 },
             }
