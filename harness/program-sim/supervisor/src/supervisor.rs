@@ -234,6 +234,7 @@ impl Supervisor {
         } else {
             outcome = Ok(self.cx.unsupported(call, ""));
         }
+        self.cx.first_argument.take();
         match outcome {
             Ok(Outcome::Next | Outcome::Native) if self.cx.has_turn(call.tid) => self.cx.move_to_entry(call.tid)?,
             // The handler has preempted the thread, and the call might block by the thread's next turn.

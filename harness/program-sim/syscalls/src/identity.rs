@@ -72,7 +72,12 @@ pub(crate) struct Identity {
 }
 
 pub(crate) fn of_descriptor(cx: &Context, tid: Tid, fd: i32) -> Result<Identity, Errno> {
-    statx(cx.borrow(tid, fd)?.as_raw_fd(), c"", libc::AT_EMPTY_PATH)
+    of_file(&cx.borrow(tid, fd)?)
+}
+
+/// The file behind a borrowed descriptor.
+pub(crate) fn of_file(file: &impl AsRawFd) -> Result<Identity, Errno> {
+    statx(file.as_raw_fd(), c"", libc::AT_EMPTY_PATH)
 }
 
 /// Looks up an absolute path in a thread's mount namespace. `flags` may be `AT_SYMLINK_NOFOLLOW`.

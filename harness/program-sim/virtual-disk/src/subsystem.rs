@@ -58,7 +58,7 @@ impl DiskSubsystem {
         if matches!(call.number, libc::SYS_sync | libc::SYS_msync) {
             return self.mounts.get(&call.host);
         }
-        let status = fstat(cx.borrow(call.tid, call.args[0] as i32).ok()?).ok()?;
+        let status = fstat(cx.borrow_argument(call, 0).ok()?).ok()?;
         let is_stored = matches!(status.st_mode & libc::S_IFMT, libc::S_IFREG | libc::S_IFDIR);
         self.mounts.values().find(|mount| is_stored && mount.device == status.st_dev)
     }

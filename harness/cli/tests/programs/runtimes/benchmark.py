@@ -61,8 +61,8 @@ class Totals:
 
 
 @contextmanager
-def load() -> Iterator[None]:
-    loops = [subprocess.Popen([sys.executable, "-Sc", BUSY_LOOP]) for _ in os.sched_getaffinity(0)]
+def load(count: int) -> Iterator[None]:
+    loops = [subprocess.Popen([sys.executable, "-Sc", BUSY_LOOP]) for _ in range(count)]
     try:
         yield
     finally:
@@ -99,13 +99,13 @@ def simulate(command: list[str]) -> Run:
     return Run(hashes, VERDICTS[done.returncode], record["virtual_s"], record["cpu_s"])
 
 
-def compare(command: list[str], totals: Totals) -> str:
+def compare(command: list[str], busy_loops: int, totals: Totals) -> str:
     """Runs one seed twice and describes the outcome."""
     totals.seeds += 1
     try:
         first = simulate(command)
         totals.runs.append(first)
-        with load():
+        with load(busy_loops):
             second = simulate(command)
     except RunFailed as error:
         return f"FAILED: {error}"
@@ -123,6 +123,12 @@ def parse_options() -> argparse.Namespace:
     parser.add_argument("--first-seed", type=int, default=1, help="default: 1")
     parser.add_argument("--duration", default="20s", help="virtual duration of the workload (default: 20s)")
     parser.add_argument("--time-limit", type=float, default=3600, help="start no seed after this many seconds")
+    parser.add_argument(
+        "--busy-loops",
+        type=int,
+        default=len(os.sched_getaffinity(0)),
+        help="load during each second run; use 0 on a machine that is already busy (default: one per core)",
+    )
     parser.add_argument(
         "--tokio-node",
         type=Path,
@@ -151,7 +157,8 @@ def main() -> int:
         for seed in range(options.first_seed, options.first_seed + options.seeds):
             for system, scenario in scenarios.items():
                 if time.monotonic() < deadline:
-                    outcome = compare([*command, "--seed", str(seed), str(scenario)], totals[system])
+                    run = [*command, "--seed", str(seed), str(scenario)]
+                    outcome = compare(run, options.busy_loops, totals[system])
                     print(f"{system:6} seed {seed:<3} {outcome}; {totals[system]}", flush=True)
     print()
     for system, total in totals.items():

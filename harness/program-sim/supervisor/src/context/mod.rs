@@ -11,8 +11,10 @@ pub(crate) mod thread;
 pub(crate) mod trace;
 mod watchdog;
 
+use std::cell::OnceCell;
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
+use std::os::fd::OwnedFd;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -52,6 +54,8 @@ pub struct Context {
     pub(crate) watchdog: Watchdog,
     pub(crate) spin_limit: Duration,
     pub(crate) end: Option<End>,
+    /// The first argument of the call that is being dispatched, once a subsystem has borrowed it.
+    pub(crate) first_argument: OnceCell<Result<Rc<OwnedFd>, Errno>>,
     seed: u64,
     /// The number of values drawn from each random stream, by the hash of its name and key.
     draws: BTreeMap<u64, u64>,
@@ -72,6 +76,7 @@ impl Context {
             watchdog: Watchdog::start()?,
             spin_limit: config.spin_limit,
             end: None,
+            first_argument: OnceCell::new(),
             seed: config.seed,
             draws: BTreeMap::new(),
             clocks: None,

@@ -2,11 +2,12 @@
 
 use std::fs::File;
 use std::os::fd::OwnedFd;
+use std::rc::Rc;
 
 use super::thread::State;
 use crate::context::Event;
 use crate::sys::{self, Resume, Status};
-use crate::{Context, End, Errno, Host, Nanos, Pid, Tid, Wake};
+use crate::{Call, Context, End, Errno, Host, Nanos, Pid, Tid, Wake};
 
 /// The supervisor's end of a simulated signalfd.
 pub(crate) struct SignalPipe {
@@ -131,6 +132,13 @@ impl Context {
     /// Duplicates a thread's descriptor into the supervisor. A peer sees no end of file while the duplicate is open.
     pub fn borrow(&self, tid: Tid, fd: i32) -> Result<OwnedFd, Errno> {
         sys::pidfd_getfd(&self.process(tid)?.pidfd, fd)
+    }
+
+    /// Like [`borrow`](Self::borrow), for an argument of the call that is being dispatched. The subsystems share one
+    /// duplicate of the first argument, because up to three of them inspect every `write`.
+    pub fn borrow_argument(&self, call: &Call, index: usize) -> Result<Rc<OwnedFd>, Errno> {
+        let borrow = || self.borrow(call.tid, call.args[index] as i32).map(Rc::new);
+        if index == 0 { self.first_argument.get_or_init(borrow).clone() } else { borrow() }
     }
 
     /// The virtual time for which a thread has run.

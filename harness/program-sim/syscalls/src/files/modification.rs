@@ -68,7 +68,7 @@ impl Modifications {
             libc::SYS_mkdirat => path_at(1).map(|path| self.open(inodes, tid, path, libc::O_CREAT, now)),
             number => {
                 let output = if matches!(number, libc::SYS_copy_file_range | libc::SYS_splice) { 2 } else { 0 };
-                let file = identity::of_descriptor(cx, tid, call.args[output] as i32).ok()?;
+                let file = identity::of_file(&*cx.borrow_argument(call, output).ok()?).ok()?;
                 (file.kind == libc::S_IFREG).then(|| inodes.set_modified(file.id, now))
             }
         }

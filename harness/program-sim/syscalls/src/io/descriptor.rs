@@ -18,14 +18,14 @@ pub(super) const WOULD_BLOCK: i64 = -(libc::EAGAIN as i64);
 
 /// The supervisor's reference to an open file of a traced process. Both share the status flags.
 pub(super) struct Descriptor {
-    fd: OwnedFd,
+    fd: Rc<OwnedFd>,
     flags: OFlag,
 }
 
 impl Descriptor {
     /// Borrows the descriptor that is argument `index` of a call.
     pub(super) fn argument(cx: &Context, call: &Call, index: usize) -> Result<Self, Errno> {
-        let fd = cx.borrow(call.tid, call.args[index] as i32)?;
+        let fd = cx.borrow_argument(call, index)?;
         let flags = fcntl(&fd, FcntlArg::F_GETFL).map_err(io::Error::from)?;
         Ok(Self { fd, flags: OFlag::from_bits_retain(flags) })
     }
@@ -83,7 +83,7 @@ impl Descriptor {
             (0, Some(_)) => Interrupt::Fail,
             (0, None) => Interrupt::Restart,
         };
-        let descriptors = vec![(Rc::new(self.fd), events)];
+        let descriptors = vec![(self.fd, events)];
         Outcome::Park(Wait { descriptors, deadline, interrupt, progress: done, ..Wait::default() })
     }
 

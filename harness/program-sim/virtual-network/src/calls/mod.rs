@@ -85,7 +85,7 @@ pub(crate) fn handle(bridge: &mut Bridge, cx: &mut Context, call: &Call) -> Call
         (libc::SYS_openat, _) => return create::listener_table(bridge, cx, call, call.args[1]),
         _ => return Ok(Outcome::Next),
     };
-    let Ok(descriptor) = cx.borrow(call.tid, call.args[0] as i32) else { return Ok(Outcome::Next) };
+    let Ok(descriptor) = cx.borrow_argument(call, 0) else { return Ok(Outcome::Next) };
     let Some(id) = bridge.identify(&descriptor) else { return Ok(Outcome::Next) };
     // `close` does not stop a thread, so a port may have been released unnoticed.
     let needs_port = matches!(call.number, libc::SYS_bind | libc::SYS_listen | libc::SYS_connect);
@@ -93,7 +93,7 @@ pub(crate) fn handle(bridge: &mut Bridge, cx: &mut Context, call: &Call) -> Call
         true => bridge.synchronize(cx.now())?,
         false => bridge.model.advance(cx.now()),
     }
-    handler(&mut SocketCall { bridge, cx, call, id, descriptor: Rc::new(descriptor) })
+    handler(&mut SocketCall { bridge, cx, call, id, descriptor })
 }
 
 impl SocketCall<'_> {
