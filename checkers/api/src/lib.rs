@@ -23,6 +23,7 @@ mod report;
 mod run;
 mod runner;
 pub mod stored_keys;
+mod tally;
 pub mod text;
 pub mod values;
 
@@ -35,3 +36,4 @@ pub use self::register_op::RegisterOp;
 pub use self::report::{Bar, Class, DeadEnd, Drawing, Report, Results, Table, Verdict};
 pub use self::run::{FaultSpan, Run, Span};
 pub use self::runner::{check_all, check_workload, run_checker, unfinished};
+pub use self::tally::{Conclusion, Doubt, Tally, combine};
