@@ -1,5 +1,6 @@
 //! The compatibility promise of `docs/compatibility.md`, tested against files and names from released versions.
 
+mod formats;
 mod interface;
 mod serve;
 mod stored;
@@ -90,9 +91,10 @@ fn copy(from: &Path, to: &Path) {
     std::fs::create_dir_all(to).unwrap();
     for entry in std::fs::read_dir(from).unwrap().map(Result::unwrap) {
         let target = to.join(entry.file_name());
-        match entry.path().is_dir() {
-            true => copy(&entry.path(), &target),
-            false => std::fs::write(target, std::fs::read(entry.path()).unwrap()).unwrap(),
+        match std::fs::read_link(entry.path()) {
+            Ok(link) => std::os::unix::fs::symlink(link, target).unwrap(),
+            Err(_) if entry.path().is_dir() => copy(&entry.path(), &target),
+            Err(_) => std::fs::write(target, std::fs::read(entry.path()).unwrap()).unwrap(),
         }
     }
 }
