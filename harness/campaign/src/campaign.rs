@@ -5,16 +5,18 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use duress_engine::{Failure, files};
-use duress_shard::Shard;
+use duress_shard::{Inputs, Shard};
 use serde::{Deserialize, Serialize};
 
-use crate::job::{BatchEngine, EngineKind};
+use crate::job::{BatchEngine, EngineKind, Reply};
 
 const RECORD: &str = "campaign.json";
 const VERSION: u32 = 1;
 const NAME_PREFIX: &str = "duress-";
 /// The interval between queries of the engine is a tenth of the time waited so far, within these bounds.
 const POLL_INTERVALS: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(30));
+/// The number of failed queries in a row that ends a wait. With the backoff between them, they span 8 minutes.
+const MAX_FAILED_QUERIES: u32 = 20;
 
 /// The latest submission. Other users may be able to write it, so it names no program and no configuration file, and
 /// its command is only ever compared.
@@ -34,13 +36,25 @@ pub struct Record {
     pub command: Vec<String>,
     /// The seed that was drawn because the command has none.
     pub seed: Option<u64>,
+    /// The scenario and programs of a hunt or a matrix, as the submitting machine saw them. Version 0.2 recorded none.
+    #[serde(default)]
+    pub inputs: Option<Inputs>,
 }
 
 impl Record {
     /// The record of a new job.
     pub fn new(engine: EngineKind, namespace: Option<String>, shards: u32, command: Vec<String>) -> Record {
         let job = format!("{NAME_PREFIX}{:012x}", RandomState::new().hash_one(()) >> 16);
-        Record { version: VERSION, engine, job, namespace, shards, command, seed: None }
+        Record { version: VERSION, engine, job, namespace, shards, command, seed: None, inputs: None }
+    }
+
+    /// The reason why this job cannot continue from the results of an `earlier` one.
+    pub fn difference(&self, earlier: &Record) -> Option<String> {
+        if (&self.command, self.shards) != (&earlier.command, earlier.shards) {
+            return Some("another command or number of shards".into());
+        }
+        let difference = self.inputs.as_ref()?.difference(earlier.inputs.as_ref()?)?;
+        Some(format!("other inputs: {difference}"))
     }
 
     fn validate(&self) -> Result<(), String> {
@@ -124,10 +138,12 @@ impl Campaign {
     }
 
     /// Records a job and submits it. Returns the engine's reply.
-    pub fn submit(&self, engine: &dyn BatchEngine, record: &Record, definition: &str) -> Result<String, Failure> {
+    pub fn submit(&self, engine: &dyn BatchEngine, record: &Record, definition: &str) -> Result<Reply, Failure> {
         let failed = |e| Failure::infrastructure(&format!("cannot write to {}", self.0.display()), e);
         let logs = (record.engine == EngineKind::Slurm).then(|| self.logs());
         [self.shards(), self.runs()].into_iter().chain(logs).try_for_each(std::fs::create_dir_all).map_err(failed)?;
+        // Only the nodes see their own binary and programs, so an earlier result counts once its shard has confirmed it.
+        self.result_files()?.iter().try_for_each(|file| duress_shard::reopen(file))?;
         // The record comes first, so that a job can be cancelled even if the reply is lost.
         let json = serde_json::to_string_pretty(record).map_err(std::io::Error::from);
         json.and_then(|json| files::replace(&self.0.join(RECORD), (json + "\n").as_bytes())).map_err(failed)?;
@@ -160,16 +176,31 @@ impl Campaign {
 }
 
 impl Record {
-    /// Waits until the job has no active tasks, and returns whether that happened within `limit`.
-    pub fn wait(&self, engine: &dyn BatchEngine, limit: Duration) -> Result<bool, Failure> {
-        let began = Instant::now();
-        while !engine.queue(&self.job, self.shards)?.active.is_empty() {
+    /// Waits until the job has no active tasks, and returns whether that happened within `limit`. A busy or restarting
+    /// engine fails some queries, so `warn` receives the first failure of a series and the wait continues.
+    pub fn wait(&self, engine: &dyn BatchEngine, limit: Duration, warn: &dyn Fn(&Failure)) -> Result<bool, Failure> {
+        let (began, mut failures, mut has_answered) = (Instant::now(), 0, false);
+        loop {
+            let queue = engine.queue(&self.job, self.shards);
             let left = limit.saturating_sub(began.elapsed());
+            match queue {
+                Ok(queue) if queue.active.is_empty() => return Ok(true),
+                Ok(_) => (failures, has_answered) = (0, true),
+                Err(failure) if failures + 1 == MAX_FAILED_QUERIES || left.is_zero() && !has_answered => {
+                    return Err(failure);
+                }
+                Err(failure) => {
+                    failures += 1;
+                    if failures == 1 {
+                        warn(&failure);
+                    }
+                }
+            }
             if left.is_zero() {
                 return Ok(false);
             }
-            std::thread::sleep((began.elapsed() / 10).clamp(POLL_INTERVALS.0, POLL_INTERVALS.1).min(left));
+            let interval = (began.elapsed() / 10).max(POLL_INTERVALS.0 * (1 << failures));
+            std::thread::sleep(interval.min(POLL_INTERVALS.1).min(left));
         }
-        Ok(true)
     }
 }

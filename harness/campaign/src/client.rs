@@ -7,13 +7,15 @@ use std::time::{Duration, Instant};
 
 use duress_engine::Failure;
 
+use crate::job::Reply;
+
 const TIMEOUT: Duration = Duration::from_secs(120);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// The maximum size of each output stream, in bytes.
 const MAX_OUTPUT: u64 = 16 << 20;
 
-/// Runs `command` with `input` on its standard input, and returns its standard output.
-pub(crate) fn call(command: &mut Command, input: &str) -> Result<String, Failure> {
+/// Runs `command` with `input` on its standard input.
+pub(crate) fn call(command: &mut Command, input: &str) -> Result<Reply, Failure> {
     let program = command.get_program().display().to_string();
     let failed = |reason: &str| Failure::Infrastructure(format!("{program} failed: {reason}"));
     let child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
@@ -35,7 +37,7 @@ pub(crate) fn call(command: &mut Command, input: &str) -> Result<String, Failure
     };
     let [output, errors] = streams.map(|text| text.recv_timeout(deadline.saturating_duration_since(Instant::now())));
     match (status.success(), output) {
-        (true, Ok(output)) => Ok(output),
+        (true, Ok(output)) => Ok(Reply { output, warnings: errors.unwrap_or_default() }),
         (true, Err(_)) => Err(failed(&format!("its output is unreadable or exceeds {} MiB", MAX_OUTPUT >> 20))),
         (false, _) => Err(failed(&format!("{} ({status})", errors.unwrap_or_default().trim()))),
     }

@@ -45,12 +45,22 @@ pub struct Queue {
     pub running: u32,
 }
 
+/// The output of a client program that has succeeded.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Reply {
+    /// The standard output.
+    pub output: String,
+    /// The standard error. It may be the only sign that an accepted job will never start.
+    pub warnings: String,
+}
+
 /// A system that schedules and retries jobs.
 pub trait BatchEngine {
     /// The script or manifest of a job.
     fn definition(&self, job: &Job) -> Result<String, Failure>;
     /// Submits a definition, and returns the engine's reply.
-    fn submit(&self, definition: &str) -> Result<String, Failure>;
+    fn submit(&self, definition: &str) -> Result<Reply, Failure>;
     /// The tasks of the job with this name and number of shards. An unknown job has none.
     fn queue(&self, name: &str, shards: u32) -> Result<Queue, Failure>;
     /// Ends all tasks of the job with this name.

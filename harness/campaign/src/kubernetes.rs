@@ -7,7 +7,7 @@ use duress_engine::Failure;
 use serde_json::{Value, json};
 
 use crate::client::call;
-use crate::job::{BatchEngine, Job, Queue, USAGE_EXIT_CODE};
+use crate::job::{BatchEngine, Job, Queue, Reply, USAGE_EXIT_CODE};
 
 /// A Kubernetes cluster. kubectl applies its own default for each absent field.
 #[derive(Debug, Default)]
@@ -98,12 +98,13 @@ impl BatchEngine for Kubernetes {
         Ok(format!("{manifest:#}\n"))
     }
 
-    fn submit(&self, definition: &str) -> Result<String, Failure> {
+    fn submit(&self, definition: &str) -> Result<Reply, Failure> {
         call(self.kubectl().args(["create", "--filename=-"]), definition)
     }
 
     fn queue(&self, name: &str, shards: u32) -> Result<Queue, Failure> {
-        let output = call(self.kubectl().args(["get", "job.batch", name, "--ignore-not-found", "--output=json"]), "")?;
+        let output =
+            call(self.kubectl().args(["get", "job.batch", name, "--ignore-not-found", "--output=json"]), "")?.output;
         if output.trim().is_empty() {
             return Ok(Queue::default());
         }

@@ -11,6 +11,6 @@ mod kubernetes;
 mod slurm;
 
 pub use campaign::{Campaign, Record, Status};
-pub use job::{BatchEngine, EngineKind, Job, Queue, USAGE_EXIT_CODE};
+pub use job::{BatchEngine, EngineKind, Job, Queue, Reply, USAGE_EXIT_CODE};
 pub use kubernetes::{Kubernetes, PodOptions};
 pub use slurm::Slurm;

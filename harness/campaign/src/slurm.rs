@@ -6,7 +6,7 @@ use duress_engine::Failure;
 use duress_report::text::shell_word;
 
 use crate::client::call;
-use crate::job::{BatchEngine, Job, Queue, USAGE_EXIT_CODE};
+use crate::job::{BatchEngine, Job, Queue, Reply, USAGE_EXIT_CODE};
 
 /// The options that the script sets, or that would move the job out of the sight of squeue.
 const RESERVED: &str = "array job-name requeue no-requeue output error chdir wrap wait test-only clusters \
@@ -23,6 +23,7 @@ impl BatchEngine for Slurm {
     fn definition(&self, job: &Job) -> Result<String, Failure> {
         let Job { name, shards, parallelism, cpus, retries, .. } = job;
         self.options.iter().try_for_each(|option| check_option(option))?;
+        check_cluster()?;
         let memory = job.memory.map(|bytes| format!("--mem={}M", bytes.div_ceil(1 << 20)));
         let options: String = self.options.iter().chain(&memory).map(|option| format!("#SBATCH {option}\n")).collect();
         let command = job.command.iter().map(|word| shell_word(word)).collect::<Vec<_>>().join(" ");
@@ -55,17 +56,18 @@ exit "$code"
         ))
     }
 
-    fn submit(&self, definition: &str) -> Result<String, Failure> {
+    fn submit(&self, definition: &str) -> Result<Reply, Failure> {
         let mut sbatch = Command::new("sbatch");
-        // These variables would override the script's directives. `#PBS` lines count even after the first command.
-        sbatch.env_remove("SBATCH_ARRAY_INX").env_remove("SBATCH_JOB_NAME").env_remove("SBATCH_NO_REQUEUE");
-        call(sbatch.arg("--ignore-pbs"), definition)
+        // The environment overrides the script's directives, and the command line overrides the environment.
+        sbatch.args(definition.lines().skip(1).map_while(|line| line.strip_prefix("#SBATCH ")));
+        // `--wait` has no opposite. `#PBS` lines count even after the first command.
+        call(sbatch.env_remove("SBATCH_WAIT").arg("--ignore-pbs"), definition)
     }
 
     fn queue(&self, name: &str, shards: u32) -> Result<Queue, Failure> {
         let mut squeue = unfiltered("squeue", "SQUEUE_");
         squeue.args(["--all", "--array", "--noheader", "--format=%K %T", &format!("--name={name}")]);
-        parse_queue(&call(&mut squeue, "")?, shards)
+        parse_queue(&call(&mut squeue, "")?.output, shards)
     }
 
     fn cancel(&self, name: &str) -> Result<(), Failure> {
@@ -97,9 +99,22 @@ fn check_option(option: &str) -> Result<(), Failure> {
     Err(Failure::Usage(format!("--sbatch-option {option}: {problem}")))
 }
 
+/// Refuses to submit to a cluster in which squeue and scancel would not look for the job.
+fn check_cluster() -> Result<(), Failure> {
+    match std::env::var_os("SBATCH_CLUSTERS").filter(|name| !name.is_empty()) {
+        Some(name) if std::env::var_os("SLURM_CLUSTERS").as_ref() != Some(&name) => Err(Failure::Usage(format!(
+            "SBATCH_CLUSTERS={} hides the job from squeue and scancel; unset it, or set SLURM_CLUSTERS to the same value \
+             for every campaign command",
+            name.display()
+        ))),
+        _ => Ok(()),
+    }
+}
+
 fn parse_queue(output: &str, shards: u32) -> Result<Queue, Failure> {
     let mut queue = Queue::default();
-    for line in output.lines() {
+    // With SLURM_CLUSTERS, each cluster has a heading.
+    for line in output.lines().filter(|line| !line.is_empty() && !line.starts_with("CLUSTER: ")) {
         let task = line.trim().split_once(' ').and_then(|(index, state)| Some((index.parse().ok()?, state)));
         let (index, state) = task
             .filter(|(index, _)| (1..=shards).contains(index))

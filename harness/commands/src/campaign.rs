@@ -159,7 +159,7 @@ fn collect(args: &CollectArgs) -> Result<ExitCode, Failure> {
     let limit = args.wait.as_ref().map(|text| scenario::duration("--wait", text)).transpose()?;
     let (campaign, record, engine) = args.campaign.open()?;
     if let Some(limit) = limit
-        && !record.wait(&*engine, limit)?
+        && !record.wait(&*engine, limit, &|failure| eprintln!("warning: {failure}; trying again"))?
     {
         eprintln!("warning: job {} is still active at the end of --wait", record.job);
     }

@@ -8,6 +8,7 @@ use std::process::ExitCode;
 use clap::Args;
 use duress_campaign::USAGE_EXIT_CODE;
 use duress_engine::{Failure, RunDir, exit};
+use duress_scenario::Scenario;
 use duress_shard::{Inputs, Shard, ShardFile, ShardResult};
 
 use crate::args::ReportArgs;
@@ -33,6 +34,10 @@ pub(crate) struct ShardArgs {
 pub(crate) struct Preflight {
     /// The scenario or suite file.
     pub(crate) file: Option<PathBuf>,
+    /// The scenario of a hunt or a matrix.
+    pub(crate) scenario: Option<Scenario>,
+    /// Whether the shards run real processes or simulated programs.
+    pub(crate) starts_processes: bool,
     /// Whether the shards need a common seed and have none.
     pub(crate) needs_seed: bool,
     /// Whether the shards run a guided search and have no common corpus.

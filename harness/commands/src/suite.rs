@@ -7,7 +7,6 @@ use clap::Args;
 use duress_checker_api::{Class, Verdict};
 use duress_engine::{Failure, exit, scenario};
 use duress_report::ci::outcome_name;
-use duress_shard::run::suite_inputs;
 use duress_suite::bisect::{Bisection, TestedCommit};
 use duress_suite::{Options, Progress, Suite, SuiteResult, bisect};
 
@@ -82,9 +81,9 @@ pub(crate) struct SuiteArgs {
 
 /// Validates a shard as far as the submitting machine can.
 pub(crate) fn preflight(args: &SuiteArgs) -> Result<Preflight, Failure> {
-    duress_suite::read(&args.file)?.definition(engine())?;
+    let starts_processes = duress_suite::read(&args.file)?.starts_processes(engine())?;
     args.time.as_ref().map(|text| scenario::duration("--time-limit", text)).transpose()?;
-    Ok(Preflight { file: Some(args.file.clone()), ..Preflight::default() })
+    Ok(Preflight { file: Some(args.file.clone()), starts_processes, ..Preflight::default() })
 }
 
 pub(crate) fn suite(args: &SuiteArgs) -> Result<ExitCode, Failure> {
@@ -110,7 +109,7 @@ pub(crate) fn suite(args: &SuiteArgs) -> Result<ExitCode, Failure> {
     let (outcome, shard) = match args.shard.shard {
         None => (duress_suite::run(engine(), suite, &options, &show)?, None),
         Some(shard) => {
-            let file = args.shard.open(shard, &args.out, &suite.name, "suite", suite_inputs(engine(), &suite)?)?;
+            let file = args.shard.open(shard, &args.out, &suite.name, "suite", suite.inputs(engine())?)?;
             let (outcome, state) = duress_shard::run::suite(engine(), &file, suite, options, &show)?;
             (outcome, Some((file, state.finished)))
         }

@@ -9,6 +9,7 @@
 //! | choose its generator, client policy and checkers | [`assemble`] |
 //! | execute it | [`simulation`], [`hunt`], [`replay`], `real` (feature `run`), `model_check` (feature `model-check`) |
 //! | store and check the run | [`run_dir`], [`check`], [`node_logs`], [`program_sim`] |
+//! | decide whether a stored result still applies | [`fingerprint`] |
 
 pub mod assemble;
 pub mod check;
@@ -16,6 +17,7 @@ mod engine;
 mod error;
 pub mod exit;
 pub mod files;
+pub mod fingerprint;
 mod frontend;
 pub mod hunt;
 mod interrupt;

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use duress_engine::{Engine, Failure};
 use serde::Deserialize;
 
-use crate::inputs::Inputs;
+use crate::Inputs;
 use crate::result::{Payload, ShardResult, VERSION};
 use crate::shard::Shard;
 
@@ -36,6 +36,9 @@ impl ShardFile {
         shard: Shard,
         inputs: Inputs,
     ) -> Result<ShardFile, Failure> {
+        if !inputs.is_complete() {
+            engine.warn("warning: the scenario names too many files to hash; a change to some of them is not detected");
+        }
         let path = directory.join(format!("{}.json", shard.name()));
         let lock = fs::create_dir_all(directory).and_then(|()| lock(engine, &path));
         let _lock = lock.map_err(|e| Failure::infrastructure(&format!("cannot write {}", path.display()), e))?;
@@ -78,10 +81,19 @@ impl ShardFile {
     pub(crate) fn save(&self, result: Payload, finished: bool) -> Result<ShardResult, Failure> {
         let (name, inputs) = (self.name.clone(), self.inputs.clone());
         let state = ShardResult { version: VERSION, name, shard: self.shard, inputs, finished, result };
-        let written = serde_json::to_vec(&state).map_err(io::Error::from).and_then(|json| replace(&self.path, json));
-        written.map_err(|e| Failure::infrastructure(&format!("cannot write {}", self.path.display()), e))?;
-        Ok(state)
+        store(&self.path, &state).map(|()| state)
     }
+}
+
+/// Marks the shard in a result file as unfinished. It finishes again when it is resumed, which compares its inputs.
+pub fn reopen(path: &Path) -> Result<(), Failure> {
+    let state = read(path)?;
+    if state.finished { store(path, &ShardResult { finished: false, ..state }) } else { Ok(()) }
+}
+
+fn store(path: &Path, state: &ShardResult) -> Result<(), Failure> {
+    let written = serde_json::to_vec(state).map_err(io::Error::from).and_then(|json| replace(path, json));
+    written.map_err(|e| Failure::infrastructure(&format!("cannot write {}", path.display()), e))
 }
 
 /// A hidden file next to a result file.

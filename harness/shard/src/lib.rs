@@ -7,7 +7,6 @@
 mod file;
 mod finding;
 mod hunt;
-mod inputs;
 mod matrix;
 mod merge;
 mod result;
@@ -15,10 +14,10 @@ pub mod run;
 mod shard;
 mod suite;
 
-pub use file::{ShardFile, read, result_files};
+pub use duress_engine::fingerprint::Inputs;
+pub use file::{ShardFile, read, reopen, result_files};
 pub use finding::{Finding, file_stem};
 pub use hunt::{HuntResult, ProcessCounts};
-pub use inputs::Inputs;
 pub use matrix::{CellResult, MatrixResult};
 pub use merge::{Merged, merge};
 pub use result::{Payload, ShardResult};

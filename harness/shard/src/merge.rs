@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use duress_checker_api::{Class, Verdict};
 use duress_engine::Failure;
 
+use crate::Inputs;
 use crate::file::read;
-use crate::inputs::Inputs;
 use crate::result::{Payload, ShardResult};
 use crate::shard::{Shard, ranges};
 

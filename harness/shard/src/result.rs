@@ -3,8 +3,8 @@
 use duress_checker_api::Verdict;
 use serde::{Deserialize, Serialize};
 
+use crate::Inputs;
 use crate::hunt::HuntResult;
-use crate::inputs::Inputs;
 use crate::matrix::{CellResult, MatrixResult};
 use crate::shard::Shard;
 use crate::suite::SuiteResult;

@@ -8,4 +8,4 @@ mod suite;
 pub use machines::MachineShard;
 pub use matrix::matrix;
 pub use processes::ProcessShard;
-pub use suite::{suite, suite_inputs};
+pub use suite::suite;

@@ -3,10 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use duress_engine::{Engine, Failure, assemble, files};
+use duress_engine::fingerprint::Inputs;
+use duress_engine::scenario::duration;
+use duress_engine::{Engine, Failure, SIM, assemble, files};
 use duress_scenario::{Override, Scenario};
 use serde::Deserialize;
 use serde_yaml::Value;
+
+use crate::entry::today;
 
 /// Maximum number of entries in a suite.
 pub const MAX_ENTRIES: usize = 10_000;
@@ -27,20 +31,20 @@ impl Suite {
         self.entries.iter().map(|entry| entry.name.as_str())
     }
 
-    /// A text that describes all entries with their scenarios. Fails if an entry cannot run.
-    pub fn definition(&self, engine: &Engine) -> Result<String, Failure> {
-        let describe = |entry: &Entry| {
-            let Entry { name, scenario: _, expect, world, hunt, seed, time, set } = entry;
-            let directory =
-                entry.scenario.canonicalize().ok().and_then(|file| Some(file.parent()?.display().to_string()));
-            let mut scenario = entry.resolve(engine)?.to_yaml();
-            // Machines may have the files in different directories.
-            if let Some(directory) = directory {
-                scenario = scenario.replace(&directory, "{here}");
-            }
-            Ok(format!("{:?}\n{scenario}", (name, expect, world, hunt, seed, time, set)))
-        };
-        self.entries.iter().map(describe).collect()
+    /// Whether any entry runs real processes or simulated programs. Fails if an entry cannot run.
+    pub fn starts_processes(&self, engine: &Engine) -> Result<bool, Failure> {
+        self.entries.iter().try_fold(false, |any, entry| {
+            let has_machines = engine.target_of(&entry.resolve(engine)?)?.machines().is_some();
+            let is_simulated = entry.world.as_ref().map_or(entry.hunt.is_some(), |name| name == SIM);
+            Ok(any || !has_machines || !is_simulated)
+        })
+    }
+
+    /// The inputs of all entries. Fails if an entry cannot run.
+    pub fn inputs(&self, engine: &Engine) -> Result<Inputs, Failure> {
+        let digest = |entry: &Entry| Ok(entry.name.clone() + &entry.inputs(&entry.resolve(engine)?).digest());
+        let entries: String = self.entries.iter().map(digest).collect::<Result<_, Failure>>()?;
+        Ok(Inputs::new("suite")?.with_hash("the hash of the entries and their programs", &entries))
     }
 }
 
@@ -62,10 +66,33 @@ pub(crate) struct Entry {
 }
 
 impl Entry {
+    /// The inputs of the entry with its resolved scenario, apart from Duress itself.
+    fn inputs(&self, scenario: &Scenario) -> Inputs {
+        // The scenario has the effects of `time` and `set`.
+        let Entry { name: _, scenario: file, expect, world, hunt, seed, time: _, set: _ } = self;
+        let options = format!("{:?}", (expect, world, hunt, seed.or(scenario.seed)));
+        Inputs::default().with("the entry", options).with_programs(scenario, Some(file))
+    }
+
+    /// A hash of everything that the entry's result depends on. `None` if that cannot be determined.
+    pub(crate) fn fingerprint(&self, scenario: &Scenario) -> Option<String> {
+        let is_expired = matches!(&self.expect, Expect::Known { until, .. } if today() > *until);
+        let inputs = self.inputs(scenario).with("Duress", Inputs::new("suite").ok()?.digest());
+        inputs.is_complete().then(|| inputs.with("expired", is_expired).digest())
+    }
+
     /// The entry's scenario with its overrides. Fails if the entry cannot run or expects an impossible result, so that
     /// a suite reports that before it starts.
     pub(crate) fn resolve(&self, engine: &Engine) -> Result<Scenario, Failure> {
         let invalid = |message: String| Failure::Usage(format!("{}: {message}", self.name));
+        if let Some(name) = self.world.as_ref().filter(|name| *name != SIM && engine.backend(name).is_none()) {
+            let names: Vec<&str> = engine.backends().iter().map(|backend| backend.name()).chain([SIM]).collect();
+            return Err(invalid(format!("unknown backend {name}; expected one of {}", names.join(", "))));
+        }
+        self.hunt
+            .iter()
+            .try_for_each(|limit| duration("hunt:", limit).map(drop))
+            .map_err(|e| invalid(e.to_string()))?;
         let time = self.time.iter().map(|time| format!("time={time}"));
         let changes = self.set.iter().cloned().chain(time).map(|change| Override::set(&change));
         let changes: Vec<_> = changes.collect::<Result<_, _>>().map_err(|e| invalid(e.to_string()))?;

@@ -9,7 +9,6 @@ mod children;
 pub mod conformance;
 mod entry;
 mod file;
-mod fingerprint;
 mod report;
 mod resume;
 mod runner;

@@ -13,7 +13,6 @@ use serde_json::json;
 use crate::children::{RunningChildren, interrupt_all, stop_on_signal};
 use crate::entry::{EntryResult, run_with_retries, skipped};
 use crate::file::{Entry, Partition, Suite};
-use crate::fingerprint::Fingerprinter;
 use crate::report::{SuiteResult, write_html};
 use crate::resume::{Journal, PreviousResults};
 
@@ -81,12 +80,11 @@ pub fn run(
     progress: &(dyn Fn(Progress<'_>) + Sync),
 ) -> Result<SuiteResult, Failure> {
     let is_selected = |entry: &Entry| options.partition.is_none_or(|part| part.contains(&entry.name));
-    let mut fingerprinter = Fingerprinter::new(&options.out);
     let mut fingerprints = Vec::new();
     for entry in &suite.entries {
         let scenario = entry.resolve(engine)?;
         if is_selected(entry) {
-            fingerprints.push(fingerprinter.fingerprint(engine, entry, &scenario));
+            fingerprints.push(entry.fingerprint(&scenario));
         }
     }
     suite.entries.retain(is_selected);

@@ -55,3 +55,17 @@ fn the_nightly_example_hunts_new_seeds_until_it_is_stopped() {
     assert!(suite["runs"].as_array().unwrap().iter().all(|entry| entry["hunt"] == "30m" && entry["seed"].is_null()));
     assert_eq!(here.run("suite examples/ci/nightly.yaml --time-limit 2s --jobs 1").0, 2);
 }
+
+#[test]
+fn a_mistake_in_any_entry_is_refused_before_the_first_one_runs() {
+    let here = Workspace::new();
+    for (entry, message) in [("backend: simm", "unknown backend simm"), ("hunt: soon", "soon")] {
+        here.write(
+            "suite.yaml",
+            &format!("runs: [{{scenario: s.yaml, backend: sim}}, {{name: b, scenario: s.yaml, {entry}}}]"),
+        );
+        let output = finish(here.command("suite suite.yaml"));
+        assert!(output.status.code() == Some(255) && printed(&output).contains(message), "{}", printed(&output));
+        assert!(!here.path("duress-runs").exists(), "{entry}");
+    }
+}

@@ -3,10 +3,10 @@
 use std::path::{Component, Path, PathBuf};
 
 use clap::{Args, Parser};
-use duress_campaign::{BatchEngine, Campaign, EngineKind, Job, Kubernetes, PodOptions, Record, Slurm};
+use duress_campaign::{BatchEngine, Campaign, EngineKind, Job, Kubernetes, PodOptions, Record, Reply, Slurm};
 use duress_engine::{Failure, program, scenario};
 use duress_report::text::shell_path;
-use duress_shard::Shard;
+use duress_shard::{Inputs, Shard};
 
 use super::{CampaignArgs, output, refuse};
 use crate::check::input::size;
@@ -87,13 +87,15 @@ pub(super) fn submit(args: &SubmitArgs) -> Result<(), Failure> {
     let mut record = Record::new(kind, args.pods.namespace.clone(), args.shards, args.command.clone());
     let engine = engine(args, &campaign, &record, &preflight)?;
     let previous = campaign.record()?;
-    let resumed = previous.as_ref().filter(|old| (&old.command, old.shards) == (&record.command, record.shards));
-    if resumed.is_none() && !campaign.result_files()?.is_empty() {
-        return Err(Failure::Usage(format!(
-            "{} has the results of another command or number of shards; use a new directory",
-            campaign.path().display()
-        )));
+    record.inputs = inputs(args, &preflight)?;
+    let difference = previous.as_ref().map_or_else(|| Some("another command".into()), |old| record.difference(old));
+    if let Some(difference) = &difference
+        && !campaign.result_files()?.is_empty()
+    {
+        let directory = campaign.path().display();
+        return Err(Failure::Usage(format!("{directory} has the results of {difference}; use a new directory")));
     }
+    let resumed = previous.as_ref().filter(|_| difference.is_none());
     record.seed = preflight.needs_seed.then(|| resumed.and_then(|old| old.seed).unwrap_or_else(scenario::fresh_seed));
     let definition = engine.definition(&job(args, &campaign, &record, &preflight)?)?;
     let mut reply = None;
@@ -103,7 +105,9 @@ pub(super) fn submit(args: &SubmitArgs) -> Result<(), Failure> {
         {
             return Err(Failure::Usage(format!("job {} is still active; wait for it, or cancel it first", old.job)));
         }
-        reply = Some(campaign.submit(&*engine, &record, &definition)?);
+        let Reply { output, warnings, .. } = campaign.submit(&*engine, &record, &definition)?;
+        warnings.lines().for_each(|line| eprintln!("{line}"));
+        reply = Some(output);
     }
     match reply {
         _ if args.campaign.json => {
@@ -117,6 +121,14 @@ pub(super) fn submit(args: &SubmitArgs) -> Result<(), Failure> {
         }
     }
     Ok(())
+}
+
+/// The inputs that this machine can see. A suite has none, because its shards rerun each entry that has changed.
+fn inputs(args: &SubmitArgs, preflight: &Preflight) -> Result<Option<Inputs>, Failure> {
+    let Some(scenario) = &preflight.scenario else { return Ok(None) };
+    let runs_this_binary = args.campaign.engine == Some(EngineKind::Slurm) && args.program.is_none();
+    let inputs = if runs_this_binary { Inputs::new("campaign")? } else { Inputs::default() };
+    Ok(Some(inputs.with_optional("the seed", scenario.seed).with_programs(scenario, preflight.file.as_deref())))
 }
 
 /// Validates the command here, so that a mistake does not wait in a queue and then fail every shard.
@@ -173,6 +185,12 @@ fn engine(
                 "pods cannot read {path}, which is outside the shared volume {volume}; move it, or set --volume-path"
             )));
         }
+    }
+    if preflight.starts_processes && !privileged {
+        eprintln!(
+            "warning: real processes and simulated programs need namespaces, which most clusters deny to an ordinary \
+             container; add --privileged"
+        );
     }
     let user = (nix::unistd::getuid().as_raw(), nix::unistd::getgid().as_raw());
     let (volume_claim, mount_path) = (volume_claim.clone(), text(&volume)?);

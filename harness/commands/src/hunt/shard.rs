@@ -35,6 +35,8 @@ pub(crate) fn preflight(args: &HuntArgs, shard: Shard) -> Result<Preflight, Fail
         needs_corpus,
         needs_seed: scenario.seed.is_none(),
         needs_jobs: backend.is_none() && args.jobs.is_none(),
+        starts_processes: backend.is_some(),
+        scenario: Some(scenario),
     })
 }
 

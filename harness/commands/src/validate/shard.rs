@@ -2,12 +2,13 @@
 
 use std::process::ExitCode;
 
-use duress_engine::{Failure, scenario};
+use duress_engine::{Failure, SIM, scenario};
 use duress_shard::{Inputs, Shard, ShardFile, ShardResult};
 use duress_validate::TrialRunner;
 use duress_validate::matrix::{Axis, parse};
 
 use super::ValidateArgs;
+use crate::frontend::engine;
 use crate::options;
 use crate::shard::Preflight;
 
@@ -19,6 +20,9 @@ pub(crate) fn preflight(args: &ValidateArgs) -> Result<Preflight, Failure> {
     Ok(Preflight {
         file: args.scenario_args.scenario.clone(),
         needs_seed: scenario.seed.is_none(),
+        starts_processes: args.backend.backend.as_deref().is_some_and(|name| name != SIM)
+            || engine().target_of(&scenario)?.machines().is_none(),
+        scenario: Some(scenario),
         ..Preflight::default()
     })
 }

@@ -1,14 +1,12 @@
 //! The hashes of a run, and the properties of the machine on which they depend.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
-use std::time::SystemTime;
+use std::collections::BTreeSet;
 
 use duress_checker_api::text;
 use duress_program_sim_api::SimulationRecord;
 use serde::{Deserialize, Serialize};
 
+use crate::fingerprint::hash_file;
 use crate::{Failure, RunDir, files, program};
 
 /// The number of CPU features or files that one difference names.
@@ -52,7 +50,7 @@ impl RunFingerprint {
         };
         // Files that the run itself created may be gone. They are not inputs.
         let hashed = record.files.iter().filter_map(|(path, source)| {
-            Some(HashedFile { path: path.clone(), xxh3: format!("{:032x}", cached_hash(source)?) })
+            Some(HashedFile { path: path.clone(), xxh3: format!("{:032x}", hash_file(source).ok()?) })
         });
         let fingerprint = RunFingerprint {
             trace_hash: record.trace_hash.clone(),
@@ -100,13 +98,4 @@ impl RunFingerprint {
         let known: BTreeSet<_> = other.files.iter().map(|file| &file.xxh3).collect();
         self.files.iter().filter(|file| !known.contains(&file.xxh3)).map(|file| file.path.as_str()).collect()
     }
-}
-
-/// The hash of a regular file. All runs of a hunt use the same binaries, which can take as long to read as a run.
-fn cached_hash(path: &Path) -> Option<u128> {
-    type FileVersion = (PathBuf, u64, SystemTime);
-    static HASHES: Mutex<BTreeMap<FileVersion, Option<u128>>> = Mutex::new(BTreeMap::new());
-    let metadata = path.metadata().ok().filter(std::fs::Metadata::is_file)?;
-    let version = (path.to_owned(), metadata.len(), metadata.modified().ok()?);
-    *HASHES.lock().unwrap_or_else(PoisonError::into_inner).entry(version).or_insert_with(|| files::hash(path).ok())
 }

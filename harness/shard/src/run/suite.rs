@@ -8,14 +8,8 @@ use duress_engine::{Engine, Failure};
 use duress_suite::{EntryResult, Options, Partition, Progress, Recorded, Suite};
 
 use crate::file::ShardFile;
-use crate::inputs::Inputs;
 use crate::result::{Payload, ShardResult};
 use crate::suite::{SuiteEntry, SuiteResult};
-
-/// The inputs of the whole suite.
-pub fn suite_inputs(engine: &Engine, suite: &Suite) -> Result<Inputs, Failure> {
-    Ok(Inputs::new("suite")?.with_hash("the hash of the entries", &suite.definition(engine)?))
-}
 
 /// Runs the shard's entries. The shard stays unfinished after a signal or an infrastructure failure.
 pub fn suite(

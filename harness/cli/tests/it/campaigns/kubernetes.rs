@@ -144,6 +144,15 @@ exec "$duress" "$@""#,
     assert_eq!(run_pods(&submit("misused", "--shards 1"))["conditions"][0]["reason"], "PodFailurePolicy");
     assert_eq!(attempts(&workspace, "0+1/1"), 1);
 
+    // The API server accepts the job with a warning, although it will reject the pods.
+    let labels = json!({ "metadata": { "labels": { "pod-security.kubernetes.io/enforce": "restricted" } } });
+    assert_eq!(request("PATCH", "api/v1/namespaces/default", &labels)["kind"], "Namespace");
+    let line = "campaign submit strict --engine kubernetes --kubeconfig kubeconfig --image duress --shards 1 -- hunt";
+    let mut command = workspace.command(line);
+    command.env("HOME", workspace.path("")).env_remove("KUBECONFIG");
+    let output = printed(&finish(command));
+    assert!(output.contains("would violate PodSecurity"), "{output}");
+
     submit("cancelled", "--shards 4");
     campaign(&workspace, "cancel", "cancelled", 0);
     assert_eq!(status("cancelled")["stopped"], json!([1, 2, 3, 4]));

@@ -94,6 +94,17 @@ fn mistakes_are_refused_before_anything_is_submitted() {
     }
     let script = printed(&run("submit c --shards 2 --engine slurm --dry-run --memory 1GiB -- hunt"));
     assert!(script.starts_with("#!/bin/sh\n") && script.contains("\n#SBATCH --mem=1024M\n"), "{script}");
+    workspace.write("suite.yaml", "runs: [{scenario: s.yaml}]");
+    for (rest, warns) in [
+        ("-- hunt s.yaml", false),
+        ("-- hunt s.yaml --backend local", true),
+        ("-- suite suite.yaml", true),
+        ("--privileged -- suite suite.yaml", false),
+    ] {
+        let line = format!("submit c --shards 2 --engine kubernetes --image x --volume-path . --dry-run {rest}");
+        let output = run(&line);
+        assert_eq!((output.status.code(), printed(&output).contains("add --privileged")), (Some(0), warns), "{rest}");
+    }
     assert!(!workspace.path("c").exists());
 
     assert_eq!(run("submit c --shards 2 --engine slurm -- hunt").status.code(), Some(254));

@@ -135,3 +135,42 @@ exec "$duress" "$@""#,
     campaign(&workspace, "submit", &submit, 0);
     assert_eq!(campaign(&workspace, "collect", "c --wait 2m", 0)["hunt"]["clean"], 5);
 }
+
+#[requires("root", "slurmctld", "slurmd", "sbatch", "munged")]
+#[test]
+fn options_beat_variables_and_only_confirmed_results_count() {
+    let workspace = Workspace::new();
+    let _servers = start_cluster(&workspace);
+    // The node adds the options in a file of its own, which the submitting machine cannot see.
+    let program =
+        wrapper(&workspace, r#"echo "$SLURM_JOB_ACCOUNT $SLURM_JOB_NAME" >job; exec "$duress" "$@" $(cat local)"#);
+    workspace.write("local", "");
+    let submit = format!("c --shards 1 --program {program} --sbatch-option=--account=lab -- hunt s.yaml --runs 2");
+    let run = |line: String, variables: &[(&str, &str)], code| {
+        let mut command = workspace.command(&format!("campaign {line}"));
+        command.env("SLURM_CONF", workspace.path("slurm.conf")).envs(variables.iter().copied());
+        let output = finish(command);
+        assert_eq!(output.status.code(), Some(code), "{line}: {}", printed(&output));
+        printed(&output)
+    };
+    let submit = || format!("submit --engine slurm {submit}");
+    assert!(run(submit(), &[("SBATCH_CLUSTERS", "other")], 255).contains("SLURM_CLUSTERS"));
+    run(submit(), &[("SBATCH_ACCOUNT", "default"), ("SBATCH_JOB_NAME", "mine"), ("SBATCH_ARRAY_INX", "7")], 0);
+
+    // The first query reaches the real squeue with an empty configuration.
+    let path = std::env::var("PATH").unwrap();
+    let flaky =
+        format!("#!/bin/sh\n[ -e failed ] || {{ : >failed; SLURM_CONF=failed; }}\nPATH='{path}' exec squeue \"$@\"\n");
+    workspace.write("squeue", &flaky);
+    std::fs::set_permissions(workspace.path("squeue"), std::os::unix::fs::PermissionsExt::from_mode(0o755)).unwrap();
+    let collect = || "collect c --wait 2m".to_owned();
+    let collected = run(collect(), &[("PATH", workspace.path("").to_str().unwrap())], 0);
+    assert!(collected.contains("warning: squeue failed"), "{collected}");
+    assert!(workspace.read("job").starts_with("lab duress-"), "{}", workspace.read("job"));
+
+    workspace.write("local", "--set target.read_quorum=1");
+    run(submit(), &[], 0);
+    assert!(run(collect(), &[], 2).contains("shard 1 of 1 is unfinished"));
+    workspace.write("s.yaml", &workspace.read("s.yaml").replace("read_quorum: 2", "read_quorum: 1"));
+    assert!(run(submit(), &[], 255).contains("the hash of the scenario"));
+}

@@ -44,10 +44,18 @@ const PROCESSES: &[Row] = &[
     (1, ".", "replay repros/real.repro.yaml --allow-programs"),
     (1, ".", "replay bundles/real.zip --runs 2"),
     (1, ".", "replay bundles/real-program-masked.zip --allow-programs"),
-    (1, ".", "hunt real-hunt-state/volatile-hunt/latest/scenario.yaml --runs 1 --jobs 1 --shrink 0s --confirm 1 \
-         --runs-dir real-hunt-state --resume"),
-    (0, ".", "hunt guided-real-hunt-state/paxos-register-hunt/latest/scenario.yaml --backend local \
-         --search guided --runs 12 --jobs 1 --runs-dir guided-real-hunt-state --resume"),
+    (
+        1,
+        ".",
+        "hunt real-hunt-state/volatile-hunt/latest/scenario.yaml --runs 1 --jobs 1 --shrink 0s --confirm 1 \
+         --runs-dir real-hunt-state --resume",
+    ),
+    (
+        0,
+        ".",
+        "hunt guided-real-hunt-state/paxos-register-hunt/latest/scenario.yaml --backend local \
+         --search guided --runs 12 --jobs 1 --runs-dir guided-real-hunt-state --resume",
+    ),
     (1, "seed-store", "hunt ../scenarios/volatile.yaml --seed 900 --runs 1 --jobs 1 --shrink 0s --confirm 1"),
 ];
 
@@ -57,9 +65,17 @@ const SIMULATED_PROGRAMS: &[Row] = &[
     (1, ".", "replay runs/simulated-program --allow-programs"),
     (1, ".", "replay repros/simulated-program.repro.yaml --allow-programs"),
     (1, ".", "replay bundles/simulated-program.zip --allow-programs"),
-    (1, ".", "hunt program-hunt-state/volatile-hunt/latest/scenario.yaml --backend sim --runs 1 --jobs 1 \
-         --shrink 0s --confirm 1 --runs-dir program-hunt-state --resume"),
-    (1, "seed-store", "hunt ../scenarios/volatile.yaml --backend sim --seed 900 --runs 1 --jobs 1 --shrink 0s --confirm 1"),
+    (
+        1,
+        ".",
+        "hunt program-hunt-state/volatile-hunt/latest/scenario.yaml --backend sim --runs 1 --jobs 1 \
+         --shrink 0s --confirm 1 --runs-dir program-hunt-state --resume",
+    ),
+    (
+        1,
+        "seed-store",
+        "hunt ../scenarios/volatile.yaml --backend sim --seed 900 --runs 1 --jobs 1 --shrink 0s --confirm 1",
+    ),
 ];
 
 /// Runs every row, and reports all that fail.
