@@ -3,8 +3,10 @@
 use duress_core::plugin::{Opt, Opts};
 
 use crate::budget::Budget;
+use crate::evidence::Examination;
 use crate::initial::Initial;
 use crate::isolation::Levels;
+use crate::obligation::Obligation;
 use crate::report::Report;
 use crate::run::Run;
 
@@ -55,6 +57,17 @@ pub trait Checker: Send + Sync {
     /// Checks one history. Always returns within the budget, with [`Verdict::Unknown`](crate::Verdict::Unknown) if
     /// necessary. Unsupported operations are reported, never ignored.
     fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report;
+
+    /// The obligations for which [`examine`](Self::examine) gives evidence. One without evidence is unmet.
+    fn obligations(&self) -> Vec<Obligation> {
+        vec![Obligation::Input { checker: self.name().into() }]
+    }
+
+    /// The report of [`judge`](Self::judge) with typed findings. Override it together with
+    /// [`obligations`](Self::obligations).
+    fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
+        Examination::from_report(self.name(), self.judge(run, settings))
+    }
 }
 
 /// Restricts a checker to the named operations of a mixed history.
@@ -78,11 +91,19 @@ impl Checker for FilteredChecker {
         self.judge.heeds(initial)
     }
 
+    fn obligations(&self) -> Vec<Obligation> {
+        self.judge.obligations()
+    }
+
     fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
+        self.examine(run, settings).into_report()
+    }
+
+    fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
         let (part, indices) = run.filter(|operation| self.functions.contains(&operation.op.f.name()));
-        let mut report = self.judge.judge(&part, settings);
-        report.renumber(&indices);
-        report
+        let mut examination = self.judge.examine(&part, settings);
+        examination.report_mut().renumber(&indices);
+        examination
     }
 }
 
@@ -109,5 +130,13 @@ impl<J: Checker + ?Sized> Checker for &J {
 
     fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
         (**self).judge(run, settings)
+    }
+
+    fn obligations(&self) -> Vec<Obligation> {
+        (**self).obligations()
+    }
+
+    fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
+        (**self).examine(run, settings)
     }
 }

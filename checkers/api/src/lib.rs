@@ -1,6 +1,8 @@
 //! The interface between checkers and the rest of Duress.
 //!
-//! A [`Checker`] reads a [`Run`] and returns a [`Report`]; [`check_all`] combines several reports into [`Results`].
+//! A [`Checker`] reads a [`Run`] and returns a [`Report`], with [evidence] for the [obligations](Obligation) that it
+//! measures. An [`Examiner`] applies the checkers of a scenario, and [`decide`] turns their findings into a verdict.
+//!
 //! Checkers are pure and deterministic: they know nothing of targets, backends or rendering, and the number of threads
 //! never changes a report. Their only clock is the [`Budget`]'s deadline. Exhausting the budget makes a verdict
 //! [`Unknown`](Verdict::Unknown), never [`Invalid`](Verdict::Invalid).
@@ -9,12 +11,17 @@
 
 mod budget;
 mod checker;
+mod completion;
 pub mod coverage;
+mod decision;
+pub mod evidence;
+mod examiner;
 pub mod excerpt;
 pub mod initial;
 pub mod isolation;
 mod lock_op;
 pub mod nil_reads;
+mod obligation;
 pub mod operation;
 pub mod packed;
 mod read_back;
@@ -29,11 +36,15 @@ pub mod values;
 
 pub use self::budget::{Budget, Deadline, Limit};
 pub use self::checker::{Checker, FilteredChecker, Settings};
+pub use self::completion::unfinished;
 pub use self::coverage::Coverage;
+pub use self::decision::{Decision, Unmet, decide};
+pub use self::examiner::{Examiner, check_all};
 pub use self::initial::Initial;
 pub use self::lock_op::LockOp;
+pub use self::obligation::Obligation;
 pub use self::register_op::RegisterOp;
 pub use self::report::{Bar, Class, DeadEnd, Drawing, Report, Results, Table, Verdict};
 pub use self::run::{FaultSpan, Run, Span};
-pub use self::runner::{check_all, check_workload, run_checker, unfinished};
+pub use self::runner::{check_workload, run_checker};
 pub use self::tally::{Conclusion, Doubt, Tally, combine};

@@ -7,7 +7,10 @@ use std::collections::BTreeMap;
 
 use duress_core::history::{Outcome, Phase};
 
-use crate::report::{Class, Report};
+use crate::checker::{Checker, Settings};
+use crate::evidence::{Evidence, Examination};
+use crate::obligation::Obligation;
+use crate::report::Report;
 use crate::run::Run;
 use crate::stored_keys::{self, Key};
 use crate::text;
@@ -23,8 +26,33 @@ enum Status {
     Read,
 }
 
-/// Reports the read-back of a run. `None` if the run has no complete final phase, or stored nothing.
-pub(crate) fn check(run: &Run<'_>) -> Option<Report> {
+/// The `read-back` checker.
+pub(crate) struct ReadBack;
+
+impl Checker for ReadBack {
+    fn name(&self) -> &'static str {
+        NAME
+    }
+
+    fn about(&self) -> &'static str {
+        "the final phase could read the written keys: any operations"
+    }
+
+    fn obligations(&self) -> Vec<Obligation> {
+        vec![Obligation::ReadBack]
+    }
+
+    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
+        self.examine(run, settings).into_report()
+    }
+
+    fn examine(&self, run: &Run<'_>, _: &Settings) -> Examination {
+        check(run).unwrap_or_else(|| Examination::silent(NAME).with(Evidence::new(Obligation::ReadBack, None)))
+    }
+}
+
+/// `None` if the run has no complete final phase, or stored nothing. Other obligations cover both cases.
+fn check(run: &Run<'_>) -> Option<Examination> {
     if run.foreign || !run.complete {
         return None;
     }
@@ -52,21 +80,16 @@ pub(crate) fn check(run: &Run<'_>) -> Option<Report> {
         _ => None,
     });
     let written = text::count(keys.len(), "written key");
-    let mut report = match failures.clone().min() {
-        Some(first) => {
-            let operation = &run.operations[first];
-            let error = operation.error_name().map(|error| format!(" with {error:?}")).unwrap_or_default();
-            let summary = format!(
-                "{} of {written} could not be read back; for example, {} ended{error}.",
-                failures.count(),
-                operation.op
-            );
-            Report::unknown(NAME, Class::Inconclusive, summary)
-        }
-        None if read == keys.len() => Report::valid(NAME, "Every written key was read back at the end."),
-        None if read == 0 => Report::valid(NAME, format!("The workload has no final reads for its {written}.")),
-        None => Report::valid(NAME, format!("Only a sample was read back at the end: {read} of {written}.")),
+    let shortfall = failures.clone().min().map(|first| {
+        let operation = &run.operations[first];
+        let error = operation.error_name().map(|error| format!(" with {error:?}")).unwrap_or_default();
+        format!("{} of {written} could not be read back; for example, {} ended{error}.", failures.count(), operation.op)
+    });
+    let summary = match read {
+        _ if read == keys.len() => "Every written key was read back at the end.".into(),
+        0 => format!("The workload has no final reads for its {written}."),
+        _ => format!("Only a sample was read back at the end: {read} of {written}."),
     };
-    report.cover("keys read back", read, keys.len());
-    Some(report)
+    let evidence = Evidence::new(Obligation::ReadBack, shortfall).with_counts(read, keys.len());
+    Some(Examination::new(Report::valid(NAME, summary)).with(evidence))
 }

@@ -22,6 +22,11 @@ const STORING: [&str; 13] = [
     "propose",
 ];
 
+/// Whether operations with this name can store data.
+pub fn can_store(function: &str) -> bool {
+    STORING.contains(&function) || function == Function::Txn.name()
+}
+
 /// The keys in which `op` stores data if it succeeds.
 pub fn written(op: &Op) -> impl Iterator<Item = Key<'_>> {
     let whole = STORING.contains(&op.f.name()).then_some(op.key.as_ref());

@@ -10,6 +10,16 @@ use crate::run::Run;
 /// The name of the fact with which a node reports a sample of some quantity.
 pub const MEASUREMENT_FACT: &str = "measures";
 
+const MAX_SIGNATURE_WORDS: usize = 16;
+
+/// The part of a program's message that stays the same from run to run: its first words, without those that contain a
+/// digit, such as node names, times, addresses and counts.
+pub fn without_numbers(message: &str) -> String {
+    let words = message.split(" (at ").next().unwrap_or_default().split(|c: char| !c.is_alphanumeric());
+    let stable = words.filter(|word| word.len() > 1 && !word.contains(char::is_numeric));
+    stable.take(MAX_SIGNATURE_WORDS).collect::<Vec<_>>().join(" ")
+}
+
 /// Describes a fact that a node reported. Fact names are stored in histories, so those of the bundled targets are
 /// reworded here. Any other name is read as a verb phrase.
 pub fn describe_fact(Fact { node, what, value }: &Fact) -> String {

@@ -1,7 +1,8 @@
 //! Detects exits of nodes and sidecars that were not requested and that no fault explains.
 
+use duress_checker_api::evidence::Examination;
 use duress_checker_api::{Checker, Class, Report, Run, Settings, text};
-use duress_core::history::observed::SidecarExit;
+use duress_core::history::observed::{SidecarExit, exit_status};
 use duress_core::history::{EventKind, Phase, Time};
 
 /// Checks that no node or sidecar exited unexpectedly. An exit is expected after a disk failure, under a resource
@@ -25,10 +26,15 @@ fn exits(run: &Run<'_>) -> Vec<(Time, String)> {
     });
     let mut exits: Vec<_> = nodes.chain(sidecars).collect();
     exits.sort_by_key(|(at, _)| *at);
-    for (at, description) in &mut exits {
-        description.push_str(&format!(" (at {})", text::span(at.duration())));
-    }
     exits
+}
+
+/// The exit status, or else the way in which the process ended.
+fn signature(description: &str) -> String {
+    match exit_status(description) {
+        Some(status) => status.replace([':', '(', ')'], ""),
+        None => text::without_numbers(description.split(';').next().unwrap_or_default()),
+    }
 }
 
 fn describe(SidecarExit { node, name, status, .. }: &SidecarExit) -> String {
@@ -48,8 +54,16 @@ impl Checker for UnexpectedExits {
         "no node or sidecar exited unexpectedly: any operations"
     }
 
-    fn judge(&self, run: &Run<'_>, _: &Settings) -> Report {
-        let exits = exits(run);
+    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
+        self.examine(run, settings).into_report()
+    }
+
+    fn examine(&self, run: &Run<'_>, _: &Settings) -> Examination {
+        let mut exits = exits(run);
+        let signature = exits.first().map(|(_, description)| signature(description)).unwrap_or_default();
+        for (at, description) in &mut exits {
+            description.push_str(&format!(" (at {})", text::span(at.duration())));
+        }
         let main = run.phase_start(Phase::Main);
         let during_start_up = |at: Time| !run.foreign && main.is_none_or(|main| at < main);
         let mut report = match exits.as_slice() {
@@ -67,6 +81,6 @@ impl Checker for UnexpectedExits {
         report.cover("nodes watched", nodes, nodes);
         report.set_metric("ends", exits.len() as f64);
         report.explanation = exits.into_iter().skip(1).map(|(_, description)| description).collect();
-        report
+        Examination::from_report(self.name(), report).with_signature(signature)
     }
 }

@@ -1,8 +1,12 @@
 //! Checks that faults took effect. Otherwise a valid verdict would mean nothing.
 
-use duress_checker_api::{Checker, Class, FaultSpan, Report, Run, Settings, text};
-use duress_core::history::fault_names::standard_description;
-use duress_core::history::{Operation, Phase, Stage};
+use std::collections::BTreeMap;
+
+use duress_checker_api::evidence::{Evidence, Examination};
+use duress_checker_api::{Checker, FaultSpan, Obligation, Report, Run, Settings, text};
+use duress_core::history::fault_names::{standard, standard_description};
+use duress_core::history::{self, Operation, Phase, Stage};
+use duress_core::seed::Seed;
 
 /// The maximum number of problems in the explanation.
 const MAX_LISTED: usize = 20;
@@ -30,49 +34,107 @@ impl Checker for FaultsVerified {
         "every fault was verified after injection and after healing: any operations"
     }
 
-    fn judge(&self, run: &Run<'_>, _: &Settings) -> Report {
-        if run.faults.is_empty() {
-            let mut report = Report::valid(self.name(), "No faults were injected.");
-            report.set_metric("faults", 0.0);
-            report.cover("faults injected", 0, 0);
-            return report;
-        }
-        let problems: Vec<String> = run.faults.iter().filter_map(verification_problem).collect();
-        let exercised = exercised(run);
-        let faults = text::count(run.faults.len(), "fault");
-        let mut report = if let Some(first) = problems.first() {
-            let n = problems.len();
-            let summary = match run.faults.len() {
-                1 => first.clone(),
-                _ => format!("{n} of {faults} not verified: {first}"),
-            };
-            Report::unknown(self.name(), Class::Inconclusive, summary)
-        } else if exercised == 0 {
-            Report::unknown(
-                self.name(),
-                Class::Inconclusive,
-                "The workload was never exercised under a fault: no operation overlapped an active fault.",
-            )
-        } else {
-            let ops = text::count(exercised, "operation");
-            Report::valid(self.name(), format!("{faults} verified and healed; {ops} overlapped a fault."))
-        };
-        // The summary already shows a single problem.
-        report.explanation.extend(problems.iter().take(MAX_LISTED).filter(|_| problems.len() > 1).cloned());
-        if problems.len() > MAX_LISTED {
-            report.explanation.push(format!("… and {} more.", problems.len() - MAX_LISTED));
-        }
-        explain_losses(run, &mut report);
-        let lasting = run.faults.iter().filter(|fault| LASTING.contains(&fault.kind.as_str()));
-        report.tables.extend(crate::action_table::table(lasting));
-        let scheduled: Vec<&FaultSpan> = run.faults.iter().filter(|fault| is_scheduled(fault)).collect();
-        let injected = scheduled.iter().filter(|fault| fault.start.is_some() && not_injected(fault).is_none());
-        report.cover("faults injected", injected.count(), scheduled.len());
-        report.set_metric("faults", run.faults.len() as f64);
+    fn obligations(&self) -> Vec<Obligation> {
+        vec![Obligation::FaultsVerified, Obligation::MembersCovered, Obligation::FaultsExercised]
+    }
+
+    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
+        self.examine(run, settings).into_report()
+    }
+
+    fn examine(&self, run: &Run<'_>, _: &Settings) -> Examination {
+        examine(run, &BTreeMap::new(), &[])
+    }
+}
+
+/// [`FaultsVerified`] for a known plan, which also notices the faults of which the history has no trace.
+pub struct PlannedFaults {
+    /// The number of faults of each kind that must be injected.
+    pub minimum: BTreeMap<&'static str, usize>,
+    /// The kind of each fault in the schedule of a seed.
+    pub schedule: Box<dyn Fn(Seed) -> Vec<&'static str> + Send + Sync>,
+}
+
+impl Checker for PlannedFaults {
+    fn name(&self) -> &'static str {
+        FaultsVerified.name()
+    }
+
+    fn about(&self) -> &'static str {
+        FaultsVerified.about()
+    }
+
+    fn obligations(&self) -> Vec<Obligation> {
+        let injected = self.minimum.keys().map(|kind| Obligation::FaultsInjected { fault: (*kind).into() });
+        FaultsVerified.obligations().into_iter().chain(injected).collect()
+    }
+
+    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
+        self.examine(run, settings).into_report()
+    }
+
+    fn examine(&self, run: &Run<'_>, _: &Settings) -> Examination {
+        examine(run, &self.minimum, &(self.schedule)(Seed(run.header.as_ref().map_or(0, |header| header.seed))))
+    }
+}
+
+fn examine(run: &Run<'_>, minimum: &BTreeMap<&str, usize>, schedule: &[&str]) -> Examination {
+    let problems: Vec<String> = run.faults.iter().filter_map(verification_problem).collect();
+    let exercised = exercised(run);
+    let faults = text::count(run.faults.len(), "fault");
+    let summary = match run.faults.len() {
+        0 => "No faults were injected.".into(),
+        _ => format!("{faults} verified and healed; {} overlapped a fault.", text::count(exercised, "operation")),
+    };
+    let mut report = Report::valid(FaultsVerified.name(), summary);
+    // The summary already shows a single problem.
+    report.explanation.extend(problems.iter().take(MAX_LISTED).filter(|_| problems.len() > 1).cloned());
+    if problems.len() > MAX_LISTED {
+        report.explanation.push(format!("… and {} more.", problems.len() - MAX_LISTED));
+    }
+    explain_losses(run, &mut report);
+    let lasting = run.faults.iter().filter(|fault| LASTING.contains(&fault.kind.as_str()));
+    report.tables.extend(crate::action_table::table(lasting));
+    report.cover("faults injected", 0, 0);
+    report.set_metric("faults", run.faults.len() as f64);
+    if !run.faults.is_empty() {
         report.set_metric("unproven", problems.len() as f64);
         report.set_metric("operations_under_faults", exercised as f64);
-        report
     }
+
+    let unverified = problems.first().map(|first| match run.faults.len() {
+        1 => first.clone(),
+        _ => format!("{} of {faults} not verified: {first}", problems.len()),
+    });
+    let unexercised = (exercised == 0 && run.faults.iter().any(is_injected))
+        .then(|| "The workload was never exercised under a fault: no operation overlapped an active fault.".into());
+    let evidence = [
+        Evidence::new(Obligation::FaultsVerified, unverified),
+        Evidence::new(Obligation::MembersCovered, run.faults.iter().find_map(skipped_members)),
+        Evidence::new(Obligation::FaultsExercised, unexercised),
+    ];
+    evidence.into_iter().chain(injections(run, minimum, schedule)).fold(Examination::new(report), Examination::with)
+}
+
+/// For each kind, the injected faults out of those in the schedule.
+fn injections(run: &Run<'_>, minimum: &BTreeMap<&str, usize>, schedule: &[&str]) -> Vec<Evidence> {
+    let scheduled = || run.faults.iter().filter(|fault| is_scheduled(fault));
+    // The history stands in for an unknown schedule.
+    let recorded: Vec<&str> = scheduled().map(|fault| fault.kind.as_str()).collect();
+    let planned = if recorded.len() > schedule.len() { &recorded } else { schedule };
+    let mut totals: BTreeMap<&str, usize> = minimum.keys().map(|kind| (*kind, 0)).collect();
+    planned.iter().for_each(|kind| *totals.entry(kind).or_default() += 1);
+    let evidence = |(kind, total): (&str, usize)| {
+        let injected = scheduled().filter(|fault| fault.kind == kind && is_injected(fault)).count();
+        let shortfall = minimum.get(kind).is_some_and(|minimum| injected < *minimum).then(|| match total {
+            0 => format!("The run is too short for the plan to draw a {} fault.", standard(kind)),
+            _ => {
+                format!("The run injected {injected} of {}.", text::count(total, &format!("{} fault", standard(kind))))
+            }
+        });
+        Evidence::new(Obligation::FaultsInjected { fault: kind.into() }, shortfall).with_counts(injected, total)
+    };
+    totals.into_iter().map(evidence).collect()
 }
 
 /// Faults outside the schedule, such as a node's own exit, are numbered above `u32::MAX`.
@@ -80,10 +142,19 @@ fn is_scheduled(fault: &FaultSpan) -> bool {
     u32::try_from(fault.fault).is_ok()
 }
 
-/// The kind of a fault that was given up, and the reason.
-fn not_injected(fault: &FaultSpan) -> Option<(&str, &str)> {
-    let mut failed = fault.evidence.iter().filter(|evidence| evidence.stage == Stage::Start && !evidence.proven);
-    failed.find_map(|evidence| evidence.what.split_once(": not injected: "))
+/// The fault's first evidence with this metric.
+fn marked<'f>(fault: &'f FaultSpan, metric: &str) -> Option<&'f history::Evidence> {
+    fault.evidence.iter().find(|evidence| evidence.measured.contains_key(metric))
+}
+
+fn is_injected(fault: &FaultSpan) -> bool {
+    fault.start.is_some() && marked(fault, history::Evidence::NOT_INJECTED).is_none()
+}
+
+fn skipped_members(fault: &FaultSpan) -> Option<String> {
+    let skipped = marked(fault, history::Evidence::MEMBERS_SKIPPED)?.measured[history::Evidence::MEMBERS_SKIPPED];
+    let (name, members) = (standard_description(&fault.what), text::count(skipped as usize, "selected member"));
+    Some(format!("Fault {} ({name}) left out {members} that another fault kept down.", fault.fault))
 }
 
 /// Adds the evidence of power losses that destroyed something: it names the paths, which often explain a violation.
@@ -91,9 +162,7 @@ fn explain_losses(run: &Run<'_>, report: &mut Report) {
     let evidence = run.faults.iter().flat_map(|fault| &fault.evidence);
     let losses: Vec<_> = evidence.filter(|evidence| evidence.measured.contains_key(PATHS_LOST)).collect();
     for loss in losses.iter().take(MAX_LISTED) {
-        // The paths follow the results of the probes.
-        let paths = loss.what.split_once("; unsynced changes lost: ").map_or(loss.what.as_str(), |(_, paths)| paths);
-        report.explanation.push(format!("Fault {} (power-loss) lost unsynced changes: {paths}.", loss.fault));
+        report.explanation.push(format!("Fault {} (power-loss): {}.", loss.fault, loss.what));
     }
     if losses.len() > MAX_LISTED {
         report.explanation.push(format!("The history has {} more such power losses.", losses.len() - MAX_LISTED));
@@ -116,8 +185,8 @@ fn verification_problem(fault: &FaultSpan) -> Option<String> {
     if !scheduled && fault.kind == "exit" {
         return Some(format!("{}; no scheduled fault explains the exit.", name.trim_end_matches('.')));
     }
-    if let Some((kind, reason)) = not_injected(fault) {
-        return Some(format!("fault {} ({kind}) was not injected: {reason}.", fault.fault));
+    if let Some(abandoned) = marked(fault, history::Evidence::NOT_INJECTED) {
+        return Some(format!("fault {}: {}.", fault.fault, standard_description(&abandoned.what)));
     }
     if fault.start.is_none() {
         return because("was never injected.".into());

@@ -2,8 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use duress_checker_api::{Class, Report, Run, text};
+use duress_checker_api::evidence::{Evidence, Examination};
+use duress_checker_api::{Checker, Obligation, Report, Run, Settings, text};
 use duress_core::history::admin::FinalCheckResult;
+use smol_str::SmolStr;
 
 /// The name of the checker.
 pub const NAME: &str = "final-checks";
@@ -16,27 +18,51 @@ enum Outcome {
     Passed,
 }
 
-/// Evaluates the final checks with these names. A check without results in the history makes the verdict unknown.
-pub fn check(run: &Run<'_>, names: &[&str]) -> Report {
-    let results = FinalCheckResult::all(run.events);
-    let evaluated = names.iter().map(|name| {
-        let (outcome, description) =
-            evaluate(&results.iter().filter(|result| result.name == *name).collect::<Vec<_>>());
-        (outcome, format!("The final check {name} {description}.").replace(char::is_control, " "))
-    });
-    let mut outcomes: Vec<(Outcome, String)> = evaluated.collect();
-    outcomes.sort_by_key(|(outcome, _)| *outcome);
-    let completed = outcomes.iter().filter(|(outcome, _)| *outcome != Outcome::Incomplete).count();
-    let mut outcomes = outcomes.into_iter();
-    let mut report = match outcomes.next() {
-        Some((Outcome::Failed, summary)) => Report::invalid(NAME, summary),
-        Some((Outcome::Incomplete, summary)) => Report::unknown(NAME, Class::Inconclusive, summary),
-        Some((Outcome::Passed, summary)) => Report::valid(NAME, summary),
-        None => Report::valid(NAME, "The target declares no final checks."),
-    };
-    report.explanation = outcomes.map(|(_, description)| description).collect();
-    report.cover("final checks completed", completed, names.len());
-    report
+/// Evaluates final checks. A check without results in the history is an unmet obligation.
+#[derive(Clone, Debug)]
+pub struct FinalChecks {
+    /// The names of the checks that the target declares.
+    pub names: Vec<SmolStr>,
+}
+
+impl Checker for FinalChecks {
+    fn name(&self) -> &'static str {
+        NAME
+    }
+
+    fn about(&self) -> &'static str {
+        "the target's final checks pass on every member: any operations"
+    }
+
+    fn obligations(&self) -> Vec<Obligation> {
+        self.names.iter().map(|name| Obligation::FinalCheck { name: name.to_string() }).collect()
+    }
+
+    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
+        self.examine(run, settings).into_report()
+    }
+
+    fn examine(&self, run: &Run<'_>, _: &Settings) -> Examination {
+        let results = FinalCheckResult::all(run.events);
+        let evaluated = self.names.iter().zip(self.obligations()).map(|(name, obligation)| {
+            let (outcome, description) =
+                evaluate(&results.iter().filter(|result| result.name == *name).collect::<Vec<_>>());
+            (outcome, format!("The final check {name} {description}.").replace(char::is_control, " "), obligation)
+        });
+        let mut outcomes: Vec<(Outcome, String, Obligation)> = evaluated.collect();
+        outcomes.sort_by_key(|(outcome, ..)| *outcome);
+        let mut report = match outcomes.first() {
+            Some((Outcome::Failed, summary, _)) => Report::invalid(NAME, summary),
+            Some((_, summary, _)) => Report::valid(NAME, summary),
+            None => Report::valid(NAME, "The target declares no final checks."),
+        };
+        report.explanation = outcomes.iter().skip(1).map(|(_, description, _)| description.clone()).collect();
+        let evidence = outcomes.into_iter().map(|(outcome, description, obligation)| {
+            let shortfall = (outcome == Outcome::Incomplete).then_some(description);
+            Evidence::new(obligation, shortfall).with_counts(usize::from(outcome != Outcome::Incomplete), 1)
+        });
+        evidence.fold(Examination::new(report), Examination::with)
+    }
 }
 
 /// Evaluates the results of one check on all members.

@@ -5,7 +5,8 @@
 
 use std::time::Duration;
 
-use duress_checker_api::{Checker, Class, Report, Run, Settings, text};
+use duress_checker_api::evidence::{Evidence, Examination};
+use duress_checker_api::{Checker, Class, Obligation, Report, Run, Settings, text};
 use duress_core::plugin::{Opt, Opts};
 
 use crate::stats;
@@ -48,9 +49,19 @@ impl Checker for ServiceLevel {
         Some(Box::new(ServiceLevel { min_available, max_latency, max_messages }))
     }
 
-    fn judge(&self, run: &Run<'_>, _: &Settings) -> Report {
+    fn obligations(&self) -> Vec<Obligation> {
+        let is_set = [self.min_available.is_some(), self.max_latency.is_some(), self.max_messages.is_some()];
+        let stated = [AVAILABLE, LATENCY, MESSAGES].into_iter().zip(is_set).filter(|(_, is_set)| *is_set);
+        stated.map(|(limit, _)| Obligation::Limit { name: limit.name.into() }).collect()
+    }
+
+    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
+        self.examine(run, settings).into_report()
+    }
+
+    fn examine(&self, run: &Run<'_>, _: &Settings) -> Examination {
         let service = stats::service(run);
-        // For each limit: the measurement and whether it passes, and the limit as text.
+        // For each obligation: the measurement and whether it passes, and the limit as text.
         let mut checks: Vec<(Option<(String, bool)>, String)> = Vec::new();
         if let Some(limit) = self.min_available {
             let measured = service.availability.map(|share| share * 100.0);
@@ -70,23 +81,26 @@ impl Checker for ServiceLevel {
         let sentences =
             checks.iter().filter_map(|(measured, limit)| Some(format!("{}; {limit}.", measured.as_ref()?.0)));
         let summary = sentences.collect::<Vec<_>>().join(" ");
-        let mut report = if !run.complete && !checks.is_empty() {
-            // The cause of the early end, such as a lost host, may have distorted the metrics.
-            Report::unknown(self.name(), Class::Inconclusive, format!("Only part of the run was checked. {summary}"))
-        } else if checks.iter().flat_map(|(measured, _)| measured).any(|(_, met)| !met) {
-            Report { class: Some(Class::Unavailable), ..Report::invalid(self.name(), summary) }
-        } else if checks.iter().any(|(measured, _)| measured.is_none()) {
-            let reason = "The limits cannot be checked: the main phase is too short or has no measurements.";
-            Report::unknown(self.name(), Class::Inconclusive, reason)
-        } else if checks.is_empty() {
-            Report::valid(self.name(), "No limits are set.")
+        // The cause of an early end, such as a lost host, may have distorted the metrics.
+        let mut report = if run.complete && checks.iter().flat_map(|(measured, _)| measured).any(|(_, met)| !met) {
+            Report { class: Some(Class::Unavailable), ..Report::invalid(self.name(), &summary) }
         } else {
-            Report::valid(self.name(), summary)
+            Report::valid(self.name(), if checks.is_empty() { "No limits are set." } else { &summary })
         };
-        report.cover("limits checked", checks.iter().filter(|(measured, _)| measured.is_some()).count(), checks.len());
+        report.cover("limits checked", 0, 0);
         if let Some(share) = service.availability {
             report.set_metric("available_percent", share * 100.0);
         }
-        report
+        let evidence = self.obligations().into_iter().zip(&checks).map(|(obligation, (measured, _))| {
+            let shortfall = match measured {
+                _ if !run.complete => Some(format!("Only part of the run was checked. {summary}")),
+                None => {
+                    Some("The limits cannot be checked: the main phase is too short or has no measurements.".into())
+                }
+                Some(_) => None,
+            };
+            Evidence::new(obligation, shortfall).with_counts(usize::from(measured.is_some()), 1)
+        });
+        evidence.fold(Examination::new(report), Examination::with)
     }
 }

@@ -7,7 +7,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use duress_checker_api::{Checker, Class, Report, Run, Settings, Table, text};
+use duress_checker_api::evidence::{Evidence, Examination};
+use duress_checker_api::{Checker, Class, Obligation, Report, Run, Settings, Table, text};
 use duress_core::history::fault_names::standard_description;
 use duress_core::history::{EventKind, Host, Operation, Outcome, Phase, Time};
 use smol_str::{SmolStr, format_smolstr};
@@ -40,7 +41,15 @@ impl Checker for Stats {
         "enough operations succeeded for a verdict; reports latency, availability and outages: any operations"
     }
 
-    fn judge(&self, run: &Run<'_>, _: &Settings) -> Report {
+    fn obligations(&self) -> Vec<Obligation> {
+        vec![min_ok()]
+    }
+
+    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
+        self.examine(run, settings).into_report()
+    }
+
+    fn examine(&self, run: &Run<'_>, _: &Settings) -> Examination {
         let kinds = kinds(run);
         let [ok, fail, info] = kinds
             .values()
@@ -57,9 +66,9 @@ impl Checker for Stats {
         // Probes and final reads do not count towards the minimum.
         let clients = || run.operations.iter().filter(|o| run.phase_at(o.invoked.index as usize) == Phase::Main);
         let (invoked, succeeded) = (clients().count(), clients().filter(|o| o.outcome == Outcome::Ok).count());
-        let mut report = if (succeeded as u64) < self.min_ok {
-            let served = succeeded * 2 > invoked;
-            let class = if served { Class::Inconclusive } else { Class::Unavailable };
+        let served = succeeded * 2 > invoked;
+        let class = if served { Class::Inconclusive } else { Class::Unavailable };
+        let shortfall = ((succeeded as u64) < self.min_ok).then(|| {
             let needed = self.min_ok;
             let problem = if invoked == 0 {
                 "No operation was invoked".into()
@@ -69,8 +78,9 @@ impl Checker for Stats {
                 let cause = if served { String::new() } else { common_error(run) };
                 format!("Only {succeeded} of {} succeeded{cause}", text::count(invoked, "operation"))
             };
-            Report::unknown(self.name(), class, format!("{problem}; a verdict needs at least {needed}."))
-        } else {
+            format!("{problem}; a verdict needs at least {needed}.")
+        });
+        let mut report = {
             // Maelstrom defines availability differently, and has its own checker for it.
             let share = availability
                 .overall
@@ -126,8 +136,12 @@ impl Checker for Stats {
         for never in recoveries.iter().filter(|recovery| recovery.duration.is_none()) {
             report.explanation.push(format!("No operation succeeded after {} ({}).", never.after, never.at));
         }
-        report
+        Examination::new(report).with(Evidence::new(min_ok(), shortfall).with_class(class))
     }
+}
+
+fn min_ok() -> Obligation {
+    Obligation::Limit { name: "min_ok".into() }
 }
 
 /// The service metrics of the main phase. `None` means not measurable.

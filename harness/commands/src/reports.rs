@@ -70,6 +70,8 @@ pub(crate) fn show_with(
         let output = json::RunOutput {
             run: directory.path().to_string_lossy().into_owned(),
             results: checked.results.clone(),
+            violations: checked.violations.clone(),
+            unmet: checked.unmet.clone(),
             caveat: caveat.as_ref().map(ToString::to_string),
             story: steps(checked),
             again: rerun_command.to_string(),
@@ -81,7 +83,7 @@ pub(crate) fn show_with(
     }
     let options = terminal::Options { verbose: explain || console::options().verbose, ..console::options() };
     let facts = if options.verbose { &checked.facts[..] } else { checked.notable_facts() };
-    print!("{}", terminal::summary(&checked.results, facts, caveat.as_deref(), options));
+    print!("{}", terminal::summary(&checked.decision, facts, caveat.as_deref(), options));
     if explain {
         println!("\n{}", explanation(checked));
     }

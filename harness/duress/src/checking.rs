@@ -37,7 +37,7 @@ pub fn check_run(
         return Err(Failure::Usage(format!("{} is not a run directory: call `check`", path.display())));
     };
     let results = match options.models.is_empty() {
-        true => duress_engine::check::check_run(&plugins.into(), directory.path(), options)?.checked.results,
+        true => duress_engine::check::check_run(&plugins.into(), directory.path(), options)?.checked.decision.results,
         false => duress_check::check(directory.path(), options)?,
     };
     Ok(CheckReport::new(results, Some(directory.path().to_owned())))

@@ -1,5 +1,6 @@
 //! Chooses the generator, client policy and checkers of a scenario. Simulated and real runs share these.
 
+mod examiner;
 mod program_checker;
 mod program_generator;
 mod user_program;
@@ -19,11 +20,12 @@ use duress_standard_workloads::custom;
 use duress_target_api::client::RetryPolicy;
 use duress_workload_api::{CombinedGenerator, ConfiguredWorkload, Generator, WorkloadSize};
 
+pub(crate) use self::examiner::manual_examiner;
+pub use self::examiner::{Scope, examiner};
 pub use self::program_checker::ProgramChecker;
 use self::program_generator::ProgramGenerator;
 use self::user_program::UserCommand;
-pub(crate) use self::workload_checkers::generator_failure;
-use self::workload_checkers::{Unchecked, hide_custom_operations, restrict};
+use self::workload_checkers::{Unchecked, declare_custom_operations, restrict};
 use crate::steps::{self, StepGenerator};
 use crate::{Engine, Failure};
 
@@ -288,7 +290,7 @@ pub fn checkers(engine: &Engine, scenario: &Scenario, manual_run: Option<&Run<'_
     if engine.target_of(scenario).is_ok_and(runs_programs) {
         checkers.push(Box::new(UnexpectedExits));
     }
-    checkers.into_iter().map(|checker| hide_custom_operations(checker, scenario)).collect()
+    checkers.into_iter().map(|checker| declare_custom_operations(checker, scenario)).collect()
 }
 
 /// Whether a target's nodes are external programs.

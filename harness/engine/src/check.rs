@@ -5,24 +5,35 @@ mod recheck;
 
 use std::io::BufReader;
 
-use duress_checker_api::{Budget, Checker, Report, Results, Run, Settings, check_all};
+use duress_checker_api::evidence::{Evidence, Examination};
+use duress_checker_api::{Budget, Checker, Decision, Obligation, Results, Run, Settings, decide};
 use duress_core::history::jsonl::{self, StoredHistory};
 use duress_scenario::Scenario;
 
 #[cfg(feature = "check")]
 pub use self::recheck::{CheckedRun, check_run, check_trusted_run, find_run};
-use crate::{Engine, Failure, RunDir, assemble, node_logs, program_sim, steps};
+use crate::assemble::{self, Scope};
+use crate::node_logs::NodeLogs;
+use crate::{Engine, Failure, RunDir, program_sim};
 
-/// A run's history and results.
+/// A run's history and its decision, whose fields it exposes.
 pub struct RunResults {
-    /// The verdict and the report of each checker.
-    pub results: Results,
+    /// The verdict with its reports, violations and unmet obligations.
+    pub decision: Decision,
     /// Labelled measurements of a real run, such as its deployment time.
     pub facts: Vec<(String, String)>,
     /// The history that was checked.
     pub stored: StoredHistory,
     /// Whether the run was interrupted.
     pub interrupted: bool,
+}
+
+impl std::ops::Deref for RunResults {
+    type Target = Decision;
+
+    fn deref(&self) -> &Decision {
+        &self.decision
+    }
 }
 
 /// The number of timings that start the facts of every real run.
@@ -48,7 +59,7 @@ pub fn budget_of(scenario: &Scenario) -> Budget {
 /// Checks a run that has just ended, and stores the results in its directory.
 pub fn check_and_store(engine: &Engine, directory: &RunDir, scenario: &Scenario) -> Result<RunResults, Failure> {
     let checked = check(engine, directory, scenario, &budget_of(scenario).into(), |_| Ok(()))?;
-    store(engine, directory, &checked.results);
+    store(engine, directory, &checked.decision);
     Ok(checked)
 }
 
@@ -63,31 +74,21 @@ pub fn check(
 ) -> Result<RunResults, Failure> {
     let stored = history(directory)?;
     if let Some(report) = program_sim::early_end(directory) {
-        let results = Results::from_reports(vec![report]);
-        return Ok(RunResults { results, facts: Vec::new(), stored, interrupted: false });
+        let evidence = Evidence::new(Obligation::Complete, Some(report.summary.clone()));
+        let decision = decide(&[Obligation::Complete], vec![Examination::new(report).with(evidence)]);
+        return Ok(RunResults { decision, facts: Vec::new(), stored, interrupted: false });
     }
     let run = Run::new(&stored.events, stored.truncated).map_err(|e| unreadable(directory, &e))?;
-    let checkers = assemble::checkers(engine, scenario, directory.manual_log().exists().then_some(&run));
-    accept(&checkers)?;
-    // A failed generator comes first, because it explains why other checkers have nothing to check.
-    let mut reports = Vec::from_iter(assemble::generator_failure(&run));
-    reports.extend(check_all(&run, &checkers, settings).reports);
-    // The logs get a time budget of their own, so that a slow linearizability search cannot hide a crash.
-    reports.extend(node_logs::check(directory, scenario, &run, settings.budget.time));
-    reports.extend(final_checks(scenario, &run));
-    // A long-running cluster does not execute its scenario's steps.
-    if !directory.manual_log().exists() {
-        reports.extend(steps::check(scenario, &run));
-    }
+    let manual_run = directory.manual_log().exists().then_some(&run);
+    accept(&assemble::checkers(engine, scenario, manual_run))?;
+    let examiner = match manual_run {
+        Some(run) => assemble::manual_examiner(engine, scenario, run),
+        None => assemble::examiner(engine, scenario, Scope::AsWritten),
+    };
+    let logs = NodeLogs { directory: directory.clone(), scenario: scenario.clone(), time: settings.budget.time };
+    let decision = examiner.with(Box::new(logs)).decide(&run, settings);
     drop(run);
-    Ok(RunResults { results: Results::from_reports(reports), facts: facts(directory), stored, interrupted: false })
-}
-
-/// The report on the commands that the target declares as `final_checks`, if any.
-fn final_checks(scenario: &Scenario, run: &Run<'_>) -> Option<Report> {
-    let options = Some(scenario.target.options()).filter(|options| options.has("final_checks"))?;
-    let names: Vec<&str> = options.groups("final_checks").iter().map(|(name, _)| name.as_str()).collect();
-    (!names.is_empty()).then(|| duress_health::final_checks::check(run, &names))
+    Ok(RunResults { decision, facts: facts(directory), stored, interrupted: false })
 }
 
 /// Reads a run's history.
@@ -110,13 +111,13 @@ fn unreadable(directory: &RunDir, error: &dyn std::fmt::Display) -> Failure {
 
 /// A run with the results that it stored, without checking it again. `None` if it has no readable results.
 pub fn recorded(directory: &RunDir) -> Result<Option<RunResults>, Failure> {
-    let Some(results) = stored(directory) else { return Ok(None) };
-    Ok(Some(RunResults { results, facts: facts(directory), stored: history(directory)?, interrupted: false }))
+    let Some(decision) = stored_decision(directory) else { return Ok(None) };
+    Ok(Some(RunResults { decision, facts: facts(directory), stored: history(directory)?, interrupted: false }))
 }
 
 /// Writes `results.json`. A full disk or a read-only directory does not change the verdict, so failure is a warning.
-pub fn store(engine: &Engine, directory: &RunDir, results: &Results) {
-    let text = serde_json::to_string_pretty(results).map_err(std::io::Error::from);
+pub fn store(engine: &Engine, directory: &RunDir, decision: &Decision) {
+    let text = serde_json::to_string_pretty(decision).map_err(std::io::Error::from);
     if let Err(e) = text.and_then(|text| std::fs::write(directory.results(), text + "\n")) {
         engine.warn(&format!("warning: cannot store the results in {}: {e}", directory.results().display()));
     }
@@ -124,8 +125,13 @@ pub fn store(engine: &Engine, directory: &RunDir, results: &Results) {
 
 /// The results that were stored with a run, if it has readable ones.
 pub fn stored(directory: &RunDir) -> Option<Results> {
-    let file = Some(directory.results()).filter(|file| file.is_file())?;
-    serde_json::from_slice(&std::fs::read(file).ok()?).ok()
+    stored_decision(directory).map(|decision| decision.results)
+}
+
+/// The decision that was stored with a run. Other releases may store only results, or obligations that this one lacks.
+pub fn stored_decision(directory: &RunDir) -> Option<Decision> {
+    let bytes = std::fs::read(Some(directory.results()).filter(|file| file.is_file())?).ok()?;
+    serde_json::from_slice(&bytes).or_else(|_| serde_json::from_slice::<Results>(&bytes).map(Decision::from)).ok()
 }
 
 /// The measurements of a real run. Empty if the run was killed.

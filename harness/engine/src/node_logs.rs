@@ -6,7 +6,8 @@ use std::io::{self, Read, Seek, SeekFrom};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use duress_checker_api::{Class, Report, Run};
+use duress_checker_api::evidence::{Evidence, Examination};
+use duress_checker_api::{Checker, Class, Obligation, Report, Run, Settings};
 use duress_core::history::Phase;
 use duress_health::log_patterns::{self, Log, Search};
 use duress_scenario::Scenario;
@@ -67,8 +68,39 @@ pub fn list(directory: &RunDir, required: impl IntoIterator<Item = String>) -> V
     logs
 }
 
+/// The `log-patterns` checker for one stored run.
+pub(crate) struct NodeLogs {
+    pub(crate) directory: RunDir,
+    pub(crate) scenario: Scenario,
+    /// The logs get a time budget of their own, so that a slow linearizability search cannot hide a crash.
+    pub(crate) time: Duration,
+}
+
+impl Checker for NodeLogs {
+    fn name(&self) -> &'static str {
+        log_patterns::NAME
+    }
+
+    fn about(&self) -> &'static str {
+        "no log has a crash message: any operations"
+    }
+
+    fn obligations(&self) -> Vec<Obligation> {
+        vec![Obligation::Logs]
+    }
+
+    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
+        self.examine(run, settings).into_report()
+    }
+
+    fn examine(&self, run: &Run<'_>, _: &Settings) -> Examination {
+        search(&self.directory, &self.scenario, run, self.time)
+            .unwrap_or_else(|| Examination::silent(self.name()).with(Evidence::new(Obligation::Logs, None)))
+    }
+}
+
 /// Searches all logs of a run within `time`. `None` if the run has none: it was simulated, or no node was started.
-pub(crate) fn check(directory: &RunDir, scenario: &Scenario, run: &Run<'_>, time: Duration) -> Option<Report> {
+fn search(directory: &RunDir, scenario: &Scenario, run: &Run<'_>, time: Duration) -> Option<Examination> {
     // Every node of a real run has a log by the time that the workload starts, so a missing one was lost.
     let all_started = !directory.is_simulated() && run.phase_start(Phase::Main).is_some();
     let logs = list(directory, scenario.node_names().iter().filter(|_| all_started).map(ToString::to_string));
@@ -78,7 +110,10 @@ pub(crate) fn check(directory: &RunDir, scenario: &Scenario, run: &Run<'_>, time
     let patterns = &scenario.log_patterns;
     let mut search = match Search::new(&patterns.add, &patterns.ignore, &run.faults, time) {
         Ok(search) => search,
-        Err(error) => return Some(Report::unknown(log_patterns::NAME, Class::Infrastructure, error)),
+        Err(error) => {
+            let evidence = Evidence::new(Obligation::Logs, Some(error)).with_class(Class::Infrastructure);
+            return Some(Examination::silent(log_patterns::NAME).with(evidence));
+        }
     };
     search.expect_crashes(duress_core::history::admin::ProvokedCrash::all(run.events));
     for log in &logs {
@@ -88,7 +123,7 @@ pub(crate) fn check(directory: &RunDir, scenario: &Scenario, run: &Run<'_>, time
         let contents = opened.map(|(file, size)| file.take(size));
         search.search(Log { node: &log.node, name: &log.name(), size, contents });
     }
-    Some(search.report())
+    Some(search.examination())
 }
 
 /// The name and the end of each readable log, for display.

@@ -3,7 +3,8 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
-use duress_checker_api::{Class, Report, Run};
+use duress_checker_api::evidence::{Evidence, Examination};
+use duress_checker_api::{Checker, Obligation, Report, Run, Settings};
 use duress_core::history::{Completion, Function, Op, Phase, Value};
 use duress_scenario::{Load, Scenario, StepAction};
 use duress_workload_api::{FinalOp, Generator, Next, Slot};
@@ -41,26 +42,46 @@ pub(crate) fn has_load(scenario: &Scenario) -> bool {
     !load_periods(scenario).is_empty()
 }
 
-/// Reports whether the history has every scripted operation, in order. `None` if the scenario scripts none.
-pub(crate) fn check(scenario: &Scenario, run: &Run<'_>) -> Option<Report> {
-    const NAME: &str = "steps";
-    let scripted = scenario.steps.iter().filter_map(|step| match &step.action {
-        StepAction::Invoke { op, .. } => Some((step.at, op)),
-        StepAction::Load(_) => None,
-    });
-    let scripted = Some(scripted.collect::<Vec<_>>()).filter(|scripted| !scripted.is_empty())?;
-    let mut recorded =
-        run.operations.iter().zip(&run.spans).filter(|(_, span)| run.phase_at(span.invoked) == Phase::Main);
-    let invoked = scripted.iter().take_while(|(_, op)| recorded.any(|(operation, _)| operation.op == **op)).count();
-    let mut report = match scripted.get(invoked) {
-        Some((at, op)) => {
-            let summary = format!("The run ended before the step `{op}` (due at {at:?}) started. Raise `duration`.");
-            Report::unknown(NAME, Class::Inconclusive, summary)
-        }
-        None => Report::valid(NAME, "Every scripted operation was invoked."),
-    };
-    report.cover("scripted operations invoked", invoked, scripted.len());
-    Some(report)
+/// Checks that the history has every scripted operation, in order. Holds each with its time.
+pub(crate) struct ScriptedSteps(Vec<(Duration, Op)>);
+
+impl ScriptedSteps {
+    /// `None` if the scenario scripts no operation.
+    pub(crate) fn of(scenario: &Scenario) -> Option<ScriptedSteps> {
+        let scripted = scenario.steps.iter().filter_map(|step| match &step.action {
+            StepAction::Invoke { op, .. } => Some((step.at, op.clone())),
+            StepAction::Load(_) => None,
+        });
+        scenario.has_scripted_operations().then(|| ScriptedSteps(scripted.collect()))
+    }
+}
+
+impl Checker for ScriptedSteps {
+    fn name(&self) -> &'static str {
+        "steps"
+    }
+
+    fn about(&self) -> &'static str {
+        "every scripted operation was invoked: any operations"
+    }
+
+    fn obligations(&self) -> Vec<Obligation> {
+        vec![Obligation::Steps]
+    }
+
+    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
+        self.examine(run, settings).into_report()
+    }
+
+    fn examine(&self, run: &Run<'_>, _: &Settings) -> Examination {
+        let mut recorded =
+            run.operations.iter().zip(&run.spans).filter(|(_, span)| run.phase_at(span.invoked) == Phase::Main);
+        let invoked = self.0.iter().take_while(|(_, op)| recorded.any(|(operation, _)| operation.op == *op)).count();
+        let missed = self.0.get(invoked);
+        let shortfall = missed.map(|(at, op)| format!("The run ended before the step `{op}` (due at {at:?}) started."));
+        Examination::new(Report::valid(self.name(), "Every scripted operation was invoked."))
+            .with(Evidence::new(Obligation::Steps, shortfall).with_counts(invoked, self.0.len()))
+    }
 }
 
 /// A workload under the control of steps.

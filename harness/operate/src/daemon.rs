@@ -9,9 +9,8 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use duress_artifacts::html;
-use duress_checker_api::{Class, Coverage, Report, Results, Verdict};
+use duress_checker_api::{Class, Decision, Obligation, Unmet, Verdict};
 use duress_engine::{Engine, Failure, RunDir, RunResults, program, real, scenario};
-use duress_health::log_patterns;
 use duress_local::ProcessIdentity;
 use duress_report::text::shell_path;
 use duress_scenario::{Faults, Scenario};
@@ -132,19 +131,16 @@ fn record_command(directory: &RunDir) -> String {
 
 /// The verdict that sets the exit code of a shutdown. A cluster that served too few operations for a verdict counts as
 /// valid. Anything that should have been examined and was not leaves the verdict unknown.
-pub fn shutdown_verdict(results: &Results) -> Verdict {
-    let is_merely_idle = |report: &Report| match report.checker.as_str() {
-        "stats" => report.class != Some(Class::Infrastructure),
-        "complete" | log_patterns::NAME => false,
-        "faults-proven" if report.figures.get("unproven").is_some_and(|faults| *faults > 0.0) => false,
-        _ => {
-            let examined_all = report.coverage().iter().all(Coverage::is_complete);
-            report.class == Some(Class::Inconclusive) && examined_all && !report.gave_up() && !report.is_unsupported()
-        }
+pub fn shutdown_verdict(Decision { results, unmet, .. }: &Decision) -> Verdict {
+    let is_idleness = |unmet: &Unmet| match &unmet.obligation {
+        Obligation::Input { .. } | Obligation::FaultsExercised => true,
+        Obligation::Limit { name } => name == "min_ok",
+        _ => false,
     };
-    let mut unknown = results.reports.iter().filter(|report| report.verdict == Verdict::Unknown);
     match results.verdict {
-        Verdict::Unknown if unknown.all(is_merely_idle) => Verdict::Valid,
+        Verdict::Unknown if results.class != Some(Class::Infrastructure) && unmet.iter().all(is_idleness) => {
+            Verdict::Valid
+        }
         verdict => verdict,
     }
 }
@@ -161,7 +157,7 @@ fn shutdown_timeout(engine: &Engine, cluster: &RegisteredCluster) -> Duration {
 }
 
 /// Stops a cluster, waits for its daemon to exit, and returns its results if they are conclusive.
-pub fn stop(engine: &Engine, cluster: &RegisteredCluster) -> Result<Option<Results>, Failure> {
+pub fn stop(engine: &Engine, cluster: &RegisteredCluster) -> Result<Option<Decision>, Failure> {
     registry::clear_context(&cluster.name)?;
     let was_up = cluster.is_up();
     if was_up {
@@ -176,38 +172,35 @@ pub fn stop(engine: &Engine, cluster: &RegisteredCluster) -> Result<Option<Resul
     } else {
         cluster.unregister()?;
         // The run was not fully checked, so only a violation is conclusive.
-        cluster.results().filter(|results| results.verdict == Verdict::Invalid)
+        cluster.results().filter(|decision| decision.results.verdict == Verdict::Invalid)
     };
     Ok(results)
 }
 
 #[cfg(test)]
 mod tests {
+    use duress_checker_api::decide;
+    use duress_checker_api::evidence::{Evidence, Examination};
+
     use super::*;
 
     #[test]
     fn only_an_idle_cluster_exits_with_zero_when_unknown() {
-        let unknown = |checker, class| Report::unknown(checker, class, "Unknown.");
-        let with = |change: fn(&mut Report)| {
-            let mut report = unknown("linearizable", Class::Inconclusive);
-            change(&mut report);
-            report
-        };
-        let mut unverified = unknown("faults-proven", Class::Inconclusive);
-        unverified.set_metric("unproven", 1.0);
-        for (report, is_idle) in [
-            (unknown("stats", Class::Unavailable), true),
-            (unknown("linearizable", Class::Inconclusive), true),
-            (unknown("linearizable", Class::Infrastructure), false),
-            (unknown("faults-proven", Class::Inconclusive), true),
-            (unverified, false),
-            (unknown("complete", Class::Unavailable), false),
-            (unknown("log-patterns", Class::Inconclusive), false),
-            (with(|report| report.set_metric(Report::GIVEN_UP, 1.0)), false),
-            (with(|report| report.cover("keys read back", 1, 2)), false),
+        let checker = || String::from("linearizable");
+        for (obligation, class, expected) in [
+            (Obligation::Limit { name: "min_ok".into() }, Class::Unavailable, Verdict::Valid),
+            (Obligation::Input { checker: checker() }, Class::Inconclusive, Verdict::Valid),
+            (Obligation::FaultsExercised, Class::Inconclusive, Verdict::Valid),
+            (Obligation::Input { checker: checker() }, Class::Infrastructure, Verdict::Unknown),
+            (Obligation::Budget { checker: checker() }, Class::Inconclusive, Verdict::Unknown),
+            (Obligation::Updates { workload: "register".into() }, Class::Inconclusive, Verdict::Unknown),
+            (Obligation::FaultsVerified, Class::Inconclusive, Verdict::Unknown),
+            (Obligation::Recovery, Class::Unavailable, Verdict::Unknown),
+            (Obligation::ReadBack, Class::Inconclusive, Verdict::Unknown),
         ] {
-            let expected = if is_idle { Verdict::Valid } else { Verdict::Unknown };
-            assert_eq!(shutdown_verdict(&Results::from_reports(vec![report.clone()])), expected, "{report:?}");
+            let evidence = Evidence::new(obligation.clone(), Some("Unmet.".into())).with_class(class);
+            let decision = decide(&[], vec![Examination::silent("any").with(evidence)]);
+            assert_eq!(shutdown_verdict(&decision), expected, "{obligation}");
         }
     }
 }

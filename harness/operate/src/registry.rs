@@ -5,7 +5,7 @@ use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use duress_checker_api::Results;
+use duress_checker_api::Decision;
 use duress_engine::{Failure, RunDir, check, program};
 use duress_local::{ProcessIdentity, ProcessLiveness};
 use duress_report::text::shell_word;
@@ -151,8 +151,8 @@ impl RegisteredCluster {
     }
 
     /// The stored results, if any. An aborted run is checked too.
-    pub(crate) fn results(&self) -> Option<Results> {
-        check::stored(&self.run().ok()?)
+    pub(crate) fn results(&self) -> Option<Decision> {
+        check::stored_decision(&self.run().ok()?)
     }
 
     /// Explains why a cluster is no longer running.

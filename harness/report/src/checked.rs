@@ -132,7 +132,7 @@ impl HistoryReport<'_> {
             Verdict::Valid => self.verdict(),
             _ => terminal::headline(self.results),
         };
-        Summary { results: self.results, headline, caveat: None, details: &details, footer }.render(options)
+        Summary { results: self.results, unmet: &[], headline, caveat: None, details: &details, footer }.render(options)
     }
 
     /// The timeline of a report's counterexample.

@@ -104,7 +104,7 @@ impl RealRunner {
                             summary.levels = sample_run(&history);
                             inspect(summaries.len(), &history, &checked.results);
                         }
-                        summary.results = Ok(checked.results);
+                        summary.results = Ok(checked.decision.results);
                     }
                     Some(Err(failure)) => summary.results = Err(failure.to_string()),
                     _ => {}

@@ -146,6 +146,15 @@ impl Plan {
         Schedule::new(faults.filter(|timed| timed.end() <= total).collect())
     }
 
+    /// The kinds that a schedule can contain, each once.
+    pub fn drawable_kinds(&self) -> Vec<Kind> {
+        let is_drawable = |kind: &Kind| self.choices(*kind) > 0 && (*kind != Kind::AddNode || self.spare_nodes > 0);
+        let mut kinds: Vec<Kind> = self.kinds.iter().copied().filter(is_drawable).collect();
+        kinds.sort_unstable();
+        kinds.dedup();
+        kinds
+    }
+
     /// The effects used for this kind.
     pub fn effects(&self, kind: Kind) -> Vec<Effect> {
         self.effects.get(&kind).cloned().unwrap_or_else(|| kind.default_effects())

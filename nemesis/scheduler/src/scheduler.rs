@@ -85,6 +85,8 @@ pub struct ActiveFault {
     due: Option<u64>,
     /// The problems found before injection.
     before: Vec<String>,
+    /// The selected members that the fault leaves out.
+    skipped: Vec<Host>,
     /// Whether to heal the fault as soon as it is verified.
     heal_requested: bool,
     /// The nodes that must start before the heal is verified.
@@ -297,8 +299,10 @@ impl FaultScheduler {
             Ok(resolved) => {
                 let resolved = ResolvedFault { permanent: timed.is_permanent(), ..resolved };
                 let lasts = Some(nanos(timed.lasts));
+                // A plan overlaps faults on purpose, and promises no particular hosts.
+                let skipped = if is_planned { Vec::new() } else { self.skipped_members(timed, &view, &resolved) };
                 self.planned[index].state = ScheduleState::Applied;
-                vec![self.apply(number, resolved, lasts)]
+                vec![self.apply(number, resolved, lasts, skipped)]
             }
             // A primary or a lock holder may appear shortly.
             Err(why) if waits_for_heal || (why.is_transient() && now < until) => {
@@ -318,7 +322,7 @@ impl FaultScheduler {
         }
     }
 
-    fn apply(&mut self, number: u64, resolved: ResolvedFault, lasts: Option<u64>) -> FaultCommand {
+    fn apply(&mut self, number: u64, resolved: ResolvedFault, lasts: Option<u64>, skipped: Vec<Host>) -> FaultCommand {
         let is_instant = lasts == Some(0) && resolved.effect.kind().is_admin();
         self.active_faults.push(ActiveFault {
             number,
@@ -328,6 +332,7 @@ impl FaultScheduler {
             lasts: lasts.filter(|_| !is_instant),
             due: None,
             before: Vec::new(),
+            skipped,
             heal_requested: is_instant,
             awaiting: Vec::new(),
         });
@@ -353,15 +358,7 @@ impl FaultScheduler {
                 links,
             }));
         }
-        let measured = Default::default();
-        commands.push(FaultCommand::Evidence(Evidence {
-            fault,
-            stage: Stage::Start,
-            proven: false,
-            what: description,
-            measured,
-        }));
-        commands.push(FaultCommand::Abandoned { kind });
+        commands.extend(not_injected(fault, kind, description));
         commands
     }
 
@@ -373,9 +370,7 @@ impl FaultScheduler {
         let (fault, kind) = (timed.number, timed.fault.kind().name());
         let description =
             format!("{kind}: not injected: scheduled for {:?}, but the main phase ended earlier", timed.at);
-        let evidence =
-            Evidence { fault, stage: Stage::Start, proven: false, what: description, measured: Default::default() };
-        [FaultCommand::Evidence(evidence), FaultCommand::Abandoned { kind }]
+        not_injected(fault, kind, description)
     }
 
     /// Reports that the driver can't inject a fault and has changed nothing.
@@ -412,8 +407,12 @@ impl FaultScheduler {
             (Stage::End, _) | (Stage::Start, []) => (findings.is_verified(), summary),
             (Stage::Start, before) => (false, format!("before injection: {}; {summary}", before.join(", "))),
         };
-        let evidence =
+        let mut evidence =
             Evidence { fault: number, stage, proven: verified, what: description, measured: findings.metrics };
+        if stage == Stage::Start && !active.skipped.is_empty() {
+            evidence.what = format!("skipped because down: {}; {}", active.skipped.join(" "), evidence.what);
+            evidence.measured.insert(Evidence::MEMBERS_SKIPPED.into(), active.skipped.len() as f64);
+        }
         let mut commands = vec![FaultCommand::Evidence(evidence)];
         if stage == Stage::Start {
             active.step = Step::Active;
@@ -563,7 +562,7 @@ impl FaultScheduler {
         let held = first.and_then(|first| QuorumSplit::draw(&members, &self.clients, first, self.seed.derive("heal")));
         if let Some(held) = held {
             let number = self.unscheduled.next();
-            commands.push(self.apply(number, held.fault.clone(), None));
+            commands.push(self.apply(number, held.fault.clone(), None, Vec::new()));
             self.held = Some((number, held));
         }
         commands
@@ -626,6 +625,13 @@ impl FaultScheduler {
     pub fn fault(&self, number: u64) -> Option<&ActiveFault> {
         self.active_faults.iter().find(|active| active.number == number)
     }
+}
+
+/// The commands that record an abandoned fault.
+fn not_injected(fault: u64, kind: &'static str, what: String) -> [FaultCommand; 2] {
+    let measured = [(Evidence::NOT_INJECTED.into(), 1.0)].into();
+    let evidence = Evidence { fault, stage: Stage::Start, proven: false, what, measured };
+    [FaultCommand::Evidence(evidence), FaultCommand::Abandoned { kind }]
 }
 
 /// Converts to nanoseconds. An overflowing duration becomes one that outlasts any run.

@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use duress_core::history::{Completion, Op, Process, Value};
 
-/// The name of the fact that records a [`Generator::failure`].
-pub const GENERATOR_FAILED: &str = "generator-failed";
+pub use duress_core::history::observed::GENERATOR_FAILED;
 
 /// One of the concurrent clients. It gets a new process after an indeterminate operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use duress_checker_api::Checker;
+use duress_checker_api::{Checker, stored_keys};
 use duress_core::history::{Function, Op};
-use duress_core::plugin::{OPS, Opts, RATE, TargetFacts, Value};
+use duress_core::plugin::{OPS, OptionKind, Opts, RATE, TargetFacts, Value};
 use duress_core::seed::Seed;
 use smol_str::format_smolstr;
 
@@ -27,6 +27,24 @@ pub trait Workload: duress_core::plugin::Workload {
     /// The default checkers for a target with these properties.
     fn judges_of(&self, options: &Opts, _facts: &TargetFacts) -> Vec<Box<dyn Checker>> {
         self.judges(options)
+    }
+
+    /// The functions that store data. A run is valid only if one of them succeeds.
+    ///
+    /// By default these are the functions with a standard name, such as `write` or `append`, unless a weights option
+    /// turns them off. The weight of `write` applies to transactions.
+    fn updates(&self, options: &Opts) -> Vec<&'static str> {
+        let is_off = |name: &str| {
+            options.iter().any(|(option, value)| match (option.kind, value) {
+                (OptionKind::Weights { names, .. }, Value::Weights(weights)) => {
+                    names.iter().zip(weights).any(|(weighted, weight)| *weighted == name && *weight == 0)
+                }
+                _ => false,
+            })
+        };
+        let mut functions = self.functions(options);
+        functions.retain(|name| stored_keys::can_store(name) && !is_off(if *name == "txn" { "write" } else { name }));
+        functions
     }
 
     /// The workload's version for the model checker, if it has a meaningful one.

@@ -12,7 +12,8 @@ mod tests;
 use std::io::{self, Read};
 use std::time::Duration;
 
-use duress_checker_api::{Class, Deadline, FaultSpan, Limit, Report, text};
+use duress_checker_api::evidence::{Evidence, Examination};
+use duress_checker_api::{Deadline, FaultSpan, Limit, Obligation, Report, text};
 use duress_core::history::admin::ProvokedCrash;
 use regex_lite::Regex;
 
@@ -95,7 +96,7 @@ impl<'a> Search<'a> {
             } else if let Some(fault) = causes.explain(&found) {
                 tally.expected.push(|| format!("Expected under {fault}: {}", quoted()));
             } else {
-                tally.failures.push(quoted);
+                tally.fail(log.name, found.number, &format!("{} {message}", line.trim()));
             }
         };
         let scanned = log.contents.and_then(|contents| scan::scan(contents, added, *deadline, &mut progress, found));
@@ -112,7 +113,12 @@ impl<'a> Search<'a> {
 
     /// The verdict: invalid if a line matched, otherwise unknown if any part of a log was not searched.
     pub fn report(self) -> Report {
-        self.tally.report()
+        self.examination().into_report()
+    }
+
+    /// The [report](Self::report), with the signature of the first match and the evidence for [`Obligation::Logs`].
+    pub fn examination(self) -> Examination {
+        self.tally.examination()
     }
 }
 
@@ -137,10 +143,14 @@ impl Quotes {
     }
 }
 
-/// A log line with its location. Control characters are replaced, because the text ends up in terminals.
+/// A log line with its location.
 fn quote(log: &str, number: usize, line: &str) -> String {
-    let printable = line.trim().chars().take(MAX_WIDTH).map(|c| if c.is_control() { ' ' } else { c });
-    format!("{log}, line {number}: {}", printable.collect::<String>())
+    format!("{log}, line {number}: {}", printable(line))
+}
+
+/// The start of a line. Control characters are replaced, because the text ends up in terminals.
+fn printable(line: &str) -> String {
+    line.trim().chars().take(MAX_WIDTH).map(|c| if c.is_control() { ' ' } else { c }).collect()
 }
 
 /// The findings of a search so far.
@@ -152,6 +162,8 @@ struct Tally {
     searched: usize,
     size: usize,
     failures: Quotes,
+    /// The signature of the first failure.
+    signature: Option<String>,
     /// Aborts that an injected fault explains.
     expected: Quotes,
     ignored: usize,
@@ -160,33 +172,37 @@ struct Tally {
 }
 
 impl Tally {
-    fn report(self) -> Report {
+    fn fail(&mut self, log: &str, number: usize, line: &str) {
+        self.signature.get_or_insert_with(|| text::without_numbers(&printable(line)));
+        self.failures.push(|| quote(log, number, line));
+    }
+
+    fn examination(self) -> Examination {
         let (failures, expected) = (self.failures.count, self.expected.count);
+        let late = || format!("The time budget ran out after {} of {} log bytes.", self.searched, self.size);
+        let shortfall = self.unreadable.first.first().cloned().or_else(|| self.out_of_time.then(late));
         let mut problems = self.failures.lines().chain(self.unreadable.lines());
-        let mut report = match problems.next() {
+        let first = problems.next();
+        let mut report = match &first {
             Some(first) if failures > 0 => {
                 Report::invalid(NAME, format!("{} with a crash or failure: {first}", text::count(failures, "log line")))
             }
-            Some(first) => Report::unknown(NAME, Class::Inconclusive, first),
-            None if self.out_of_time => {
-                let summary = format!("The time budget ran out after {} of {} log bytes.", self.searched, self.size);
-                let mut report = Report::unknown(NAME, Class::Inconclusive, summary);
-                report.give_up(Limit::Time);
-                report
-            }
-            None => {
+            _ => {
                 let crash = if expected + self.ignored > 0 { "unexpected crash" } else { "known crash message" };
                 Report::valid(NAME, format!("No {crash} in {}.", text::count(self.logs, "log")))
             }
         };
+        if self.out_of_time && first.is_none() {
+            report.give_up(Limit::Time);
+        }
         report.explanation = problems.chain(self.expected.lines()).collect();
         for (name, count) in
             [("lines", self.lines), ("failures", failures), ("expected", expected), ("ignored", self.ignored)]
         {
             report.set_metric(name, count as f64);
         }
-        report.cover("log bytes searched", self.searched, self.size);
-        report
+        let evidence = Evidence::new(Obligation::Logs, shortfall).with_counts(self.searched, self.size);
+        Examination::new(report).with(evidence).with_signature(self.signature.unwrap_or_default())
     }
 }
 
@@ -221,12 +237,12 @@ pub fn check<'a>(logs: impl IntoIterator<Item = (&'a str, &'a str)>, patterns: &
         for (number, line) in (1..).zip(log.lines()) {
             tally.lines += 1;
             if patterns.iter().any(|pattern| line.contains(pattern)) {
-                tally.failures.push(|| quote(node, number, line));
+                tally.fail(node, number, line);
             }
         }
         tally.logs += 1;
         tally.size += log.len();
     }
     tally.searched = tally.size;
-    tally.report()
+    tally.examination().into_report()
 }

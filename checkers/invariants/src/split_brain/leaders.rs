@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use duress_checker_api::{Run, Span, text};
 use duress_core::history::{Host, Operation, Outcome, Time};
 
+use super::SplitBrainFindings;
 use super::shards::Shard;
-use super::{SplitBrainFindings, acknowledged};
 use crate::describe::period;
 
 /// Maximum number of terms or leader pairs listed.
@@ -25,7 +25,7 @@ struct TermAck<'r> {
 
 /// Write acknowledgements with a known node and term, in completion order.
 fn acks<'r>(shard: &Shard<'r>) -> Vec<TermAck<'r>> {
-    replies(shard, acknowledged)
+    replies(shard, |operation| shard.acknowledged(operation))
 }
 
 /// Replies that match `kind` and have a known node and term, in completion order.

@@ -13,6 +13,7 @@
 //! deposed leader cannot know at once that it was deposed. It is reported as a remark, like the number of leader
 //! changes. A leaderless target is checked by its final reads alone.
 
+mod custom;
 mod digests;
 mod election;
 mod leaders;
@@ -26,6 +27,7 @@ use std::collections::BTreeMap;
 use duress_checker_api::{Checker, Class, Report, Run, Settings, text};
 use duress_core::history::{EventKind, Function, Host, NodeReport, Op, Operation, Outcome, Time, Value, kills};
 
+pub use self::custom::CustomSplitBrain;
 use self::shards::Shard;
 
 /// Checks that each shard had one acting leader at a time, and that the final reads show no lost write.
@@ -42,10 +44,17 @@ impl Checker for SplitBrain {
     }
 
     fn judge(&self, run: &Run<'_>, _: &Settings) -> Report {
+        self.check(run, &is_mutation)
+    }
+}
+
+impl SplitBrain {
+    /// Checks a run in which the operations that satisfy `is_update` are the writes.
+    fn check(self, run: &Run<'_>, is_update: &dyn Fn(&Op) -> bool) -> Report {
         let mut findings = SplitBrainFindings::default();
         let leaderless = leaderless(run);
         let mut overlap = overlap::Overlap::default();
-        let shards = if leaderless { Vec::new() } else { Shard::all(run) };
+        let shards = if leaderless { Vec::new() } else { Shard::all(run, is_update) };
         for shard in &shards {
             leaders::check_same_term(shard, &mut findings);
             leaders::check_deposed_writes(shard, &mut findings);
@@ -57,7 +66,7 @@ impl Checker for SplitBrain {
         let two_leaders = !findings.violations.is_empty() || !findings.suspected.is_empty();
         let compared = lost::check(run, &mut findings);
 
-        let writes = run.operations.iter().filter(|operation| acknowledged(operation) && !operation.op.is_probe());
+        let writes = run.confirmed().filter(|(_, operation)| is_update(&operation.op) && !operation.op.is_probe());
         let writes = writes.count();
         let mut report = match (findings.violations.first(), findings.suspected.first()) {
             (Some(first), _) => Report::invalid(self.name(), first.summary.clone()),

@@ -14,7 +14,7 @@ use duress_core::history::observed::ROLE_POLLS;
 use duress_core::history::{EventKind, Host, Operation, Time};
 
 use super::shards::Shard;
-use super::{SplitBrainFindings, acknowledged, deaths};
+use super::{SplitBrainFindings, deaths};
 
 /// How long the result of a poll may take to reach the history.
 const REPORT_DELAY: Duration = Duration::from_millis(100);
@@ -63,7 +63,7 @@ pub(super) fn check(shard: &Shard<'_>, findings: &mut SplitBrainFindings) {
     let mut by_key: BTreeMap<Key<'_>, Vec<Write>> = BTreeMap::new();
     let mut followers_acknowledge = false;
     for (index, operation) in run.operations.iter().enumerate() {
-        if !acknowledged(operation) || operation.term.is_some() || operation.op.is_probe() {
+        if !shard.acknowledged(operation) || operation.term.is_some() || operation.op.is_probe() {
             continue;
         }
         let Some(tenure) = tenure_of(operation) else { continue };

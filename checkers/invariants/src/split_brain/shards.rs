@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use duress_checker_api::Run;
 use duress_core::history::observed::SHARD;
-use duress_core::history::{EventKind, Host, NodeReport, Time, Value};
+use duress_core::history::{EventKind, Host, NodeReport, Op, Operation, Outcome, Time, Value};
 
 use super::reports;
 
@@ -15,18 +15,24 @@ pub(super) struct Shard<'r> {
     pub(super) name: Option<&'r Value>,
     /// The shard of every node that has one.
     membership: BTreeMap<&'r Host, &'r Value>,
+    is_update: &'r dyn Fn(&Op) -> bool,
 }
 
 impl<'r> Shard<'r> {
     /// The shards that the history declares, and one for all remaining nodes. A node's last declaration counts.
-    pub(super) fn all(run: &'r Run<'r>) -> Vec<Shard<'r>> {
+    pub(super) fn all(run: &'r Run<'r>, is_update: &'r dyn Fn(&Op) -> bool) -> Vec<Shard<'r>> {
         let declarations = run.events.iter().filter_map(|event| match &event.kind {
             EventKind::Fact(fact) if fact.what == SHARD => Some((&fact.node, &fact.value)),
             _ => None,
         });
         let membership: BTreeMap<&Host, &Value> = declarations.collect();
         let names: BTreeSet<Option<&Value>> = membership.values().copied().map(Some).chain([None]).collect();
-        names.into_iter().map(|name| Shard { run, name, membership: membership.clone() }).collect()
+        names.into_iter().map(|name| Shard { run, name, membership: membership.clone(), is_update }).collect()
+    }
+
+    /// Whether an operation is an acknowledged write.
+    pub(super) fn acknowledged(&self, operation: &Operation) -> bool {
+        operation.outcome == Outcome::Ok && (self.is_update)(&operation.op)
     }
 
     pub(super) fn contains(&self, node: &Host) -> bool {

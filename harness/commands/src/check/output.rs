@@ -99,7 +99,7 @@ impl Output {
         };
         let is_missing = |path: PathBuf| path.symlink_metadata().is_err();
         if as_recorded && is_missing(directory.results()) {
-            check::store(engine(), directory, &checked.results);
+            check::store(engine(), directory, &checked.decision);
         }
         let agrees = check::stored(directory).is_some_and(|stored| same_verdicts(&stored, &checked.results));
         if as_recorded && agrees && !self.reports.no_report && is_missing(directory.report()) {
@@ -118,7 +118,7 @@ impl Output {
 }
 
 fn same_verdicts(one: &Results, other: &Results) -> bool {
-    let verdicts = |results: &Results| -> Vec<_> {
+    let verdicts = |results: &Results| -> std::collections::BTreeSet<_> {
         results.reports.iter().map(|report| (report.checker.clone(), report.verdict)).collect()
     };
     verdicts(one) == verdicts(other)

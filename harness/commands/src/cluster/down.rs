@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use clap::Args;
-use duress_checker_api::{Results, Verdict};
+use duress_checker_api::{Decision, Tally, Verdict, combine};
 use duress_engine::{Failure, exit};
 use duress_operate::registry::RegisteredCluster;
 use duress_operate::{daemon, registry};
@@ -41,32 +41,28 @@ pub(crate) fn down(args: &DownArgs) -> Result<ExitCode, Failure> {
         }
         (_, None) => vec![RegisteredCluster::resolve(None)?],
     };
-    let mut code = ExitCode::SUCCESS;
     let mut stopped = Vec::new();
     for cluster in clusters {
-        let results = daemon::stop(engine(), &cluster)?;
-        let own = exit::code_for(results.as_ref().map_or(Verdict::Unknown, daemon::shutdown_verdict));
-        // An invalid verdict takes precedence.
-        if own != ExitCode::SUCCESS && code != exit::code_for(Verdict::Invalid) {
-            code = own;
-        }
-        stopped.push((cluster, results));
+        let decision = daemon::stop(engine(), &cluster)?;
+        stopped.push((cluster, decision));
     }
-    let object = |(cluster, results): &(RegisteredCluster, Option<Results>)| {
+    let object = |(cluster, decision): &(RegisteredCluster, Option<Decision>)| {
+        let results = decision.as_ref().map(|decision| decision.results.clone());
         let verdict = results.as_ref().map(|results| results.verdict);
         json::StoppedRow {
             name: cluster.name.to_string(),
             run: cluster.directory.to_string_lossy().into_owned(),
             verdict,
-            results: results.clone(),
+            results,
+            unmet: decision.iter().flat_map(|decision| decision.unmet.clone()).collect(),
         }
     };
     args.format.print(&json::DownOutput { clusters: stopped.iter().map(object).collect() }, || {
-        for (cluster, results) in &stopped {
-            if let Some(results) = results {
-                print!("{}", terminal::summary(results, &[], None, console::options()));
+        for (cluster, decision) in &stopped {
+            if let Some(decision) = decision {
+                print!("{}", terminal::summary(decision, &[], None, console::options()));
             }
-            if results.is_none() || !cluster.has_completed() {
+            if decision.is_none() || !cluster.has_completed() {
                 println!("{}: {}", cluster.name, cluster.exit_reason());
             }
             println!("{} stopped\nRun directory: {}", cluster.name, cluster.directory.display());
@@ -75,5 +71,8 @@ pub(crate) fn down(args: &DownArgs) -> Result<ExitCode, Failure> {
             println!("no cluster to stop");
         }
     })?;
-    Ok(code)
+    let claim = |(_, decision): &(_, Option<Decision>)| {
+        Tally::of(decision.as_ref().map_or(Verdict::Unknown, daemon::shutdown_verdict), None)
+    };
+    Ok(if stopped.is_empty() { ExitCode::SUCCESS } else { exit::code_for(combine(stopped.iter().map(claim)).verdict) })
 }

@@ -1,6 +1,6 @@
 //! Outputs of commands that operate long-running clusters.
 
-use duress_checker_api::{Results, Verdict};
+use duress_checker_api::{Results, Unmet, Verdict};
 use duress_core::history::{Completion, Event};
 use duress_run::{FaultEvidence, FaultStatus, RunStatus};
 use serde::Serialize;
@@ -28,6 +28,8 @@ pub(crate) struct StoppedRow {
     pub(crate) run: String,
     pub(crate) verdict: Option<Verdict>,
     pub(crate) results: Option<Results>,
+    /// The obligations that the run did not meet.
+    pub(crate) unmet: Vec<Unmet>,
 }
 
 /// The output of `ps`.

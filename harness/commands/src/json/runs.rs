@@ -1,6 +1,7 @@
 //! Outputs of commands that run or plan scenarios.
 
-use duress_checker_api::{Results, Verdict};
+use duress_checker_api::evidence::Violation;
+use duress_checker_api::{Results, Unmet, Verdict};
 use duress_isolation::checker::AnomalyRecord;
 use duress_suite::EntryResult;
 use duress_suite::bisect::TestedCommit;
@@ -15,6 +16,10 @@ pub(crate) struct RunOutput {
     /// The run directory.
     pub(crate) run: String,
     pub(crate) results: Results,
+    /// One violation for each invalid report.
+    pub(crate) violations: Vec<Violation>,
+    /// The obligations that the run did not meet.
+    pub(crate) unmet: Vec<Unmet>,
     /// The reason why a valid verdict is weak evidence.
     pub(crate) caveat: Option<String>,
     /// The counterexample, step by step.

@@ -137,12 +137,34 @@ pub struct Completion {
     pub term: Option<u64>,
 }
 
-/// Completions as they are stored, in format 1 too.
+/// Events as any release has stored them.
 mod stored {
+    use std::collections::BTreeMap;
+
     use serde::Deserialize;
     use smol_str::SmolStr;
 
-    use crate::history::{Host, Op, Outcome, Process, Value};
+    use crate::history::{Host, Op, Outcome, Process, Stage, Value};
+
+    #[derive(Deserialize)]
+    pub(super) struct Evidence {
+        fault: u64,
+        stage: Stage,
+        proven: bool,
+        what: String,
+        #[serde(default)]
+        measured: BTreeMap<SmolStr, f64>,
+    }
+
+    impl From<Evidence> for super::Evidence {
+        fn from(Evidence { fault, stage, proven, what, mut measured }: Evidence) -> super::Evidence {
+            // Some histories mark an abandoned fault only in its description.
+            if !proven && measured.is_empty() && what.contains(": not injected: ") {
+                measured.insert(super::Evidence::NOT_INJECTED.into(), 1.0);
+            }
+            super::Evidence { fault, stage, proven, what, measured }
+        }
+    }
 
     #[derive(Deserialize)]
     pub(super) struct Completion {
@@ -228,6 +250,7 @@ pub fn kills(kind: &str) -> bool {
 
 /// Measurements that show whether a fault took effect or was healed.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(from = "stored::Evidence")]
 pub struct Evidence {
     /// The fault's ID.
     pub fault: u64,
@@ -240,6 +263,13 @@ pub struct Evidence {
     /// The measured metrics, such as `frames_dropped`.
     #[serde(skip_serializing_if = "BTreeMap::is_empty", default)]
     pub measured: BTreeMap<SmolStr, f64>,
+}
+
+impl Evidence {
+    /// The metric that marks a fault that was abandoned. The description gives the reason.
+    pub const NOT_INJECTED: &str = "not_injected";
+    /// The metric that counts the selected members that a fault left out because they were down.
+    pub const MEMBERS_SKIPPED: &str = "members_skipped";
 }
 
 /// A node's self-reported state.

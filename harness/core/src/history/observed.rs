@@ -11,7 +11,15 @@ pub const ROLE_POLLS: &str = "role-polls";
 /// The name of the [`Fact`] whose value names the shard that a node belongs to.
 pub const SHARD: &str = "shard";
 
+/// The name of the [`Fact`] whose value says why the workload's generator failed.
+pub const GENERATOR_FAILED: &str = "generator-failed";
+
 const SIDECAR_EXITED: &str = "sidecar-exited";
+
+/// The status in the description of an `exit` fault, such as `signal: 11 (SIGSEGV)`. A history stores it nowhere else.
+pub fn exit_status(description: &str) -> Option<&str> {
+    Some(description.split(';').next()?.split_once("exited: ")?.1)
+}
 
 /// A sidecar exited while its node was running.
 #[derive(Clone, Debug, PartialEq, Eq)]

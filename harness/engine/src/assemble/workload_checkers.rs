@@ -1,11 +1,11 @@
 //! Pairs checkers with the operations of their workloads.
 
-use duress_checker_api::{Checker, Class, FilteredChecker, Initial, Report, Run, Settings};
-use duress_core::history::{EventKind, Function};
+use duress_catalog::CustomSplitBrain;
+use duress_checker_api::evidence::{Evidence, Examination};
+use duress_checker_api::{Checker, Class, Initial, Obligation, Report, Run, Settings};
 use duress_core::plugin::{Opt, WorkloadScope};
 use duress_scenario::Scenario;
 use duress_standard_workloads::custom;
-use duress_workload_api::GENERATOR_FAILED;
 
 /// Restricts a checker to one of the scenario's workloads. With `None`, it sees all operations.
 pub(super) fn restrict(checker: Box<dyn Checker>, workload: Option<&str>, scenario: &Scenario) -> Box<dyn Checker> {
@@ -15,21 +15,13 @@ pub(super) fn restrict(checker: Box<dyn Checker>, workload: Option<&str>, scenar
     }
 }
 
-/// Hides user-defined operations from split-brain detection. It takes unknown operations for writes, but a deposed
-/// leader may legitimately serve one that only reads.
-pub(super) fn hide_custom_operations(checker: Box<dyn Checker>, scenario: &Scenario) -> Box<dyn Checker> {
+/// Tells split-brain detection which of the custom workload's operations are updates.
+pub(super) fn declare_custom_operations(checker: Box<dyn Checker>, scenario: &Scenario) -> Box<dyn Checker> {
     let parts = scenario.workload.parts();
-    if checker.name() != "split-brain" || parts.iter().all(|part| part.kind() != custom::NAME) {
-        return checker;
+    match parts.iter().find(|part| part.kind() == custom::NAME).filter(|_| checker.name() == "split-brain") {
+        Some(part) => Box::new(CustomSplitBrain { updates: custom::declared_updates(&part.options).collect() }),
+        None => checker,
     }
-    // Probes and manual operations use these two.
-    let mut functions = vec!["write", "cas"];
-    for part in parts {
-        let is_known =
-            |name: &&str| part.kind() != custom::NAME || !matches!(Function::named(name), Function::Other(_));
-        functions.extend(part.plugin.functions(&part.options).into_iter().filter(is_known));
-    }
-    Box::new(FilteredChecker { judge: checker, functions })
 }
 
 struct ScopedChecker {
@@ -56,7 +48,15 @@ impl Checker for ScopedChecker {
         self.checker.options()
     }
 
+    fn obligations(&self) -> Vec<Obligation> {
+        self.checker.obligations()
+    }
+
     fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
+        self.examine(run, settings).into_report()
+    }
+
+    fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
         let (own, indices) = run.filter(|operation| {
             let scope = WorkloadScope::find(&self.scopes, &operation.op);
             !operation.op.is_probe() && scope.is_some_and(|scope| scope.workload == self.workload)
@@ -64,11 +64,12 @@ impl Checker for ScopedChecker {
         // The run's minimum of successful operations may be met by the other workloads alone.
         if own.confirmed().next().is_none() {
             let summary = format!("Nothing to check: no operation of the {} workload succeeded.", self.workload);
-            return Report::unknown(self.name(), Class::Inconclusive, summary);
+            let evidence = self.obligations().into_iter().map(|owed| Evidence::new(owed, Some(summary.clone())));
+            return evidence.fold(Examination::silent(self.name()), Examination::with);
         }
-        let mut report = self.checker.judge(&own, settings);
-        report.renumber(&indices);
-        report
+        let mut examination = self.checker.examine(&own, settings);
+        examination.report_mut().renumber(&indices);
+        examination
     }
 }
 
@@ -90,17 +91,4 @@ impl Checker for Unchecked {
         report.cover_operations(run.operations.iter().filter(|operation| !operation.op.is_probe()).count());
         report
     }
-}
-
-/// An unknown report if the generator failed, so that the workload did not run as requested.
-pub(crate) fn generator_failure(run: &Run<'_>) -> Option<Report> {
-    let failure = run.events.iter().find_map(|event| match &event.kind {
-        EventKind::Fact(fact) if fact.what == GENERATOR_FAILED => fact.value.as_text(),
-        _ => None,
-    })?;
-    let mut lines = failure.lines().map(str::to_owned);
-    let mut report = Report::unknown("generator", Class::Inconclusive, lines.next().unwrap_or_default());
-    report.explanation.extend(lines);
-    report.cover("generators finished", 0, 1);
-    Some(report)
 }

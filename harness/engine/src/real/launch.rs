@@ -71,8 +71,8 @@ pub fn execute(
         checked.interrupted = interrupted;
         if !status.success() && !interrupted && checked.results.verdict == Verdict::Unknown {
             // The harness failed, so the unavailability is not the target's fault.
-            checked.results.class = Some(Class::Infrastructure);
-            check::store(engine, directory, &checked.results);
+            checked.decision.results.class = Some(Class::Infrastructure);
+            check::store(engine, directory, &checked.decision);
         }
         show(checked);
     }

@@ -20,7 +20,7 @@ pub(super) fn describe_fault(fault: &FaultEvent, is_injection: bool) -> String {
             format!("The {noun} {} {is} {state}.", links.join(", "))
         }
         // The description of a fault that was not injected already gives the reason.
-        _ if hosts.is_empty() || fault.what.contains("not injected") => {
+        _ if hosts.is_empty() => {
             format!("{}{}.", if is_injection { "Fault: " } else { "Healed: " }, standard_description(&fault.what))
         }
         ("crash", true) => format!("{subject} {}.", verb("crashes", "crash")),

@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use duress_checker_api::{Class, Report, Results, Table, Verdict};
+use duress_checker_api::{Class, Decision, Report, Results, Table, Unmet, Verdict};
 
 use super::excerpt::excerpt;
 use super::layout::{Options, fold, paint, push_table};
@@ -25,7 +25,8 @@ pub(crate) fn is_featured(table: &Table) -> bool {
 }
 
 /// Renders the summary of a run. `caveat` qualifies the verdict.
-pub fn summary(results: &Results, facts: &[Fact], caveat: Option<&str>, options: Options) -> String {
+pub fn summary(decision: &Decision, facts: &[Fact], caveat: Option<&str>, options: Options) -> String {
+    let Decision { results, unmet, .. } = decision;
     let mut headline = headline(results);
     if let Some(stats) = results.reports.iter().find(|report| report.checker == "stats")
         && results.verdict == Verdict::Valid
@@ -33,7 +34,7 @@ pub fn summary(results: &Results, facts: &[Fact], caveat: Option<&str>, options:
         let _ = write!(headline, " {}", stats.summary);
     }
     let footer = facts.iter().map(|(label, value)| format!("{label:<21}  {value}")).collect();
-    Summary { results, headline, caveat, details: &|_| Vec::new(), footer }.render(options)
+    Summary { results, unmet, headline, caveat, details: &|_| Vec::new(), footer }.render(options)
 }
 
 /// The verdict of a run in one line, with the summary of the checker that decided it.
@@ -67,6 +68,7 @@ pub(crate) fn coverage(report: &Report) -> Option<String> {
 /// The parts of a summary, for a run or a history file.
 pub(crate) struct Summary<'a> {
     pub(crate) results: &'a Results,
+    pub(crate) unmet: &'a [Unmet],
     pub(crate) headline: String,
     pub(crate) caveat: Option<&'a str>,
     /// Further lines to print below a checker's explanation.
@@ -85,6 +87,13 @@ impl Summary<'_> {
         let is_first = |report: &Report| first.is_some_and(|first| std::ptr::eq(first, report));
         if let Some(report) = first {
             self.push_explanation(&mut text, report, options);
+        }
+        // A violation stands whatever else the run left untested.
+        if !self.unmet.is_empty() && (self.results.verdict == Verdict::Unknown || options.verbose) {
+            text.push_str("\nUnmet obligations\n");
+            for Unmet { name, remedy, .. } in self.unmet {
+                let _ = writeln!(text, "  {name}\n    {remedy}");
+            }
         }
         if let Some(caveat) = self.caveat {
             let _ = writeln!(text, "\nNote: {caveat}");
@@ -196,7 +205,7 @@ mod tests {
 
     #[test]
     fn the_verdict_and_the_first_counterexample_come_first() {
-        insta::assert_snapshot!(summary(&results("kill"), &[], None, Options::default()), @r"
+        insta::assert_snapshot!(summary(&results("kill").into(), &[], None, Options::default()), @r"
         INVALID: A read was stale.
 
         Counterexample (linearizable)
@@ -225,14 +234,14 @@ mod tests {
         let rows = vec![vec!["1 add-node: n4".into(), "1.0 s".into(), "2.0 s".into(), evidence]];
         results.reports[0].tables = vec![Table { title: ACTION_TABLE.into(), columns: Vec::new(), rows }];
         for verbose in [false, true] {
-            let text = summary(&results, &[], None, Options { verbose, ..Options::default() });
+            let text = summary(&results.clone().into(), &[], None, Options { verbose, ..Options::default() });
             assert_eq!(["first", "middle", "last"].map(|word| text.contains(word)), [true, verbose, true], "{text}");
         }
     }
 
     #[test]
     fn verbose_output_omits_nothing() {
-        let text = summary(&results("kill"), &[], None, Options { colour: true, width: None, verbose: true });
+        let text = summary(&results("kill").into(), &[], None, Options { colour: true, width: None, verbose: true });
         assert!(text.starts_with("\x1b[31mINVALID"), "{text}");
         for detail in ["read 2", "12 operations.", "12 of 12 operations counted", "Operations\n"] {
             assert!(text.contains(detail), "{detail}: {text}");
@@ -243,7 +252,7 @@ mod tests {
     fn the_summary_fits_80_columns_or_a_narrower_terminal() {
         let long = "partition n1 from n2 ".repeat(9);
         for (width, max) in [(None, 80), (Some(200), 80), (Some(60), 60)] {
-            let text = summary(&results(&long), &[], Some(&long), Options { width, ..Options::default() });
+            let text = summary(&results(&long).into(), &[], Some(&long), Options { width, ..Options::default() });
             assert!(text.lines().all(|line| line.chars().count() <= max), "{text}");
         }
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use duress_core::history::Stage;
-use duress_fault::{ClusterView, Fault, Host, Kind, ResolvedFault, Selector, Unresolvable};
+use duress_fault::{ClusterView, Fault, Host, Kind, ResolvedFault, Selector, TimedFault, Unresolvable};
 
 use super::ScheduleState;
 use crate::{FaultScheduler, RunConfig};
@@ -113,6 +113,25 @@ impl FaultScheduler {
         if let Some(active) = self.active_faults.iter().find(|active| active.number == number) {
             self.membership.update(&active.resolved, stage);
         }
+    }
+
+    /// The hosts that an administrative fault would also select if no node were down or temporarily removed.
+    pub(super) fn skipped_members(&self, timed: &TimedFault, view: &ClusterView, hit: &ResolvedFault) -> Vec<Host> {
+        if !timed.fault.kind().is_admin() || timed.fault.kind() == Kind::AddNode {
+            return Vec::new();
+        }
+        let will_return = |node: &Host| {
+            let mut temporary = self.active_faults.iter().map(|active| &active.resolved).filter(|one| !one.permanent);
+            temporary.any(|one| one.effect.kind().changes_membership() && one.hosts.contains(node))
+        };
+        let (mut whole, returning) = (view.clone(), view.absent.iter().filter(|node| will_return(node)));
+        whole.nodes.extend(returning.cloned());
+        whole.absent.retain(|node| !will_return(node));
+        whole.down.clear();
+        let selected = timed.fault.resolve(&whole, self.seed.derive("nemesis"), timed.number);
+        // A random choice among fewer hosts skips nobody.
+        let selected = selected.ok().filter(|selected| selected.hosts.len() > hit.hosts.len());
+        selected.into_iter().flat_map(|selected| selected.hosts).filter(|host| !hit.hosts.contains(host)).collect()
     }
 
     /// The number of an active membership change, wipe, restore or upgrade.

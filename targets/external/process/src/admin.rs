@@ -133,13 +133,22 @@ pub fn plan_step(
         id: request.id.as_deref(),
     };
     let placeholders = NodePlaceholders { membership: Some(membership), ..*placeholders };
+    let compares = matches!(&request.step, Step::FinalCheck(name)
+        if final_checks(options).iter().any(|check| check.name == *name && check.compares));
     let (call, pattern) = if let Step::Inline(words) = &request.step {
         let words: Result<_, _> = words.iter().map(|word| placeholders.fill(word)).collect();
         (Call::Command(words.map_err(|message| OptionError::new(&[], message))?), None)
     } else {
         let (path, step) = declaration(options, &request.step)?;
-        let pattern = step.maybe_text("match").map(|text| Ok(output_pattern(&placeholders.fill(text)?)?.to_string()));
+        let pattern = step.maybe_text("match").map(|text| output_pattern(&placeholders.fill(text)?));
         let pattern = at_option(format!("{path}.match"), pattern.transpose())?;
+        // The whole match counts as a group.
+        if compares && pattern.as_ref().is_some_and(|pattern| pattern.captures_len() > 2) {
+            let message = format!("target.{path}.match has several groups, but only the first would be compared");
+            let problem = OptionError::at(format!("{path}.match"), message);
+            return Err(problem.suggest("put one group around the whole value, and write the others as `(?:...)`"));
+        }
+        let pattern = pattern.map(|pattern| pattern.to_string());
         if request.step == Step::List && pattern.is_none() {
             let problem =
                 OptionError::at(&path, format!("target.{path} needs `match`, which finds a node in the list"));
@@ -147,7 +156,7 @@ pub fn plan_step(
         }
         (call(&placeholders, step, (&path, "command"), address)?, pattern)
     };
-    Ok(StepRunner { call, pattern, environment: Vec::new(), timeout: request.timeout })
+    Ok(StepRunner { call, pattern, compares, environment: Vec::new(), timeout: request.timeout })
 }
 
 /// Validates every declared step by planning it for one node.

@@ -164,6 +164,8 @@ pub struct StepRunner {
     pub(crate) call: Call,
     /// A regular expression that the output must match.
     pub(crate) pattern: Option<String>,
+    /// Whether the value is compared between nodes, and therefore covers every match.
+    pub(crate) compares: bool,
     pub(crate) environment: Environment,
     pub(crate) timeout: Duration,
 }
@@ -177,7 +179,7 @@ impl StepRunner {
         let pattern = self.pattern.as_deref().map(output_pattern).transpose().map_err(io::Error::other)?;
         tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
             let result = self.call.execute_prepared(&self.environment, self.timeout, prepare).await;
-            let text = serde_json::to_string(&extract_value(result, pattern.as_ref()))?;
+            let text = serde_json::to_string(&extract_value(result, pattern.as_ref(), self.compares))?;
             control.set_nonblocking(true)?;
             let (_reader, mut writer) = tokio::net::UnixStream::from_std(control)?.into_split();
             duress_runtime::control::write(&mut writer, &text).await.map_err(io::Error::other)
@@ -185,16 +187,18 @@ impl StepRunner {
     }
 }
 
-/// Reduces the output to the pattern's first group, or to its whole match if it has no group. The end of a long value
-/// is replaced with a hash, so that values can still be compared.
-fn extract_value(mut result: StepResult, pattern: Option<&Regex>) -> StepResult {
+/// Reduces the output to the pattern's first group, or to its whole match if it has no group. With `every_match`, each
+/// match contributes a line. The end of a long value is replaced with a hash, so that values can still be compared.
+fn extract_value(mut result: StepResult, pattern: Option<&Regex>, every_match: bool) -> StepResult {
     let output = std::mem::take(&mut result.value);
-    let mut value = output.trim();
+    let mut value = output.trim().to_owned();
     if let Some(pattern) = pattern.filter(|_| result.is_success()) {
-        let Some(found) = pattern.captures(&output).and_then(|groups| groups.get(1).or(groups.get(0))) else {
+        let matches = pattern.captures_iter(&output).take(if every_match { usize::MAX } else { 1 });
+        let found: Vec<&str> = matches.filter_map(|groups| Some(groups.get(1).or(groups.get(0))?.as_str())).collect();
+        if found.is_empty() {
             return StepResult::new(StepStatus::Unmatched, format!("no match for `{pattern}`: {}", result.description));
-        };
-        value = found.as_str();
+        }
+        value = found.join("\n").trim_end_matches('\n').to_owned();
     }
     result.value = value.chars().take(MAX_QUOTED_CHARS).collect();
     if result.value.len() < value.len() {
@@ -212,7 +216,7 @@ mod tests {
     async fn shell(script: &str, pattern: Option<&str>) -> StepResult {
         let call = Call::Command(["sh", "-c", script].map(String::from).into());
         let result = call.execute(&Vec::new(), Duration::from_secs(30)).await;
-        extract_value(result, pattern.map(|text| output_pattern(text).unwrap()).as_ref())
+        extract_value(result, pattern.map(|text| output_pattern(text).unwrap()).as_ref(), false)
     }
 
     #[tokio::test]
@@ -228,6 +232,14 @@ mod tests {
             let result = shell(script, pattern).await;
             assert_eq!((result.status, result.value.as_str()), (status, value), "{result:?}");
         }
+    }
+
+    #[test]
+    fn a_compared_value_covers_every_match() {
+        let pattern = output_pattern(r"sum=(\d+)").unwrap();
+        let output = StepResult { value: "a sum=7\nb sum=8".into(), ..StepResult::new(StepStatus::Succeeded, "") };
+        let values = [false, true].map(|compares| extract_value(output.clone(), Some(&pattern), compares).value);
+        assert_eq!(values, ["7", "7\n8"]);
     }
 
     #[tokio::test]

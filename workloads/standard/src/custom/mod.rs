@@ -24,11 +24,15 @@ pub const NAME: &str = "custom";
 /// The option that holds the command of a generator program.
 pub const GENERATOR: &str = "generator";
 
+const EFFECT: &str = "effect";
+const EFFECTS: &[(&str, &str)] = &[("read", "only observes the state"), ("update", "changes the state if it succeeds")];
+
 static OPERATION: &[Opt] = &[
     Opt::integer("weight", 0..=1_000, 1, "Relative frequency of the operation in the main phase."),
     Opt::phrase("value", "The argument, as JSON or text. May contain `{unique}`, `{slot}` and `{random:MIN..MAX}`."),
     Opt::words("values", "Several arguments in the syntax of `value`, of which one is chosen at random."),
     Opt::flag("final", false, "Whether the operation also runs in the final phase, for every key on every node."),
+    Opt::choice(EFFECT, EFFECTS, "Whether the operation changes the target's state.").unset(),
 ];
 
 static OPTIONS: &[Opt] = &[
@@ -86,7 +90,8 @@ impl duress_core::plugin::Workload for CustomWorkload {
             if !is_user_name(name) {
                 return Err(invalid(format!("the name of an operation must be {USER_NAME}")));
             }
-            if has_program && *operation != Opts::defaults(OPERATION) {
+            let effect = [(EFFECT, operation.get(EFFECT).clone())];
+            if has_program && *operation != Opts::with(OPERATION, &effect) {
                 let problem = invalid(format!("the generator program chooses when and how `{name}` is invoked"));
                 return Err(problem.suggest(format!("declare only the name, as in `{name}: {{}}`")));
             }
@@ -112,6 +117,14 @@ impl duress_core::plugin::Workload for CustomWorkload {
     }
 }
 
+/// Each operation's function, and whether the scenario declares it to be an update.
+pub fn declared_updates(options: &Opts) -> impl Iterator<Item = (&'static str, Option<bool>)> {
+    options.groups("operations").iter().map(|(name, operation)| {
+        let is_declared = *operation.get(EFFECT) != Setting::Nothing;
+        (intern(Function::named(name).name()), is_declared.then(|| operation.choice(EFFECT) == "update"))
+    })
+}
+
 fn templates(operation: &Opts) -> Result<Vec<ValueTemplate>, String> {
     let texts = operation.maybe_text("value").into_iter().chain(operation.words("values"));
     texts.map(|text| ValueTemplate::parse(text)).collect()
@@ -135,6 +148,16 @@ impl Workload for CustomWorkload {
             nodes: size.nodes,
             seed,
         })
+    }
+
+    /// An operation without a declared effect may be an update, unless it is named like a read or runs at the end.
+    fn updates(&self, options: &Opts) -> Vec<&'static str> {
+        let operations = declared_updates(options).zip(options.groups("operations"));
+        let updates = operations.filter(|((function, declared), (_, operation))| {
+            let may_update = || !Function::named(function).is_read() && !operation.flag("final");
+            operation.integer("weight") > 0 && declared.unwrap_or_else(may_update)
+        });
+        updates.map(|((function, _), _)| function).collect()
     }
 
     fn judges(&self, _options: &Opts) -> Vec<Box<dyn Checker>> {

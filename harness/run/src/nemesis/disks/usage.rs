@@ -69,7 +69,7 @@ impl Nemesis {
     }
 }
 
-/// Appends the paths that a power loss changed to its evidence. The checker `faults-proven` quotes them.
+/// Adds the paths that a power loss changed to its evidence. The checker `faults-proven` quotes them.
 pub(super) fn report_losses(active: &InjectedFault, state: &DiskFaultState, findings: &mut FaultFindings) {
     let report_of = |host: &Host| state.losses.get(&(active.number, host.clone()));
     let reports: Vec<(&Host, &LossReport)> =
@@ -82,9 +82,14 @@ pub(super) fn report_losses(active: &InjectedFault, state: &DiskFaultState, find
         (!paths.is_empty()).then(|| format!("{host}: {}", paths.join(", ")))
     };
     let lost: Vec<String> = reports.iter().filter_map(describe).collect();
-    let claims = if findings.problems.is_empty() { &mut findings.confirmed } else { &mut findings.problems };
-    if let Some(last) = claims.last_mut().filter(|_| !lost.is_empty()) {
-        last.push_str(&format!("; unsynced changes lost: {}", lost.join("; ")));
+    if !lost.is_empty() {
+        let losses = format!("lost unsynced changes: {}", lost.join("; "));
+        // Long evidence is cut at its end, so a problem comes first and otherwise the paths do.
+        match (findings.problems.last_mut(), findings.confirmed.first_mut()) {
+            (Some(problem), _) => *problem = format!("{problem}; {losses}"),
+            (None, Some(confirmation)) => *confirmation = format!("{losses}; {confirmation}"),
+            (None, None) => return,
+        }
         findings.metrics.insert("paths_lost".into(), total(|report| report.paths.len() as u64 + report.omitted));
     }
 }

@@ -1,0 +1,62 @@
+//! Checks that a run reached its end, and that the target served again before that.
+
+use duress_core::history::{Outcome, Phase};
+
+use crate::checker::{Checker, Settings};
+use crate::evidence::{Evidence, Examination};
+use crate::obligation::Obligation;
+use crate::report::{Class, Report, Verdict};
+use crate::run::Run;
+use crate::text;
+
+/// The `complete` checker. Other tools' histories pass, because they do not record how a run ended.
+pub(crate) struct Completion;
+
+impl Checker for Completion {
+    fn name(&self) -> &'static str {
+        "complete"
+    }
+
+    fn about(&self) -> &'static str {
+        "the run reached its end, and the target recovered: any operations"
+    }
+
+    fn obligations(&self) -> Vec<Obligation> {
+        vec![Obligation::Complete, Obligation::Recovery]
+    }
+
+    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
+        self.examine(run, settings).into_report()
+    }
+
+    fn examine(&self, run: &Run<'_>, _: &Settings) -> Examination {
+        let interrupted = (!run.foreign && !run.complete)
+            .then(|| format!("The run was interrupted after {}, so its history is incomplete.", run.end));
+        let unrecovered = recovery_failure(run)
+            .map(|failure| format!("The final state is unknown: all faults were healed, but {failure}."));
+        Examination::silent(self.name())
+            .with(Evidence::new(Obligation::Complete, interrupted))
+            .with(Evidence::new(Obligation::Recovery, unrecovered).with_class(Class::Unavailable))
+    }
+}
+
+/// How the target failed to recover in a complete run, if it did.
+fn recovery_failure(run: &Run<'_>) -> Option<String> {
+    if run.foreign || !run.complete {
+        return None;
+    }
+    // Recovery cannot be assessed without phases.
+    run.phases.iter().find(|(phase, ..)| matches!(phase, Phase::Main | Phase::Recovery))?;
+    let Some((.., last)) = run.phases.iter().find(|(phase, ..)| *phase == Phase::Final) else {
+        return Some("some nodes did not recover".into());
+    };
+    let finals = &run.operations[run.spans.partition_point(|span| span.invoked <= *last)..];
+    let all_failed = !finals.is_empty() && finals.iter().all(|operation| operation.outcome != Outcome::Ok);
+    all_failed.then(|| format!("none of {} succeeded", text::count(finals.len(), "final operation")))
+}
+
+/// Returns an `unknown` report if the run ended early or the target did not recover after healing. Returns `None`
+/// otherwise, and for other tools' histories, which do not record this.
+pub fn unfinished(run: &Run<'_>) -> Option<Report> {
+    Some(Completion.judge(run, &Settings::default())).filter(|report| report.verdict != Verdict::Valid)
+}

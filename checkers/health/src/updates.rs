@@ -1,0 +1,94 @@
+//! Checks that a workload's operations took effect. A target that never acknowledged an update has nothing to lose, and
+//! an operation that never succeeds exercises nothing.
+
+use duress_checker_api::evidence::{Evidence, Examination};
+use duress_checker_api::{Checker, Obligation, Report, Run, Settings, stored_keys, text};
+use duress_core::history::{Function, Op, Operation, Outcome};
+use duress_core::plugin::WorkloadScope;
+
+/// The number of attempts after which an operation that a correct target may decline must have succeeded.
+const MIN_CONDITIONAL_ATTEMPTS: usize = 50;
+
+/// The `updates` checker for one workload.
+#[derive(Clone, Debug)]
+pub struct Updates {
+    /// The workload's operations.
+    pub scope: WorkloadScope,
+    /// The functions of which any one must store data. Empty if the workload only reads.
+    pub updates: Vec<&'static str>,
+    /// The functions that must each succeed if they are invoked.
+    pub required: Vec<&'static str>,
+}
+
+impl Updates {
+    fn any_update(&self) -> Option<Obligation> {
+        (!self.updates.is_empty()).then(|| Obligation::Updates { workload: self.scope.workload.to_string() })
+    }
+
+    fn each(&self, function: &str) -> Obligation {
+        Obligation::Operation { workload: self.scope.workload.to_string(), function: function.into() }
+    }
+
+    /// The invocations of these functions. Read-only transactions count only if the workload has no others.
+    fn attempts<'r>(&'r self, run: &'r Run<'_>, names: &'r [&str]) -> impl Iterator<Item = &'r Operation> + Clone {
+        let counts = move |op: &Op| {
+            names.contains(&op.name())
+                && !op.is_probe()
+                && self.scope.contains(op)
+                && (op.f != Function::Txn || self.updates.is_empty() || stored_keys::written(op).next().is_some())
+        };
+        run.operations.iter().filter(move |operation| counts(&operation.op))
+    }
+}
+
+impl Checker for Updates {
+    fn name(&self) -> &'static str {
+        "updates"
+    }
+
+    fn about(&self) -> &'static str {
+        "some update and each kind of operation succeeded: any operations"
+    }
+
+    fn obligations(&self) -> Vec<Obligation> {
+        self.any_update().into_iter().chain(self.required.iter().map(|function| self.each(function))).collect()
+    }
+
+    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
+        self.examine(run, settings).into_report()
+    }
+
+    fn examine(&self, run: &Run<'_>, _: &Settings) -> Examination {
+        let any_update = self.any_update().map(|obligation| {
+            let shortfall = failures(self.attempts(run, &self.updates), 0)
+                .map(|detail| format!("No update of the {} workload succeeded: {detail}.", self.scope.workload));
+            Evidence::new(obligation, shortfall)
+        });
+        let each = self.required.iter().map(|function| {
+            let min_attempts = if is_conditional(function) { MIN_CONDITIONAL_ATTEMPTS } else { 1 };
+            let shortfall = failures(self.attempts(run, std::slice::from_ref(function)), min_attempts)
+                .map(|detail| format!("No `{function}` succeeded: {detail}."));
+            Evidence::new(self.each(function), shortfall)
+        });
+        any_update.into_iter().chain(each).fold(Examination::silent(self.name()), Examination::with)
+    }
+}
+
+/// Whether a correct target declines the operation in some states, so that a few failures prove nothing.
+fn is_conditional(function: &str) -> bool {
+    matches!(function, "cas" | "acquire" | "renew" | "release" | "dequeue" | "transfer")
+}
+
+/// Describes the attempts if there are at least `min` and none succeeded.
+fn failures<'r>(attempts: impl Iterator<Item = &'r Operation> + Clone, min: usize) -> Option<String> {
+    if attempts.clone().any(|operation| operation.outcome == Outcome::Ok) {
+        return None;
+    }
+    let error = attempts.clone().find_map(Operation::error_name);
+    let error = error.map_or(String::new(), |error| format!(", the first with the error {error:?}"));
+    match attempts.count() {
+        count if count < min => None,
+        0 => Some("none was invoked".into()),
+        count => Some(format!("{}{error}", text::count(count, "attempt"))),
+    }
+}
