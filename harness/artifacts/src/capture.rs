@@ -21,7 +21,7 @@ const BUFFER_BYTES: usize = 1 << 18;
 /// Adds the frames between `from` and `to` to the diagram. `started` is the run's start, in nanoseconds since the Unix
 /// epoch.
 pub(crate) fn draw(file: &Path, started: u64, from: Time, to: Time, diagram: &mut Diagram) -> std::io::Result<()> {
-    let Ok(mut reader) = PcapNgReader::with_capacity(File::open(file)?, BUFFER_BYTES) else { return Ok(()) };
+    let mut reader = PcapNgReader::with_capacity(File::open(file)?, BUFFER_BYTES).map_err(std::io::Error::other)?;
     let mut hosts: Vec<Host> = Vec::new();
     let mut addresses: BTreeMap<[u8; 4], Host> = BTreeMap::new();
     while let Some(Ok((block, _))) = reader.next_block() {

@@ -1,12 +1,13 @@
 //! Writes a bundle: each file masked according to its format, then the manifest.
 
 use std::fs::File;
-use std::hash::Hasher;
 use std::io;
 use std::io::{BufRead, BufReader, Read, Seek, SeekFrom, Write};
 
 use duress_engine::{RunDir, program};
 use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
+use xxhash_rust::xxh3::Xxh3;
 use zip::write::SimpleFileOptions;
 use zip::{CompressionMethod, ZipWriter};
 
@@ -22,6 +23,8 @@ pub(crate) struct Contents {
     pub(crate) portable: Option<PortableScenario>,
     pub(crate) mask: Mask,
     pub(crate) simulated: bool,
+    /// The checker of a finding that has no results of its own.
+    pub(crate) violates: Option<String>,
 }
 
 /// A file of a bundle, for the listing.
@@ -52,13 +55,14 @@ impl<W: Write + Seek> Writer<W> {
         fill: &dyn Fn(&mut Sink<'_>) -> io::Result<()>,
     ) -> io::Result<()> {
         self.zip.start_file(name, options().unix_permissions(if is_executable { 0o755 } else { 0o644 }))?;
-        let (mut digest, mut bytes, mut masked) = (duress_sim::Digest::default(), 0, 0);
+        let (mut sha256, mut xxh3, mut bytes, mut masked) = (Sha256::new(), Xxh3::new(), 0, 0);
         fill(&mut |piece, count| {
-            digest.write(piece);
+            sha256.update(piece);
+            xxh3.update(piece);
             (bytes, masked) = (bytes + piece.len() as u64, masked + count);
             self.zip.write_all(piece)
         })?;
-        let mut entry = json!({ "bytes": bytes, "xxh3": format!("{:016x}", digest.finish()) });
+        let mut entry = json!({ "bytes": bytes, "sha256": hex(sha256), "xxh3": format!("{:016x}", xxh3.digest()) });
         if is_executable {
             entry["executable"] = true.into();
         }
@@ -66,6 +70,11 @@ impl<W: Write + Seek> Writer<W> {
         self.listed.push(BundleEntry { name: name.into(), bytes, masked });
         Ok(())
     }
+}
+
+/// A checksum as sha256sum(1) prints it.
+pub(crate) fn hex(sha256: Sha256) -> String {
+    sha256.finalize().iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 fn options() -> SimpleFileOptions {
@@ -93,6 +102,9 @@ impl Contents {
         if let Some(portable) = &self.portable {
             manifest["variables"] = portable.required().map(|secret| secret.variable.as_str()).collect();
             manifest["external"] = portable.external.iter().map(|path| path.to_string_lossy()).collect();
+        }
+        if let Some(checker) = &self.violates {
+            manifest["violates"] = json!([checker]);
         }
         writer.zip.start_file(MANIFEST, options())?;
         writer.zip.write_all(format!("{manifest:#}\n").as_bytes())?;

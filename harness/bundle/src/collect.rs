@@ -1,17 +1,44 @@
 //! Collects the stored files of a run, a hunt or a finding.
 
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{BufReader, Read};
 use std::path::{Path, PathBuf};
 
+use duress_checker_api::Verdict;
 use duress_engine::program_sim::{RECORD_FILE, RunFingerprint};
 use duress_engine::replay::{ReproHeader, finding_in};
 use duress_engine::simulation::{simulator, trace};
 use duress_engine::{Engine, Failure, RunDir, assemble, check, files, node_logs, program, scenario};
 use duress_hunt::{BUDGET, Case, Repro, check_run};
+use duress_scenario::Scenario;
+use serde::Deserialize;
 
 /// Larger files are truncated to their tail.
 const MAX_FILE_BYTES: u64 = 1 << 30;
 /// The same limit for each node's log.
 const MAX_LOG_BYTES: u64 = 16 << 20;
+
+/// The results of a shard or a merge.
+const SUMMARY: &str = "summary.json";
+/// The files of a directory that are packed, apart from node logs and findings.
+const FILES: [&str; 15] = [
+    "scenario.yaml",
+    "results.json",
+    "run.json",
+    "hunt.json",
+    "validate.json",
+    SUMMARY,
+    "coverage.json",
+    "history.jsonl",
+    trace::FILE,
+    RECORD_FILE,
+    RunFingerprint::FILE,
+    "run.script",
+    "report.html",
+    "duress.log",
+    RunDir::CAPTURE,
+];
 
 /// A file of a bundle.
 pub(crate) struct Part {
@@ -25,51 +52,107 @@ pub(crate) enum PartSource {
     Text(String),
 }
 
-/// The run or hunt at `from`, which may also be a scenario's folder of runs.
-pub(crate) fn run_directory(from: &Path) -> Result<RunDir, Failure> {
-    match RunDir::open(from) {
-        Ok(directory) if directory.scenario().is_file() => Ok(directory),
-        _ => match check::find_run(from)? {
-            Some(directory) => Ok(directory),
-            None => Err(Failure::Usage(format!(
-                "{} is not a run directory, a hunt directory or a repro file",
-                from.display()
-            ))),
-        },
-    }
+/// A violation, as the stored results or the summary of shards describe it.
+#[derive(Deserialize)]
+pub(crate) struct Violation {
+    pub(crate) property: String,
+    pub(crate) summary: String,
+    pub(crate) explanation: Vec<String>,
 }
 
-/// Whether this is a run of the simulator.
-pub(crate) fn is_simulated(from: &Path) -> bool {
-    from.is_dir() && run_directory(from).is_ok_and(|directory| directory.is_simulated())
+/// The stored files and facts of a run, a hunt or a finding.
+pub(crate) struct Gathered {
+    pub(crate) scenario: Scenario,
+    pub(crate) parts: Vec<Part>,
+    /// The first finding in simulated state machines.
+    pub(crate) repro: Option<Repro>,
+    /// The first violation of a run, or that of a finding on processes.
+    pub(crate) violation: Option<Violation>,
+    /// Whether the source is a directory without a run of processes.
+    pub(crate) simulated: bool,
 }
 
-/// The failing run behind a finding on real processes, given its repro or its hunt. `None` for other paths.
-pub(crate) fn real_finding_run(from: &Path) -> Result<Option<PathBuf>, Failure> {
-    let repro = if from.join(RunDir::HUNT_RUNS).is_dir() { finding_in(from)? } else { from.to_owned() };
-    let Some(header) = ReproHeader::read(&repro) else { return Ok(None) };
-    let missing =
-        || Failure::Usage(format!("the run of {} is gone; replay it, and bundle the new run", repro.display()));
-    Ok(Some(header.stored_run(&repro).ok_or_else(missing)?.path().to_owned()))
-}
-
-type Gathered = (String, Vec<Part>, Option<Repro>);
-
-/// Returns the scenario's name, the files to bundle, and the repro if there is one.
+/// Reads a repro file, or the directory of a run, a hunt, a shard or a merge.
 pub(crate) fn gather(engine: &Engine, from: &Path) -> Result<Gathered, Failure> {
     if from.is_file() {
-        let repro = read_repro(engine, from)?;
-        let part = Part { name: "finding.repro.yaml".into(), from: PartSource::File(from.into(), MAX_FILE_BYTES) };
-        let mut parts = vec![part];
-        parts.extend(
-            stored_history(from).map(|path| Part {
-                name: "finding.history.jsonl".into(),
-                from: PartSource::File(path, MAX_FILE_BYTES),
-            }),
-        );
-        return Ok((repro.case.scenario.name.clone(), parts, Some(repro)));
+        return match ReproHeader::read(from) {
+            Some(header) => process_finding(engine, from, header),
+            None => machine_finding(engine, from),
+        };
     }
-    let directory = run_directory(from)?;
+    let directory = open_directory(from)?;
+    let repros = repro_files(&directory)?;
+    if repros.iter().any(|(_, path)| ReproHeader::read(path).is_some()) {
+        // Each finding on processes has a scenario and a run of its own.
+        return gather(engine, &finding_in(directory.path())?);
+    }
+    whole_directory(engine, &directory, repros)
+}
+
+/// The directory at `from`, or the latest one if `from` is a scenario's folder.
+fn open_directory(from: &Path) -> Result<RunDir, Failure> {
+    let is_stored = |directory: &RunDir| directory.scenario().is_file() || directory.path().join(SUMMARY).is_file();
+    if let Some(directory) = RunDir::open(from).into_iter().chain(RunDir::latest(from)).find(is_stored) {
+        return Ok(directory);
+    }
+    let other =
+        || Failure::Usage(format!("{} is not a run directory, a hunt directory or a repro file", from.display()));
+    check::find_run(from)?.ok_or_else(other)
+}
+
+/// The names and paths of a directory's repro files, sorted by name.
+fn repro_files(directory: &RunDir) -> Result<BTreeMap<String, PathBuf>, Failure> {
+    let failed = |e| Failure::Usage(format!("cannot list {}: {e}", directory.path().display()));
+    let entries: Vec<_> = std::fs::read_dir(directory.path()).and_then(Iterator::collect).map_err(failed)?;
+    let named = entries.iter().filter_map(|entry| Some((entry.file_name().into_string().ok()?, entry.path())));
+    Ok(named.filter(|(name, _)| name.ends_with(".repro.yaml")).collect())
+}
+
+fn machine_finding(engine: &Engine, file: &Path) -> Result<Gathered, Failure> {
+    let repro = read_repro(engine, file)?;
+    let files = [("finding.repro.yaml", Some(file.to_owned())), ("finding.history.jsonl", stored_history(file))];
+    let part = |(name, path): (&str, Option<_>)| {
+        Some(Part { name: name.into(), from: PartSource::File(path?, MAX_FILE_BYTES) })
+    };
+    let (scenario, parts) = (repro.case.scenario.clone(), files.into_iter().filter_map(part).collect());
+    Ok(Gathered { scenario, parts, repro: Some(repro), violation: None, simulated: false })
+}
+
+/// The failing run of a finding on processes. A shard, a merge or a copied repro has no run, and yields the scenario.
+fn process_finding(engine: &Engine, file: &Path, header: ReproHeader) -> Result<Gathered, Failure> {
+    if let Some(run) = header.stored_run(file) {
+        return whole_directory(engine, &run, BTreeMap::new());
+    }
+    let (text, name) = (String::from_utf8_lossy(&files::read(file)?).into_owned(), file.display().to_string());
+    let scenario = Scenario::parse_stored(&text, &name, &engine.definitions());
+    let scenario = scenario.map_err(|error| Failure::Usage(error.to_string()))?;
+    let fingerprint = header.simulation.map(|fingerprint| format!("{:#}\n", serde_json::json!(fingerprint)));
+    let texts = [("scenario.yaml", Some(scenario.to_yaml())), (RunFingerprint::FILE, fingerprint)];
+    let part = |(name, text): (&str, Option<_>)| Some(Part { name: name.into(), from: PartSource::Text(text?) });
+    let violation = summarized(file).unwrap_or_else(|| {
+        let summary = format!("the {} checker found a violation", header.checker);
+        Violation { property: header.checker, explanation: vec![summary.clone()], summary }
+    });
+    let parts = texts.into_iter().filter_map(part).collect();
+    Ok(Gathered { scenario, parts, repro: None, violation: Some(violation), simulated: false })
+}
+
+/// The description of a repro in the summary next to it, if there is one.
+fn summarized(repro: &Path) -> Option<Violation> {
+    let summary = Some(repro.with_file_name(SUMMARY)).filter(|file| file.is_file())?;
+    let summary: serde_json::Value =
+        serde_json::from_reader(BufReader::new(File::open(summary).ok()?).take(MAX_LOG_BYTES)).ok()?;
+    let is_of_repro = |row: &&serde_json::Value| {
+        row["repro"].as_str().and_then(|path| Path::new(path).file_name()) == repro.file_name()
+    };
+    Violation::deserialize(summary["hunt"]["findings"].as_array()?.iter().find(is_of_repro)?).ok()
+}
+
+fn whole_directory(
+    engine: &Engine,
+    directory: &RunDir,
+    repros: BTreeMap<String, PathBuf>,
+) -> Result<Gathered, Failure> {
     let mut parts = Vec::new();
     let mut add = |name: String, path: PathBuf, max_bytes: u64| {
         // A link anywhere in the path of a received run could lead to any file of this machine.
@@ -77,49 +160,46 @@ pub(crate) fn gather(engine: &Engine, from: &Path) -> Result<Gathered, Failure> 
             parts.push(Part { name, from: PartSource::File(path, max_bytes) });
         }
     };
-    for name in [
-        "scenario.yaml",
-        "results.json",
-        "run.json",
-        "hunt.json",
-        "coverage.json",
-        "history.jsonl",
-        trace::FILE,
-        RECORD_FILE,
-        RunFingerprint::FILE,
-        "run.script",
-        "report.html",
-        "duress.log",
-        RunDir::CAPTURE,
-    ] {
+    for name in FILES {
         add(name.into(), directory.path().join(name), MAX_FILE_BYTES);
     }
-    let list_folder = |folder: PathBuf| {
-        let mut entries: Vec<PathBuf> =
-            std::fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path()).collect();
-        entries.sort();
-        entries.into_iter().filter_map(|path| Some((path.file_name()?.to_str()?.to_owned(), path)))
-    };
-    for log in node_logs::list(&directory, []) {
+    for log in node_logs::list(directory, []) {
         add(format!("nodes/{}/{}", log.node, log.file), log.path, MAX_LOG_BYTES);
     }
-    let mut first = None;
-    for (name, path) in list_folder(directory.path().into()).filter(|(name, _)| name.ends_with(".repro.yaml")) {
-        first = first.or(Some(read_repro(engine, &path)?));
+    let mut repro = None;
+    for (name, path) in repros {
+        repro = repro.or(Some(read_repro(engine, &path)?));
         if let Some(history) = stored_history(&path) {
             add(name.replace(".repro.yaml", ".history.jsonl"), history, MAX_FILE_BYTES);
         }
         add(name, path, MAX_FILE_BYTES);
     }
-    if first.is_none() && directory.is_simulated() && directory.history().is_file() {
+    if repro.is_none() && directory.is_simulated() && directory.history().is_file() {
         // Simulate the run again to produce a repro that replays exactly on other machines.
-        first = repro_from_simulation(engine, &directory)?;
+        repro = repro_from_simulation(engine, directory)?;
         parts.extend(
-            first.iter().map(|repro| Part { name: "run.repro.yaml".into(), from: PartSource::Text(repro.to_yaml()) }),
+            repro.iter().map(|repro| Part { name: "run.repro.yaml".into(), from: PartSource::Text(repro.to_yaml()) }),
         );
     }
-    let name = scenario::stored(engine, &directory)?.name;
-    Ok((name, parts, first))
+    let scenario = match &repro {
+        Some(repro) => repro.case.scenario.clone(),
+        None if directory.scenario().exists() => scenario::stored(engine, directory)?,
+        None => return Err(Failure::Usage(format!("{} has no finding to bundle", directory.path().display()))),
+    };
+    let results = parts.iter().any(|part| part.name == "results.json").then(|| {
+        check::stored(directory).ok_or_else(|| {
+            let file = directory.results();
+            Failure::Usage(format!("{} is unreadable; delete it to bundle the run without its verdict", file.display()))
+        })
+    });
+    let mut reports = results.transpose()?.into_iter().flat_map(|results| results.reports);
+    let violation = reports.find(|report| report.verdict == Verdict::Invalid).map(|report| Violation {
+        property: report.checker.into(),
+        summary: report.summary,
+        explanation: report.explanation,
+    });
+    let simulated = directory.is_simulated() && engine.target_of(&scenario)?.machines().is_some();
+    Ok(Gathered { scenario, parts, repro, violation, simulated })
 }
 
 /// The history that a hunt stored beside the repro of a finding that is not repeatable. Links are not followed.
@@ -141,7 +221,13 @@ fn read_repro(engine: &Engine, path: &Path) -> Result<Repro, Failure> {
 
 /// A repro of a simulated run. `None` if the run has no violation, or if this version simulates a different run.
 fn repro_from_simulation(engine: &Engine, directory: &RunDir) -> Result<Option<Repro>, Failure> {
-    let history = check::history(directory).map(|stored| stored.events).unwrap_or_default();
+    let history = match check::history(directory) {
+        Ok(stored) => stored.events,
+        Err(failure) => {
+            engine.warn(&format!("warning: {failure}. The stored files are packed without a repro."));
+            return Ok(None);
+        }
+    };
     let Some((case, _)) = trace::repeat(engine, directory, &scenario::stored(engine, directory)?, &history) else {
         engine.warn(&format!("warning: {}. The stored files are packed without a repro.", trace::mismatch(directory)));
         return Ok(None);

@@ -3,7 +3,6 @@
 use std::fmt::Write;
 use std::path::Path;
 
-use duress_checker_api::{Results, Verdict};
 use duress_engine::simulation::{simulator, trace};
 use duress_engine::{Engine, program, scenario};
 use duress_hunt::{BUDGET, Repro, check_run, counterexample};
@@ -11,31 +10,35 @@ use duress_report::text::{markdown, shell_path, shell_word};
 use duress_scenario::Scenario;
 use serde_yaml::Value;
 
+use crate::collect::{Part, Violation};
 use crate::mask::Mask;
+use crate::open::MANIFEST;
 use crate::portable::PortableScenario;
 
 /// Maximum number of lines shown of a checker's explanation.
 const MAX_LINES: usize = 30;
 
-const CONTENTS: &str = "
-## Bundle contents
-
-| file | contents |
-|---|---|
-| `report.html` | the HTML report |
-| `scenario.yaml`, `*.repro.yaml` | the complete scenario |
-| `files/` | the scripts and configuration that the scenario refers to |
-| `history.jsonl` | every operation, fault and measurement, one per line |
-| `nodes/*/log` | node logs |
-| `manifest.json` | versions, machine, hashes |
-";
+/// The files that the report describes if the bundle has them. `*` stands for any text.
+const CONTENTS: [(&str, &str); 9] = [
+    ("report.html", "the HTML report"),
+    ("scenario.yaml", "the complete scenario"),
+    ("*.repro.yaml", "a finding, with its complete scenario"),
+    ("files/*", "the scripts and configuration that the scenario refers to"),
+    ("results.json", "the verdict of each checker"),
+    ("history.jsonl", "every operation, fault and measurement, one per line"),
+    ("*.history.jsonl", "the history of a finding that is not repeatable"),
+    ("nodes/*/log", "node logs"),
+    (MANIFEST, "versions, machine, SHA-256 checksums"),
+];
 
 /// The facts of a bug report.
 pub(crate) struct Issue<'a> {
     pub(crate) engine: &'a Engine,
     pub(crate) scenario: &'a Scenario,
     pub(crate) repro: Option<&'a Repro>,
-    pub(crate) results: Option<&'a Results>,
+    /// The violation of a run or of a finding on processes.
+    pub(crate) violation: Option<&'a Violation>,
+    pub(crate) parts: &'a [Part],
     pub(crate) portable: Option<&'a PortableScenario>,
     pub(crate) mask: &'a Mask,
     pub(crate) simulated: bool,
@@ -45,10 +48,8 @@ pub(crate) struct Issue<'a> {
 impl Issue<'_> {
     /// The report, for a bundle that is attached as `file`.
     pub(crate) fn text(&self, file: &Path) -> String {
-        let Issue { scenario, repro, .. } = *self;
-        let mut reports = self.results.into_iter().flat_map(|results| &results.reports);
-        let failed_report = reports.find(|report| report.verdict == Verdict::Invalid);
-        let summary = repro.map(|repro| &repro.summary).or(failed_report.map(|report| &report.summary));
+        let Issue { scenario, repro, violation, .. } = *self;
+        let summary = repro.map(|repro| &repro.summary).or(violation.map(|violation| &violation.summary));
         let (system, details) = self.system();
         let headline = format!("{system}: {}", summary.map_or("no violation was found", String::as_str));
         let mut text = format!("# {}\n\n## System under test\n\n", self.inline(&headline));
@@ -62,7 +63,7 @@ impl Issue<'_> {
         let _ = writeln!(text, "Scenario {}.\n", self.inline(&run));
         self.block(&mut text, &details);
 
-        let property = repro.map(|repro| repro.property.name()).or(failed_report.map(|report| &*report.checker));
+        let property = repro.map(|repro| repro.property.name()).or(violation.map(|violation| &*violation.property));
         let _ = writeln!(text, "## Expected behavior\n\n{}\n", explain_property(property.unwrap_or_default()));
         let facts = scenario.target.facts();
         for (label, claim) in [("Guarantees", &facts.promises), ("Assumptions", &facts.assumes)] {
@@ -71,13 +72,27 @@ impl Issue<'_> {
             }
         }
         text.push_str("## Actual behavior\n\n");
-        match (repro, failed_report) {
+        match (repro, violation) {
             (Some(repro), _) => self.counterexample(&mut text, repro),
-            (None, Some(report)) => self.block(&mut text, &report.explanation),
-            (None, None) => text.push_str("No checker found a violation. `results.json` has their verdicts.\n\n"),
+            (None, Some(violation)) => self.block(&mut text, &violation.explanation),
+            (None, None) => text.push_str("The bundle records no violation.\n\n"),
         }
         self.instructions(&mut text, file);
-        text + CONTENTS
+        self.contents(&mut text);
+        text
+    }
+
+    fn contents(&self, text: &mut String) {
+        let files = self.portable.into_iter().flat_map(|portable| &portable.files).map(|file| &*file.name);
+        let names: Vec<&str> = self.parts.iter().map(|part| &*part.name).chain(files).chain([MANIFEST]).collect();
+        let is_present = |pattern: &str| match pattern.split_once('*') {
+            Some((start, end)) => names.iter().any(|name| name.starts_with(start) && name.ends_with(end)),
+            None => names.contains(&pattern),
+        };
+        text.push_str("\n## Bundle contents\n\n| file | contents |\n|---|---|\n");
+        for (pattern, description) in CONTENTS.into_iter().filter(|(pattern, _)| is_present(pattern)) {
+            let _ = writeln!(text, "| `{pattern}` | {description} |");
+        }
     }
 
     /// The command that repeats the run from the bundle at `file`.
@@ -87,7 +102,7 @@ impl Issue<'_> {
         if self.repro.is_some() {
             return format!("{name} replay {file}");
         }
-        if self.simulated && self.results.is_some_and(|results| results.verdict == Verdict::Invalid) {
+        if self.simulated && self.violation.is_some() {
             return format!("{name} replay {file}");
         }
         if self.simulated {

@@ -22,6 +22,7 @@ mod secrets;
 mod tests;
 
 pub use archive::BundleEntry;
+pub use mask::credential_mask;
 pub use open::{BundleContent, is_bundle, open};
 pub use pack::{Bundle, BundleSource};
 pub use relocate::relocate;

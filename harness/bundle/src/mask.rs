@@ -2,11 +2,13 @@
 //! text nodes, so they stay well-formed and the history keeps its verdict.
 
 use aho_corasick::{AhoCorasick, BuildError};
+use duress_program_sim_api::TraceMask;
 use duress_report::html::escape;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
 use crate::detect;
 use crate::detect::Syntax;
+use crate::portable::PortableScenario;
 use crate::secrets::{Secrets, is_distinctive, splice, stands_alone, token};
 
 /// Fields whose values are Duress's own vocabulary.
@@ -37,6 +39,18 @@ impl HostDetails {
             variables: variables.collect(),
         }
     }
+}
+
+/// Masks the credentials that a bundle of the resolved scenario `yaml` would mask.
+///
+/// # Errors
+/// If the YAML is malformed.
+pub fn credential_mask(yaml: &str) -> Result<TraceMask, String> {
+    let secrets = PortableScenario::new(yaml, true).map_err(|error| error.to_string())?.secrets;
+    let machine = HostDetails { variables: HostDetails::current().variables, ..HostDetails::default() };
+    let mask = Mask::new(&secrets, &machine).map_err(|error| error.to_string())?;
+    let chunk = move |chunk: std::str::Utf8Chunk<'_>| [mask.text(chunk.valid()).0.as_bytes(), chunk.invalid()].concat();
+    Ok(Box::new(move |bytes| bytes.utf8_chunks().flat_map(&chunk).collect()))
 }
 
 /// Replaces credentials and details of the machine.

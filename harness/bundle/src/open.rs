@@ -8,9 +8,12 @@ use std::path::{Path, PathBuf};
 use duress_checker_api::{Results, Verdict};
 use duress_engine::Failure;
 use duress_engine::program_sim::RunFingerprint;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
+use sha2::{Digest, Sha256};
 use zip::ZipArchive;
 
+use crate::archive::hex;
 use crate::files::FOLDER;
 
 /// The format of a bundle whose scenario runs as it is.
@@ -20,10 +23,14 @@ pub(crate) const PORTABLE_FORMAT: u64 = 2;
 /// The file that lists a bundle's contents and the version that wrote it.
 pub(crate) const MANIFEST: &str = "manifest.json";
 
-/// The limit on the manifest, the scenario, the results and a repro, whatever size the archive declares.
+/// The limit on the manifest, the scenario and a repro, whatever size the archive declares.
 const MAX_DOCUMENT_BYTES: u64 = 16 << 20;
+/// The limit on the results and the fingerprint.
+const MAX_JSON_BYTES: u64 = 256 << 20;
 /// The limit on the entries of the archive.
 const MAX_ENTRIES: usize = 10_000;
+/// The limit on the bytes that are decompressed to verify the checksums.
+const MAX_VERIFIED_BYTES: u64 = 8 << 30;
 
 /// The replayable content of a bundle.
 pub enum BundleContent {
@@ -70,6 +77,28 @@ impl Archive {
         }
     }
 
+    /// Compares every file with its checksum in the manifest. Version 0.2 and earlier wrote none.
+    fn verify(&mut self) -> Result<(), Failure> {
+        let (mut budget, mut buffer) = (MAX_VERIFIED_BYTES, vec![0; 1 << 16]);
+        for (name, entry) in self.manifest["files"].as_object().into_iter().flatten() {
+            let Some(expected) = entry.get("sha256") else { continue };
+            let failed = |reason: &dyn Display| invalid(&self.path, &format!("{name:?}: {reason}"));
+            let (mut file, mut sha256) = (self.zip.by_name(name).map_err(|e| failed(&e))?, Sha256::new());
+            while let length @ 1.. = file.read(&mut buffer).map_err(|e| failed(&e))? {
+                let too_large = || failed(&format!("the files exceed {} GiB", MAX_VERIFIED_BYTES >> 30));
+                budget = budget.checked_sub(length as u64).ok_or_else(too_large)?;
+                sha256.update(&buffer[..length]);
+            }
+            if *expected != hex(sha256) {
+                return Err(failed(&format!(
+                    "its SHA-256 checksum differs from the one in {MANIFEST}, so the file was damaged or edited; to \
+                     accept an edit, remove the file's `sha256` from the manifest"
+                )));
+            }
+        }
+        Ok(())
+    }
+
     pub(crate) fn invalid(&self, reason: &dyn Display) -> Failure {
         invalid(&self.path, reason)
     }
@@ -92,6 +121,15 @@ impl Archive {
         self.manifest["files"][name]["executable"] == true
     }
 
+    /// The value in a JSON file. `None` if the bundle has no such file.
+    fn json<T: DeserializeOwned>(&mut self, name: &str) -> Result<Option<T>, Failure> {
+        if self.manifest["files"].get(name).is_none() {
+            return Ok(None);
+        }
+        let json = self.read(name, MAX_JSON_BYTES)?;
+        serde_json::from_slice(&json).map(Some).map_err(|e| self.invalid(&format!("{name:?}: {e}")))
+    }
+
     /// The contents of a file of at most `limit` bytes.
     pub(crate) fn read(&mut self, name: &str, limit: u64) -> Result<Vec<u8>, Failure> {
         let failed = |reason: &dyn Display| invalid(&self.path, &format!("{name:?}: {reason}"));
@@ -102,9 +140,10 @@ impl Archive {
     }
 }
 
-/// Reads a bundle's replayable content, and the Duress version that wrote it.
+/// Verifies a bundle. Returns its replayable content, and the Duress version that wrote it.
 pub fn open(path: &Path) -> Result<(BundleContent, String), Failure> {
     let mut archive = Archive::open(path)?;
+    archive.verify()?;
     let version =
         archive.manifest["duress"].as_str().unwrap_or("?").chars().filter(|c| !c.is_control()).take(40).collect();
     let repro = archive.names().find(|name| name.ends_with(".repro.yaml") && !name.starts_with(FOLDER));
@@ -112,20 +151,12 @@ pub fn open(path: &Path) -> Result<(BundleContent, String), Failure> {
         return Ok((BundleContent::Finding(archive.read(&name, MAX_DOCUMENT_BYTES)?, name), version));
     }
     let scenario = archive.read("scenario.yaml", MAX_DOCUMENT_BYTES)?;
-    let results = archive.read("results.json", MAX_DOCUMENT_BYTES).ok();
-    let results = results.and_then(|text| serde_json::from_slice::<Results>(&text).ok());
+    let results: Option<Results> = archive.json("results.json")?;
     let reports = results.into_iter().flat_map(|results| results.reports);
-    let failed_checkers =
-        reports.filter(|report| report.verdict == Verdict::Invalid).map(|report| report.checker.to_string());
+    let failed = reports.filter(|report| report.verdict == Verdict::Invalid).map(|report| report.checker.to_string());
+    let failed_checkers = archive.list("violates").chain(failed).collect();
     if archive.manifest["simulated"] == true {
-        return Ok((BundleContent::Simulation(scenario, failed_checkers.collect()), version));
+        return Ok((BundleContent::Simulation(scenario, failed_checkers), version));
     }
-    let mut fingerprint = None;
-    if archive.names().any(|name| name == RunFingerprint::FILE) {
-        let json = archive.read(RunFingerprint::FILE, MAX_DOCUMENT_BYTES)?;
-        fingerprint = Some(
-            serde_json::from_slice(&json).map_err(|e| archive.invalid(&format!("{}: {e}", RunFingerprint::FILE)))?,
-        );
-    }
-    Ok((BundleContent::Run(scenario, failed_checkers.collect(), fingerprint), version))
+    Ok((BundleContent::Run(scenario, failed_checkers, archive.json(RunFingerprint::FILE)?), version))
 }

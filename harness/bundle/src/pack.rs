@@ -7,11 +7,10 @@ use std::path::{Path, PathBuf};
 
 use duress_engine::program_sim::RunFingerprint;
 use duress_engine::{Engine, Failure, RunDir, scenario};
-use duress_hunt::Repro;
 use duress_scenario::Scenario;
 
 use crate::archive::{BundleEntry, Contents};
-use crate::collect::{Part, PartSource, gather, is_simulated, real_finding_run, run_directory};
+use crate::collect::{Gathered, Part, PartSource, gather};
 use crate::issue::Issue;
 use crate::mask::{HostDetails, Mask};
 use crate::portable::PortableScenario;
@@ -19,24 +18,15 @@ use crate::secrets::Secrets;
 
 /// A run, a hunt or a finding that is about to be bundled.
 pub struct BundleSource {
-    scenario: Scenario,
+    gathered: Gathered,
     default_name: PathBuf,
-    parts: Vec<Part>,
-    repro: Option<Repro>,
-    simulated: bool,
 }
 
 impl BundleSource {
-    /// Reads the directory of a run or a hunt, or a repro file.
+    /// Reads a repro file, or the directory of a run, a hunt, a shard or a merge.
     pub fn open(engine: &Engine, path: &Path) -> Result<BundleSource, Failure> {
-        let path = &real_finding_run(path)?.unwrap_or_else(|| path.to_owned());
-        let (name, parts, repro) = gather(engine, path)?;
-        let scenario = match &repro {
-            Some(repro) => repro.case.scenario.clone(),
-            None => scenario::stored(engine, &run_directory(path)?)?,
-        };
-        let default_name = PathBuf::from(format!("duress-{name}.zip"));
-        Ok(BundleSource { scenario, default_name, parts, repro, simulated: is_simulated(path) })
+        let gathered = gather(engine, path)?;
+        Ok(BundleSource { default_name: format!("duress-{}.zip", gathered.scenario.name).into(), gathered })
     }
 
     /// The file name to use if the user gives none.
@@ -47,11 +37,8 @@ impl BundleSource {
     /// Masks credentials and composes `ISSUE.md` for a bundle at `output`, where `-` stands for an unnamed stream.
     /// `include_files` also packs the files that the scenario refers to.
     pub fn pack(self, engine: &Engine, output: &Path, include_files: bool) -> Result<Bundle, Failure> {
-        let BundleSource { scenario, default_name, mut parts, repro, simulated } = self;
-        let results = parts.iter().find(|part| part.name == "results.json").and_then(|part| match &part.from {
-            PartSource::File(path, _) => serde_json::from_slice(&std::fs::read(path).ok()?).ok(),
-            PartSource::Text(text) => serde_json::from_str(text).ok(),
-        });
+        let BundleSource { gathered, default_name } = self;
+        let Gathered { scenario, mut parts, repro, violation, simulated } = gathered;
         let is_stdout = output.as_os_str() == "-";
         let has_programs = engine.target_of(&scenario)?.programs().is_some();
         let portable = has_programs.then(|| PortableScenario::new(&scenario.to_yaml(), include_files)).transpose();
@@ -70,16 +57,19 @@ impl BundleSource {
             engine,
             scenario: &scenario,
             repro: repro.as_ref(),
-            results: results.as_ref(),
+            violation: violation.as_ref(),
+            parts: &parts,
             portable: portable.as_ref(),
             mask: &mask,
             simulated,
             simulated_programs: parts.iter().any(|part| part.name == RunFingerprint::FILE),
         };
         let attachment = output.file_name().filter(|_| !is_stdout).map_or(&*default_name, Path::new);
-        let command = issue.command(output);
-        parts.push(Part { name: "ISSUE.md".into(), from: PartSource::Text(issue.text(attachment)) });
-        let contents = Contents { parts, portable, mask, simulated };
+        let (command, text) = (issue.command(output), issue.text(attachment));
+        let has_results = parts.iter().any(|part| part.name == "results.json");
+        let violates = violation.filter(|_| !has_results).map(|violation| violation.property);
+        parts.push(Part { name: "ISSUE.md".into(), from: PartSource::Text(text) });
+        let contents = Contents { parts, portable, mask, simulated, violates };
         Ok(Bundle { scenario, replay_command: command, contents })
     }
 }

@@ -48,7 +48,7 @@ impl Fixture {
         let records = [("scenario.yaml", "")].iter().chain(records);
         let parts =
             records.map(|(name, text)| Part { name: (*name).into(), from: PartSource::Text((*text).into()) }).collect();
-        let contents = Contents { parts, portable: Some(portable), mask, simulated: false };
+        let contents = Contents { parts, portable: Some(portable), mask, simulated: false, violates: None };
         contents.write(File::create(self.root.join("b.zip")).unwrap()).unwrap();
         let mut zip = ZipArchive::new(File::open(self.root.join("b.zip")).unwrap()).unwrap();
         let read = |index| {
@@ -234,4 +234,39 @@ fn a_received_bundle_cannot_write_outside_its_directory() {
         let mut archive = Archive::open(&fixture.root.join("b.zip")).unwrap();
         assert!(archive.read("manifest.json", 10).unwrap_err().to_string().contains("longer than 10 bytes"));
     }
+}
+
+#[test]
+fn the_manifest_has_standard_checksums_and_an_edited_file_is_refused() {
+    let fixture = Fixture::new(&[]);
+    let mut files = fixture.pack("target: {here: ROOT, command: [db]}", &[("duress.log", "abc"), ("nodes/n1/log", "")]);
+    let manifest: serde_json::Value = serde_json::from_str(&files["manifest.json"]).unwrap();
+    // The test vectors of FIPS 180-2, appendix B.1, and of xxHash's sanity check.
+    let sha256 = "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad";
+    assert_eq!(manifest["files"]["duress.log"]["sha256"], sha256);
+    assert_eq!(manifest["files"]["nodes/n1/log"]["xxh3"], "2d06800538d394c2");
+    let path = fixture.root.join("b.zip");
+    assert!(crate::open(&path).is_ok());
+
+    files.insert("duress.log".into(), "abd".into());
+    let mut zip = ZipWriter::new(File::create(&path).unwrap());
+    for (name, text) in files {
+        zip.start_file(name, SimpleFileOptions::default()).unwrap();
+        zip.write_all(text.as_bytes()).unwrap();
+    }
+    zip.finish().unwrap();
+    let error = crate::open(&path).err().unwrap().to_string();
+    assert!(error.contains(r#""duress.log": its SHA-256 checksum differs"#), "{error}");
+}
+
+#[test]
+fn a_trace_masks_credentials_in_binary_payloads() {
+    let fixture = Fixture::new(&[("db.conf", "masterauth hidden5\n")]);
+    let scenario = "target: {here: ROOT, command: [db, '{here}/db.conf'], client: {login: AUTH hidden1}}";
+    let mask = crate::credential_mask(&scenario.replace("ROOT", fixture.root.to_str().unwrap())).unwrap();
+    let expected = b"$7\r\n__MASKED_DURESS_SECRET_LOGIN__\r\n\xff\0__MASKED_DURESS_SECRET_MASTERAUTH__\0";
+    assert_eq!(
+        mask(b"$7\r\nhidden1\r\n\xff\0hidden5\0").escape_ascii().to_string(),
+        expected.escape_ascii().to_string()
+    );
 }

@@ -26,7 +26,7 @@ The command lists the packed files and the masked credentials.";
 
 #[derive(Debug, Args)]
 pub(crate) struct BundleArgs {
-    /// A run or hunt directory, or a *.repro.yaml file
+    /// The directory of a run, hunt, shard or merge, or a *.repro.yaml file
     from: PathBuf,
     /// The output file [default: duress-NAME.zip]
     #[arg(short, long, value_name = "FILE")]

@@ -6,7 +6,8 @@ use duress_simulated::Simulator;
 
 use crate::{Plugins, Targets};
 
-static SIMULATOR: Simulator = Simulator { relocate: duress_bundle::relocate };
+static SIMULATOR: Simulator =
+    Simulator { relocate: duress_bundle::relocate, credential_mask: duress_bundle::credential_mask };
 
 /// Runs the Duress command line for `targets`, with the arguments of this process.
 ///

@@ -25,8 +25,9 @@ fn main() -> Result<(), Box<dyn Error>> {
     let os_strings = |words: &[String]| words.iter().map(OsString::from).collect::<Vec<_>>();
     if sandbox::is_entered() {
         let sandbox = Sandbox::create(RelocatedScenario { yaml: command.join("\n"), ..RelocatedScenario::default() })?;
-        let simulate = || duress_simulated::simulate(&sandbox, "/usr/bin/env", &os_strings(command), seed, &options);
-        std::process::exit(sandbox.run(directory, &simulate)?);
+        let simulate =
+            || duress_simulated::simulate(&sandbox, "/usr/bin/env", &os_strings(command), seed, &options, None);
+        std::process::exit(sandbox.run(directory, simulate)?);
     }
     fs::create_dir_all(directory)?;
     for stale in [RECORD_FILE, STOPS_FILE].map(|name| directory.join(name)).iter().filter(|path| path.exists()) {

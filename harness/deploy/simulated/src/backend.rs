@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use duress_deploy_api::{
     Backend, DeployOptions, Deployment, Error, FaultFamily, HostSpec, Placement, SandboxHandle, UnsupportedFamily,
 };
-use duress_program_sim_api::{OPTIONS_FILE, RelocatedScenario, SimulationOptions};
+use duress_program_sim_api::{OPTIONS_FILE, RelocatedScenario, SimulationOptions, TraceMask};
 use nix::sys::resource::{Resource, setrlimit};
 use serde::Deserialize;
 
@@ -29,6 +29,8 @@ pub type Relocate = fn(yaml: &str, root: &str) -> Result<RelocatedScenario, Stri
 pub struct Simulator {
     /// Must give a scenario and its copy from a bundle the same layout.
     pub relocate: Relocate,
+    /// Builds the mask for the trace of a scenario, given as YAML.
+    pub credential_mask: fn(yaml: &str) -> Result<TraceMask, String>,
 }
 
 impl Backend for Simulator {
@@ -93,8 +95,9 @@ impl Simulator {
         let directory = PathBuf::from(std::mem::replace(directory, RUN_DIRECTORY.into()));
         let options = read_if_present(&directory.join(OPTIONS_FILE))?;
         let options = options.map_or_else(|| Ok(SimulationOptions::default()), |json| serde_json::from_slice(&json))?;
-        let scenario =
-            (self.relocate)(&fs::read_to_string(directory.join(SCENARIO_FILE))?, BASE).map_err(io::Error::other)?;
+        let original = fs::read_to_string(directory.join(SCENARIO_FILE))?;
+        let mask = options.trace.then(|| (self.credential_mask)(&original)).transpose().map_err(io::Error::other)?;
+        let scenario = (self.relocate)(&original, BASE).map_err(io::Error::other)?;
         let yaml = scenario.yaml.clone();
         let Seeded { seed } = duress_yaml::from_str(&yaml).map_err(io::Error::other)?;
 
@@ -103,7 +106,7 @@ impl Simulator {
         if let Some(script) = read_if_present(&directory.join(SCRIPT_FILE))? {
             sandbox.add_input(SCRIPT_FILE, &script)?;
         }
-        sandbox.run(&directory, &|| simulation::simulate(&sandbox, EXECUTABLE, &args, seed, &options))
+        sandbox.run(&directory, || simulation::simulate(&sandbox, EXECUTABLE, &args, seed, &options, mask))
     }
 }
 

@@ -14,6 +14,10 @@ mod deployment;
 #[cfg(target_arch = "x86_64")]
 mod loaded_files;
 #[cfg(target_arch = "x86_64")]
+mod logs;
+#[cfg(target_arch = "x86_64")]
+mod output_limit;
+#[cfg(target_arch = "x86_64")]
 mod process;
 #[cfg(target_arch = "x86_64")]
 mod process_control;

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::process::ExitStatus;
 
 use duress_deploy_api::Error;
-use duress_program_sim_api::{STOPS_FILE, SimulationOptions, SimulationRecord};
+use duress_program_sim_api::{STOPS_FILE, SimulationOptions, SimulationRecord, TraceMask};
 use duress_supervisor::{Config, End, Subsystem};
 use duress_virtual_disk::DiskSubsystem;
 use duress_virtual_network::Network;
@@ -16,6 +16,7 @@ use duress_virtual_network::Network;
 use crate::debug::Debugger;
 pub(crate) use crate::deployment::deploy;
 use crate::loaded_files::LoadedFiles;
+use crate::output_limit::OutputLimit;
 use crate::process_control::ProcessControl;
 use crate::sandbox::{RUN_DIRECTORY, Sandbox};
 
@@ -28,7 +29,7 @@ pub(crate) fn check_machine() -> Result<(), Error> {
 }
 
 /// Runs a program and its descendants in virtual time, from within [`Sandbox::run`]. Returns the program's exit code,
-/// or 0 if the record says that the simulation ended first.
+/// or 0 if the record says that the simulation ended first. `mask` applies to the trace.
 ///
 /// # Errors
 /// If the supervisor or the program cannot be started.
@@ -38,14 +39,16 @@ pub fn simulate(
     args: &[OsString],
     seed: u64,
     options: &SimulationOptions,
+    mask: Option<TraceMask>,
 ) -> io::Result<(i32, SimulationRecord)> {
     let directory = Path::new(RUN_DIRECTORY);
     let mut network = Network::new(seed)?;
-    let (debugger, cores) = Debugger::new(options, directory, &mut network);
+    let (debugger, cores) = Debugger::new(options, mask, directory, &mut network);
     let loaded = LoadedFiles::default();
     // The first subsystem that claims a call handles it, so generic I/O comes last.
     let mut subsystems: Vec<Box<dyn Subsystem>> =
         vec![Box::new(debugger), Box::new(loaded.clone()), Box::new(ProcessControl::default()), Box::new(network)];
+    subsystems.push(Box::new(OutputLimit::new(directory)));
     subsystems.extend(duress_syscalls::subsystems());
     subsystems.push(Box::new(DiskSubsystem::default()));
     subsystems.push(Box::new(duress_syscalls::Io::default()));

@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::io;
 
 use duress_deploy_api::{Deployment, Error, HostSpec};
-use duress_program_sim_api::{SimulationOptions, SimulationRecord};
+use duress_program_sim_api::{SimulationOptions, SimulationRecord, TraceMask};
 
 use crate::sandbox::Sandbox;
 
@@ -33,6 +33,7 @@ pub fn simulate(
     _: &[OsString],
     _: u64,
     _: &SimulationOptions,
+    _: Option<TraceMask>,
 ) -> io::Result<(i32, SimulationRecord)> {
     Err(io::Error::other(refusal()))
 }

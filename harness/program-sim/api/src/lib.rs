@@ -11,7 +11,7 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 
 pub use relocated::{RelocatedFile, RelocatedScenario};
-pub use trace::{RAW_TRACE_FILE, trace_text};
+pub use trace::{RAW_TRACE_FILE, TraceMask, trace_text};
 
 /// [`SimulationOptions`] as JSON. Without this file, the defaults apply.
 pub const OPTIONS_FILE: &str = "simulation-options.json";

@@ -24,6 +24,8 @@ pub struct Config {
     pub time_limit: Option<Nanos>,
     /// The CPU time that a thread may use between two stops before the simulation aborts.
     pub spin_limit: Duration,
+    /// The number of stops by which the programs may exceed 200,000 per virtual second before the simulation aborts.
+    pub stop_burst: u64,
 }
 
 impl Config {
@@ -37,6 +39,7 @@ impl Config {
             trace: None,
             time_limit: None,
             spin_limit: Duration::from_secs(20),
+            stop_burst: 1_000_000,
         }
     }
 }

@@ -188,6 +188,7 @@ impl Supervisor {
         self.each(|subsystem, cx| subsystem.after_stop(cx, tid, host));
         let cx = &mut self.cx;
         cx.charge(STOP_COST);
+        cx.spend_stop();
         let now = cx.now;
         let thread = cx.thread_mut(tid)?;
         thread.cpu_time += now - resumed;

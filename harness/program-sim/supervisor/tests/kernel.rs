@@ -77,4 +77,6 @@ fn hangs_and_unsupported_calls_abort_with_their_cause() {
         let end = simulate(case, Config { spin_limit: Duration::from_millis(100), ..Config::new(&program) }).end;
         assert!(matches!(&end, End::Aborted(reason) if reason.contains(cause)), "{case}: {end:?}");
     }
+    let end = simulate("mutex", Config { stop_burst: 10, ..Config::new(&program) }).end;
+    assert!(matches!(&end, End::Aborted(reason) if reason.contains("storm of system calls")), "{end:?}");
 }

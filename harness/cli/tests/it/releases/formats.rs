@@ -124,3 +124,22 @@ fn stored_files_run_on_real_processes() {
 fn stored_files_run_as_simulated_programs() {
     check(SIMULATED_PROGRAMS);
 }
+
+#[test]
+fn the_directories_of_shards_and_merges_are_bundled() {
+    let sample = Sample::of("dd0e02f");
+    for (shards, code, scenario) in [("hunt", 1, "*.repro.yaml"), ("simulated-program", 1, "scenario.yaml")] {
+        let merged = sample.expect(code, &format!("merge shards/{shards} --no-report --json")).json();
+        sample.expect(0, &format!("bundle {} -o b.zip", merged["directory"].as_str().unwrap()));
+        let mut zip = zip::ZipArchive::new(std::fs::File::open(sample.path("b.zip")).unwrap()).unwrap();
+        let issue = std::io::read_to_string(zip.by_name("ISSUE.md").unwrap()).unwrap();
+        let listed: Vec<&str> = issue.lines().filter_map(|line| line.strip_prefix("| `")?.split('`').next()).collect();
+        assert_eq!(listed, [scenario, "manifest.json"], "{issue}");
+        let explanation = merged["hunt"]["findings"][0]["explanation"][0].as_str().unwrap();
+        assert!(issue.contains(explanation), "{explanation}\n{issue}");
+    }
+    let clean = sample.expect(0, "merge shards/guided --json").json();
+    assert!(
+        sample.expect(255, &format!("bundle {}", clean["directory"].as_str().unwrap())).stderr.contains("no finding")
+    );
+}

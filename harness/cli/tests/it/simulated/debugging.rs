@@ -10,10 +10,12 @@ const REPLAY: &str = "replay duress-runs/tokio/latest --allow-programs --runs-di
 
 #[requires("userns")]
 #[test]
-fn a_trace_is_in_causal_order_and_does_not_change_the_run() {
+fn a_trace_is_in_causal_order_masks_credentials_and_does_not_change_the_run() {
     let workspace = tokio_node();
-    workspace.write("start.sh", r#"printf 'clear\033[2J\377\342\200\256\n' >&2; exec "$1""#);
-    let scenario = workspace.read("tokio.yaml").replace("command: [", r#"command: [sh, "{here}/start.sh", "#);
+    workspace.write("start.sh", r#"printf 'clear\033[2J\377\342\200\256\n' >&2; echo "$TOKEN" >&2; exec "$1""#);
+    let scenario = workspace
+        .read("tokio.yaml")
+        .replace("command: [", r#"command: [env, TOKEN=made-up-1, sh, "{here}/start.sh", "#);
     workspace.write("tokio.yaml", &scenario);
     let run = simulate(&workspace, "tokio", 1);
     let (_, replay) = workspace.run(&format!("{REPLAY} --trace"));
@@ -22,6 +24,7 @@ fn a_trace_is_in_causal_order_and_does_not_change_the_run() {
     let trace = workspace.read(replay["simulation"]["trace"].as_str().unwrap());
     let times = trace.lines().map(|line| line.split_once('s').unwrap().0.trim().parse::<f64>().unwrap());
     assert!(times.is_sorted(), "{trace}");
+    assert!(trace.contains("n1 | __MASKED_") && !trace.contains("made-up-1"), "{trace}");
     let first = |text: &str| trace.find(text).unwrap_or_else(|| panic!("no {text} in:\n{trace}"));
     for chain in [
         [r"n3 | clear\x1b[2J\xff\u{202e}", "n3 | started at", "phase main", "FAULT partition"],

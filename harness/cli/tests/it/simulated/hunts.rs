@@ -117,3 +117,11 @@ fn log_marks_are_counted_and_missed_ones_are_listed() {
     let hunt = expect(&workspace, "hunt marked.yaml --backend sim --runs 1 --duration 1s --no-report", 0);
     assert_eq!(hunt["marks"], json!({"cold": 0, "warm": 1}));
 }
+
+#[requires("userns", "python3")]
+#[test]
+fn a_program_that_logs_without_end_stops_the_run() {
+    let workspace = broadcast("import os\nwhile True: os.write(2, b'retrying ' * 20_000 + b'\\n')", "none");
+    let results = &expect(&workspace, "run lossy.yaml --backend sim --no-report", 2)["results"];
+    assert!(report(results, "simulation")["summary"].as_str().unwrap().contains("exceeds 256 MiB"), "{results:#}");
+}

@@ -3,7 +3,6 @@
 //! It stops no additional system call, charges no time and writes its files only after the last stop.
 
 mod core_dump;
-mod logs;
 mod trace;
 
 use std::cell::RefCell;
@@ -11,12 +10,12 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::{fs, io};
 
-use duress_program_sim_api::{CoreDump, RAW_TRACE_FILE, SimulationOptions};
+use duress_program_sim_api::{CoreDump, RAW_TRACE_FILE, SimulationOptions, TraceMask};
 use duress_supervisor::{Context, Errno, Host, Nanos, Pid, Subsystem, Tid, control};
 use duress_virtual_network::Network;
 
-use self::logs::Logs;
 use self::trace::Trace;
+use crate::logs::Logs;
 
 const NAME: &str = "debugger";
 
@@ -42,8 +41,13 @@ pub(crate) struct Debugger {
 }
 
 impl Debugger {
-    pub(crate) fn new(options: &SimulationOptions, directory: &Path, network: &mut Network) -> (Debugger, CoreDumps) {
-        let (trace, cores) = (Rc::<RefCell<Trace>>::default(), CoreDumps::default());
+    pub(crate) fn new(
+        options: &SimulationOptions,
+        mask: Option<TraceMask>,
+        directory: &Path,
+        network: &mut Network,
+    ) -> (Debugger, CoreDumps) {
+        let (trace, cores) = (Rc::new(RefCell::new(Trace::new(mask))), CoreDumps::default());
         if options.trace {
             let trace = trace.clone();
             network.set_tap(Box::new(move |packet| trace.borrow_mut().packet(packet)));

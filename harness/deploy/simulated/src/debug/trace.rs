@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::{self, BufWriter, Write};
 use std::path::Path;
 
-use duress_program_sim_api::trace_text;
+use duress_program_sim_api::{TraceMask, trace_text};
 use duress_supervisor::Nanos;
 use duress_virtual_network::{Packet, PacketKind, Protocol};
 
@@ -17,9 +17,19 @@ const MAX_TRACE_BYTES: usize = 256 << 20;
 pub(super) struct Trace {
     lines: Vec<(Nanos, String)>,
     bytes: usize,
+    mask: Option<TraceMask>,
 }
 
 impl Trace {
+    pub(super) fn new(mask: Option<TraceMask>) -> Trace {
+        Trace { mask, ..Trace::default() }
+    }
+
+    /// Masks first, because escaping and cutting would disguise a credential.
+    fn text(&self, bytes: &[u8], limit: usize) -> String {
+        trace_text(self.mask.as_ref().map(|mask| mask(bytes)).as_deref().unwrap_or(bytes), limit)
+    }
+
     fn push(&mut self, time: Nanos, text: String) {
         if self.bytes > MAX_TRACE_BYTES {
             return;
@@ -33,7 +43,7 @@ impl Trace {
     }
 
     pub(super) fn log_line(&mut self, time: Nanos, source: &str, line: &[u8]) {
-        self.push(time, trace_text(&[source.as_bytes(), b" | ", line].concat(), MAX_LOG_LINE_BYTES));
+        self.push(time, self.text(&[source.as_bytes(), b" | ", line].concat(), MAX_LOG_LINE_BYTES));
     }
 
     pub(super) fn packet(&mut self, packet: &Packet) {
@@ -45,7 +55,7 @@ impl Trace {
         let dropped = if packet.dropped { " dropped" } else { "" };
         for message in messages.unwrap_or_else(|| vec![payload]) {
             let contents = match packet.kind {
-                PacketKind::Data => &trace_text(message, MAX_PAYLOAD_BYTES),
+                PacketKind::Data => &self.text(message, MAX_PAYLOAD_BYTES),
                 PacketKind::Connect => "[SYN]",
                 PacketKind::Close => "[FIN]",
                 PacketKind::Reset => "[RST]",

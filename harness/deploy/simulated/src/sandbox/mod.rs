@@ -123,7 +123,7 @@ impl Sandbox {
     pub fn run(
         &self,
         directory: &Path,
-        supervise: &dyn Fn() -> io::Result<(i32, SimulationRecord)>,
+        supervise: impl FnOnce() -> io::Result<(i32, SimulationRecord)>,
     ) -> io::Result<i32> {
         let output = File::options().create(true).append(true).open(root::staged(OUTPUT))?;
         unshare(CloneFlags::CLONE_NEWPID)?;
@@ -169,7 +169,7 @@ impl Sandbox {
     }
 }
 
-fn become_supervisor(output: File, supervise: &dyn Fn() -> io::Result<(i32, SimulationRecord)>) -> io::Result<i32> {
+fn become_supervisor(output: File, supervise: impl FnOnce() -> io::Result<(i32, SimulationRecord)>) -> io::Result<i32> {
     root::enter()?;
     nix::unistd::setsid()?;
     dup2_stdin(File::open("/dev/null")?)?;

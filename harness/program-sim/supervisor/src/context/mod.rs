@@ -7,6 +7,7 @@ pub(crate) mod process;
 mod scheduler;
 mod signals;
 pub(crate) mod spin;
+mod storm;
 pub(crate) mod thread;
 pub(crate) mod trace;
 mod watchdog;
@@ -23,6 +24,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use self::calls::futex::Futexes;
 use self::process::Process;
 use self::scheduler::Queues;
+use self::storm::StopBudget;
 use self::thread::{State, Thread};
 use self::trace::{Trace, mix};
 use self::watchdog::Watchdog;
@@ -56,6 +58,7 @@ pub struct Context {
     pub(crate) end: Option<End>,
     /// The first argument of the call that is being dispatched, once a subsystem has borrowed it.
     pub(crate) first_argument: OnceCell<Result<Rc<OwnedFd>, Errno>>,
+    stop_budget: StopBudget,
     seed: u64,
     /// The number of values drawn from each random stream, by the hash of its name and key.
     draws: BTreeMap<u64, u64>,
@@ -77,6 +80,7 @@ impl Context {
             spin_limit: config.spin_limit,
             end: None,
             first_argument: OnceCell::new(),
+            stop_budget: StopBudget::new(config.stop_burst),
             seed: config.seed,
             draws: BTreeMap::new(),
             clocks: None,

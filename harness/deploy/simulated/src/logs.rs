@@ -16,19 +16,19 @@ struct Log {
 }
 
 /// The logs in the `nodes` directory of a run.
-pub(super) struct Logs {
+pub(crate) struct Logs {
     directory: PathBuf,
     /// By source: `n1` for a node's main program, `n1/sentinel` for a sidecar.
     open: BTreeMap<String, Log>,
 }
 
 impl Logs {
-    pub(super) fn new(run_directory: &Path) -> Logs {
+    pub(crate) fn new(run_directory: &Path) -> Logs {
         Logs { directory: run_directory.join("nodes"), open: BTreeMap::new() }
     }
 
     /// Opens the logs that have appeared since the last call.
-    pub(super) fn discover(&mut self) -> io::Result<()> {
+    pub(crate) fn discover(&mut self) -> io::Result<()> {
         let list = |directory: &Path| fs::read_dir(directory).into_iter().flatten().flatten();
         for node in list(&self.directory) {
             for entry in list(&node.path()) {
@@ -43,8 +43,14 @@ impl Logs {
         Ok(())
     }
 
+    /// The source and size of the largest log.
+    pub(crate) fn largest(&self) -> Option<(&str, u64)> {
+        let sizes = self.open.iter().filter_map(|(source, log)| Some((&**source, log.file.metadata().ok()?.len())));
+        sizes.max_by_key(|(_, size)| *size)
+    }
+
     /// Reports the source and text of each new line. With `flush`, that includes lines without a line break.
-    pub(super) fn read(&mut self, flush: bool, mut report: impl FnMut(&str, &[u8])) -> io::Result<()> {
+    pub(crate) fn read(&mut self, flush: bool, mut report: impl FnMut(&str, &[u8])) -> io::Result<()> {
         for (source, Log { file, partial }) in &mut self.open {
             // Without `take`, each call would also ask for the file's size and position.
             if file.take(u64::MAX).read_to_end(partial)? == 0 && !flush {
