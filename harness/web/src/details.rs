@@ -13,6 +13,8 @@ use serde::Deserialize;
 
 use crate::store::{RunStore, StoredRun, regular, report_headline};
 
+/// The results of a shard or a merge.
+pub(crate) const SUMMARY: &str = "summary.json";
 /// A larger results file is not summarized.
 const MAX_BYTES: u64 = 16 << 20;
 /// How far from the end of a history its last event is looked for.
@@ -28,6 +30,8 @@ pub(crate) struct Details {
     pub(crate) checks: Vec<Check>,
     /// Whether `checks` lists only violations, as for a hunt or a validation.
     pub(crate) only_failures: bool,
+    /// Whether the verdict is about only some configurations or seeds, so that it resolves no failure.
+    pub(crate) is_partial: bool,
 }
 
 /// The result of one checker, or of one scenario of a suite.
@@ -42,12 +46,15 @@ impl Details {
     pub(crate) fn read(store: &RunStore, run: &StoredRun) -> Details {
         let path = store.path().join(&run.scenario).join(&run.time);
         let details = single_run(&path).or_else(|| search(&path)).or_else(|| suite(&path));
-        details.unwrap_or_else(|| Details {
+        let details = details.or_else(|| merged(&path)).unwrap_or_else(|| Details {
             summary: report_headline(&path).map(|(_, headline)| headline).unwrap_or_default(),
             seconds: history_seconds(&path),
             backend: backend(&path),
             ..Details::default()
-        })
+        });
+        // A matrix is valid when every combination has an answer, even if that answer is "unsafe".
+        let (is_matrix, is_shard) = (path.join("matrix.svg").exists(), run.has_scenario && path.join(SUMMARY).exists());
+        Details { is_partial: is_matrix || is_shard, ..details }
     }
 }
 
@@ -69,7 +76,7 @@ fn single_run(directory: &Path) -> Option<Details> {
         seconds: history_seconds(directory),
         backend: backend(directory),
         checks: checks.collect(),
-        only_failures: false,
+        ..Details::default()
     })
 }
 
@@ -91,18 +98,43 @@ struct Finding {
     summary: String,
 }
 
+impl From<Finding> for Check {
+    fn from(Finding { property, summary }: Finding) -> Check {
+        Check { name: property, verdict: Verdict::Invalid, summary }
+    }
+}
+
 fn search(directory: &Path) -> Option<Details> {
     let text = read(directory, "hunt.json").or_else(|| read(directory, "validate.json"))?;
     let search: Search = serde_json::from_str(&text).ok()?;
     let first = search.findings.first().map(|finding| finding.summary.clone());
-    let check = |Finding { property, summary }| Check { name: property, verdict: Verdict::Invalid, summary };
     Some(Details {
         summary: search.summary.or(first).or(search.statistics).unwrap_or_default(),
         seconds: search.elapsed_s,
         backend: search.real["backend"].as_str().unwrap_or("sim").into(),
-        checks: search.findings.into_iter().map(check).collect(),
+        checks: search.findings.into_iter().map(Check::from).collect(),
         only_failures: true,
+        ..Details::default()
     })
+}
+
+/// The contents of [`SUMMARY`].
+#[derive(Deserialize)]
+pub(crate) struct Summary {
+    pub(crate) verdict: Verdict,
+    pub(crate) headline: String,
+    pub(crate) summary: String,
+    hunt: Option<Search>,
+    entries: Option<Vec<Entry>>,
+}
+
+fn merged(directory: &Path) -> Option<Details> {
+    let Summary { summary, hunt, entries, .. } = serde_json::from_str(&read(directory, SUMMARY)?).ok()?;
+    let (seconds, only_failures) = (hunt.as_ref().and_then(|hunt| hunt.elapsed_s), hunt.is_some());
+    let findings = hunt.into_iter().flat_map(|hunt| hunt.findings).map(Check::from);
+    let entry = |Entry { name, verdict, words, .. }| Check { name, verdict, summary: words };
+    let checks = findings.chain(entries.into_iter().flatten().map(entry)).collect();
+    Some(Details { summary, seconds, checks, only_failures, ..Details::default() })
 }
 
 /// A line of `suite.jsonl`.

@@ -61,7 +61,8 @@ impl HistoryFollower {
         // Probe the lock first: a run that ends in between has then written its results.
         let is_active = store::is_active(&self.directory);
         let exists = |name: &str| self.directory.join(name).is_file();
-        let has_results = ["results.json", "hunt.json", "validate.json", "suite.jsonl"].into_iter().any(exists);
+        let has_results =
+            ["results.json", "hunt.json", "validate.json", "suite.jsonl", "summary.json"].into_iter().any(exists);
         let has_report = exists("report.html") || (has_results && !is_active);
         self.finished = has_report || !is_active;
         if has_report {

@@ -114,10 +114,12 @@ fn row(store: &RunStore, run: &StoredRun) -> Markup {
             td { @if let Some(seed) = run.seed { (seed) } }
             td { (details.backend) }
             td.actions {
-                a href={ "/bundle/" (place) } { "Bundle" }
-                " " a href={ "/runs/" (place) "/scenario.yaml" } { "YAML" }
-                " " button form="again" name="time" value=(time) onclick={ "this.form.scenario.value='" (scenario) "'" } {
-                    "Rerun"
+                @if run.has_scenario || run.finding.is_some() { a href={ "/bundle/" (place) } { "Bundle" } }
+                @if run.has_scenario {
+                    " " a href={ "/runs/" (place) "/scenario.yaml" } { "YAML" }
+                    " " button form="again" name="time" value=(time) onclick={ "this.form.scenario.value='" (scenario) "'" } {
+                        "Rerun"
+                    }
                 }
                 @if let Some(file) = &run.finding {
                     " " button form="replay" name="file" value=(file) onclick={ "this.form.run.value='" (place) "'" } {

@@ -5,14 +5,14 @@
 use std::path::Path;
 
 use duress_artifacts::{html, messages};
-use duress_checker_api::Verdict;
+use duress_checker_api::{Tally, Verdict, combine};
 use duress_engine::simulation::trace;
 use duress_engine::{Engine, RunDir, check, program, scenario};
 use duress_report::html::{Finding, HtmlReport};
 use duress_report::text::shell_path;
 use serde::Deserialize;
 
-use crate::details::suite_entries;
+use crate::details::{SUMMARY, Summary, suite_entries};
 use crate::store::RunStore;
 
 /// The file name of a report.
@@ -20,7 +20,7 @@ pub(crate) const FILE: &str = "report.html";
 
 /// Whether a directory of the store has a report, or the results to render one from.
 pub(crate) fn is_available(store: &RunStore, scenario: &str, time: &str) -> bool {
-    [FILE, "results.json", "hunt.json", "validate.json", "suite.jsonl"]
+    [FILE, "results.json", "hunt.json", "validate.json", "suite.jsonl", SUMMARY]
         .iter()
         .any(|name| store.file(scenario, time, name).is_some())
 }
@@ -31,6 +31,9 @@ pub(crate) fn render(engine: &Engine, store: &RunStore, scenario: &str, time: &s
     let file = |name| store.file(scenario, time, name);
     if let Some(journal) = file("suite.jsonl") {
         return suite(scenario, &journal);
+    }
+    if let Some(summary) = file(SUMMARY) {
+        return merged(scenario, &summary);
     }
     let folder = file("scenario.yaml").and_then(|_| store.run(scenario, time)).ok_or("scenario.yaml is missing")?;
     let directory = RunDir::open(&folder).map_err(|error| error.to_string())?;
@@ -101,15 +104,22 @@ fn hunt(engine: &Engine, directory: &RunDir, results: &Path) -> Result<String, S
     Ok(page.html())
 }
 
+fn merged(name: &str, file: &Path) -> Result<String, String> {
+    let Summary { verdict, headline, summary, .. } =
+        serde_json::from_str(&read(file)?).map_err(|error| format!("{}: {error}", file.display()))?;
+    Ok(HtmlReport { name, verdict: headline, outcome: Some(verdict), subject: summary, ..HtmlReport::default() }.html())
+}
+
 fn suite(name: &str, journal: &Path) -> Result<String, String> {
     let listed = suite_entries(&read(journal)?);
     let expected = listed.iter().filter(|entry| entry.verdict == Verdict::Valid).count();
     let finished = journal.with_file_name("suite.json").is_file();
-    let worst = listed.iter().map(|entry| entry.verdict).chain((!finished).then_some(Verdict::Unknown)).max();
+    let verdicts = listed.iter().map(|entry| entry.verdict).chain((!finished).then_some(Verdict::Unknown));
+    let outcome = Some(combine(verdicts.map(|verdict| Tally::of(verdict, None))).verdict);
     let verdict = format!(
         "{expected} of {} scenarios passed{}",
         listed.len(),
         if finished { "" } else { "; the suite is unfinished" }
     );
-    Ok(HtmlReport { name, verdict, outcome: worst, listed, ..HtmlReport::default() }.html())
+    Ok(HtmlReport { name, verdict, outcome, listed, ..HtmlReport::default() }.html())
 }

@@ -74,6 +74,8 @@ pub(crate) struct StoredRun {
     pub(crate) outcome: String,
     /// The first repro file, for a hunt with findings.
     pub(crate) finding: Option<String>,
+    /// Whether the directory has a scenario. Those of suites and merges have none.
+    pub(crate) has_scenario: bool,
     /// The target's kind.
     pub(crate) target: String,
     /// The scenario's seed. A suite has none.
@@ -157,7 +159,7 @@ impl RunStore {
 
     /// A file of a run. Only known file names are allowed.
     pub(crate) fn file(&self, scenario: &str, time: &str, name: &str) -> Option<PathBuf> {
-        const FILES: [&str; 11] = [
+        const FILES: [&str; 12] = [
             "report.html",
             "scenario.yaml",
             "results.json",
@@ -165,6 +167,7 @@ impl RunStore {
             "run.json",
             "hunt.json",
             "validate.json",
+            "summary.json",
             "coverage.json",
             "suite.jsonl",
             "duress.log",
@@ -227,11 +230,12 @@ fn load_run(store: &Path, scenario: &str, time: &str) -> Option<StoredRun> {
     let path = store.join(scenario).join(time);
     let yaml = regular(path.join("scenario.yaml")).and_then(|file| files::read(&file).ok());
     let yaml = yaml.map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
-    let header = ["results.json", "hunt.json", "suite.json", "validate.json"]
+    let header = ["results.json", "hunt.json", "suite.json", "validate.json", "summary.json"]
         .iter()
         .find_map(|name| ResultsHeader::read(&regular(path.join(name))?))
         .or_else(|| report_headline(&path).map(|(verdict, _)| ResultsHeader { verdict, class: None }));
-    if yaml.is_none() && !path.join("suite.jsonl").is_file() {
+    let has_scenario = yaml.is_some();
+    if !has_scenario && !["suite.jsonl", "summary.json"].iter().any(|name| path.join(name).is_file()) {
         return None;
     }
     let outcome = header.as_ref().map_or_else(|| "unfinished".into(), |header| outcome_name(header.class()));
@@ -247,13 +251,14 @@ fn load_run(store: &Path, scenario: &str, time: &str) -> Option<StoredRun> {
             std::fs::read_dir(&path).ok()?.flatten().filter_map(|entry| entry.file_name().into_string().ok());
         file_names.filter(|name| safe_component(name).is_some() && name.ends_with(".repro.yaml")).min()
     };
-    let finding = if outcome == "bug" && scenario.ends_with("-hunt") { finding() } else { None };
+    let finding = if outcome == "bug" && (scenario.ends_with("-hunt") || !has_scenario) { finding() } else { None };
     Some(StoredRun {
         scenario: scenario.into(),
         time: time.into(),
         verdict,
         outcome,
         finding,
+        has_scenario,
         target,
         seed,
         faults,

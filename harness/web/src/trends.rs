@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use axum::extract::{Query, State};
 use axum::http::StatusCode;
 use axum::response::{Html, IntoResponse, Response};
-use duress_checker_api::Verdict;
+use duress_checker_api::{Tally, Verdict, combine};
 use duress_engine::run_dir;
 use maud::{Markup, html};
 use rayon::prelude::*;
@@ -77,11 +77,15 @@ fn trends<'a>(store: &RunStore, runs: &'a [StoredRun]) -> Vec<Trend<'a>> {
     }
     let trend = |checker: &str| {
         let verdict = |(run, details): (&StoredRun, &Details)| {
-            let own = details.checks.iter().filter(|check| check.name == checker).map(|check| check.verdict).max();
-            // A hunt that found another violation may have stopped before it found this one.
-            own.or(run
-                .verdict
-                .filter(|verdict| checker == ALL || (details.only_failures && *verdict != Verdict::Invalid)))
+            let own: Vec<_> = details.checks.iter().filter(|check| check.name == checker).collect();
+            let verdict = match own.is_empty() {
+                // A hunt that found another violation may have stopped before it found this one.
+                true => run
+                    .verdict
+                    .filter(|verdict| checker == ALL || (details.only_failures && *verdict != Verdict::Invalid)),
+                false => Some(combine(own.iter().map(|check| Tally::of(check.verdict, None))).verdict),
+            };
+            verdict.filter(|verdict| !details.is_partial || *verdict == Verdict::Invalid)
         };
         let verdicts: Vec<_> = runs.iter().zip(&details).map(verdict).collect();
         let (status, since) = classify(&verdicts);
@@ -94,7 +98,7 @@ fn trends<'a>(store: &RunStore, runs: &'a [StoredRun]) -> Vec<Trend<'a>> {
         let summary = latest.map(|check| check.summary.clone()).unwrap_or_default();
         Trend { checker: checker.into(), runs, verdicts, status, since, summary }
     };
-    checkers.into_iter().map(trend).collect()
+    checkers.into_iter().map(trend).filter(|trend| trend.verdicts.iter().any(Option::is_some)).collect()
 }
 
 pub(crate) async fn page(State(state): SharedState, Query(search): Query<RunQuery>) -> Response {

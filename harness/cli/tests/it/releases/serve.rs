@@ -83,3 +83,38 @@ fn a_stored_suite_has_a_report() {
     let sample = Sample::of("bdcf270");
     Server::start(&sample, "suite-state").shows("/runs/suite-suite/20261227T093043Z/report.html", "287 runs clean");
 }
+
+#[test]
+fn every_link_of_a_suite_a_shard_and_a_merge_works() {
+    let sample = Sample::of("dd0e02f");
+    sample.expect(0, "merge shards/suite --runs-dir campaign/runs --no-report");
+    copy(&sample.path("suite-state/suite-suite"), &sample.path("campaign/runs/suite-suite"));
+    let server = Server::start(&sample, "campaign/runs");
+    let page = server.send("GET /").1;
+    let links: Vec<&str> = page.split("href=\"").skip(1).filter_map(|rest| rest.split('"').next()).collect();
+    for name in ["suite-suite", "stale-hunt", "stale-merge", "suite-merge"] {
+        assert!(links.iter().any(|link| link.starts_with(&format!("/runs/{name}/"))), "{name}: {links:?}");
+    }
+    for link in links.iter().filter(|link| link.starts_with('/')) {
+        assert_eq!(server.send(&format!("GET {link}")).0, 200, "{link}");
+    }
+}
+
+#[test]
+fn a_matrix_resolves_no_failure() {
+    let sample = Sample::of("dd0e02f");
+    let store = |day: u32, verdict: &str, findings: &str| {
+        let directory = sample.path(&format!("store/a-validate/2027010{day}T000000Z"));
+        copy(&sample.path("hunts/random"), &directory);
+        std::fs::remove_file(directory.join("hunt.json")).unwrap();
+        let results = format!(r#"{{"verdict": "{verdict}", "findings": [{findings}]}}"#);
+        std::fs::write(directory.join("validate.json"), results).unwrap();
+        directory
+    };
+    store(1, "invalid", r#"{"property": "linearizable", "summary": "a stale read"}"#);
+    std::fs::write(store(2, "valid", "").join("matrix.svg"), "").unwrap();
+    let server = Server::start(&sample, "store");
+    server.shows("/trends", "1 new");
+    store(3, "valid", "");
+    server.shows("/trends", "1 resolved");
+}
