@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use duress_checker_api::{Class, Verdict};
+use duress_checker_api::{Tally, Verdict};
 use duress_validate::matrix::{Axis, MAX_CELLS};
 use serde::{Deserialize, Serialize};
 
@@ -75,9 +75,10 @@ impl MatrixResult {
         format!("{safe} safe, {not_safe} unsafe, {unavailable} unavailable, {unknown} unknown, {rejected} rejected")
     }
 
-    /// Unsafe combinations are a valid answer for a matrix, so the verdict is never invalid.
-    pub(crate) fn verdict(&self) -> (Verdict, Option<Class>) {
-        if self.count("unknown") > 0 { (Verdict::Unknown, Some(Class::Inconclusive)) } else { (Verdict::Valid, None) }
+    /// For each combination, the claim that it has an answer. "Unsafe" is an answer, so a matrix is never invalid.
+    pub(crate) fn claims(&self) -> Vec<Tally> {
+        let verdict = |cell: &CellResult| if cell.label == "unknown" { Verdict::Unknown } else { Verdict::Valid };
+        self.cells.values().map(|cell| Tally::of(verdict(cell), None)).collect()
     }
 
     pub(crate) fn validate(&self) -> Result<(), String> {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use duress_checker_api::{Class, Verdict};
+use duress_checker_api::{Class, Tally, Verdict, combine};
 use duress_engine::Failure;
 
 use crate::Inputs;
@@ -84,12 +84,22 @@ impl Merged {
 
     /// The verdict and its cause. A violation counts whatever is missing, but a gap rules out `valid`.
     pub fn verdict(&self) -> (Verdict, Option<Class>) {
-        let verdict = match &self.result {
-            Payload::Hunt(hunt) => hunt.verdict(),
-            Payload::Suite(suite) => suite.verdict(),
-            Payload::Matrix(matrix) => matrix.verdict(),
+        let mut claims = match &self.result {
+            Payload::Hunt(hunt) => {
+                let (verdict, class) = hunt.verdict();
+                vec![Tally::of(verdict, class)]
+            }
+            Payload::Suite(suite) => suite.claims(),
+            Payload::Matrix(matrix) => matrix.claims(),
         };
-        if self.gap().is_some() { verdict.max((Verdict::Unknown, Some(Class::Inconclusive))) } else { verdict }
+        match (self.gap(), self.only) {
+            (Some(_), _) => claims.push(Tally::of(Verdict::Unknown, Some(Class::Inconclusive))),
+            // There may be more shards than entries or combinations. The merge of all shards needs every one of those.
+            (None, Some(_)) if claims.is_empty() => return (Verdict::Valid, None),
+            (None, _) => {}
+        }
+        let conclusion = combine(claims);
+        (conclusion.verdict, conclusion.class)
     }
 
     /// The totals in one line.

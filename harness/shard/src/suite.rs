@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use duress_checker_api::{Class, Verdict};
+use duress_checker_api::Tally;
 use duress_report::ci::{CiCheck, CiRun};
 use duress_suite::{EntryResult, MAX_ENTRIES};
 use serde::{Deserialize, Serialize};
@@ -60,10 +60,9 @@ impl SuiteResult {
         self.entries.values().map(|entry| entry.result.clone()).collect()
     }
 
-    /// The worst verdict of any entry, and the most severe class among the entries with that verdict.
-    pub(crate) fn verdict(&self) -> (Verdict, Option<Class>) {
-        let verdicts = self.entries.values().map(|entry| (entry.result.verdict, entry.result.class));
-        verdicts.max().unwrap_or((Verdict::Valid, None))
+    /// The claim of each entry.
+    pub(crate) fn claims(&self) -> Vec<Tally> {
+        self.entries.values().map(|entry| entry.result.tally()).collect()
     }
 
     pub(crate) fn validate(&self) -> Result<(), String> {

@@ -10,11 +10,12 @@ use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use duress_checker_api::Verdict;
 use duress_engine::{Engine, Failure, RunDir, files};
-use serde::Serialize;
-use serde_json::Value;
+use serde::{Deserialize, Serialize};
 
 use crate::children::{RunningChildren, output, stop_on_signal};
+use crate::entry::EntryResult;
 use crate::file::Suite;
 
 /// The settings of a bisection.
@@ -215,8 +216,14 @@ impl<'a> Worktree<'a> {
         Ok(output(command.current_dir(&self.tree).stdin(Stdio::null()), &self.running)?.status.success())
     }
 
-    /// Runs the suite in the worktree, and returns the result with its reason.
+    /// Runs the suite in the worktree, and returns the result with its reason. Only a child process can have the worktree
+    /// as its working directory.
     fn run_suite(&self) -> std::io::Result<(CommitResult, String)> {
+        #[derive(Deserialize)]
+        struct SuiteOutput {
+            verdict: Verdict,
+            entries: Vec<EntryResult>,
+        }
         let mut command = Command::new(std::env::current_exe()?);
         command.arg("suite").arg(&self.overlay[0].1).arg("--json").arg("--runs-dir").arg(&self.out);
         let jobs = self.options.jobs.map(|jobs| jobs.to_string());
@@ -226,17 +233,16 @@ impl<'a> Worktree<'a> {
         }
         command.env_remove("GITHUB_ACTIONS").stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let finished = output(command.current_dir(&self.tree), &self.running)?;
-        let report: Value = serde_json::from_slice(&finished.stdout).unwrap_or_default();
-        let (result, verdict) = match report["verdict"].as_str() {
-            Some("valid") => (CommitResult::Good, "valid"),
-            Some("invalid") => (CommitResult::Bad, "invalid"),
-            _ => (CommitResult::Skipped, "unknown"),
+        let Ok(SuiteOutput { verdict, entries }) = serde_json::from_slice(&finished.stdout) else {
+            return Ok((CommitResult::Skipped, String::from_utf8_lossy(&finished.stderr).trim().to_owned()));
         };
-        let entries = report["entries"].as_array().into_iter().flatten();
-        let worst = entries
-            .filter(|entry| entry["verdict"] == verdict)
-            .find_map(|entry| Some(format!("{}: {}", entry["name"].as_str()?, entry["words"].as_str()?)));
-        Ok((result, worst.unwrap_or_else(|| String::from_utf8_lossy(&finished.stderr).trim().to_owned())))
+        let result = match verdict {
+            Verdict::Valid => CommitResult::Good,
+            Verdict::Invalid => CommitResult::Bad,
+            Verdict::Unknown => CommitResult::Skipped,
+        };
+        let worst = entries.iter().find(|entry| entry.verdict == verdict);
+        Ok((result, worst.map(|entry| format!("{}: {}", entry.name, entry.words)).unwrap_or_default()))
     }
 }
 

@@ -1,20 +1,18 @@
-//! Runs one suite entry in a child process and evaluates its output.
+//! Runs one suite entry, and compares its outcome with the expectation.
 
-use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Instant;
 
 use duress_artifacts::ci::{relative_path, target_line};
-use duress_checker_api::{Class, Results, Verdict};
-use duress_engine::{exit, files, program};
+use duress_checker_api::{Class, Tally, Verdict};
+use duress_engine::scenario::fresh_seed;
+use duress_engine::{Engine, Failure};
 use duress_report::ci::{CiCheck, CiRun, outcome_name};
-use duress_report::text::shell_word;
-use nix::sys::signal::Signal;
+use duress_scenario::Scenario;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
-use crate::children::{RunningChildren, output};
+use crate::attempt::{Outcome, attempt};
 use crate::file::{Entry, Expect};
 
 /// The result of a suite entry. It is journaled, so that the suite can resume.
@@ -50,142 +48,58 @@ pub struct EntryResult {
     pub repro: Option<String>,
 }
 
-/// The output of an entry's child process.
-struct ChildOutput {
-    results: Value,
-    error: String,
-    failed: bool,
-    /// Whether the child was interrupted before it had a verdict.
-    interrupted: bool,
-}
-
-/// Runs an entry, retrying up to `retries` times after infrastructure failures.
+/// Runs an entry, retrying up to `retries` times after infrastructure failures. `stops` counts the requests to stop.
 pub(crate) fn run_with_retries(
+    engine: &Engine,
     entry: &Entry,
+    scenario: &Scenario,
     out: &Path,
     retries: u32,
-    running: &RunningChildren,
-    stop: &dyn Fn() -> bool,
+    stops: &AtomicU32,
 ) -> EntryResult {
     let began = Instant::now();
+    let scenario = Scenario { seed: Some(scenario.seed.unwrap_or_else(fresh_seed)), ..scenario.clone() };
     let mut tries = 0;
     loop {
         tries += 1;
-        let child = run(entry, out, running);
-        let mut result = evaluate(entry, &child);
-        result.tries = tries;
-        result.seconds = began.elapsed().as_secs_f64();
-        if result.class != Some(Class::Infrastructure) || tries > retries || stop() {
-            return result;
+        let outcome = attempt(engine, entry, &scenario, out, stops);
+        let is_permanent = matches!(outcome, Err(Failure::Usage(_)));
+        let result =
+            outcome.map_or_else(|failure| failed(entry, &scenario, &failure), |outcome| evaluate(entry, outcome));
+        let is_stopped = stops.load(Ordering::SeqCst) > 0;
+        if result.class != Some(Class::Infrastructure) || is_permanent || tries > retries || is_stopped {
+            return EntryResult { tries, seconds: began.elapsed().as_secs_f64(), seed: scenario.seed, ..result };
         }
     }
 }
 
-fn run(entry: &Entry, out: &Path, running: &RunningChildren) -> ChildOutput {
-    let failure = |error: String| ChildOutput { results: Value::Null, error, failed: true, interrupted: false };
-    let mut command = match std::env::current_exe() {
-        Ok(program) => Command::new(program),
-        Err(error) => return failure(format!("cannot find the current executable: {error}")),
-    };
-    command
-        .arg(if entry.hunt.is_some() { "hunt" } else { "run" })
-        .arg(&entry.scenario)
-        .arg("--json")
-        .arg("--runs-dir")
-        .arg(out);
-    let time = entry.hunt.as_ref().map_or(("--duration", entry.time.as_ref()), |limit| ("--time-limit", Some(limit)));
-    let seed = entry.seed.map(|seed| seed.to_string());
-    for (flag, value) in [time, ("--backend", entry.world.as_ref()), ("--seed", seed.as_ref())] {
-        command.args(value.into_iter().flat_map(|value| [flag, value]));
-    }
-    command.args(entry.set.iter().flat_map(|one| ["--set", one]));
-    // In a hunt, the entry's duration applies to each run.
-    if let (Some(_), Some(time)) = (&entry.hunt, &entry.time) {
-        command.args(["--set", &format!("time={time}")]);
-    }
-    // Only the suite emits GitHub annotations, not its individual runs.
-    command.env_remove("GITHUB_ACTIONS").stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    match output(&mut command, running) {
-        Err(error) => failure(format!("cannot start the run: {error}")),
-        Ok(output) => {
-            let error = String::from_utf8_lossy(&output.stderr).trim().to_owned();
-            let json_error = serde_json::from_str::<Value>(error.lines().last().unwrap_or_default());
-            let json_error =
-                json_error.ok().and_then(|json_error| Some(json_error["error"]["message"].as_str()?.to_owned()));
-            let results = serde_json::from_slice(&output.stdout).unwrap_or_default();
-            let failed = !matches!(output.status.code(), Some(0..=2));
-            // A child that is interrupted while it starts has no signal handler yet.
-            if output.status.signal() == Some(Signal::SIGINT as i32) {
-                return ChildOutput { interrupted: true, ..failure("Interrupted before the run started.".into()) };
-            }
-            let interrupted = output.status.code() == Some(exit::UNKNOWN.into()) && results == Value::Null;
-            ChildOutput { results, error: json_error.unwrap_or(error), failed, interrupted }
-        }
-    }
+/// The result of an attempt without a verdict.
+fn failed(entry: &Entry, scenario: &Scenario, failure: &Failure) -> EntryResult {
+    let class =
+        Some(if matches!(failure, Failure::Interrupted(_)) { Class::Inconclusive } else { Class::Infrastructure });
+    let again = if entry.hunt.is_none() { entry.run_command(scenario) } else { String::new() };
+    EntryResult { outcome: outcome_name(class), class, again, ..skipped(entry, &failure.to_string()) }
 }
 
-/// Compares a child's output with the entry's expectation.
-fn evaluate(entry: &Entry, child: &ChildOutput) -> EntryResult {
-    let text = |value: &Value| value.as_str().map(str::to_owned);
-    let list = |value: &Value| value.as_array().into_iter().flatten().filter_map(text).collect::<Vec<String>>();
-    let json = &child.results;
-    let mut result = EntryResult {
-        name: entry.name.clone(),
-        outcome: text(&json["outcome"]).unwrap_or_else(|| outcome_name(Some(Class::Infrastructure))),
-        verdict: Verdict::Unknown,
-        class: Some(Class::Infrastructure),
-        words: child.error.clone(),
-        tries: 1,
-        seconds: 0.0,
-        seed: json["seed"].as_u64(),
-        broken: Vec::new(),
-        story: list(&json["story"]),
-        again: text(&json["again"]).unwrap_or_default(),
-        report: text(&json["report"]).map(PathBuf::from),
-        repro: None,
-    };
-    if child.interrupted {
-        result.class = Some(Class::Inconclusive);
-        result.outcome = outcome_name(result.class);
-        return result;
+/// Compares an outcome with the entry's expectation.
+fn evaluate(entry: &Entry, outcome: Outcome) -> EntryResult {
+    let (verdict, class, mut summary) =
+        apply_expectation(&entry.expect, outcome.verdict, outcome.class, &outcome.violated, outcome.summary);
+    if let Some(seed) = outcome.nondeterministic_seed {
+        summary += &format!(" (warning: the target is not deterministic; two runs of seed {seed} differed)");
     }
-    let (verdict, class, first) = match (child.failed, &json["findings"]) {
-        (true, _) => return result,
-        (_, Value::Array(findings)) => {
-            result.broken = findings.iter().filter_map(|found| text(&found["property"])).collect();
-            let first =
-                findings.first().map(|found| (text(&found["summary"]).unwrap_or_default(), list(&found["story"])));
-            let doubt = text(&json["real"]["headline"]).filter(|_| json["verdict"] == "unknown");
-            let (summary, steps) =
-                first.unwrap_or_else(|| (doubt.or(text(&json["statistics"])).unwrap_or_default(), Vec::new()));
-            result.story = steps;
-            if let Some(file) = findings.first().and_then(|found| text(&found["repro"])) {
-                result.repro = files::read(Path::new(&file)).ok().and_then(|bytes| String::from_utf8(bytes).ok());
-                let simulated = || format!("{} replay {}", program::name(), shell_word(&file));
-                result.again = text(&findings[0]["real"]["replay"]).unwrap_or_else(simulated);
-            }
-            let class = serde_json::from_value(json["class"].clone()).ok();
-            (serde_json::from_value(json["verdict"].clone()).ok(), class, summary)
-        }
-        _ => match serde_json::from_value::<Results>(json["results"].clone()) {
-            Ok(results) => {
-                let with_verdict = |verdict| results.reports.iter().filter(move |report| report.verdict == verdict);
-                result.broken = with_verdict(Verdict::Invalid).map(|report| report.checker.to_string()).collect();
-                let first =
-                    with_verdict(results.verdict).next().map_or_else(String::new, |report| report.summary.clone());
-                (Some(results.verdict), results.class, first)
-            }
-            Err(_) => (None, None, "cannot parse the run's results".into()),
-        },
-    };
-    let Some(verdict) = verdict else { return result };
-    (result.verdict, result.class, result.words) =
-        apply_expectation(&entry.expect, verdict, class, &result.broken, first);
-    // The hunt's own warning went to its standard error, which the suite does not show.
-    if let Some(seed) = json["nondeterminism"]["seed"].as_u64() {
-        result.words += &format!(" (warning: the target is not deterministic; two runs of seed {seed} differed)");
+    let own_class = Tally::of(outcome.verdict, outcome.class).conclusion().class;
+    EntryResult {
+        outcome: outcome_name(own_class),
+        verdict,
+        class,
+        broken: outcome.violated,
+        story: outcome.counterexample,
+        again: outcome.rerun,
+        report: outcome.report,
+        repro: outcome.repro,
+        ..skipped(entry, &summary)
     }
-    result
 }
 
 /// Maps a run's verdict to the entry's verdict, class and summary, given the expectation.
@@ -233,6 +147,11 @@ pub(crate) fn today() -> String {
 }
 
 impl EntryResult {
+    /// The entry as one claim of its suite.
+    pub fn tally(&self) -> Tally {
+        Tally::of(self.verdict, self.class)
+    }
+
     /// The result in one line: `ok       atc   12.3 s  Expected violation: …`.
     pub fn line(&self) -> String {
         let label = match self.verdict {
@@ -274,6 +193,7 @@ impl EntryResult {
     }
 }
 
+/// The result of an entry that has not run.
 pub(crate) fn skipped(entry: &Entry, reason: &str) -> EntryResult {
     EntryResult {
         name: entry.name.clone(),

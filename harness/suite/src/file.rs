@@ -3,10 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
+use duress_deploy_api::Backend;
 use duress_engine::fingerprint::Inputs;
-use duress_engine::scenario::duration;
-use duress_engine::{Engine, Failure, SIM, assemble, files};
-use duress_scenario::{Override, Scenario};
+use duress_engine::{Engine, Failure, SIM, assemble, files, program, scenario};
+use duress_report::text::{shell_path, shell_word};
+use duress_scenario::{Options, Scenario};
 use serde::Deserialize;
 use serde_yaml::Value;
 
@@ -33,11 +34,8 @@ impl Suite {
 
     /// Whether any entry runs real processes or simulated programs. Fails if an entry cannot run.
     pub fn starts_processes(&self, engine: &Engine) -> Result<bool, Failure> {
-        self.entries.iter().try_fold(false, |any, entry| {
-            let has_machines = engine.target_of(&entry.resolve(engine)?)?.machines().is_some();
-            let is_simulated = entry.world.as_ref().map_or(entry.hunt.is_some(), |name| name == SIM);
-            Ok(any || !has_machines || !is_simulated)
-        })
+        let starts = |any: bool, entry: &Entry| Ok(any | entry.backend(engine, &entry.resolve(engine)?)?.is_some());
+        self.entries.iter().try_fold(false, starts)
     }
 
     /// The inputs of all entries. Fails if an entry cannot run.
@@ -68,9 +66,9 @@ pub(crate) struct Entry {
 impl Entry {
     /// The inputs of the entry with its resolved scenario, apart from Duress itself.
     fn inputs(&self, scenario: &Scenario) -> Inputs {
-        // The scenario has the effects of `time` and `set`.
-        let Entry { name: _, scenario: file, expect, world, hunt, seed, time: _, set: _ } = self;
-        let options = format!("{:?}", (expect, world, hunt, seed.or(scenario.seed)));
+        // The scenario has the effects of `seed`, `time` and `set`.
+        let Entry { name: _, scenario: file, expect, world, hunt, seed: _, time: _, set: _ } = self;
+        let options = format!("{:?}", (expect, world, hunt, scenario.seed));
         Inputs::default().with("the entry", options).with_programs(scenario, Some(file))
     }
 
@@ -81,25 +79,44 @@ impl Entry {
         inputs.is_complete().then(|| inputs.with("expired", is_expired).digest())
     }
 
+    /// The backend that runs the entry's processes. `None` for state machines in the simulator.
+    pub(crate) fn backend(
+        &self,
+        engine: &Engine,
+        scenario: &Scenario,
+    ) -> Result<Option<&'static dyn Backend>, Failure> {
+        let has_machines = engine.target_of(scenario)?.machines().is_some();
+        let default = if has_machines && self.hunt.is_some() { SIM } else { engine.default_backend() };
+        match self.world.as_deref().unwrap_or(default) {
+            SIM if has_machines => Ok(None),
+            name => engine.backend(name).map(Some).ok_or_else(|| {
+                let names: Vec<&str> = engine.backends().iter().map(|backend| backend.name()).chain([SIM]).collect();
+                Failure::Usage(format!("{}: unknown backend {name}; expected one of {}", self.name, names.join(", ")))
+            }),
+        }
+    }
+
+    /// The command that repeats a run of the entry.
+    pub(crate) fn run_command(&self, scenario: &Scenario) -> String {
+        let seed = scenario.seed.map(|seed| seed.to_string());
+        let options = [("--duration", self.time.as_ref()), ("--backend", self.world.as_ref())].into_iter();
+        let options = options.chain(self.set.iter().map(|one| ("--set", Some(one)))).chain([("--seed", seed.as_ref())]);
+        let options: String =
+            options.filter_map(|(flag, value)| Some(format!(" {flag} {}", shell_word(value?)))).collect();
+        format!("{} run {}{options}", program::name(), shell_path(&self.scenario))
+    }
+
     /// The entry's scenario with its overrides. Fails if the entry cannot run or expects an impossible result, so that
     /// a suite reports that before it starts.
     pub(crate) fn resolve(&self, engine: &Engine) -> Result<Scenario, Failure> {
         let invalid = |message: String| Failure::Usage(format!("{}: {message}", self.name));
-        if let Some(name) = self.world.as_ref().filter(|name| *name != SIM && engine.backend(name).is_none()) {
-            let names: Vec<&str> = engine.backends().iter().map(|backend| backend.name()).chain([SIM]).collect();
-            return Err(invalid(format!("unknown backend {name}; expected one of {}", names.join(", "))));
+        let seed = self.seed.map(|seed| seed.to_string());
+        let options = Options { time: self.time.clone(), seed, set: self.set.clone(), ..Options::default() };
+        let scenario = scenario::resolve(engine, Some(&self.scenario), &options).map_err(|e| invalid(e.to_string()))?;
+        self.backend(engine, &scenario)?;
+        if let Some(limit) = &self.hunt {
+            scenario::duration("hunt:", limit).map_err(|e| invalid(e.to_string()))?;
         }
-        self.hunt
-            .iter()
-            .try_for_each(|limit| duration("hunt:", limit).map(drop))
-            .map_err(|e| invalid(e.to_string()))?;
-        let time = self.time.iter().map(|time| format!("time={time}"));
-        let changes = self.set.iter().cloned().chain(time).map(|change| Override::set(&change));
-        let changes: Vec<_> = changes.collect::<Result<_, _>>().map_err(|e| invalid(e.to_string()))?;
-        let (bytes, name) = (files::read(&self.scenario)?, self.scenario.display().to_string());
-        let mut scenario = Scenario::parse_bytes(&bytes, &name, &changes, &engine.definitions())
-            .map_err(|e| invalid(e.to_string()))?;
-        assemble::allow_programs(&mut scenario);
         let Expect::Invalid(Some(checker)) = &self.expect else { return Ok(scenario) };
         let checkers = assemble::checkers(engine, &scenario, None);
         let checkers: Vec<&str> = checkers.iter().map(|checker| checker.name()).chain(EXTRA_PROPERTIES).collect();

@@ -1,14 +1,16 @@
 //! Runs batches of scenarios and compares each result with an expectation.
 //!
-//! Each entry of a [`Suite`] runs in a child process of this program, so one failure cannot affect the others. Results
+//! Each entry of a [`Suite`] calls the engine on a thread of its own, and stores its own run or hunt. Results
 //! are journaled as they arrive, which lets an interrupted suite resume. [`bisect`] finds the commit that broke a
 //! suite, and [`conformance`] checks scripted operations in the simulator and on real processes.
 
+mod attempt;
 pub mod bisect;
 mod children;
 pub mod conformance;
 mod entry;
 mod file;
+mod hunt;
 mod report;
 mod resume;
 mod runner;

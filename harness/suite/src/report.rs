@@ -48,7 +48,14 @@ pub fn summarize(all: &[EntryResult]) -> String {
     format!("{ok} of {} passed, {bad} failed, {unknown} unknown{retried}", all.len())
 }
 
-pub(crate) fn write_html(engine: &Engine, suite: &Suite, done: &[EntryResult], directory: &RunDir, out: &Path) {
+pub(crate) fn write_html(
+    engine: &Engine,
+    suite: &Suite,
+    done: &[EntryResult],
+    verdict: Verdict,
+    directory: &RunDir,
+    out: &Path,
+) {
     let out = out.canonicalize().unwrap_or_default();
     let link = |done: &EntryResult| {
         let inside = done.report.as_ref()?.strip_prefix(&out).ok()?.to_str()?;
@@ -64,13 +71,12 @@ pub(crate) fn write_html(engine: &Engine, suite: &Suite, done: &[EntryResult], d
     };
     let mut listed: Vec<ListedRun> = done.iter().map(listed).collect();
     listed.sort_by_key(|one| std::cmp::Reverse(one.verdict));
-    let all = done.iter().map(|done| done.verdict).max().unwrap_or(Verdict::Valid);
     html::store(
         engine,
         &HtmlReport {
             name: &suite.name,
             verdict: summarize(done),
-            outcome: Some(all),
+            outcome: Some(verdict),
             listed,
             ..HtmlReport::default()
         },

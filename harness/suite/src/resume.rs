@@ -8,6 +8,7 @@ use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 
 use duress_checker_api::Verdict;
+use duress_engine::Failure;
 use serde::{Deserialize, Serialize};
 
 use crate::entry::EntryResult;
@@ -45,11 +46,19 @@ pub(crate) struct PreviousResults(BTreeMap<String, Record>);
 
 impl PreviousResults {
     /// Reads the journal in `directory`. A missing file or a line that a crash has cut off only means more to run.
-    pub(crate) fn read(directory: &Path) -> PreviousResults {
-        let bytes = std::fs::read(directory.join(FILE)).unwrap_or_default();
+    pub(crate) fn read(directory: &Path) -> Result<PreviousResults, Failure> {
+        let path = directory.join(FILE);
+        let bytes = match path.metadata() {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
+            Ok(found) if !found.is_file() => Err(io::Error::other("not a regular file")),
+            _ => std::fs::read(&path),
+        };
+        let unreadable =
+            |e| Failure::Usage(format!("cannot read {}: {e}; omit --resume to start again", path.display()));
+        let bytes = bytes.map_err(unreadable)?;
         let records = bytes.split(|byte| *byte == b'\n').filter_map(|line| serde_json::from_slice::<Record>(line).ok());
         let definite = records.filter(|record| record.done.verdict != Verdict::Unknown);
-        PreviousResults(definite.map(|record| (record.done.name.clone(), record)).collect())
+        Ok(PreviousResults(definite.map(|record| (record.done.name.clone(), record)).collect()))
     }
 
     /// Adds definite results with their fingerprints. They replace those from the journal.

@@ -1,16 +1,16 @@
 //! Runs a suite's entries in parallel, within limits on time and memory.
 
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use duress_checker_api::Verdict;
-use duress_engine::{Engine, Failure, RunDir};
+use duress_checker_api::{Conclusion, Tally, Verdict, combine};
+use duress_engine::{Engine, Failure, RunDir, signals};
 use duress_report::ci::CiRun;
+use duress_scenario::Scenario;
 use serde_json::json;
 
-use crate::children::{RunningChildren, interrupt_all, stop_on_signal};
 use crate::entry::{EntryResult, run_with_retries, skipped};
 use crate::file::{Entry, Partition, Suite};
 use crate::report::{SuiteResult, write_html};
@@ -80,18 +80,19 @@ pub fn run(
     progress: &(dyn Fn(Progress<'_>) + Sync),
 ) -> Result<SuiteResult, Failure> {
     let is_selected = |entry: &Entry| options.partition.is_none_or(|part| part.contains(&entry.name));
-    let mut fingerprints = Vec::new();
+    let (mut scenarios, mut fingerprints) = (Vec::new(), Vec::new());
     for entry in &suite.entries {
         let scenario = entry.resolve(engine)?;
         if is_selected(entry) {
             fingerprints.push(entry.fingerprint(&scenario));
+            scenarios.push(scenario);
         }
     }
     suite.entries.retain(is_selected);
     let folder = format!("{}-suite", suite.name);
     let failed = |e| Failure::infrastructure(&format!("cannot create a directory in {}", options.out.display()), e);
     let previous = RunDir::latest(&options.out.join(&folder)).filter(|_| options.resume);
-    let mut previous = previous.map(|previous| PreviousResults::read(previous.path())).unwrap_or_default();
+    let mut previous = previous.map(|previous| PreviousResults::read(previous.path())).transpose()?.unwrap_or_default();
     previous.add(&options.known);
     let (reused, outdated) = previous.reusable(&suite.entries, &fingerprints);
     let directory = RunDir::create_unlinked(engine, &options.out, &folder)?;
@@ -101,16 +102,17 @@ pub fn run(
         done.iter().try_for_each(|done| journal.append(done, fingerprint.as_deref())).map_err(failed)?;
     }
     directory.make_latest(engine);
-    let stop = Arc::new(AtomicBool::new(false));
-    let running: Arc<RunningChildren> = Arc::default();
-    stop_on_signal(&stop, &running)?;
+    let stops = Arc::new(AtomicU32::new(0));
+    let signalled = stops.clone();
+    signals::watch(move |_| _ = signalled.fetch_add(1, Ordering::SeqCst))?;
     let runner = SuiteRunner {
         engine,
         options,
         progress,
         suite: &suite,
-        stop: &stop,
-        running: &running,
+        scenarios: &scenarios,
+        stops: &stops,
+        running: AtomicUsize::new(0),
         began: Instant::now(),
         reached_deadline: AtomicBool::new(false),
         journal,
@@ -124,11 +126,13 @@ pub fn run(
         directory: directory.path(),
     });
     let done = runner.run_all(reused);
-    let interrupted = stop.load(Ordering::SeqCst) && !runner.reached_deadline.load(Ordering::SeqCst);
-    let verdict = done.iter().map(|done| done.verdict).max().unwrap_or(Verdict::Valid);
-    let class = done.iter().filter(|done| done.verdict == verdict).filter_map(|done| done.class).max();
+    let interrupted = runner.is_stopped() && !runner.reached_deadline.load(Ordering::SeqCst);
+    // A shard may have no entry. The merge of all shards needs a result for each one.
+    let is_idle_shard = options.partition.is_some() && done.is_empty();
+    let claims = done.iter().map(EntryResult::tally).chain(is_idle_shard.then(|| Tally::of(Verdict::Valid, None)));
+    let Conclusion { verdict, class, .. } = combine(claims);
     if options.html_report {
-        write_html(engine, &suite, &done, &directory, &options.out);
+        write_html(engine, &suite, &done, verdict, &directory, &options.out);
     }
     let summary = json!({ "verdict": verdict, "class": class });
     std::fs::write(directory.path().join("suite.json"), format!("{summary}\n")).map_err(failed)?;
@@ -141,10 +145,14 @@ struct SuiteRunner<'a> {
     options: &'a Options,
     progress: &'a (dyn Fn(Progress<'_>) + Sync),
     suite: &'a Suite,
-    stop: &'a AtomicBool,
-    running: &'a RunningChildren,
+    /// The scenario of each entry, as it was when its fingerprint was taken.
+    scenarios: &'a [Scenario],
+    /// The number of requests to stop, from signals and the time limit.
+    stops: &'a AtomicU32,
+    /// The number of entries that are running.
+    running: AtomicUsize,
     began: Instant,
-    /// Whether the time limit has set `stop`.
+    /// Whether the time limit has stopped the suite.
     reached_deadline: AtomicBool,
     journal: Journal,
     /// The fingerprint of each entry, in the suite's order.
@@ -173,7 +181,7 @@ impl SuiteRunner<'_> {
                             if reused[at].is_some() {
                                 continue;
                             }
-                            let result = self.run_entry(entry);
+                            let result = self.run_entry(entry, &self.scenarios[at]);
                             self.record(at, &result);
                             let mut done = done.lock().unwrap_or_else(PoisonError::into_inner);
                             done[at] = Some(result);
@@ -206,12 +214,16 @@ impl SuiteRunner<'_> {
     /// Interrupts the running entries when the time limit is reached.
     fn enforce_time_limit(&self, finished: &AtomicBool) {
         while !finished.load(Ordering::SeqCst) {
-            if self.is_past_deadline() && !self.stop.swap(true, Ordering::SeqCst) {
+            if self.is_past_deadline() && self.stops.compare_exchange(0, 1, Ordering::SeqCst, Ordering::SeqCst).is_ok()
+            {
                 self.reached_deadline.store(true, Ordering::SeqCst);
-                interrupt_all(self.running);
             }
             std::thread::sleep(Duration::from_millis(50));
         }
+    }
+
+    fn is_stopped(&self) -> bool {
+        self.stops.load(Ordering::SeqCst) > 0
     }
 
     fn is_past_deadline(&self) -> bool {
@@ -220,7 +232,7 @@ impl SuiteRunner<'_> {
 
     /// Waits for enough free memory, as long as other entries are running that could release some.
     fn wait_for_memory(&self) {
-        let others = || !self.running.lock().unwrap_or_else(PoisonError::into_inner).is_empty();
+        let others = || self.running.load(Ordering::SeqCst) > 0;
         while self.options.memory.is_some_and(|required| available_memory().is_some_and(|free| free < required))
             && others()
         {
@@ -228,10 +240,9 @@ impl SuiteRunner<'_> {
         }
     }
 
-    fn run_entry(&self, entry: &Entry) -> EntryResult {
+    fn run_entry(&self, entry: &Entry, scenario: &Scenario) -> EntryResult {
         self.wait_for_memory();
-        let stop = || self.stop.load(Ordering::SeqCst);
-        if stop() {
+        if self.is_stopped() {
             let reason = if self.is_past_deadline() {
                 "Skipped: the suite reached its time limit."
             } else {
@@ -239,7 +250,10 @@ impl SuiteRunner<'_> {
             };
             return skipped(entry, reason);
         }
-        run_with_retries(entry, &self.options.out, self.suite.retries, self.running, &stop)
+        self.running.fetch_add(1, Ordering::SeqCst);
+        let result = run_with_retries(self.engine, entry, scenario, &self.options.out, self.suite.retries, self.stops);
+        self.running.fetch_sub(1, Ordering::SeqCst);
+        result
     }
 
     /// Records and reports the result of the entry at index `at`.

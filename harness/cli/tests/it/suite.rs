@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::support::{Workspace, finish, printed};
+use crate::support::{TIMEOUT, Workspace, eventually, finish, kill, printed, reap, start};
 
 #[test]
 fn shards_cover_the_suite_and_match_the_released_flags() {
@@ -68,4 +68,25 @@ fn a_mistake_in_any_entry_is_refused_before_the_first_one_runs() {
         assert!(output.status.code() == Some(255) && printed(&output).contains(message), "{}", printed(&output));
         assert!(!here.path("duress-runs").exists(), "{entry}");
     }
+}
+
+#[test]
+fn an_entry_has_the_results_of_the_command_that_it_prints() {
+    let here = Workspace::new();
+    let stale =
+        "{scenario: s.yaml, backend: sim, set: {target.read_quorum: 1, target.write_quorum: 1}, expect: invalid}";
+    let endless = "{name: endless, scenario: s.yaml, backend: sim, duration: 1h, set: {workload.rate: 5000}}";
+    here.write("suite.yaml", &format!("runs: [{stale}, {endless}]"));
+    let mut suite = start(here.command("suite suite.yaml --jobs 2").stdout(std::process::Stdio::null()));
+    let journal = || here.read("duress-runs/suite-suite/latest/suite.jsonl");
+    eventually(TIMEOUT, journal, |text| text.ends_with('\n'));
+    kill(suite.0.id(), nix::sys::signal::Signal::SIGTERM);
+    assert_eq!(reap(&mut suite, TIMEOUT).code(), Some(2));
+
+    let entries: Vec<Value> = journal().lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+    assert_eq!([&entries[0]["outcome"], &entries[1]["outcome"]], ["bug", "inconclusive"]);
+    assert!(here.path(entries[0]["report"].as_str().unwrap()).is_file());
+    let command = entries[0]["again"].as_str().unwrap();
+    let (code, run) = here.run(&format!("{} --json", command.strip_prefix("duress ").unwrap()));
+    assert_eq!((code, &run["story"], &run["again"]), (1, &entries[0]["story"], &entries[0]["again"]));
 }

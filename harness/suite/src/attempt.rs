@@ -1,0 +1,155 @@
+//! One attempt at an entry: a run or a hunt on a thread of its own, which the suite can stop.
+
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use duress_artifacts::messages::violation_diagram;
+use duress_artifacts::{counterexample, html};
+use duress_checker_api::{Class, Verdict};
+use duress_engine::real::{self, LaunchOptions};
+use duress_engine::simulation::{self, simulator};
+use duress_engine::{Engine, Failure, Frontend, Interrupt, Interruption, RunDir, RunResults, assemble, check, program};
+use duress_hunt::Case;
+use duress_report::text::shell_path;
+use duress_scenario::Scenario;
+use duress_sim::SimOutcome;
+
+use crate::file::Entry;
+use crate::hunt;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// The stack of a main thread, on which the same run executes outside a suite.
+const STACK_BYTES: usize = 8 << 20;
+
+/// The result of a run or a hunt, before it is compared with the expectation.
+pub(crate) struct Outcome {
+    pub(crate) verdict: Verdict,
+    pub(crate) class: Option<Class>,
+    /// The reason for the verdict, in one sentence.
+    pub(crate) summary: String,
+    /// The checkers that found a violation.
+    pub(crate) violated: Vec<String>,
+    pub(crate) counterexample: Vec<String>,
+    /// The command that repeats the run or the first finding.
+    pub(crate) rerun: String,
+    pub(crate) report: Option<PathBuf>,
+    /// The text of the first finding's repro.
+    pub(crate) repro: Option<String>,
+    /// A seed whose two runs differed.
+    pub(crate) nondeterministic_seed: Option<u64>,
+}
+
+/// Connects the engine of one attempt to the suite.
+pub(crate) struct EntryFrontend {
+    suite: Engine,
+    name: String,
+    /// The handle of the cluster or hunt, once it has started.
+    pub(crate) active: OnceLock<Arc<dyn Interrupt>>,
+}
+
+impl Frontend for EntryFrontend {
+    fn warn(&self, message: &str) {
+        self.suite.warn(&format!("{}: {message}", self.name));
+    }
+
+    fn run_started(&self, _: &Path, run: Arc<dyn Interrupt>) -> Result<(), Failure> {
+        let _ = self.active.set(run);
+        Ok(())
+    }
+
+    fn command_line(&self, subcommand: &str, file: &Path) -> String {
+        format!("{} {subcommand} {}", program::name(), shell_path(file))
+    }
+}
+
+/// Runs or hunts `scenario`, which has a seed, and stores the results in `out`. Each increment of `stops` interrupts it
+/// once. A simulation or a checker cannot be interrupted and has nothing to clean up, so its thread is abandoned.
+pub(crate) fn attempt(
+    engine: &Engine,
+    entry: &Entry,
+    scenario: &Scenario,
+    out: &Path,
+    stops: &AtomicU32,
+) -> Result<Outcome, Failure> {
+    let backend = entry.backend(engine, scenario)?;
+    let is_abandonable = backend.is_none() && entry.hunt.is_none();
+    let frontend = Arc::new(EntryFrontend { suite: engine.clone(), name: entry.name.clone(), active: OnceLock::new() });
+    let (sender, receiver) = mpsc::channel();
+    let execute = {
+        let (engine, frontend) = (engine.clone().with_frontend(frontend.clone()), frontend.clone());
+        let (entry, scenario, out) = (entry.clone(), scenario.clone(), out.to_owned());
+        move || {
+            let rerun = entry.run_command(&scenario);
+            let _ = sender.send(match (&entry.hunt, backend) {
+                (Some(limit), _) => hunt::hunt(&entry, &scenario, limit, &out, &frontend),
+                (None, Some(backend)) => run_processes(&engine, backend, &scenario, &out, rerun),
+                (None, None) => run_machines(&engine, &scenario, &out, rerun),
+            });
+        }
+    };
+    let thread = std::thread::Builder::new().name("suite entry".into()).stack_size(STACK_BYTES).spawn(execute);
+    thread.map_err(|e| Failure::infrastructure("cannot start a thread", e))?;
+    let mut forwarded = 0;
+    loop {
+        match receiver.recv_timeout(POLL_INTERVAL) {
+            Ok(outcome) => return outcome,
+            Err(RecvTimeoutError::Disconnected) => return Err(Failure::Infrastructure("Duress panicked".into())),
+            Err(RecvTimeoutError::Timeout) if stops.load(Ordering::SeqCst) == forwarded => continue,
+            Err(RecvTimeoutError::Timeout) => {}
+        }
+        let effect = frontend.active.get().map(|active| active.interrupt());
+        forwarded += u32::from(effect.is_some());
+        if is_abandonable || effect == Some(Interruption::Checking) {
+            return Err(Failure::Interrupted("The run was stopped before it had a verdict.".into()));
+        }
+    }
+}
+
+fn run_machines(engine: &Engine, scenario: &Scenario, out: &Path, rerun: String) -> Result<Outcome, Failure> {
+    assemble::require_simulatable(engine, scenario)?;
+    let case = Case { counts_bytes: true, ..Case::from_scenario(scenario) };
+    let run = simulator(engine).simulate(&case);
+    let directory = RunDir::with_scenario(engine, out, &scenario.name, scenario)?;
+    simulation::store(&run, &directory)?;
+    if let SimOutcome::Panicked { node: None, message } = &run.ended {
+        return Err(Failure::Infrastructure(format!("the simulator panicked: {message}")));
+    }
+    let checked = check::check_and_store(engine, &directory, scenario)?;
+    html::page(engine, &checked, &directory, scenario, rerun.clone(), violation_diagram(engine, &checked, &case));
+    Ok(Outcome::of_run(&checked, &directory, rerun))
+}
+
+fn run_processes(
+    engine: &Engine,
+    backend: &dyn duress_deploy_api::Backend,
+    scenario: &Scenario,
+    out: &Path,
+    rerun: String,
+) -> Result<Outcome, Failure> {
+    real::check(engine, backend, scenario)?;
+    let directory = RunDir::with_scenario(engine, out, &scenario.name, scenario)?;
+    let report = |checked: &RunResults| html::page(engine, checked, &directory, scenario, rerun.clone(), String::new());
+    let checked = real::execute(engine, backend, &directory, scenario, LaunchOptions::QUIET, report)?;
+    Ok(Outcome::of_run(&checked, &directory, rerun))
+}
+
+impl Outcome {
+    fn of_run(checked: &RunResults, directory: &RunDir, rerun: String) -> Outcome {
+        let results = &checked.results;
+        let with_verdict = |verdict| results.reports.iter().filter(move |report| report.verdict == verdict);
+        Outcome {
+            verdict: results.verdict,
+            class: results.class,
+            summary: with_verdict(results.verdict).next().map(|report| report.summary.clone()).unwrap_or_default(),
+            violated: with_verdict(Verdict::Invalid).map(|report| report.checker.to_string()).collect(),
+            counterexample: counterexample::steps(checked),
+            rerun,
+            report: html::stored_report(directory),
+            repro: None,
+            nondeterministic_seed: None,
+        }
+    }
+}
