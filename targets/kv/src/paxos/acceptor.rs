@@ -5,6 +5,7 @@ use std::sync::Arc;
 use duress_target_api::{ClockReading, Effects, NodeId, Observation};
 
 use super::log::Entry;
+use super::reconfiguration::is_final_when_chosen;
 use super::{Ballot, LeaseGrant, Message, Paxos, Reads, Record, RoleState, Round};
 use crate::api::Op;
 use crate::bugs::Bug;
@@ -130,9 +131,14 @@ impl Paxos {
         while self.commit() < commit {
             let Some(entry) = self.log.get(self.commit() + 1) else { break };
             let outcome = self.store.apply_with(&entry.command, self.config.bug);
-            // A removal is left indeterminate here. The next epoch acknowledges the client's retry.
-            if let Some(request) = entry.command.request()
-                && !matches!(request.op, Op::Reconfigure(change) if !change.add && entry.command.is_stop_sign())
+            // Other changes are left indeterminate here. The next epoch acknowledges the client's retry.
+            let is_final = match &entry.command {
+                Command::Reconfigure { request, next } => {
+                    matches!(request.op, Op::Reconfigure(change) if is_final_when_chosen(change, **next))
+                }
+                _ => true,
+            };
+            if let Some(request) = entry.command.request().filter(|_| is_final)
                 && let Some(id) = self.requests.take((request.client, request.sequence))
             {
                 let response = self.response(outcome);

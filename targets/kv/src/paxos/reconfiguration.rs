@@ -12,8 +12,9 @@
 //!   later leader of that epoch recovers the stop sign before it could serve a read.
 //! - **A wiped node is a new member.** It has a new generation, so it cannot vote in an epoch in which its predecessor
 //!   made promises.
-//! - **A removal is acknowledged by the next epoch.** Until a majority of the new members has the state, the removed
-//!   node may be the only one that knows of the change, and must keep running.
+//! - **A change is acknowledged only once any majority of the new members can carry on.** Until such a majority has the
+//!   state, the leader may be the only node that knows of the change, and the others need a majority of the old members
+//!   to learn it. The next epoch therefore acknowledges the client's retry, with [one exception](is_final_when_chosen).
 
 use duress_target_api::{ClockReading, Effects, MembershipChange};
 use smol_str::ToSmolStr;
@@ -23,6 +24,15 @@ use crate::api::{Refusal, Request};
 use crate::bugs::Bug;
 use crate::observations;
 use crate::store::{Command, Membership};
+
+/// Whether a change that results in `members` may be acknowledged as soon as its stop sign is chosen.
+///
+/// That holds for an addition that makes the size even, because every majority then includes a majority of the old
+/// members. It is also necessary there: the next epoch may need the new node, which is started after the
+/// acknowledgement. At an odd size, the old majority that chose the stop sign is a majority of the next epoch too.
+pub(super) fn is_final_when_chosen(change: MembershipChange, members: Membership) -> bool {
+    change.add && members.members().count().is_multiple_of(2)
+}
 
 impl Paxos {
     /// Whether this node votes in its current epoch.
@@ -37,7 +47,7 @@ impl Paxos {
     }
 
     /// Proposes a stop sign. If the change has been made already, proposes the request as an ordinary command, whose
-    /// commit proves that the current members work without the removed ones.
+    /// commit proves that a majority of the current members has the state.
     pub(super) fn propose_change(
         &mut self,
         request: Request,

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use duress_target_api::{ClockReading, Effects, MembershipChange, RequestId};
 
+use super::reconfiguration::is_final_when_chosen;
 use super::{MAX_CHUNK_BYTES, Paxos, Reads, RoleState};
 use crate::api::{ClientId, Op, Refusal, Request, Response, Step};
 use crate::bugs::Bug;
@@ -98,7 +99,10 @@ impl Paxos {
         if self.damaged || !self.is_member() {
             return self.refuse(id, Refusal::Unavailable, effects);
         }
-        if matches!(request.op, Op::Reconfigure(change) if change.add && self.membership.reflects(change)) {
+        if let Op::Reconfigure(change) = request.op
+            && self.membership.reflects(change)
+            && is_final_when_chosen(change, self.membership)
+        {
             // Any member answers, because there may be no leader until the client has started the new node.
             return effects.respond(id, self.response(self.store.list_members()));
         }

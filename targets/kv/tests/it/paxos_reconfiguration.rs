@@ -20,10 +20,10 @@ struct Cluster {
 }
 
 impl Cluster {
-    /// A cluster in which n1 is the leader and the only member, and n2 is absent.
+    /// A cluster in which n1 is the leader and the only member, and n2 and n3 are absent.
     fn of_one() -> Cluster {
-        let config = Config { absent: vec![NodeId(1)], ..Config::new(2, Seed(1)) };
-        Cluster { nodes: vec![Some(Stepper::new(config.clone(), 0)), None], config, requests: 0 }
+        let config = Config { absent: vec![NodeId(1), NodeId(2)], ..Config::new(3, Seed(1)) };
+        Cluster { nodes: vec![Some(Stepper::new(config.clone(), 0)), None, None], config, requests: 0 }
     }
 
     fn node(&mut self, node: u16) -> &mut Stepper<Paxos> {
@@ -97,6 +97,19 @@ fn a_state_of_several_chunks_moves_to_a_disjoint_membership() {
     assert_eq!(cluster.request(1, change(0, 0, false)), text("n2 (epoch 2)"));
     assert!(cluster.request(1, Op::Read { key: "k".into() }) == text(&value));
     assert_eq!(cluster.request(1, change(1, 1, false)), Some(Err(Refusal::NotSupported)), "the last member stays");
+}
+
+#[test]
+fn an_addition_to_an_odd_size_is_acknowledged_by_the_next_epoch() {
+    let mut cluster = Cluster::of_one();
+    cluster.request(0, change(1, 1, true));
+    cluster.start_n2(1);
+    // If n1 acknowledged this alone and crashed, n2 and n3 would be a majority that cannot learn of the change.
+    assert_eq!(cluster.request(0, change(2, 1, true)), Some(Err(Refusal::Unknown)));
+    let n2 = cluster.nodes[1].take();
+    assert_eq!(cluster.request(0, change(2, 1, true)), None, "one member is no majority");
+    cluster.nodes[1] = n2;
+    assert_eq!(cluster.request(0, change(2, 1, true)), text("n1 n2 n3 (epoch 2)"), "n3 need not run");
 }
 
 #[test]
