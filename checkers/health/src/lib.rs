@@ -2,10 +2,12 @@
 //! operations succeeded.
 
 mod action_table;
+mod availability;
 pub mod crashes;
 pub mod faults;
 pub mod final_checks;
 pub mod generator;
+mod load;
 pub mod log_patterns;
 pub mod maelstrom;
 mod measurements;

@@ -1,6 +1,6 @@
 //! Measures outages: the outage and the failover time of each fault, and the reliability of the whole run.
 //!
-//! A *stall* runs from the first invocation after a served request until the next served request. A fault's outage is
+//! A *stall* runs from the first invocation in a [gap in service](crate::load) until the next served request. A fault's outage is
 //! the longest stall that overlaps it, so replies that were in flight at the injection cannot hide it. The failover time
 //! runs from the fault's start to the end of that stall. `docs/operators.md` has the full definitions.
 
@@ -8,9 +8,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use duress_checker_api::{FaultSpan, Run, Table, text};
+use duress_core::history::Time;
 use duress_core::history::fault_names::standard_description;
-use duress_core::history::{Operation, Outcome, Time};
 use smol_str::{SmolStr, format_smolstr};
+
+use crate::load::{Gap, Load, Request};
 
 /// The title of the table of outages in the report of `stats`.
 pub const OUTAGES: &str = "Outages";
@@ -26,16 +28,6 @@ const MIN_LATE_OUTAGE: u64 = 1_000_000_000;
 const MIN_INTERVALS: u64 = 10;
 /// The typical interval is the median over this many requests on each side.
 const NEIGHBOURS: usize = 32;
-/// Errors with which a working service declines a request.
-const DECLINED: [&str; 6] = ["cas-mismatch", "lock-held", "not-holder", "not-done", "conflict", "empty"];
-
-/// A client request of the main phase. Times are in nanoseconds.
-struct Request {
-    invoked: u64,
-    /// The completion, or the end of the main phase if that is earlier.
-    ended: u64,
-    served: bool,
-}
 
 /// A period with requests, none of which was served.
 #[derive(Clone, Copy)]
@@ -54,25 +46,8 @@ enum Impact {
     Outage(Stall),
 }
 
-/// The requests in order of invocation.
-fn requests(run: &Run<'_>, (start, end): (Time, Time)) -> Vec<Request> {
-    // An `access` uses the resource that a lock protects, and never reaches the target.
-    let is_load =
-        |o: &&Operation| (start..end).contains(&o.invoked_at()) && !o.op.is_probe() && o.op.name() != "access";
-    let request = |o: &Operation| {
-        let completed = o.completed_at().filter(|at| *at <= end);
-        let declined = o.outcome == Outcome::Fail && o.error_name().is_some_and(|name| DECLINED.contains(&name));
-        let served = completed.is_some() && (o.outcome == Outcome::Ok || declined);
-        Request { invoked: o.invoked_at().0, ended: completed.unwrap_or(end).max(o.invoked_at()).0, served }
-    };
-    let mut requests: Vec<_> = run.operations.iter().filter(is_load).map(request).collect();
-    // The timestamps of imported histories need not be monotonic.
-    requests.sort_unstable_by_key(|request| request.invoked);
-    requests
-}
-
 /// The shortest outage that the request rate around `index` can reveal.
-fn resolution(requests: &[Request], index: usize) -> u64 {
+fn resolution(requests: &[Request<'_>], index: usize) -> u64 {
     let nearby = &requests[index.saturating_sub(NEIGHBOURS)..requests.len().min(index + NEIGHBOURS)];
     let mut intervals: Vec<u64> = nearby.windows(2).map(|pair| pair[1].invoked - pair[0].invoked).collect();
     intervals.sort_unstable();
@@ -80,13 +55,11 @@ fn resolution(requests: &[Request], index: usize) -> u64 {
 }
 
 /// The stalls that are long enough to be outages, in order.
-fn stalls(requests: &[Request]) -> Vec<Stall> {
-    let mut replies: Vec<u64> = requests.iter().filter(|request| request.served).map(|request| request.ended).collect();
-    replies.sort_unstable();
-    let (mut stalls, mut next) = (Vec::new(), 0);
-    for reply in replies.into_iter().chain([u64::MAX]) {
-        let end = next + requests[next..].iter().take_while(|request| request.invoked < reply).count();
-        while next < end && reply - requests[next].invoked >= MIN_OUTAGE {
+fn stalls(Load { requests, gaps }: &Load<'_>) -> Vec<Stall> {
+    let mut stalls = Vec::new();
+    for &Gap { requests: (mut next, end), resumed } in gaps {
+        let until = resumed.map_or(u64::MAX, |(at, _)| at);
+        while next < end && until - requests[next].invoked >= MIN_OUTAGE {
             let (from, resolution) = (requests[next].invoked, resolution(requests, next));
             // The stall ends early if clients are idle for longer than the resolution.
             let mut busy_until = from;
@@ -94,19 +67,18 @@ fn stalls(requests: &[Request]) -> Vec<Stall> {
                 busy_until = busy_until.max(requests[next].ended);
                 next += 1;
             }
-            let recovered = reply != u64::MAX && reply.saturating_sub(busy_until) <= resolution;
-            let to = if recovered { reply } else { busy_until };
-            if to - from >= resolution {
-                stalls.push(Stall { from, to, recovered });
+            let recovery = resumed.filter(|(at, _)| at.saturating_sub(busy_until) <= resolution);
+            let (resumed_at, to) = recovery.unwrap_or((busy_until, busy_until));
+            if resumed_at - from >= resolution {
+                stalls.push(Stall { from, to, recovered: recovery.is_some() });
             }
         }
-        next = end;
     }
     stalls
 }
 
 /// The impact of a fault that was active from `start` to `end`.
-fn impact(requests: &[Request], stalls: &[Stall], start: u64, end: u64) -> Impact {
+fn impact(requests: &[Request<'_>], stalls: &[Stall], start: u64, end: u64) -> Impact {
     let first = requests.partition_point(|request| request.invoked < start);
     let resolution = resolution(requests, first);
     let later = &stalls[stalls.partition_point(|stall| stall.to <= start)..];
@@ -132,21 +104,20 @@ fn impact(requests: &[Request], stalls: &[Stall], start: u64, end: u64) -> Impac
 }
 
 /// The requests of the main phase, and the outages that they reveal.
-pub(crate) struct Load {
-    requests: Vec<Request>,
+pub(crate) struct Outages<'l> {
+    requests: &'l [Request<'l>],
     stalls: Vec<Stall>,
 }
 
-impl Load {
-    pub(crate) fn new(run: &Run<'_>, main: (Time, Time)) -> Load {
-        let requests = requests(run, main);
-        Load { stalls: stalls(&requests), requests }
+impl<'l> Outages<'l> {
+    pub(crate) fn new(load: &'l Load<'_>) -> Outages<'l> {
+        Outages { requests: &load.requests, stalls: stalls(load) }
     }
 
     /// The table with the mean time between failures and to repair, if there was a load. Adds them to `metrics`.
     pub(crate) fn reliability_table(&self, metrics: &mut BTreeMap<SmolStr, f64>) -> Option<Table> {
         let served = self.requests.iter().filter(|request| request.served);
-        let mut latencies: Vec<u64> = served.map(|request| request.ended - request.invoked).collect();
+        let mut latencies: Vec<u64> = served.map(Request::latency).collect();
         let rank = (latencies.len() * 999).div_ceil(1000).checked_sub(1)?;
         let tail = *latencies.select_nth_unstable(rank).1;
         let observed = self.requests.iter().map(|request| request.ended).max()? - self.requests.first()?.invoked;
@@ -197,7 +168,7 @@ impl Load {
                 let longest = metrics.entry(SmolStr::new_static(longest)).or_default();
                 *longest = longest.max(millis);
             };
-            let [outage, failover] = match impact(&self.requests, &self.stalls, start, end) {
+            let [outage, failover] = match impact(self.requests, &self.stalls, start, end) {
                 Impact::NotMeasured => ["not measured".into(), "not measured".into()],
                 Impact::Below(resolution) => {
                     record("outage", "longest_fault_outage_ms", 0);

@@ -14,7 +14,7 @@ use crate::stats;
 /// The service-level checker. A limit of `None` is not checked.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ServiceLevel {
-    /// The minimum percentage of the main phase's 100 ms windows that contain a successful operation.
+    /// The minimum percentage of the main phase's 100 ms windows in which requests are served.
     pub min_available: Option<f64>,
     /// The maximum latency of a successful operation.
     pub max_latency: Option<Duration>,

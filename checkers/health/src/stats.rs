@@ -13,14 +13,13 @@ use duress_core::history::fault_names::standard_description;
 use duress_core::history::{EventKind, Host, Operation, Outcome, Phase, Time};
 use smol_str::{SmolStr, format_smolstr};
 
+use crate::availability::{Availability, longest_gap};
+use crate::load::Load;
 use crate::maelstrom::{is_maelstrom, messages_per_operation};
 use crate::measurements;
 pub use crate::measurements::MEASUREMENTS;
-use crate::outages::Load;
+use crate::outages::Outages;
 pub use crate::outages::{OUTAGES, RELIABILITY};
-
-/// Availability is counted in windows of this length.
-const WINDOW: Duration = Duration::from_millis(100);
 
 /// The fact that a node reports when it decides. Its value is the number of rounds.
 const ROUNDS: &str = "decides-in-rounds";
@@ -60,7 +59,8 @@ impl Checker for Stats {
         let messages = messages_each(run, main, throughput);
         let bytes = sent_each(run, "bytes", main, throughput);
         let rounds = rounds(run);
-        let availability = availability(run, main);
+        let load = Load::new(run, main);
+        let availability = Availability::new(run, &load, main);
         let recoveries = recoveries(run);
 
         // Probes and final reads do not count towards the minimum.
@@ -107,7 +107,7 @@ impl Checker for Stats {
         report.cover("operations counted", total, total);
         report.set_metric("duration_s", run.end.seconds());
         report.set_metric("throughput_per_s", throughput);
-        report.set_metric("longest_outage_ms", longest_outage(run, main).1.as_secs_f64() * 1e3);
+        report.set_metric("longest_outage_ms", longest_gap(&load, main).1.as_secs_f64() * 1e3);
         if let Some(messages) = messages {
             report.set_metric("messages_per_operation", messages);
         }
@@ -128,9 +128,9 @@ impl Checker for Stats {
         alias_set_reads(run, &mut report.figures);
         report.tables.extend(errors_table(run));
         report.tables.extend(availability_table(run, &availability));
-        let load = Load::new(run, main);
-        report.tables.extend(load.outage_table(run, main, &mut report.figures));
-        report.tables.extend(load.reliability_table(&mut report.figures));
+        let outages = Outages::new(&load);
+        report.tables.extend(outages.outage_table(run, main, &mut report.figures));
+        report.tables.extend(outages.reliability_table(&mut report.figures));
         report.tables.extend(recovery_table(&recoveries, &mut report.figures));
         report.tables.extend(measurements::table(run, &mut report.figures));
         for never in recoveries.iter().filter(|recovery| recovery.duration.is_none()) {
@@ -146,7 +146,7 @@ fn min_ok() -> Obligation {
 
 /// The service metrics of the main phase. `None` means not measurable.
 pub(crate) struct ServiceMetrics {
-    /// Among the windows with a pending operation, the share with a successful one.
+    /// Among the windows with a pending operation, the share in which the target was serving.
     pub availability: Option<f64>,
     /// The longest latency of an operation that succeeded.
     pub longest: Option<Duration>,
@@ -160,7 +160,7 @@ pub(crate) fn service(run: &Run<'_>) -> ServiceMetrics {
     let latencies =
         began.filter_map(|(_, operation)| Some(text::between(operation.invoked_at(), operation.completed_at()?)));
     ServiceMetrics {
-        availability: availability(run, main).overall,
+        availability: Availability::new(run, &Load::new(run, main), main).overall,
         longest: latencies.max(),
         messages: messages_each(run, main, throughput(run, main)),
     }
@@ -323,76 +323,10 @@ fn main_phase(run: &Run<'_>) -> (Time, Time) {
     (start, next.unwrap_or(run.end).max(start))
 }
 
-struct Availability {
-    /// The share of windows in which some client succeeded; `None` if there are no windows.
-    overall: Option<f64>,
-    /// The same share, by responding node.
-    by_node: BTreeMap<Host, f64>,
-}
-
-fn availability(run: &Run<'_>, (start, end): (Time, Time)) -> Availability {
-    let window = WINDOW.as_nanos() as u64;
-    // A last window that is not full is left out, unless it is the only one.
-    let windows = ((end.0 - start.0) / window).max(u64::from(end > start));
-    let mut overall = Vec::new();
-    let mut by_node: BTreeMap<&Host, Vec<u64>> = BTreeMap::new();
-    for (_, operation) in run.confirmed() {
-        let Some(at) = operation.completed_at().and_then(|at| at.0.checked_sub(start.0)) else { continue };
-        if at / window < windows {
-            overall.push(at / window);
-            if let Some(node) = &operation.node {
-                by_node.entry(node).or_default().push(at / window);
-            }
-        }
-    }
-    // A window without pending operations does not count as unavailable.
-    let mut demand: Vec<(u64, u64)> = Vec::new();
-    for operation in run.operations.iter().filter(|o| !o.op.is_probe()) {
-        let window_of = |at: Time| at.0.saturating_sub(start.0) / window;
-        let to = operation.completed_at().map_or(windows, |at| window_of(at) + 1).min(windows);
-        if window_of(operation.invoked_at()) < to && operation.completed_at().is_none_or(|at| at >= start) {
-            demand.push((window_of(operation.invoked_at()), to));
-        }
-    }
-    demand.sort_unstable();
-    let (mut demanded, mut through) = (0, 0);
-    for (from, to) in demand {
-        demanded += to.saturating_sub(from.max(through));
-        through = through.max(to);
-    }
-    let share = |mut hit: Vec<u64>| {
-        hit.sort_unstable();
-        hit.dedup();
-        hit.len() as f64 / demanded.max(hit.len() as u64).max(1) as f64
-    };
-    if windows == 0 || demanded == 0 {
-        return Availability { overall: None, by_node: BTreeMap::new() };
-    }
-    let mut by_node: BTreeMap<Host, f64> = by_node.into_iter().map(|(node, hit)| (node.clone(), share(hit))).collect();
-    for node in run.header.iter().flat_map(|header| &header.nodes) {
-        by_node.entry(node.clone()).or_insert(0.0);
-    }
-    Availability { overall: Some(share(overall)), by_node }
-}
-
-/// The start and length of the longest period of the main phase with requests but no success.
+/// The start and length of the longest period of the main phase in which requests were not served.
 pub fn outage(run: &Run<'_>) -> (Time, Duration) {
-    longest_outage(run, main_phase(run))
-}
-
-fn longest_outage(run: &Run<'_>, (start, end): (Time, Time)) -> (Time, Duration) {
-    let mut succeeded: Vec<Time> = run.confirmed().filter_map(|(_, o)| o.completed_at()).collect();
-    succeeded.retain(|at| *at >= start && *at < end);
-    succeeded.sort_unstable();
-    let ends = succeeded.iter().copied().chain([end]);
-    let begins = [start].into_iter().chain(succeeded.iter().copied());
-    let outage_between = |from: Time, to: Time| {
-        // The outage starts at the first invocation in the gap.
-        let first = run.operations.partition_point(|operation| operation.invoked_at() < from);
-        let first = run.operations.get(first).map(|operation| operation.invoked_at()).filter(|at| *at < to);
-        first.map_or((from, Duration::ZERO), |first| (first, text::between(first, to)))
-    };
-    begins.zip(ends).map(|(from, to)| outage_between(from, to)).max_by_key(|(_, length)| *length).unwrap_or_default()
+    let main = main_phase(run);
+    longest_gap(&Load::new(run, main), main)
 }
 
 fn availability_table(run: &Run<'_>, availability: &Availability) -> Option<Table> {

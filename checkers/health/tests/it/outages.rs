@@ -107,3 +107,26 @@ fn without_an_outage_there_is_no_mtbf() {
     assert_eq!([figures["outages"], figures["uptime_share"], figures["latency_p99.9_ms"]], [0.0, 1.0, 1.0]);
     assert!(!figures.contains_key("mtbf_ms") && !figures.contains_key("mttr_ms"));
 }
+
+/// One client that sends each request when the previous one has ended, for ten seconds. `latency` maps the time of an
+/// invocation to its latency.
+fn closed_loop(faults: &str, outcome: &str, latency: impl Fn(usize) -> usize) -> [f64; 3] {
+    let (mut text, mut at) = (format!("phase main : 0\n{faults}phase recovery : 10000\n"), 0);
+    while at < 10_000 {
+        text += &format!("1 c1/n1 write a 1 : {at} {} {outcome}\n", at + latency(at));
+        at += latency(at) + 1;
+    }
+    let events = duress_checker_fixtures::parse(&text);
+    let figures = Stats { min_ok: 0 }.judge(&Run::new(&events, false).unwrap(), &Settings::default()).figures;
+    ["availability", "outages", "longest_outage_ms"].map(|name| figures[name])
+}
+
+#[test]
+fn a_slow_service_is_available_and_a_blocked_one_is_not() {
+    const FAULT: &str = "fault 1 delay n1 : 1000 4000\n";
+    let under_fault = |slow: usize| move |at: usize| if (1000..4000).contains(&at) { slow } else { 9 };
+    assert_eq!(closed_loop("", OK, |at| 300 + at % 500), [1.0, 0.0, 0.0], "always slow");
+    assert_eq!(closed_loop(FAULT, OK, under_fault(700)), [1.0, 0.0, 0.0], "slow under a fault");
+    assert_eq!(closed_loop("", "fail lock-held", |_| 9), [1.0, 0.0, 0.0], "declined");
+    assert_eq!(closed_loop(FAULT, OK, under_fault(3000)), [0.7, 1.0, 3000.0], "blocked");
+}

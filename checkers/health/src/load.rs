@@ -1,0 +1,140 @@
+//! The requests of the main phase, and the periods in which the target served them.
+//!
+//! Availability and outages ask whether requests are served, not whether they are fast. The target is serving for the
+//! whole duration of a request whose latency is *ordinary*: typical of the run without faults, or of its client at that
+//! time. Any other served request was blocked, and shows service only at the moment of its reply.
+
+use std::collections::BTreeMap;
+
+use duress_checker_api::Run;
+use duress_core::history::{Host, Operation, Outcome, Process, Time};
+
+/// Errors with which a working service declines a request.
+const DECLINED: [&str; 6] = ["cas-mismatch", "lock-held", "not-holder", "not-done", "conflict", "empty"];
+/// A latency is ordinary up to this multiple of the 90th percentile without faults, or of the latencies around it.
+const SPREAD: u64 = 3;
+/// This many consecutive served requests of one process, with similar latencies, show a slow service.
+const STREAK: usize = 3;
+
+/// A client request of the main phase. Times are in nanoseconds.
+pub(crate) struct Request<'r> {
+    pub(crate) invoked: u64,
+    /// The completion, or the end of the main phase if that is earlier.
+    pub(crate) ended: u64,
+    /// Whether it succeeded or was declined normally.
+    pub(crate) served: bool,
+    /// Whether it was served with an ordinary latency, possibly after the main phase.
+    pub(crate) ordinary: bool,
+    pub(crate) node: Option<&'r Host>,
+    process: Process,
+}
+
+impl Request<'_> {
+    pub(crate) fn latency(&self) -> u64 {
+        self.ended - self.invoked
+    }
+}
+
+/// A period without requests that were served, from its first invocation.
+#[derive(Clone, Copy)]
+pub(crate) struct Gap {
+    /// The indices of the requests that were invoked in the gap.
+    pub(crate) requests: (usize, usize),
+    /// When service resumed, and the first reply after that. `None` if the main phase ended first.
+    pub(crate) resumed: Option<(u64, u64)>,
+}
+
+/// The requests of the main phase.
+pub(crate) struct Load<'r> {
+    /// In order of invocation.
+    pub(crate) requests: Vec<Request<'r>>,
+    /// In order. Each has at least one request.
+    pub(crate) gaps: Vec<Gap>,
+}
+
+impl<'r> Load<'r> {
+    pub(crate) fn new(run: &'r Run<'_>, (start, end): (Time, Time)) -> Load<'r> {
+        // An `access` uses the resource that a lock protects, and never reaches the target.
+        let is_load =
+            |o: &&Operation| (start..end).contains(&o.invoked_at()) && !o.op.is_probe() && o.op.name() != "access";
+        let request = |o: &'r Operation| {
+            let declined = o.outcome == Outcome::Fail && o.error_name().is_some_and(|name| DECLINED.contains(&name));
+            let answered = o.outcome == Outcome::Ok || declined;
+            let completed = o.completed_at().filter(|at| *at <= end);
+            Request {
+                invoked: o.invoked_at().0,
+                ended: completed.unwrap_or(end).max(o.invoked_at()).0,
+                served: answered && completed.is_some(),
+                ordinary: answered,
+                node: o.node.as_ref(),
+                process: o.process,
+            }
+        };
+        let mut requests: Vec<_> = run.operations.iter().filter(is_load).map(request).collect();
+        // The timestamps of imported histories need not be monotonic.
+        requests.sort_by_key(|request| request.invoked);
+        let limit = fault_free_latency(run, &requests).saturating_mul(SPREAD);
+        requests.iter_mut().for_each(|request| request.ordinary &= request.latency() <= limit);
+        mark_slow_streaks(&mut requests);
+        Load { gaps: gaps(&requests), requests }
+    }
+}
+
+/// The 90th percentile of the latencies of the served requests that overlap no fault, or 0 if there are none.
+fn fault_free_latency(run: &Run<'_>, requests: &[Request<'_>]) -> u64 {
+    let mut faults: Vec<(u64, u64)> =
+        run.faults.iter().filter_map(|fault| Some((fault.start?.0, fault.end.map_or(u64::MAX, |end| end.0)))).collect();
+    faults.sort_unstable();
+    // Each fault gets the latest end among those that started no later.
+    for at in 1..faults.len() {
+        faults[at].1 = faults[at].1.max(faults[at - 1].1);
+    }
+    let is_fault_free = |request: &&Request<'_>| {
+        let started = &faults[..faults.partition_point(|(start, _)| *start <= request.ended)];
+        request.served && started.last().is_none_or(|(_, end)| *end < request.invoked)
+    };
+    let mut latencies: Vec<u64> = requests.iter().filter(is_fault_free).map(Request::latency).collect();
+    let rank = (latencies.len() * 9).div_ceil(10).checked_sub(1);
+    rank.map_or(0, |rank| *latencies.select_nth_unstable(rank).1)
+}
+
+/// Marks the requests of processes that were served again and again at a similar latency, as over a slow network.
+fn mark_slow_streaks(requests: &mut [Request<'_>]) {
+    let mut by_process: BTreeMap<Process, Vec<usize>> = BTreeMap::new();
+    for (index, request) in requests.iter().enumerate() {
+        by_process.entry(request.process).or_default().push(index);
+    }
+    for streak in by_process.values().flat_map(|indices| indices.windows(STREAK)) {
+        let served = |index: &usize| if requests[*index].served { requests[*index].latency() } else { 0 };
+        let limit = streak.iter().map(served).min().unwrap_or(0).saturating_mul(SPREAD);
+        for index in streak {
+            let request = &mut requests[*index];
+            request.ordinary |= request.served && request.latency() <= limit;
+        }
+    }
+}
+
+/// The gaps between the periods of service.
+fn gaps(requests: &[Request<'_>]) -> Vec<Gap> {
+    let serving = requests.iter().filter(|request| request.served || request.ordinary);
+    let period =
+        |request: &Request<'_>| (if request.ordinary { request.invoked } else { request.ended }, request.ended);
+    let mut periods: Vec<(u64, u64)> = serving.map(period).collect();
+    periods.sort_unstable();
+    let mut first_replies: Vec<u64> = periods.iter().map(|(_, reply)| *reply).collect();
+    for at in (1..first_replies.len()).rev() {
+        first_replies[at - 1] = first_replies[at - 1].min(first_replies[at]);
+    }
+    let invoked_before = |time: u64| requests.partition_point(|request| request.invoked < time);
+    let (mut gaps, mut next) = (Vec::new(), 0);
+    for ((from, to), reply) in periods.into_iter().zip(first_replies) {
+        if requests.get(next).is_some_and(|request| request.invoked < from) {
+            gaps.push(Gap { requests: (next, invoked_before(from)), resumed: Some((from, reply)) });
+        }
+        next = next.max(invoked_before(to));
+    }
+    if next < requests.len() {
+        gaps.push(Gap { requests: (next, requests.len()), resumed: None });
+    }
+    gaps
+}
