@@ -1,6 +1,6 @@
 //! Tracks the active clock faults of each host and computes the clock changes that inject and heal them.
 //!
-//! Overlapping faults combine as in the simulator: jumps and rates are summed, any freeze stops the clock, and the
+//! Overlapping faults combine as in the simulator: jumps add up, rates multiply, any freeze stops the clock, and the
 //! latest strobe wins.
 
 use std::collections::BTreeMap;
@@ -119,11 +119,7 @@ fn changes_on(skews: &[ActiveSkew], group: ClockGroup) -> impl DoubleEndedIterat
 
 /// The combined drift of a clock under these skews, in parts per million.
 pub(crate) fn ppm(skews: &[ActiveSkew], group: ClockGroup) -> f64 {
-    if changes_on(skews, group).any(|change| change == ClockChange::Freeze) {
-        return -1e6;
-    }
-    let rate = |change| if let ClockChange::Rate(ppm) = change { f64::from(ppm) } else { 0.0 };
-    changes_on(skews, group).map(rate).sum::<f64>().clamp(-1e6, 1e9)
+    ClockChange::combined_ppm(changes_on(skews, group)).into()
 }
 
 /// The strobe amplitude of a clock under these skews.
@@ -244,14 +240,17 @@ mod tests {
 
     #[test]
     fn overlapping_skews_combine() {
-        let rate = skew(Clocks::All, ClockChange::Rate(500));
+        let rate = skew(Clocks::All, ClockChange::Rate(-500_000));
         let jump = skew(Clocks::All, ClockChange::Jump(7));
         let freeze = skew(Clocks::Monotonic, ClockChange::Freeze);
         let all = [rate.clone(), jump.clone(), rate.clone(), freeze];
-        assert_eq!((ppm(&all, ClockGroup::Wall), ppm(&all, ClockGroup::Monotonic)), (1_000.0, -1e6));
+        assert_eq!((ppm(&all, ClockGroup::Wall), ppm(&all, ClockGroup::Monotonic)), (-750_000.0, -1e6));
         assert_eq!(change_to_inject(jump.change, ClockGroup::Wall, &all[..2]), Change::Jump(7));
-        assert_eq!(change_to_inject(rate.change, ClockGroup::Wall, &all[..3]), Change::Rate(1_000.0));
-        assert_eq!(change_to_heal(ClockChange::Freeze, ClockGroup::Monotonic, &all[..3]), Some(Change::Rate(1_000.0)));
+        assert_eq!(change_to_inject(rate.change, ClockGroup::Wall, &all[..3]), Change::Rate(-750_000.0));
+        assert_eq!(
+            change_to_heal(ClockChange::Freeze, ClockGroup::Monotonic, &all[..3]),
+            Some(Change::Rate(-750_000.0))
+        );
         assert_eq!(change_to_heal(jump.change, ClockGroup::Wall, &all[..1]), Some(Change::Jump(-7)));
         assert_eq!(
             change_to_heal(jump.change, ClockGroup::Monotonic, &all[..1]),

@@ -68,7 +68,7 @@ impl Skew {
 
 /// A host's clocks, with their natural error and the active faults.
 ///
-/// Overlapping faults combine: jumps and rates are summed, any freeze stops the clock, and the latest strobe wins.
+/// Overlapping faults combine: jumps add up, rates multiply, any freeze stops the clock, and the latest strobe wins.
 /// Healing one of several faults on a clock removes its jump or rate, but the accumulated drift remains until the last
 /// fault heals. The wall clock then returns to its fault-free value. The monotonic clock never runs backwards, so it
 /// keeps any lead.
@@ -252,19 +252,17 @@ impl Clock {
 
     /// A clock's rate under the active faults; `None` if no fault affects it.
     fn rate(&self, concerns: impl Fn(&Skew) -> bool) -> Option<i32> {
-        let mut any = false;
-        let mut ppm = i64::from(self.ppm);
-        let mut frozen = false;
-        for skew in self.skews.iter().filter(|skew| concerns(skew)) {
-            any = true;
-            match skew.change {
-                ClockChange::Rate(more) => ppm += i64::from(more),
-                ClockChange::Freeze => frozen = true,
-                _ => {}
-            }
+        let mut changes = self.skews.iter().filter(|skew| concerns(skew)).map(|skew| skew.change).peekable();
+        changes.peek().is_some().then(|| self.drift_under(changes))
+    }
+
+    /// The drift of a clock under these changes, including its natural drift, in parts per million.
+    pub(crate) fn drift_under(&self, changes: impl IntoIterator<Item = ClockChange>) -> i32 {
+        const STOPPED: i32 = -MILLION as i32;
+        match ClockChange::combined_ppm(changes) {
+            STOPPED => STOPPED,
+            ppm => ppm.saturating_add(self.ppm).max(STOPPED),
         }
-        let ppm = if frozen { -MILLION } else { ppm.clamp(-MILLION, 1000 * MILLION) };
-        any.then_some(ppm as i32)
     }
 
     /// The offsets from the fault-free readings.

@@ -3,6 +3,7 @@
 mod cases;
 mod collections;
 mod kafka;
+mod lease_clocks;
 mod locks;
 mod random;
 mod registers;

@@ -161,7 +161,8 @@ impl Nemesis {
                 None => (0, None),
             };
             let mut problems = measurement.problems(clock_skew::is_skewed(&all, *group));
-            problems.extend(before.and_then(|before| measurement.jump_problem(by, before.ahead_ns, before.at_ns)));
+            let earlier_ppm = clock_skew::ppm(&all[..all.len().saturating_sub(1)], *group);
+            problems.extend(before.and_then(|at| measurement.jump_problem(by, at.ahead_ns, at.at_ns, earlier_ppm)));
             if expects_reads && seen.reads(group.clock()) == 0 {
                 let (clock, timeout_ms) = (group.name(), self.cluster.scaled(WATCH_TIMEOUT).as_millis());
                 problems.push(format!("no process of {host} read the {clock} clock within {timeout_ms} ms"));
@@ -262,10 +263,10 @@ impl ClockMeasurement<'_> {
         problems
     }
 
-    /// Checks that the clock jumped by `by`, given its offset `ahead` at time `at`.
-    fn jump_problem(&self, by: i64, ahead: i64, at: i64) -> Option<String> {
+    /// Checks that the clock jumped by `by`, given its offset `ahead` and its drift `earlier_ppm` at time `at`.
+    fn jump_problem(&self, by: i64, ahead: i64, at: i64, earlier_ppm: f64) -> Option<String> {
         let first = self.seen.first.reading(self.group.clock());
-        let gained = self.ppm / 1e6 * (first.at_ns - at) as f64;
+        let gained = self.ppm.abs().max(earlier_ppm.abs()) / 1e6 * (first.at_ns - at) as f64;
         let moved = (first.ahead_ns - ahead) as f64;
         // Between `at` and the change, the clock drifted at a different rate.
         let slack = self.tolerance() + gained.abs() + self.strobe.map_or(0.0, |by| by.abs() as f64);
@@ -310,8 +311,12 @@ impl ClockMeasurement<'_> {
         };
         put("ahead_ms", self.seen.last.reading(clock).ahead_ns as f64 / 1e6);
         // A strobing clock has no meaningful rate.
-        if self.strobe.is_none() {
-            put("ppm", self.seen.ppm(clock));
+        match self.strobe {
+            Some(_) => {
+                let (min, max) = self.seen.range(clock);
+                put("strobe_ms", (max - min) as f64 / 1e6);
+            }
+            None => put("ppm", self.seen.ppm(clock)),
         }
         put("reads", self.seen.reads(clock) as f64);
     }

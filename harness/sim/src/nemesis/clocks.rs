@@ -102,9 +102,7 @@ impl ActiveRun<'_> {
             let span = strobe.map_or(SECOND, |(_, every)| 2 * every);
             let gained = kind.ahead(clock, now + span) - ahead;
             let ppm = gained as f64 / span as f64 * 1e6;
-            let frozen = changes.contains(&ClockChange::Freeze);
-            let rate = |change: &ClockChange| if let ClockChange::Rate(ppm) = change { f64::from(*ppm) } else { 0.0 };
-            let expected = if frozen { -1e6 } else { changes.iter().map(rate).sum::<f64>().max(-1e6) };
+            let expected = f64::from(clock.drift_under(changes.iter().copied()) - clock.drift_under([]));
             // Drift accumulated under an already healed rate fault remains.
             let as_expected = match (&changes[..], strobe) {
                 ([], _) => ppm.abs() <= 1.0 && (ahead == 0 || *kind == ClockKind::Monotonic && ahead > 0),
@@ -112,7 +110,7 @@ impl ActiveRun<'_> {
                     ahead == *by || *kind == ClockKind::Monotonic && ahead > *by
                 }
                 (_, Some((by, every))) => (kind.ahead(clock, now + every) - ahead).abs() >= by.abs() / 2,
-                _ => (ppm - expected).abs() <= 50.0 || frozen && ppm < -400_000.0,
+                _ => (ppm - expected).abs() <= 50.0,
             };
             ok &= as_expected;
             let milliseconds = ahead as f64 / 1e6;
@@ -120,6 +118,10 @@ impl ActiveRun<'_> {
                 .push(format!("the {} clock of {name} is {milliseconds:.3} ms ahead, {ppm:+.1} ppm", kind.name()));
             metrics.insert(format!("{name}_{}_ahead_ms", kind.name()).into(), milliseconds);
             metrics.insert(format!("{name}_{}_ppm", kind.name()).into(), ppm);
+            if let Some((_, every)) = strobe {
+                let amplitude = (kind.ahead(clock, now + every) - ahead).abs() as f64 / 1e6;
+                metrics.insert(format!("{name}_{}_strobe_ms", kind.name()).into(), amplitude);
+            }
         }
         (descriptions.join(", "), ok)
     }

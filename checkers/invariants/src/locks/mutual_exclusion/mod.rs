@@ -14,7 +14,7 @@
 //!
 //! Holds of different grants may touch but not overlap. Without fencing, any overlap is a violation. With fencing, the
 //! resource rejects an expired holder, so the overlap is only reported. Overlapping leases are still a violation unless
-//! clock faults were injected.
+//! clock faults of that time were [large enough](clock_error) to end the earlier lease.
 //!
 //! **Tokens**, in both modes, must be unique and increase in real-time order, and the resource must never accept a
 //! token older than one it has accepted (Martin Kleppmann, *How to do distributed locking*, 2016).
@@ -22,9 +22,11 @@
 //! The checker also reports how long requests waited for a free lock, and free locks that were never granted after
 //! healing.
 
+mod clock_error;
 mod holdings;
 mod idle;
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -33,6 +35,7 @@ use duress_core::history::{Function, Outcome};
 use duress_core::plugin::{Opt, Opts};
 use smol_str::SmolStr;
 
+use self::clock_error::ClockErrors;
 use self::holdings::{LeaseHold, holdings};
 
 /// Tolerated skew between the node clocks that expire leases.
@@ -104,10 +107,11 @@ impl Checker for MutualExclusion {
         let requested = locks.values().flatten().any(|at| run.operations[*at].op.f == Function::Acquire);
 
         let mut violations = Vec::new();
-        // Fencing makes an expired holder safe, but overlapping leases are a bug unless clock faults were injected.
-        let clocks = run.faults.iter().any(|fault| fault.kind.starts_with("clock-"));
+        // Fencing makes an expired holder safe, but overlapping leases are a bug unless wrong clocks explain them.
+        let clocks = LazyCell::new(|| ClockErrors::new(run));
         let is_violation = |overlap: &&HoldOverlap| {
-            !self.fencing || (!clocks && !self.regrants && overlap.lease_overlap() > MAX_CLOCK_SKEW)
+            !self.fencing
+                || (!self.regrants && overlap.lease_overlap() > MAX_CLOCK_SKEW && !overlap.is_explained(run, &clocks))
         };
         violations.extend(overlaps.iter().find(is_violation).map(|overlap| overlap.summary(run)));
         violations.extend(tokens.first().cloned());
@@ -207,6 +211,15 @@ impl HoldOverlap {
     fn lease_overlap(&self) -> Duration {
         let lease = |holding: &LeaseHold| holding.to.min(holding.lease_end);
         text::between(self.later.from, lease(&self.earlier).min(lease(&self.later)))
+    }
+
+    /// Whether the clocks were wrong by as much as the leases had left when both were granted.
+    fn is_explained(&self, run: &Run<'_>, clocks: &ClockErrors<'_>) -> bool {
+        let [earlier, later] = [&self.earlier, &self.later].map(|holding| &run.operations[holding.by]);
+        let holders = [earlier, later].map(|operation| operation.client.as_ref().map(|client| &client.host));
+        let error = clocks.bound(earlier.invoked_at().min(later.invoked_at()), self.later.from, holders);
+        let remaining = text::between(self.later.from, self.earlier.lease_end.min(self.later.lease_end));
+        remaining <= error.saturating_add(MAX_CLOCK_SKEW)
     }
 
     fn summary(&self, run: &Run<'_>) -> String {
