@@ -28,6 +28,8 @@ pub(crate) struct Node {
     pub(crate) starts: u32,
     /// Whether the process is starting.
     pub(crate) starting: bool,
+    /// Whether the start waits for the end of a pause. Implies `starting`.
+    pub(crate) start_paused: bool,
     /// Whether the process is paused.
     pub(crate) stopped: bool,
     /// Inputs queued while the node is paused or waiting for CPU time.

@@ -31,10 +31,10 @@ pub(crate) const CONTROL_LATENCY: u64 = 1_000_000;
 pub(crate) const MAX_CONTROL_LATENCY: u64 = 400 * CONTROL_LATENCY;
 
 impl ActiveRun<'_> {
-    /// Begins to start a node's process, unless there is one or the node is absent.
+    /// Begins to start a node's process, unless there is one, the node is absent or a fault keeps it down.
     pub(crate) fn start_node(&mut self, node: u16) {
         let state = &mut self.s.nodes[usize::from(node)];
-        if state.up() || state.starting || state.absent {
+        if state.up() || state.starting || state.absent || state.crashed_by > 0 {
             return;
         }
         state.starting = true;
@@ -51,6 +51,11 @@ impl ActiveRun<'_> {
         let state = &mut self.s.nodes[index];
         if !state.starting || state.starts != start {
             return;
+        }
+        // A process that starts during a pause is stopped before it opens its log or its port.
+        state.start_paused = state.paused_by > 0;
+        if state.start_paused {
+            return self.node_settled(node, false);
         }
         state.starting = false;
         if state.disk.fails_to_open() {
@@ -115,6 +120,7 @@ impl ActiveRun<'_> {
         let state = &mut self.s.nodes[index];
         let was_starting = std::mem::take(&mut state.starting);
         state.starts += 1;
+        state.start_paused = false;
         if !std::mem::take(&mut state.up) {
             return was_starting;
         }

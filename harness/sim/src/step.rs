@@ -76,7 +76,10 @@ impl ActiveRun<'_> {
     /// Resumes a paused node.
     pub(crate) fn resume(&mut self, node: u16) {
         let state = &mut self.s.nodes[usize::from(node)];
-        if std::mem::take(&mut state.stopped) && !state.waking && !state.inbox.is_empty() {
+        if std::mem::take(&mut state.start_paused) {
+            let start = state.starts;
+            self.after(0, Event::Started { node, start });
+        } else if std::mem::take(&mut state.stopped) && !state.waking && !state.inbox.is_empty() {
             state.waking = true;
             let incarnation = state.incarnation;
             self.after(0, Event::Wake { node, incarnation });

@@ -119,11 +119,11 @@ impl ActiveRun<'_> {
             HostFault::Disk(_) => self.s.nodes[host].halted,
             _ => false,
         };
-        if !needs_restart || self.s.nodes[host].crashed_by > 0 {
+        if !needs_restart {
             return false;
         }
         self.start_node(node);
-        self.s.nodes[host].starting
+        self.s.nodes[host].starting && !self.s.nodes[host].start_paused
     }
 
     /// The active faults on a host, with their numbers.

@@ -79,9 +79,7 @@ impl ActiveRun<'_> {
         if add {
             state.generation += 1;
             state.disk.wipe(self.machines);
-            if state.crashed_by == 0 {
-                self.start_node(node);
-            }
+            self.start_node(node);
         } else {
             self.node_settled(node, true);
         }

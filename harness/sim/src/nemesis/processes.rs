@@ -118,9 +118,7 @@ impl ActiveRun<'_> {
             state.process_faults.crash_loop_kills += 1;
             self.kill(node, Death::Killed);
         }
-        if self.s.nodes[usize::from(node)].crashed_by == 0 {
-            self.start_node(node);
-        }
+        self.start_node(node);
         // Release the heals that were waiting for the previous start.
         self.node_settled(node, true);
         let commands = self.s.scheduler.repeated(fault, node.into(), self.s.now);

@@ -7,7 +7,7 @@ use crate::support::*;
 use duress_checker_api::Verdict;
 use duress_core::history::{EventKind, Evidence, Outcome, Stage};
 use duress_core::seed::Seed;
-use duress_fault::{Fault, Grudge, HostFault, LinkFault, Selector, Share, Sides};
+use duress_fault::{ClockChange, Clocks, Fault, Grudge, HostFault, LinkFault, Selector, Share, Sides};
 use duress_kv::paxos;
 use duress_sim::{SimPlan, SimRun, TimedFault};
 
@@ -129,4 +129,30 @@ fn clocks_stay_suspended_until_last_suspension_ends() {
     assert!(evidence(&run, 2, Stage::End).measured.is_empty(), "the clocks are still suspended");
     let behind = evidence(&run, 1, Stage::End).measured["behind_ms_n1"];
     assert!((399.0..=401.0).contains(&behind), "{behind}");
+}
+
+fn is_verified(run: &SimRun, fault: u64) -> bool {
+    [Stage::Start, Stage::End].into_iter().all(|stage| evidence(run, fault, stage).proven)
+}
+
+#[test]
+fn a_node_that_restarts_during_a_pause_stays_paused() {
+    let restarts = [HostFault::Kill, HostFault::Shutdown, HostFault::CrashLoop { every: 20 * MS }];
+    for (outer, inner) in [HostFault::Stop, HostFault::Suspend].into_iter().flat_map(|o| restarts.map(|i| (o, i))) {
+        let restart = TimedFault { number: 2, ..on(Selector::All, inner, 400 * MS, 100 * MS) };
+        let run = run(1, vec![on(Selector::All, outer, 300 * MS, 1500 * MS), restart]);
+        assert_eq!(succeeded(&run, 350 * MS, 1800 * MS), 0, "{inner} during {outer}");
+        assert!(is_verified(&run, 1) && is_verified(&run, 2), "{inner} during {outer}");
+    }
+}
+
+#[test]
+fn overlapping_clock_rates_multiply() {
+    let half = HostFault::Clock { clocks: Clocks::All, change: ClockChange::Rate(-500_000) };
+    for seed in 0..4 {
+        let second = TimedFault { number: 2, ..on(n1(), half, 600 * MS, 400 * MS) };
+        let run = run(seed, vec![on(n1(), half, 500 * MS, 400 * MS), second]);
+        assert!(is_verified(&run, 1) && is_verified(&run, 2), "seed {seed}");
+        assert_eq!(evidence(&run, 2, Stage::Start).measured["n1_wall_ppm"].round(), -750_000.0);
+    }
 }
