@@ -86,6 +86,15 @@ impl Field {
         hints.into_iter().find(|(_, parts)| parts.iter().any(|part| name.contains(part))).map(|(field, _)| field)
     }
 
+    /// The error for an unused column that seems to hold this field.
+    pub(crate) fn suspected_in(self, column: &str) -> String {
+        let (name, field) = (quote(column), self.name());
+        format!(
+            "the column {name} may hold the operation's {field}: pass --map {field}={name} if it does, or \
+             --map {field}= to skip it"
+        )
+    }
+
     /// Whether `name` is an alias of this field.
     pub(crate) fn has_alias(self, name: &str) -> bool {
         let letters = || name.chars().filter(|c| c.is_alphanumeric()).flat_map(char::to_lowercase);
@@ -104,7 +113,7 @@ impl Field {
 }
 
 /// A name in lower case, without separators.
-fn normalized(name: &str) -> String {
+pub(crate) fn normalized(name: &str) -> String {
     name.chars().filter(|c| c.is_alphanumeric()).flat_map(char::to_lowercase).collect()
 }
 
@@ -193,12 +202,7 @@ impl Record {
         };
         for (name, _, offset) in &unused {
             if let Some(field) = Field::resembled_by(name).filter(|field| !is_known(*field)) {
-                let (name, field) = (quote(name), field.name());
-                let message = format!(
-                    "the column {name} may hold the operation's {field}: pass --map {field}={name} if it does, or \
-                     --map {field}= to skip it"
-                );
-                return Err(SyntaxError::new(*offset, message));
+                return Err(SyntaxError::new(*offset, field.suspected_in(name)));
             }
         }
         Ok(Record { unused, ..Record::kind(fields, at)? })
@@ -304,6 +308,8 @@ pub(crate) fn parse_untyped(text: &str) -> Value {
     let text = text.trim();
     match text {
         "" | "nil" | "null" | "NULL" | "None" => Value::Nil,
+        // As printed by Go, redis-cli, C, and the dumps of PostgreSQL and MySQL.
+        "<nil>" | "(nil)" | "(null)" | "<null>" | r"\N" => Value::Nil,
         "true" | "True" => Value::Bool(true),
         "false" | "False" => Value::Bool(false),
         _ if text.starts_with(['[', '{', '(', '#', ':', '"']) => {
@@ -321,7 +327,7 @@ pub(crate) fn parse_untyped(text: &str) -> Value {
 pub(crate) fn is_no_error(error: &Value) -> bool {
     match error {
         Value::Nil | Value::Bool(false) => true,
-        Value::Text(text) => text.trim().is_empty(),
+        Value::Text(text) => matches!(text.trim(), "" | "<nil>"),
         _ => false,
     }
 }

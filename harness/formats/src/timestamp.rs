@@ -40,7 +40,7 @@ impl ParsedTimestamp {
     }
 
     /// The time in units of 10^-18.
-    fn scaled(self) -> i128 {
+    pub(crate) fn scaled(self) -> i128 {
         match self {
             ParsedTimestamp::Whole(time) => i128::from(time) * ONE,
             ParsedTimestamp::Fractional(scaled) => scaled,

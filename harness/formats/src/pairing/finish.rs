@@ -3,8 +3,10 @@
 use duress_core::history::{Conventions, Format, Imported, Operation, Process};
 
 use super::completion::{self, Reconciliation};
+use super::placeholders;
 use super::{Pairing, keys, order};
 use crate::error::{ReadError, TextPosition};
+use crate::record::Field;
 use crate::{Options, Order, json_keys};
 
 impl Pairing {
@@ -27,6 +29,11 @@ impl Pairing {
         self.columns.extend(self.uninvoked.iter().map(|_| (1, 1)));
         self.operations.append(&mut self.uninvoked);
         let is_records = !self.records.is_empty();
+        if format == Format::Csv {
+            let remark = "results such as NA that no operation writes, treated as nil";
+            let records = self.records.iter_mut().map(|(operation, ..)| operation);
+            placeholders::replace(records, |line| self.account.remark(remark, line));
+        }
         self.flush_records();
         self.prepend_pre_excerpt();
         self.number_anonymous().ok_or_else(|| end.error("too many processes"))?;
@@ -52,7 +59,12 @@ impl Pairing {
         }
         let missing_results =
             || self.unused.missing_results(&self.operations, is_records).filter(|_| options.nil_read.is_none());
-        if let Some(message) = self.unused.missing_values(&self.operations, is_records).or_else(missing_results) {
+        let missing_keys = || {
+            let is_decided = independent || options.columns.0.iter().any(|(field, _)| *field == Field::Key);
+            self.keyless.key_column().filter(|_| !is_decided).map(|name| Field::Key.suspected_in(name))
+        };
+        let missing = self.unused.missing_values(&self.operations, is_records);
+        if let Some(message) = missing.or_else(missing_results).or_else(missing_keys) {
             let line = self.operations.first().map_or(1, |first| first.invoked.line);
             return Err(TextPosition { line, column: 1 }.error(message));
         }

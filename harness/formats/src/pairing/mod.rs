@@ -3,8 +3,10 @@
 mod completion;
 mod entry;
 mod finish;
+mod key_column;
 mod keys;
 pub(crate) mod order;
+mod placeholders;
 pub(crate) mod processes;
 mod records;
 mod unused_columns;
@@ -68,6 +70,7 @@ pub(crate) struct Pairing {
     uninvoked: Vec<Operation>,
     uninvoked_error: Option<ReadError>,
     unused: UnusedColumns,
+    keyless: key_column::KeylessRecords,
 }
 
 /// The pending operation of each process.

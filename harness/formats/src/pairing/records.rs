@@ -16,6 +16,7 @@ impl Pairing {
     pub(crate) fn record(&mut self, record: Record, at: TextPosition) -> Result<(), ReadError> {
         let is_nil_read =
             record.outcome == Outcome::Ok && takes_no_argument(&record.function) && record.result.is_nil();
+        self.keyless.add(&record);
         for (name, value, _) in record.unused {
             self.account.remark(&self.unused.add(&name, Some(value), is_nil_read), at.line);
         }
