@@ -127,6 +127,14 @@ pub(crate) fn generate(args: &GenerateArgs) -> Result<ExitCode, Failure> {
         (_, Some(path)) if path.extension().is_some() => convert::format_from_extension(path, "--format")?,
         _ => Format::Edn,
     };
+    if !to.is_writable() {
+        return Err(Failure::Usage(format!("{} is an input-only format; use --format edn or json", to.name())));
+    }
+    if matches!(to, Format::Plume | Format::Sessions | Format::DbCop) && args.model != "rw-register" {
+        let message =
+            format!("{} holds only register transactions; use --model rw-register or --format edn", to.name());
+        return Err(Failure::Usage(message));
+    }
     let path = args.output.as_deref().unwrap_or(Path::new("-"));
     console::check_stdout_conflict(args.json, path)?;
     let seed = args.seed.unwrap_or_else(duress_engine::scenario::fresh_seed);

@@ -77,6 +77,8 @@ fn checks_or_rejects_histories_with_a_message() {
         (&["convert", "-", "-"], STALE, 255, &["--to"]),
         (&["generate", "--model", "nothing"], "", 255, &["cas-register"]),
         (&["generate", "--anomaly", "nothing"], "", 255, &["stale-read"]),
+        (&["generate", "--format", "csv"], "", 255, &["input-only"]),
+        (&["generate", "--format", "plume"], "", 255, &["--model rw-register"]),
         (&["generate", "--indeterminate", "101%"], "", 255, &["0% to 100%"]),
     ];
     for (args, input, code, tokens) in table {
