@@ -7,6 +7,7 @@ use std::sync::mpsc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::Duration;
 
+use duress_engine::process_group::ProcessGroup;
 use serde_json::Value;
 
 use crate::check::{Check, Diagnosis};
@@ -22,6 +23,7 @@ const EXIT_TIMEOUT: Duration = Duration::from_secs(2);
 struct ClientProcess {
     child: Child,
     stdin: Option<ChildStdin>,
+    _group: ProcessGroup,
     replies: Receiver<String>,
 }
 
@@ -33,7 +35,7 @@ impl ClientProcess {
         };
         let mut command = Command::new(program);
         command.args(args).env("PYTHONUNBUFFERED", "1").stdin(Stdio::piped()).stdout(Stdio::piped());
-        let mut child = command.spawn().map_err(|e| {
+        let (group, mut child) = ProcessGroup::spawn(&mut command).map_err(|e| {
             Diagnosis::new(format!("{program}: {e}"), "Check that the program exists and is executable")
         })?;
         let (sender, replies) = mpsc::channel();
@@ -46,7 +48,7 @@ impl ClientProcess {
                 }
             });
         }
-        Ok(ClientProcess { stdin: child.stdin.take(), child, replies })
+        Ok(ClientProcess { stdin: child.stdin.take(), child, _group: group, replies })
     }
 
     /// Sends one operation, and returns the reply's type and the whole reply.

@@ -24,6 +24,7 @@ mod interrupt;
 #[cfg(feature = "model-check")]
 pub mod model_check;
 pub mod node_logs;
+pub mod process_group;
 pub mod program;
 pub mod program_sim;
 #[cfg(feature = "run")]

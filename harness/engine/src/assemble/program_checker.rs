@@ -117,8 +117,8 @@ impl ProgramChecker {
             pipe.take(MAX_REPLY_BYTES).read_to_end(&mut bytes).map(|_| bytes)
         })?;
         let status = process.wait(deadline)?;
-        let stderr = process.stop();
         let stdout = status.and_then(|_| stdout.recv_timeout(deadline.remaining().max(PIPE_TIMEOUT)).ok());
+        let stderr = process.stop();
         let status = status.filter(|_| stdout.is_some());
         // A streaming JSON parser may stop before the last newline.
         let read_all_input = io::copy(&mut unread, &mut io::sink())? <= 1;

@@ -11,6 +11,8 @@ use std::{fmt, thread};
 use duress_checker_api::Deadline;
 use smol_str::SmolStr;
 
+use crate::process_group::ProcessGroup;
+
 /// The maximum size of a program's reply, in bytes.
 pub(super) const MAX_REPLY_BYTES: u64 = 16 << 20;
 /// How long to wait for the end of a pipe after the program has exited. A descendant may keep it open.
@@ -42,8 +44,8 @@ impl UserCommand {
         command.args(args).current_dir(&self.directory).env("PYTHONUNBUFFERED", "1");
         let (stderr, writer) = io::pipe()?;
         let stderr = in_background(move || tail(stderr))?;
-        let child = command.stdin(stdin).stdout(Stdio::piped()).stderr(writer).spawn()?;
-        Ok(UserProcess { child, stderr })
+        let (group, child) = ProcessGroup::spawn(command.stdin(stdin).stdout(Stdio::piped()).stderr(writer))?;
+        Ok(UserProcess { child, group, stderr })
     }
 }
 
@@ -53,9 +55,10 @@ impl fmt::Display for UserCommand {
     }
 }
 
-/// A running program. Dropping it kills the process.
+/// A running program. Dropping it kills the process and its descendants.
 pub(super) struct UserProcess {
     pub(super) child: Child,
+    group: ProcessGroup,
     stderr: Receiver<Vec<u8>>,
 }
 
@@ -80,7 +83,8 @@ impl UserProcess {
     }
 
     fn kill(&mut self) {
-        // An error means that the process is already gone.
+        self.group.kill();
+        // The program may have left the group. An error means that it is already gone.
         let _ = self.child.kill().and_then(|()| self.child.wait());
     }
 }
