@@ -51,7 +51,8 @@ class Stream:
             while (message := self.messages.get(timeout=0 if result["events"] else wait)) is not None:
                 for event in message.get("events", []):
                     revision = int(event["kv"]["mod_revision"])
-                    result["events"].append([revision, int(base64.b64decode(event["kv"]["value"]))])
+                    value = event["kv"].get("value")  # A deletion has none.
+                    result["events"].append([revision, int(base64.b64decode(value)) if value else None])
                     self.position = revision + 1
                 if "compact_revision" in message:
                     result["compacted"] = int(message["compact_revision"])

@@ -136,7 +136,8 @@ impl<'a> Feed<'a> {
                 segments.extend(current.take());
             }
             let open = current.get_or_insert_with(|| segment(poll.from, completed(operation)));
-            for &event in &batch.events {
+            // An event without a value, such as a deletion, only advances the position.
+            for &event in batch.events.iter().filter(|event| !event.value.is_nil()) {
                 open.deliveries.push(Delivery { event, poll: index });
                 if let Some(change) = self.changes.get_mut(event.value) {
                     change.committed = change.committed.min(completed(operation));

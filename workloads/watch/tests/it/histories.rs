@@ -50,6 +50,9 @@ fn only_proven_anomalies_are_reported() {
         ("ok 1; a 1 1@5 2@6; ok 2", "unexpected"),
         ("ok 1; a 1 1@5; b 1 1@6", "conflicting"),
         ("info 1; info 2; a 1 1@5; b 1 2@5", "conflicting"),
+        // A deletion has no value, and stands in for no write.
+        ("ok 1; ok 2; a 1 1@5 null@6; a 7 2@9", "valid"),
+        ("ok 1; ok 2; a 1 null@5 2@9", "lost"),
         // An indeterminate write may take effect late or never, but alike for all subscribers.
         ("info 1; ok 2; a 1 2@6", "valid"),
         ("info 1; ok 2; a 1 2@6 1@7", "valid"),

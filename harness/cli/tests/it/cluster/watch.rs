@@ -4,14 +4,15 @@ use duress_testkit::requires;
 
 use crate::support::real;
 
-#[requires("userns", "etcd", "python3")]
+#[requires("userns", "etcd", "etcdctl", "python3")]
 #[test]
-fn etcd_watches_resume_after_a_reset() {
+fn etcd_watches_continue_after_a_reset_and_a_deletion() {
+    let delete = "{at: 1100ms, run: {on: n2, command: [etcdctl, '--endpoints={address}:2379', del, w0]}}";
     // The number of operations ends the run, because client programs can be slow to start.
     let scenario = |name: &str| {
         real(&format!("examples/systems/{name}.yaml --duration 60s --seed 1"))
             .set("workload={kind: watch, rate: 60, ops: 140, concurrency: 4}")
-            .set("faults=[{at: 500ms, duration: 500ms, reset: {links: [[c1, n1]]}}]")
+            .set(&format!("faults=[{{at: 500ms, duration: 500ms, reset: {{links: [[c1, n1]]}}}}, {delete}]"))
     };
     scenario("etcd-watch").set("workload.value_size=8192").valid("watch");
     scenario("etcd")

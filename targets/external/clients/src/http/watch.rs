@@ -87,8 +87,10 @@ impl EventRules {
             select(event, pointer).and_then(|revision| revision.as_int()).ok_or_else(|| missing("revision", pointer))
         });
         let value = event.pointer(&self.value).and_then(|value| Value::deserialize(value).ok());
-        let value = if self.base64 { value.map(from_base64).transpose()? } else { value };
-        Ok((revision.transpose()?, value.as_ref().and_then(scalar).ok_or_else(|| missing("value", &self.value))?))
+        // A deletion has no value, but it takes a revision.
+        let Some(value) = value.filter(|value| !value.is_nil()) else { return Ok((revision.transpose()?, Value::Nil)) };
+        let value = if self.base64 { from_base64(value)? } else { value };
+        Ok((revision.transpose()?, scalar(&value).ok_or_else(|| missing("value", &self.value))?))
     }
 }
 
