@@ -43,6 +43,7 @@ mod pointers;
 mod postgres;
 #[cfg(feature = "redis")]
 mod redis;
+mod server;
 mod sessions;
 pub mod settings;
 #[cfg(any(feature = "mysql", feature = "postgres"))]
@@ -52,6 +53,7 @@ mod template;
 #[cfg(test)]
 mod test_servers;
 mod tls;
+mod unused;
 mod values;
 #[cfg(feature = "zookeeper")]
 mod zookeeper;
@@ -60,4 +62,6 @@ pub use answer::{ClientReply, with_backoff};
 pub use host::run;
 pub use mongodb::{check_mongodb_command, mongodb_command};
 pub use options::CLIENT;
-pub use plan::{ClientPlan, clients, clients_with_ports};
+pub use plan::{ClientPlan, clients, clients_with_ports, server};
+pub use server::Server;
+pub use unused::warnings;

@@ -56,6 +56,13 @@ pub(crate) fn split(name: &str) -> (Option<&str>, Function) {
     }
 }
 
+/// Whether a template is never sent, and is not a likely misspelling of one that would be. A misspelled `cas` or
+/// `commit` silently changes what is tested, so [`check`] refuses it.
+pub(crate) fn is_unused(name: &str, kind: &str) -> bool {
+    let is_close = |known: &&str| strsim::osa_distance(&name.to_lowercase(), known) <= 1;
+    !name.contains('/') && check(name, kind).is_err() && !OPERATIONS.iter().chain(TRANSACTION_CONTROL).any(is_close)
+}
+
 /// Validates the name of a template for this kind of client. An error is a reason and a suggestion.
 pub(crate) fn check(name: &str, kind: &str) -> Result<(), (&'static str, String)> {
     let (workload, function) = split(name);

@@ -1,7 +1,7 @@
 //! Validates `target.client` and turns it into the configuration of a client host.
 
 use std::borrow::Cow;
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::time::Duration;
 
@@ -29,21 +29,15 @@ use crate::pointers::Invalid;
 use crate::postgres;
 #[cfg(feature = "redis")]
 use crate::redis;
+use crate::server::Server;
 use crate::settings::{SettingResult, at_option, expand_list, expand_map, port, require_port};
 #[cfg(any(feature = "mysql", feature = "postgres"))]
 use crate::sql;
 use crate::template::sample;
 use crate::tls::Tls;
+use crate::unused;
 #[cfg(feature = "zookeeper")]
 use crate::zookeeper;
-
-/// The options of `client` that only some kinds of client use, with those kinds.
-const APPLIES_TO: &[(&str, &[&str])] = &[
-    ("environment", &["command"]),
-    ("login", &["redis", "postgres", "mysql", "amqp", "nats"]),
-    ("tls", &["http", "redis", "postgres", "mysql", "mongodb"]),
-    ("sentinel", &["redis"]),
-];
 
 /// A program's command line, and the variables that are added to its environment.
 pub(crate) type Command = (Vec<String>, Vec<(String, String)>);
@@ -175,6 +169,23 @@ pub fn clients_with_ports(options: &Opts, nodes: &[(Host, Ipv4Addr)], ports: &[u
     })
 }
 
+/// The server to which a step or probe of `protocol` connects. A port uses TLS if the client uses it there for the same
+/// protocol.
+pub fn server(
+    options: &Opts,
+    placeholders: &NodePlaceholders<'_>,
+    protocol: &'static str,
+    address: SocketAddr,
+) -> SettingResult<Server> {
+    let nodes = placeholders.nodes;
+    let node = nodes.iter().position(|(_, known)| *known == address.ip()).unwrap_or(placeholders.node);
+    let client = options.group("client").filter(|client| !client.groups(protocol).is_empty());
+    let planner = client.map(|client| Planner { options, client, nodes, ports: &[], kind: protocol });
+    let planner = planner.filter(|planner| planner.client_port().or(placeholders.port) == Some(address.port()));
+    let tls = planner.and_then(|planner| Some(planner.tls(planner.client.group("tls")?))).transpose()?;
+    Ok(Server { address, node, tls })
+}
+
 fn missing() -> OptionError {
     OptionError::new(&["client"], "the target needs `client`, which defines how operations are sent to the nodes")
         .suggest(
@@ -191,30 +202,17 @@ fn invalid(path: &str, reason: impl std::fmt::Display) -> OptionError {
     OptionError::at(path, format!("target.{path}: {reason}"))
 }
 
-/// The one kind of client that is configured. Options that it would ignore are refused.
+/// The one kind of client that is configured.
 fn kind(client: &Opts) -> SettingResult<&'static str> {
-    let is_given = |name: &str| match name {
-        "command" => !client.words(name).is_empty(),
-        "http" | "mongodb" => !client.groups(name).is_empty(),
-        "login" => client.maybe_text(name).is_some_and(|login| !login.is_empty()),
-        "tls" | "sentinel" => client.group(name).is_some(),
-        _ => !client.pairs(name).is_empty(),
-    };
-    let kinds = ["command", "http", "redis", "postgres", "mysql", "mongodb", "zookeeper", "amqp", "nats"];
-    let mut given = kinds.into_iter().filter(|kind| is_given(kind));
+    let mut given = unused::kinds(client);
     let kind = given.next().ok_or_else(missing)?;
     if let Some(other) = given.next() {
         let problem =
             OptionError::at(format!("client.{other}"), format!("target.client has both `{kind}` and `{other}`"));
         return Err(problem.suggest("keep only one of them"));
     }
-    match APPLIES_TO.iter().find(|(option, kinds)| is_given(option) && !kinds.contains(&kind)) {
-        Some((option, kinds)) => {
-            Err(invalid(&format!("client.{option}"), format_args!("a `{kind}` client does not use this option"))
-                .suggest(format!("remove it; it applies to {}", kinds.join(", "))))
-        }
-        None => Ok(kind),
-    }
+    unused::refuse(client, kind)?;
+    Ok(kind)
 }
 
 /// The inputs from which the settings of a client are derived.
@@ -278,7 +276,8 @@ impl Planner<'_> {
                 |option: &str, reason: String| invalid(&format!("client.{}.{name}.{option}", self.kind), reason);
             Ok((name.to_string(), parse(operations::split(name).1, options, &invalid)?))
         };
-        self.config(self.client.groups(self.kind).iter().map(template).collect::<SettingResult<_>>()?)
+        let used = self.client.groups(self.kind).iter().filter(|(name, _)| !operations::is_unused(name, self.kind));
+        self.config(used.map(template).collect::<SettingResult<_>>()?)
     }
 
     /// The settings of a client whose templates are texts. The two functions validate templates and logins.
@@ -287,7 +286,7 @@ impl Planner<'_> {
         render: impl Fn(&str, &Op) -> Result<T, String>,
         parse_login: impl Fn(&str) -> Result<L, String>,
     ) -> SettingResult<Config<String>> {
-        let templates = self.client.pairs(self.kind).iter();
+        let templates = self.client.pairs(self.kind).iter().filter(|(name, _)| !operations::is_unused(name, self.kind));
         let config = self.config(templates.map(|(name, text)| (name.to_string(), text.to_string())).collect())?;
         for (name, template) in &config.templates.0 {
             let function = operations::split(name).1;

@@ -177,7 +177,7 @@ impl ProgramAdapter for Compose {
     fn warnings(&self, options: &Opts) -> Vec<String> {
         // An invalid project is reported by `images`.
         let Ok(layout) = ComposeLayout::runnable(options) else { return Vec::new() };
-        [layout.project.report.warnings(), storage::warnings(&layout)].concat()
+        [layout.project.report.warnings(), storage::warnings(&layout), Exec.warnings(options)].concat()
     }
 
     fn contained(&self, config: Json, image: Option<String>) -> String {
@@ -267,7 +267,7 @@ fn role(layout: &ComposeLayout, nodes: &[(Host, Ipv4Addr)], node: usize) -> Resu
     let placeholders = placeholders(layout, nodes, node);
     let role_options = options.group("role").filter(|_| own.serves);
     role_options
-        .map(|role_options| duress_process::role(&placeholders, role_options))
+        .map(|role_options| duress_process::role(&placeholders, options, role_options))
         .transpose()
         .map_err(|problem| problem.message)
 }

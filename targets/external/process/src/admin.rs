@@ -66,13 +66,17 @@ pub(crate) fn final_checks(options: &Opts) -> Vec<FinalCheckPlan> {
 /// `address`.
 pub(crate) fn call(
     placeholders: &NodePlaceholders<'_>,
+    options: &Opts,
     step: &Opts,
     (path, command_key): (&str, &str),
     address: Ipv4Addr,
 ) -> SettingResult<Call> {
     let at = |key: &str| format!("{path}.{key}");
     let text = |key| step.maybe_text(key).map(|text| at_option(at(key), placeholders.fill(text))).transpose();
-    let server = || require_port(port(step).or(placeholders.port), path).map(|port| (address, port).into());
+    let server = |protocol| {
+        let port = require_port(port(step).or(placeholders.port), path)?;
+        duress_clients::server(options, placeholders, protocol, (address, port).into())
+    };
     let command = expand_list(placeholders, step, command_key, &at(command_key))?;
     let choices = format!("set one of `{command_key}`, `http` and `mongodb`");
     match (command.is_empty(), text("http")?, text("mongodb")?, text("body")?) {
@@ -86,11 +90,11 @@ pub(crate) fn call(
             };
             let body = body.unwrap_or_default();
             at_option(at("http"), http_request(method, path, &body))?;
-            Ok(Call::Http { server: server()?, method: method.into(), path: path.into(), body })
+            Ok(Call::Http { server: server("http")?, method: method.into(), path: path.into(), body })
         }
         (true, None, Some(command), _) => {
             at_option(at("mongodb"), duress_clients::check_mongodb_command(&command))?;
-            Ok(Call::Mongodb { server: server()?, command })
+            Ok(Call::Mongodb { server: server("mongodb")?, command })
         }
         _ => Err(OptionError::at(path, format!("target.{path} has more than one command")).suggest(choices)),
     }
@@ -154,7 +158,7 @@ pub fn plan_step(
                 OptionError::at(&path, format!("target.{path} needs `match`, which finds a node in the list"));
             return Err(problem.suggest(r"write it like `list: {command: [...], match: '^(\w+) .*{address}:'}`"));
         }
-        (call(&placeholders, step, (&path, "command"), address)?, pattern)
+        (call(&placeholders, options, step, (&path, "command"), address)?, pattern)
     };
     Ok(StepRunner { call, pattern, compares, environment: Vec::new(), timeout: request.timeout })
 }

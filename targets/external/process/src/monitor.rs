@@ -191,7 +191,11 @@ impl NodeMonitor {
 
     /// Writes the probed address, and the addresses that the node actually listens on, to the node's log.
     fn log_not_ready(&self, probe: &ProbeMethod) -> io::Result<()> {
-        let (ProbeMethod::Tcp(port) | ProbeMethod::Http { port, .. }) = probe else { return Ok(()) };
+        let port = match probe {
+            ProbeMethod::Tcp(port) => *port,
+            ProbeMethod::Http { server, .. } => server.address.port(),
+            ProbeMethod::Log(_) | ProbeMethod::Command(_) => return Ok(()),
+        };
         let found: Vec<String> = listening().iter().map(ToString::to_string).collect();
         let listens = if found.is_empty() {
             "the node has no listening socket".into()

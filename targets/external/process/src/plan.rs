@@ -6,6 +6,7 @@ use std::net::Ipv4Addr;
 use std::path::Path;
 use std::time::Duration;
 
+use duress_clients::Server;
 use duress_clients::placeholders::{MembershipPlaceholders, NAMES, NodePlaceholders, group};
 use duress_clients::settings::{SettingResult, at_option, expand_list, expand_map, port, require_port};
 use duress_core::history::Host;
@@ -27,7 +28,7 @@ pub enum ProbeMethod {
     /// Sends an HTTP GET request.
     Http {
         /// The node's HTTP port.
-        port: u16,
+        server: Server,
         /// The path to request.
         path: String,
     },
@@ -79,8 +80,13 @@ fn pattern(text: &str, path: &str) -> SettingResult<String> {
     at_option(path, Regex::new(text).map(|_| text.to_owned()).map_err(|e| format!("invalid regular expression: {e}")))
 }
 
-/// Parses the probe in `options`. At most one method may be given.
-fn probe(placeholders: &NodePlaceholders<'_>, options: &Opts, path: &str) -> SettingResult<Option<ProbeMethod>> {
+/// Parses the probe in `options`, which belong to `target`. At most one method may be given.
+fn probe(
+    placeholders: &NodePlaceholders<'_>,
+    target: &Opts,
+    options: &Opts,
+    path: &str,
+) -> SettingResult<Option<ProbeMethod>> {
     let mut found = Vec::new();
     if options.has("tcp") {
         found.extend(options.maybe_integer("tcp").map(|port| ProbeMethod::Tcp(port as u16)));
@@ -88,7 +94,9 @@ fn probe(placeholders: &NodePlaceholders<'_>, options: &Opts, path: &str) -> Set
     if let Some(http) = options.maybe_text("http") {
         let path = format!("{path}.http");
         let port = require_port(placeholders.port, &path)?;
-        found.push(ProbeMethod::Http { port, path: at_option(path, placeholders.fill(http))? });
+        let address = (placeholders.nodes[placeholders.node].1, port).into();
+        let server = duress_clients::server(target, placeholders, "http", address)?;
+        found.push(ProbeMethod::Http { server, path: at_option(path, placeholders.fill(http))? });
     }
     if let Some(log) = options.maybe_text("log") {
         found.push(ProbeMethod::Log(pattern(log, &format!("{path}.log"))?));
@@ -106,8 +114,8 @@ fn probe(placeholders: &NodePlaceholders<'_>, options: &Opts, path: &str) -> Set
 }
 
 /// Validates `target.role` for one node.
-pub fn role(placeholders: &NodePlaceholders<'_>, options: &Opts) -> SettingResult<RoleProbe> {
-    let Some(probe) = probe(placeholders, options, "role")? else {
+pub fn role(placeholders: &NodePlaceholders<'_>, target: &Opts, options: &Opts) -> SettingResult<RoleProbe> {
+    let Some(probe) = probe(placeholders, target, options, "role")? else {
         let problem = OptionError::at("role", "target.role has no probe");
         return Err(problem.suggest("set one of `http`, `command` and `log`"));
     };
@@ -229,11 +237,11 @@ pub(crate) fn node(placeholders: &NodePlaceholders<'_>, options: &Opts, state: &
     let mut names = placeholders.nodes.iter().map(|(name, _)| name);
     let first_member = names.find(|name| !options.words("absent").contains(name)).unwrap_or(name);
     for (path, step) in steps(&placeholders, options, "setup", first_member, serves)? {
-        let run = admin::call(&placeholders, step, (&path, "run"), *address)?;
+        let run = admin::call(&placeholders, options, step, (&path, "run"), *address)?;
         plan.setup.push(SetupStep { run, every_start: step.flag("again"), timeout: step.duration("within") });
     }
     if serves {
-        plan.role = options.group("role").map(|group| role(&placeholders, group)).transpose()?;
+        plan.role = options.group("role").map(|group| role(&placeholders, options, group)).transpose()?;
     }
     Ok(plan)
 }
@@ -297,7 +305,7 @@ fn program(placeholders: &NodePlaceholders<'_>, options: &Opts) -> SettingResult
     }
     check_file_names(&files, "files")?;
     let ready = match options.group("ready") {
-        Some(group) => probe(placeholders, group, "ready")?,
+        Some(group) => probe(placeholders, options, group, "ready")?,
         None => None,
     };
     Ok(NodePlan {

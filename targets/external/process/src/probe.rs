@@ -43,7 +43,7 @@ enum ProberState {
     Tcp(SocketAddr),
     Http(HttpPool, String),
     Log(LogFollower, Regex),
-    Command(Call, Environment),
+    Call(Call, Environment),
 }
 
 impl NodeProber {
@@ -56,9 +56,15 @@ impl NodeProber {
     ) -> Result<NodeProber, String> {
         let state = match probe {
             ProbeMethod::Tcp(port) => ProberState::Tcp((address, *port).into()),
-            ProbeMethod::Http { port, path } => ProberState::Http(HttpPool::new((address, *port).into()), path.clone()),
+            ProbeMethod::Http { server, path } if server.uses_tls() => {
+                let (server, path) = (server.clone(), path.clone());
+                ProberState::Call(Call::Http { server, method: "GET".into(), path, body: String::new() }, Vec::new())
+            }
+            ProbeMethod::Http { server, path } => {
+                ProberState::Http(HttpPool::new((address, server.address.port()).into()), path.clone())
+            }
             ProbeMethod::Log(pattern) => ProberState::Log(log, Regex::new(pattern).map_err(|e| e.to_string())?),
-            ProbeMethod::Command(command) => ProberState::Command(Call::Command(command.clone()), environment.clone()),
+            ProbeMethod::Command(command) => ProberState::Call(Call::Command(command.clone()), environment.clone()),
         };
         Ok(NodeProber { state })
     }
@@ -94,7 +100,7 @@ impl NodeProber {
                 }
                 result
             }
-            ProberState::Command(command, environment) => match command.execute(environment, PROBE_TIMEOUT).await {
+            ProberState::Call(call, environment) => match call.execute(environment, PROBE_TIMEOUT).await {
                 result if result.is_success() => ProbeOutput::Text(result.value),
                 _ => ProbeOutput::Nothing,
             },

@@ -5,22 +5,24 @@
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io;
-use std::net::SocketAddr;
 use std::os::unix::net::UnixStream;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
+use duress_clients::Server;
 use duress_core::plugin::admin::{StepResult, StepStatus};
-use duress_runtime::server::HttpPool;
-use duress_target_api::client::Event;
-use http_body_util::Full;
+use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Bytes;
+use hyper::header::HOST;
+use hyper_util::rt::TokioIo;
 use regex_lite::{Regex, RegexBuilder};
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::time::timeout;
 
-/// The limit on each output stream of a command.
+/// The time limit of the TCP and TLS handshakes, after which a step can be retried.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+/// The limit on each output stream of a command, and on the body of a response.
 const MAX_OUTPUT_BYTES: u64 = 16 << 20;
 /// Descriptions and values are cut after this many characters of output.
 const MAX_QUOTED_CHARS: usize = 500;
@@ -35,8 +37,8 @@ pub type PrepareCommand<'a> = &'a dyn Fn(&mut Command) -> io::Result<()>;
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum Call {
     Command(Vec<String>),
-    Http { server: SocketAddr, method: String, path: String, body: String },
-    Mongodb { server: SocketAddr, command: String },
+    Http { server: Server, method: String, path: String, body: String },
+    Mongodb { server: Server, command: String },
 }
 
 impl Call {
@@ -57,10 +59,12 @@ impl Call {
                     .await
                     .unwrap_or_else(|e| StepResult::new(StepStatus::NotStarted, format!("cannot be started: {e}"))),
                 Call::Http { server, method, path, body } => match http_request(method, path, body) {
-                    Ok(request) => send(*server, request, limit).await,
+                    Ok(request) => {
+                        send(server, request).await.unwrap_or_else(|why| StepResult::new(StepStatus::NoReply, why))
+                    }
                     Err(why) => StepResult::new(StepStatus::NotStarted, why),
                 },
-                Call::Mongodb { server, command } => match duress_clients::mongodb_command(*server, command).await {
+                Call::Mongodb { server, command } => match duress_clients::mongodb_command(server, command).await {
                     Ok(reply) => finished(StepStatus::Succeeded, "succeeded", reply, ""),
                     // A rejected command is indistinguishable from a broken connection.
                     Err(why) => finished(StepStatus::NoReply, "failed", String::new(), &why),
@@ -141,16 +145,22 @@ pub(crate) fn http_request(method: &str, path: &str, body: &str) -> Result<hyper
     request.body(Full::from(body.to_owned())).map_err(|e| format!("invalid request: {e}"))
 }
 
-async fn send(server: SocketAddr, request: hyper::Request<Full<Bytes>>, limit: Duration) -> StepResult {
-    let read = |head: &hyper::http::response::Parts, body: &Bytes| Some((head.status, decode(body)));
-    match HttpPool::new(server).send(|| request.clone(), limit, read).await {
-        Event::Answered((code, body)) => {
-            let status = if code.is_success() { StepStatus::Succeeded } else { StepStatus::Failed };
-            finished(status, &format!("returned {code}"), body, "")
-        }
-        Event::NotSent => StepResult::new(StepStatus::NoReply, format!("could not connect to {server}")),
-        _ => StepResult::new(StepStatus::NoReply, "got no response"),
-    }
+/// Sends a request on a connection of its own. An error describes why there is no response.
+async fn send(server: &Server, mut request: hyper::Request<Full<Bytes>>) -> Result<StepResult, String> {
+    let stream = timeout(CONNECT_TIMEOUT, server.connect()).await.unwrap_or_else(|late| Err(late.into()));
+    let stream = stream.map_err(|e| format!("could not connect to {}: {e}", server.address))?;
+    let exchange = async {
+        request.headers_mut().insert(HOST, server.address.to_string().parse()?);
+        let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
+        // The connection ends with the request, which reports its errors.
+        tokio::spawn(connection);
+        let (head, body) = sender.send_request(request).await?.into_parts();
+        let body = Limited::new(body, MAX_OUTPUT_BYTES as usize).collect().await?.to_bytes();
+        Ok::<_, Box<dyn std::error::Error + Send + Sync>>((head.status, body))
+    };
+    let (code, body) = exchange.await.map_err(|e| format!("got no response: {e}"))?;
+    let status = if code.is_success() { StepStatus::Succeeded } else { StepStatus::Failed };
+    Ok(finished(status, &format!("returned {code}"), decode(&body), ""))
 }
 
 /// Compiles the `match` option of a step. `^` and `$` match at line breaks.

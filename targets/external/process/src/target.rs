@@ -213,6 +213,10 @@ impl ProgramAdapter for Exec {
         tests_client(options)
     }
 
+    fn warnings(&self, options: &Opts) -> Vec<String> {
+        duress_clients::warnings(options)
+    }
+
     fn may_end(&self, options: &Opts) -> bool {
         options.choice("ends") == "expected"
     }

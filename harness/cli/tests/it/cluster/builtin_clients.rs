@@ -75,3 +75,34 @@ fn client_options_that_would_be_ignored_are_refused() {
         assert!(error.contains(&format!("target.{path}:")), "{client}: {error}");
     }
 }
+
+/// etcd serves clients only over TLS, and its metrics without TLS on another port.
+const ETCD_WITH_TLS: &str = r#"
+target:
+  kind: exec
+  nodes: 1
+  command: [etcd, "--data-dir={data}", "--listen-client-urls=https://{address}:2379",
+    "--advertise-client-urls=https://{address}:2379", "--listen-metrics-urls=http://{address}:2381", --auto-tls]
+  port: 2379
+  ready: {http: /health}
+  setup: [{http: GET /version}]
+  client:
+    tls: {verify: false}
+    http:
+      read: {request: POST /v3/kv/range, body: '{"key": "{key:base64}"}', value: /kvs/0/value, as: base64, absent: [missing]}
+      write: {request: POST /v3/kv/put, body: '{"key": "{key:base64}", "value": "{value:base64}"}'}
+  final_checks:
+    secure: {run: {http: GET /health}, expect: success}
+    plain: {run: {http: GET /health, port: 2381}, expect: success}
+workload: {kind: register, rate: 100}
+time: 500ms
+faults: none
+"#;
+
+#[requires("userns", "etcd")]
+#[test]
+fn steps_and_probes_use_tls_on_the_port_of_the_client() {
+    let _machine = share_machine();
+    let output = run(tempfile::tempdir().unwrap().path(), ETCD_WITH_TLS);
+    assert_eq!(output.status.code(), Some(0), "{output:?}");
+}

@@ -10,12 +10,10 @@ mod tests;
 mod wire;
 
 use std::io;
-use std::net::SocketAddr;
 
 use duress_core::history::Value;
 use duress_core::plugin::{OptionError, Opts};
 use serde::{Deserialize, Serialize};
-use tokio::net::TcpStream;
 
 use self::wire::Command;
 use crate::call::Call;
@@ -23,6 +21,7 @@ use crate::endpoint::Endpoint;
 use crate::failure::{Failure, Redirect};
 use crate::net::{self, Stream};
 use crate::pointers::{Fields, Invalid, pointer};
+use crate::server::Server;
 use crate::sessions::Session;
 use crate::template::{json_content, render, sample};
 
@@ -35,10 +34,10 @@ pub fn check_mongodb_command(command: &str) -> Result<(), String> {
 }
 
 /// Sends one command to a MongoDB server, and returns its successful reply as JSON. The caller bounds the time.
-pub async fn mongodb_command(address: SocketAddr, command: &str) -> Result<String, String> {
+pub async fn mongodb_command(server: &Server, command: &str) -> Result<String, String> {
     let command = Command::parse(command)?;
-    let exchange = async { command.send(&mut Stream::new(Box::new(TcpStream::connect(address).await?))).await };
-    let reply = exchange.await.map_err(|e| format!("{address}: {e}"))?;
+    let exchange = async { command.send(&mut server.stream().await?).await };
+    let reply = exchange.await.map_err(|e| format!("{}: {e}", server.address))?;
     reply::failure(&reply, command.is_batch).map_or(Ok(reply.to_string()), |failure| Err(failure.message))
 }
 

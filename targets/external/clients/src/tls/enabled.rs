@@ -14,10 +14,12 @@ use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_t
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme};
 use tokio::io::BufReader;
 use tokio_rustls::TlsConnector;
 
+use super::version1;
 use crate::config::TlsOptions;
 use crate::net::{Stream, Transport};
 
@@ -43,7 +45,7 @@ impl Tls {
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let algorithms = provider.signature_verification_algorithms;
         let verifier = Verifier { trusted, roots, check_name: !names.is_empty(), algorithms };
-        let builder = ClientConfig::builder_with_provider(provider)
+        let builder = ClientConfig::builder_with_provider(provider.clone())
             .with_safe_default_protocol_versions()
             .map_err(|e| e.to_string())?
             .dangerous()
@@ -53,7 +55,12 @@ impl Tls {
             Some((chain, path)) => {
                 let key = PrivateKeyDer::from_pem_slice(&read(path)?);
                 let key = key.map_err(|e| format!("{path} has no private key in PEM format: {e}"))?;
-                builder.with_client_auth_cert(certificates(chain)?, key).map_err(|e| format!("{chain}: {e}"))?
+                let key = provider.key_provider.load_private_key(key).map_err(|e| format!("{path}: {e}"))?;
+                let identity = CertifiedKey::new(certificates(chain)?, key);
+                if version1::Certificate::parse(&identity.cert[0]).is_none() {
+                    identity.keys_match().map_err(|e| format!("{chain}: {e}"))?;
+                }
+                builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(identity)))
             }
         };
         Ok(Tls { config: Arc::new(config), names })
@@ -86,12 +93,34 @@ fn certificates(path: &str) -> Result<Vec<CertificateDer<'static>>, String> {
 
 #[derive(Debug)]
 struct Verifier {
-    /// The certificates in `ca`. If there are none, the server's certificate is not even parsed, because rustls
-    /// rejects the X.509 version 1 certificates that many tutorials create.
+    /// The certificates in `ca`. If there are none, the server's certificate is not even parsed.
     trusted: Vec<CertificateDer<'static>>,
     roots: RootCertStore,
     check_name: bool,
     algorithms: WebPkiSupportedAlgorithms,
+}
+
+impl Verifier {
+    /// Checks the signature of a handshake. `standard` is rustls's check for the negotiated protocol version.
+    fn verify_handshake(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+        standard: impl Fn(
+            &[u8],
+            &CertificateDer<'_>,
+            &DigitallySignedStruct,
+            &WebPkiSupportedAlgorithms,
+        ) -> Result<HandshakeSignatureValid, rustls::Error>,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        match version1::Certificate::parse(certificate) {
+            _ if self.trusted.is_empty() => {}
+            Some(parsed) => parsed.verify_handshake(message, signature, &self.algorithms)?,
+            None => return standard(message, certificate, signature, &self.algorithms),
+        }
+        Ok(HandshakeSignatureValid::assertion())
+    }
 }
 
 impl ServerCertVerifier for Verifier {
@@ -104,6 +133,15 @@ impl ServerCertVerifier for Verifier {
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
         if self.trusted.is_empty() {
+            return Ok(ServerCertVerified::assertion());
+        }
+        if let Some(parsed) = version1::Certificate::parse(certificate) {
+            if !self.trusted.contains(certificate) {
+                parsed.verify_issuer(&self.roots.roots, now, &self.algorithms)?;
+            }
+            if self.check_name {
+                parsed.verify_name(name)?;
+            }
             return Ok(ServerCertVerified::assertion());
         }
         let parsed = ParsedCertificate::try_from(certificate)?;
@@ -123,10 +161,7 @@ impl ServerCertVerifier for Verifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        if self.trusted.is_empty() {
-            return Ok(HandshakeSignatureValid::assertion());
-        }
-        verify_tls12_signature(message, certificate, signature, &self.algorithms)
+        self.verify_handshake(message, certificate, signature, verify_tls12_signature)
     }
 
     fn verify_tls13_signature(
@@ -135,10 +170,7 @@ impl ServerCertVerifier for Verifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        if self.trusted.is_empty() {
-            return Ok(HandshakeSignatureValid::assertion());
-        }
-        verify_tls13_signature(message, certificate, signature, &self.algorithms)
+        self.verify_handshake(message, certificate, signature, verify_tls13_signature)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {

@@ -4,6 +4,10 @@
 mod disabled;
 #[cfg(feature = "tls")]
 mod enabled;
+#[cfg(all(test, feature = "tls"))]
+mod tests;
+#[cfg(feature = "tls")]
+mod version1;
 
 #[cfg(not(feature = "tls"))]
 pub(crate) use disabled::Tls;

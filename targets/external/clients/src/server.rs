@@ -1,0 +1,44 @@
+//! Single connections for the requests of steps and probes, with the TLS settings of the scenario's client.
+
+use std::io;
+use std::net::SocketAddr;
+
+use serde::{Deserialize, Serialize};
+use tokio::io::{AsyncRead, AsyncWrite, BufReader};
+use tokio::net::TcpStream;
+
+use crate::config::TlsOptions;
+use crate::net::Stream;
+use crate::tls::Tls;
+
+/// A port of a node, and how to connect to it. [`server`](crate::server()) derives it from a scenario.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Server {
+    /// The node's address and the port.
+    pub address: SocketAddr,
+    pub(crate) node: usize,
+    pub(crate) tls: Option<TlsOptions>,
+}
+
+impl Server {
+    /// Whether the port speaks TLS.
+    pub fn uses_tls(&self) -> bool {
+        self.tls.is_some()
+    }
+
+    /// Opens a connection. The caller bounds the time.
+    pub async fn connect(&self) -> io::Result<impl AsyncRead + AsyncWrite + Send + Unpin + use<>> {
+        self.stream().await
+    }
+
+    pub(crate) async fn stream(&self) -> io::Result<Stream> {
+        let stream = TcpStream::connect(self.address).await?;
+        stream.set_nodelay(true)?;
+        match &self.tls {
+            Some(options) => {
+                Tls::load(options).map_err(io::Error::other)?.handshake(Some(self.node), Box::new(stream)).await
+            }
+            None => Ok(BufReader::new(Box::new(stream))),
+        }
+    }
+}
