@@ -88,6 +88,7 @@ impl LocalCluster {
         seed: Seed,
         options: &FabricOptions,
     ) -> Result<LocalCluster, DeployError> {
+        let spawners = hosts.iter().map(|_| Spawner::new(HostLauncher::among(hosts))).collect();
         let hosts = hosts::create_all(hosts, is_remote)?;
         let ports = hosts
             .iter()
@@ -106,7 +107,6 @@ impl LocalCluster {
         // Bundled targets do not need name resolution, and most others work without it.
         let names = EtcHosts::install(host_entries(&hosts))
             .inspect_err(|e| tracing::warn!("host name lookup is unavailable: {e}"));
-        let spawners = hosts.iter().map(|_| Spawner::default()).collect();
         let local = LocalCluster { hosts, spawners, fabric, prober, names: Mutex::new(names.ok()) };
         local.wait_until_frames_pass()?;
         tracing::debug!(hosts = local.hosts.len(), "hosts are up");
@@ -225,7 +225,7 @@ impl LocalCluster {
     /// its own; nothing on standard input; and the log as standard output and error. With
     /// `control` set, descriptor 3 is its end of a stream socket pair. It inherits no other
     /// descriptor, and the environment with the additions given. An external program with a data
-    /// directory gets a private `/tmp`, which all later processes of the host share.
+    /// directory gets a private `/tmp`, which all later processes of the host share, unless there is only one node.
     ///
     /// # Errors
     /// If there is no such host, the log can't be opened or the program can't be executed.

@@ -41,7 +41,7 @@ pub(crate) fn deploy(hosts: &[HostSpec]) -> Result<Box<dyn Deployment>, Error> {
     let etc_hosts =
         EtcHosts::install(std::iter::empty()).inspect_err(|e| tracing::warn!("host name lookup is unavailable: {e}"));
     let deployment = SimulatedDeployment {
-        hosts: numbered().map(|(name, number)| (name, (number, HostLauncher::default()))).collect(),
+        hosts: numbered().map(|(name, number)| (name, (number, HostLauncher::among(hosts)))).collect(),
         etc_hosts: etc_hosts.ok().map(Mutex::new),
         links: VirtualLinks::up(names().map(Into::into).collect())?,
         clocks: VirtualClocks::new(numbered().collect()),

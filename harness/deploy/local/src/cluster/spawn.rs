@@ -15,7 +15,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use duress_clock::HostClock;
-use duress_deploy_api::ProcessSpec;
+use duress_deploy_api::{HostSpec, ProcessSpec};
 use nix::errno::Errno;
 
 use super::clocks::HostClocks;
@@ -38,6 +38,10 @@ pub(super) struct Spawner {
 }
 
 impl Spawner {
+    pub(super) fn new(launcher: HostLauncher) -> Spawner {
+        Spawner { launcher, ..Spawner::default() }
+    }
+
     pub(super) fn spawn(
         &self,
         host: &str,
@@ -65,9 +69,16 @@ impl Spawner {
 pub struct HostLauncher {
     /// Set when the host first starts an external program as a node.
     tmp: Mutex<Option<PrivateTmp>>,
+    /// Whether the host uses the same `/tmp` as the clients.
+    shares_tmp: bool,
 }
 
 impl HostLauncher {
+    /// The launcher of one of these hosts. A private `/tmp` keeps nodes apart, so a single node has none.
+    pub fn among(hosts: &[HostSpec]) -> HostLauncher {
+        HostLauncher { shares_tmp: hosts.iter().filter(|host| host.node).count() == 1, ..HostLauncher::default() }
+    }
+
     /// Starts a process in the caller's network namespace, and returns it with the local end of its control channel.
     /// The data directory must exist, and descriptor 3 of the caller must be in use.
     ///
@@ -125,6 +136,9 @@ impl HostLauncher {
 
     /// Built-in targets do not use `/tmp`, and the programs of a container image have their own.
     fn mounts(&self, spec: &ProcessSpec) -> io::Result<Option<Mounts>> {
+        if self.shares_tmp {
+            return Ok(None);
+        }
         let mut tmp = lock(&self.tmp);
         if let (None, Some(_), Some(data_dir)) = (&*tmp, &spec.program, &spec.data_dir) {
             *tmp = PrivateTmp::create(data_dir)?;
