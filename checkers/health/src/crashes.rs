@@ -5,8 +5,8 @@ use duress_checker_api::{Checker, Class, Report, Run, Settings, text};
 use duress_core::history::observed::{SidecarExit, exit_status};
 use duress_core::history::{EventKind, Phase, Time};
 
-/// Checks that no node or sidecar exited unexpectedly. An exit is expected after a disk failure, under a resource
-/// limit or an action with `crashes: true`, during a membership change, and if the scenario says `on_exit: expected`.
+/// Checks that no node or sidecar exited unexpectedly. The executor decides which exits a fault explains, and records
+/// the others.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct UnexpectedExits;
 

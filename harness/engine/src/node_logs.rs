@@ -116,6 +116,7 @@ fn search(directory: &RunDir, scenario: &Scenario, run: &Run<'_>, time: Duration
         }
     };
     search.expect_crashes(duress_core::history::admin::ProvokedCrash::all(run.events));
+    search.locate_faults(duress_core::history::admin::LogPosition::all(run.events));
     for log in &logs {
         let opened = log.open();
         let size = opened.as_ref().map_or(0, |(_, size)| *size);

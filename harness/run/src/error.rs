@@ -65,11 +65,13 @@ pub enum RunError {
         /// The command, its exit status and its output.
         why: String,
     },
-    /// The client gave wrong results in its self-test: a configuration error.
+    /// The self-test gave wrong results, because of either the client or the target.
     #[error(
-        "the client failed its self-test, before any fault: {0}\nCheck the operations under `target.client`; a \
-         built-in client logs its requests and replies in `clients/*/log` of the run. To test a system \
-         that is meant to behave like this, set `target.client.self_test: false`."
+        "the self-test failed, with one operation at a time and no fault: {0}\n\
+         There are two possible causes:\n\
+         - The server has a bug. Set `target.client.self_test: false` to run the workload and get a verdict.\n\
+         - The client sends a wrong request or misreads the reply. Check the operations under `target.client`.\n\
+         A built-in client logs its requests and replies in `clients/*/log` of the run."
     )]
     SelfTest(String),
     /// The network was broken before any fault was injected.
@@ -77,7 +79,7 @@ pub enum RunError {
     Network(String),
     /// The target never served a request, although no fault was injected.
     #[error(
-        "no operation succeeded within {} s of deployment, before any fault{}; the client log is {}{end}",
+        "no operation succeeded within {} s of deployment, before any fault{}; the client log is {}{end}{note}",
         within.as_secs(),
         last.as_ref().map(|last| format!("; the last error was `{last}`")).unwrap_or_default(),
         log.display()
@@ -91,6 +93,8 @@ pub enum RunError {
         log: PathBuf,
         /// The tail of the log.
         end: LogTail,
+        /// Further lines about a likely cause.
+        note: String,
     },
     /// An internal error in Duress.
     #[error("{0}")]

@@ -173,6 +173,7 @@ impl Driver<'_> {
                     last,
                     end: LogTail::read(&log),
                     log,
+                    note: cluster.hidden_socket_note(),
                 });
             }
             Some(true) => summary.serving = began.elapsed(),

@@ -1,7 +1,8 @@
 //! Tests the client of a user's system before the workload starts.
 //!
 //! A client that misreads replies makes a healthy system look broken. One sequential pass over the declared
-//! operations, without faults or concurrency, separates that configuration error from a finding. The operations use
+//! operations, without faults or concurrency, exposes such a client. It also fails on a server that is wrong
+//! without any fault, and only the user can tell the two apart. The operations use
 //! keys of their own and are not part of the history.
 
 use std::fmt::Write;
@@ -61,7 +62,7 @@ impl SelfTest {
             sleep(RETRY_DELAY).await;
         }
         match furthest {
-            Some((_, description)) => Err(RunError::SelfTest(description)),
+            Some((_, description)) => Err(RunError::SelfTest(description + &clients.cluster.hidden_socket_note())),
             None => {
                 tracing::warn!("the client self-test was inconclusive: no sequence of operations completed");
                 Ok(())

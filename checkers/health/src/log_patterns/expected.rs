@@ -1,11 +1,13 @@
 //! Decides whether an injected fault explains a crash message.
 //!
 //! A database that cannot sync its log is right to abort. Log lines have no reliable timestamps, so a message is
-//! attributed to a fault by the node that the fault hit and by the error that the log names.
+//! attributed to a fault by the node that the fault hit, by its position in the log and by the error that the log names.
 
+use std::ops::Range;
 use std::sync::LazyLock;
 
 use duress_checker_api::FaultSpan;
+use duress_core::history::admin::LogPosition;
 use regex_lite::Regex;
 
 use super::scan::Match;
@@ -13,8 +15,11 @@ use super::signatures::{Severity, regex};
 
 /// Faults that make calls on the disk fail.
 const DISK_ERRORS: [&str; 4] = ["full-disk", "read-only-disk", "sync-fails", "read-error"];
-/// Faults that silently damage stored data. A program that detects the damage can abort with any message.
-const DISK_DAMAGE: [&str; 5] = ["bit-flip", "sync-lies", "damage", "wipe", "restore"];
+/// Faults that silently damage stored data. A program can detect the damage at any later time, and abort with any
+/// message.
+const DISK_DAMAGE: [&str; 3] = ["bit-flip", "sync-lies", "damage"];
+/// Faults that replace all stored data. A program can refuse that data with any message, until it has recovered.
+const DATA_LOSS: [&str; 2] = ["wipe", "restore"];
 
 static DISK_ERROR: LazyLock<Regex> = LazyLock::new(|| {
     regex(concat!(
@@ -32,35 +37,57 @@ static MEMORY_ERROR: LazyLock<Regex> = LazyLock::new(|| {
 static DESCRIPTOR_ERROR: LazyLock<Regex> =
     LazyLock::new(|| regex(r"(?i)too many open files|out of file descriptors|\bEMFILE\b"));
 
-/// The faults that hit one node and can make it abort.
-pub(super) struct Causes<'a> {
-    /// Each kind of fault, with the error that the log must name. `None` if any abort is expected.
-    kinds: Vec<(&'a str, Option<&'static Regex>)>,
+/// A fault that can make a node abort.
+struct Cause<'a> {
+    kind: &'a str,
+    /// The error that the log must name. `None` if any abort is expected.
+    error: Option<&'static Regex>,
+    /// The bytes of the log in which the abort is expected.
+    log: Range<u64>,
 }
 
+/// The faults that hit one node and can make it abort.
+pub(super) struct Causes<'a>(Vec<Cause<'a>>);
+
 impl<'a> Causes<'a> {
-    pub(super) fn on(node: &str, faults: &'a [FaultSpan]) -> Causes<'a> {
+    /// A fault without a recorded position applies to the whole log.
+    pub(super) fn on(node: &str, faults: &'a [FaultSpan], positions: &[LogPosition]) -> Causes<'a> {
         let on_node = faults.iter().filter(|fault| fault.start.is_some() && fault.hosts.iter().any(|hit| hit == node));
-        let mut kinds: Vec<&str> = on_node.map(|fault| fault.kind.as_str()).collect();
-        kinds.sort_unstable();
-        kinds.dedup();
-        // The harness records a `halt` when a node exits after its disk has failed a call.
-        let halted = kinds.contains(&"halt");
-        let cause = |kind: &'a str| match kind {
-            "memory" => Some((kind, Some(&*MEMORY_ERROR))),
-            "descriptors" => Some((kind, Some(&*DESCRIPTOR_ERROR))),
-            _ if DISK_ERRORS.contains(&kind) => Some((kind, (!halted).then(|| &*DISK_ERROR))),
-            _ if DISK_DAMAGE.contains(&kind) => Some((kind, None)),
-            _ => None,
-        };
-        Causes { kinds: kinds.into_iter().filter_map(cause).collect() }
+        let mut causes = Vec::new();
+        for fault in on_node.clone() {
+            let mut later =
+                positions.iter().filter(|at| at.node == node).skip_while(|at| at.fault != Some(fault.fault));
+            let from = later.next().map_or(0, |injected| injected.bytes);
+            let recovered = later.find(|at| at.fault.is_none()).map_or(u64::MAX, |at| at.bytes);
+            let kind = fault.kind.as_str();
+            let mut expect = |error, to| causes.push(Cause { kind, error, log: from..to });
+            match kind {
+                "memory" => expect(Some(&*MEMORY_ERROR), u64::MAX),
+                "descriptors" => expect(Some(&*DESCRIPTOR_ERROR), u64::MAX),
+                _ if DISK_ERRORS.contains(&kind) => {
+                    expect(Some(&*DISK_ERROR), u64::MAX);
+                    // The harness records a `halt` when a node exits after its disk has failed a call.
+                    if on_node
+                        .clone()
+                        .any(|other| other.kind == "halt" && other.end.is_none_or(|end| Some(end) >= fault.start))
+                    {
+                        expect(None, recovered);
+                    }
+                }
+                _ if DISK_DAMAGE.contains(&kind) => expect(None, u64::MAX),
+                _ if DATA_LOSS.contains(&kind) => expect(None, recovered),
+                _ => {}
+            }
+        }
+        Causes(causes)
     }
 
     /// The kind of fault that explains the match, if one does.
     pub(super) fn explain(&self, found: &Match<'_>) -> Option<&'a str> {
         let nearby = [found.context.line, found.context.after, found.context.before];
         let is_named = |error: &Regex| nearby.iter().any(|text| error.is_match(text));
-        let mut kinds = self.kinds.iter().filter(|_| found.severity == Severity::Abort);
-        kinds.find(|(_, error)| error.is_none_or(is_named)).map(|(kind, _)| *kind)
+        let mut causes =
+            self.0.iter().filter(|cause| found.severity == Severity::Abort && cause.log.contains(&found.offset));
+        causes.find(|cause| cause.error.is_none_or(is_named)).map(|cause| cause.kind)
     }
 }

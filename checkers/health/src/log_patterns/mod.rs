@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use duress_checker_api::evidence::{Evidence, Examination};
 use duress_checker_api::{Deadline, FaultSpan, Limit, Obligation, Report, text};
-use duress_core::history::admin::ProvokedCrash;
+use duress_core::history::admin::{LogPosition, ProvokedCrash};
 use regex_lite::Regex;
 
 use self::expected::Causes;
@@ -48,6 +48,7 @@ pub struct Search<'a> {
     ignored: Vec<Regex>,
     faults: &'a [FaultSpan],
     provoked: Vec<ProvokedCrash>,
+    positions: Vec<LogPosition>,
     deadline: Deadline,
     tally: Tally,
 }
@@ -68,6 +69,7 @@ impl<'a> Search<'a> {
             ignored,
             faults,
             provoked: Vec::new(),
+            positions: Vec::new(),
             deadline: Deadline::after(time),
             tally: Tally::default(),
         })
@@ -78,10 +80,16 @@ impl<'a> Search<'a> {
         self.provoked = provoked;
     }
 
+    /// Limits each fault's explanations to the part of a node's log between its injection and the node's recovery.
+    pub fn locate_faults(&mut self, positions: Vec<LogPosition>) {
+        self.positions = positions;
+    }
+
     /// Searches one log from its first byte to its last.
     pub fn search(&mut self, log: Log<'_, impl Read>) {
-        let Search { added, ignored, faults, provoked, deadline, tally } = self;
-        let causes = Causes::on(log.node, faults);
+        let Search { added, ignored, faults, provoked, positions, deadline, tally } = self;
+        // The logs of sidecars have no recorded positions.
+        let causes = Causes::on(log.node, faults, if log.name == log.node { positions } else { &[] });
         let mut progress = Progress::default();
         let found = |found: Match<'_>| {
             let (line, message) = (found.context.line, found.context.message());

@@ -71,8 +71,8 @@ const HARMLESS: &[&str] = &[
 ];
 
 /// Searches `text` as the log of n1, in a run in which the faults of `kinds` hit n1 and a bit flip hit n2.
-fn search(text: &str, kinds: &[&str], add: &[&str], ignore: &[&str]) -> Report {
-    let fault = |(kind, host): (&str, &str)| FaultSpan {
+fn fault((kind, host): (&str, &str)) -> FaultSpan {
+    FaultSpan {
         fault: 1,
         kind: kind.into(),
         what: String::new(),
@@ -81,7 +81,10 @@ fn search(text: &str, kinds: &[&str], add: &[&str], ignore: &[&str]) -> Report {
         start: Some(Time(0)),
         end: None,
         evidence: Vec::new(),
-    };
+    }
+}
+
+fn search(text: &str, kinds: &[&str], add: &[&str], ignore: &[&str]) -> Report {
     let faults: Vec<_> = kinds.iter().map(|kind| (*kind, "n1")).chain([("bit-flip", "n2")]).map(fault).collect();
     let owned = |patterns: &[&str]| patterns.iter().map(ToString::to_string).collect::<Vec<_>>();
     let mut search = Search::new(&owned(add), &owned(ignore), &faults, MINUTE).unwrap();
@@ -122,6 +125,20 @@ fn a_fault_excuses_only_the_aborts_that_it_can_cause() {
         let report = search(text, kinds, &[], &[]);
         assert_eq!(report.verdict, *verdict, "{text} under {kinds:?}");
         assert_eq!(report.figures["expected"], f64::from(*verdict == Valid), "{text} under {kinds:?}");
+    }
+}
+
+#[test]
+fn a_fault_excuses_only_the_aborts_between_its_injection_and_the_recovery() {
+    const ABORT: &str = "panic: lost the log\n";
+    let position = |lines: u64, fault| LogPosition::new("n1".into(), lines * ABORT.len() as u64, fault);
+    for (kind, expected) in [("wipe", 2.0), ("damage", 3.0)] {
+        let faults = [fault((kind, "n1"))];
+        let mut search = Search::new(&[], &[], &faults, MINUTE).unwrap();
+        search.locate_faults(vec![position(0, None), position(1, Some(1)), position(3, None)]);
+        search.search(log(&ABORT.repeat(4)));
+        let report = search.report();
+        assert_eq!([report.figures["expected"], report.figures["failures"]], [expected, 4.0 - expected], "{kind}");
     }
 }
 

@@ -69,6 +69,44 @@ impl ProvokedCrash {
     }
 }
 
+/// The length of a node's log at a moment that bounds the crash messages which a fault can explain.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct LogPosition {
+    /// The node.
+    pub node: Host,
+    /// The number of bytes logged so far.
+    pub bytes: u64,
+    /// The fault that is about to be injected. `None` if the node has just recovered from all earlier wipes, restores
+    /// and failed disk calls.
+    pub fault: Option<u64>,
+}
+
+impl LogPosition {
+    const FACT: &str = "log-position";
+
+    /// The position of a node's log before a fault, or at a recovery.
+    pub fn new(node: Host, bytes: u64, fault: Option<u64>) -> LogPosition {
+        LogPosition { node, bytes, fault }
+    }
+
+    /// The position as it is stored in a history.
+    pub fn to_fact(&self) -> Fact {
+        let number = |number: u64| Value::Int(number.try_into().unwrap_or(i64::MAX));
+        let fields = [("bytes", number(self.bytes)), ("fault", self.fault.map_or(Value::Nil, number))];
+        Fact { node: self.node.clone(), what: LogPosition::FACT.into(), value: Value::record(fields) }
+    }
+
+    /// All log positions of a history, in order.
+    pub fn all(events: &[Event]) -> Vec<LogPosition> {
+        let read = |Fact { node, value, .. }: &Fact| {
+            let fault = value.get("fault").and_then(Value::as_u64);
+            Some(LogPosition::new(node.clone(), value.get("bytes")?.as_u64()?, fault))
+        };
+        facts(events, LogPosition::FACT).filter_map(read).collect()
+    }
+}
+
 /// The result of a final check on one node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FinalCheckResult {

@@ -5,10 +5,11 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use duress_deploy_api::{Process, ProcessState, Resource};
+use duress_deploy_api::{Exit, Process, ProcessState, Resource};
 use tokio::sync::oneshot;
 
-use super::{Cluster, MemberStatus, SetupState, control, data_directory, lock, spawn};
+use super::excuses::ExitKind;
+use super::{Cluster, Hazard, MemberStatus, SetupState, control, data_directory, lock, spawn};
 use crate::error::LogTail;
 use crate::{GracefulStop, ProcessPlan, RunError, clock_skew, frames};
 
@@ -56,7 +57,7 @@ impl Cluster {
         }
         let node_state = self.node_state(node);
         let plan = self.target.incarnation(node, &lock(&self.addresses), &data, &node_state)?;
-        let failed_before = self.disk(node).map_or(0, |disk| disk.counters().failed());
+        let failed_before = self.failed_calls(node);
         let (monitor, stop) = (plan.monitor.clone(), plan.stop);
         let prepared = self.skews.prepare(&*self.site, name);
         let process = spawn(&*self.site, name, plan, &directory.join("log"), Some(data))?;
@@ -206,27 +207,35 @@ impl Cluster {
             state.stopping = Some(process.clone());
             (process, state.stop, held)
         };
-        let outcome = Self::shut_down(name, &*process, stop);
-        lock(&self.nodes[node]).stopping = None;
-        outcome
+        let stopped = Self::shut_down(name, &*process, stop);
+        let mut state = lock(&self.nodes[node]);
+        state.stopping = None;
+        let (outcome, exit) = stopped?;
+        if let Some(exit) = exit.filter(|exit| self.crashed_while_stopping(node, &state, ExitKind::of(*exit))) {
+            self.record_crash(node, &format!("crashed after its stop signal: {exit}"));
+        }
+        Ok(outcome)
     }
 
-    fn shut_down(name: &str, process: &dyn Process, stop: GracefulStop) -> Result<String, RunError> {
+    /// Returns a description of the outcome, and the exit status unless the process had to be killed.
+    fn shut_down(name: &str, process: &dyn Process, stop: GracefulStop) -> Result<(String, Option<Exit>), RunError> {
         if process.state() == ProcessState::Stopped {
             process.kill()?;
-            return Ok(format!("{name} was paused and was killed"));
+            return Ok((format!("{name} was paused and was killed"), None));
         }
         let began = Instant::now();
         process.ask_to_end(stop.signal)?;
-        match process.wait(stop.timeout)? {
+        let exit = process.wait(stop.timeout)?;
+        let outcome = match exit {
             Some(status) => {
-                Ok(format!("{name} exited {} ms after the stop signal ({status})", began.elapsed().as_millis()))
+                format!("{name} exited {} ms after the stop signal ({status})", began.elapsed().as_millis())
             }
             None => {
                 process.kill()?;
-                Ok(format!("{name} did not exit within {:?} and was killed", stop.timeout))
+                format!("{name} did not exit within {:?} and was killed", stop.timeout)
             }
-        }
+        };
+        Ok((outcome, exit))
     }
 
     /// Whether a node has a process, running or paused.
@@ -256,23 +265,23 @@ impl Cluster {
         *holds = if held { *holds + 1 } else { holds.saturating_sub(1) };
     }
 
-    /// Registers or unregisters a fault that may kill the node. While one is active, an exit is attributed to it, and
-    /// the node stays down until it is explicitly restarted.
-    pub(crate) fn set_may_die(&self, node: usize, may_die: bool) {
+    /// Registers or unregisters a fault that may end the node's process. After an exit that it explains, the node stays
+    /// down until it is explicitly restarted.
+    pub(crate) fn set_hazard(&self, node: usize, hazard: Hazard, active: bool) {
         let mut state = lock(&self.nodes[node]);
-        if may_die {
-            state.lethal_faults += 1;
-            return;
+        if active {
+            return state.hazards.push(hazard);
         }
         // The node may have exited without the closed control channel being noticed yet.
         if state.process.as_ref().is_some_and(|process| process.state() == ProcessState::Gone) {
-            self.end_leadership(node, &state);
-            state.take_process();
-            state.exits += 1;
-            state.deaths += 1;
-            self.scheduler.down(node);
+            let incarnation = state.incarnation;
+            drop(state);
+            self.handle_channel_closed(node, incarnation);
+            state = lock(&self.nodes[node]);
         }
-        state.lethal_faults -= 1;
+        if let Some(at) = state.hazards.iter().position(|other| *other == hazard) {
+            state.hazards.swap_remove(at);
+        }
     }
 
     /// The number of exits attributed to faults so far.

@@ -8,7 +8,7 @@ use duress_core::plugin::admin::NodeState;
 use duress_lifecycle::Session;
 use smol_str::SmolStr;
 
-use super::{Cluster, lock};
+use super::{Cluster, Hazard, lock};
 
 /// Whether a node belongs to the cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -84,7 +84,7 @@ impl Cluster {
 
     /// Begins or ends an operation during which the node may exit, and may be stopped and started at any time.
     pub(crate) fn set_maintenance(&self, node: usize, active: bool) {
-        self.set_may_die(node, active);
+        self.set_hazard(node, Hazard::Reconfiguration, active);
         let count = &mut lock(&self.members)[node].maintenance;
         *count = if active { *count + 1 } else { *count - 1 };
     }

@@ -9,6 +9,7 @@ use duress_core::history::{EventKind, Host, NodeReport, Sample};
 use duress_scheduler::NodeSnapshot;
 use tokio::sync::{mpsc, oneshot};
 
+use super::excuses::ExitKind;
 use super::{Cluster, Node, SetupState, data_directory, lock};
 use crate::error::LogTail;
 use crate::frames::Receiver;
@@ -138,8 +139,7 @@ impl Cluster {
         if !state.is_running(incarnation) {
             return;
         }
-        let provoked = state.lethal_faults > 0 || !self.is_member(node) || self.broken_disk(node, &state).is_some();
-        let expected = status == 0 || provoked || self.target.may_end();
+        let expected = status == 0 || self.excuse(node, &state, ExitKind::of_code(status)).is_some();
         let exit = SidecarExit { node: self.node_names[node].clone(), name: name.into(), status, expected };
         self.recorder.record(EventKind::Fact(exit.to_fact()));
     }

@@ -2,6 +2,7 @@
 //!
 //! - [`incarnations`]: starting and stopping nodes.
 //! - [`unscheduled`]: fencing, unexpected exits and repair.
+//! - [`excuses`]: which faults explain an exit.
 //! - [`messages`]: messages from nodes.
 //! - [`members`]: membership and variants.
 //! - [`steps`]: the commands of actions, membership changes and final checks.
@@ -9,10 +10,12 @@
 //!
 //! Lock order: `power`, then one node, then one of `addresses`, `members`, the skews and the fault scheduler.
 
+mod excuses;
 mod incarnations;
 mod log_triggers;
 mod members;
 mod messages;
+mod private_tmp;
 mod steps;
 mod unscheduled;
 mod unusable_data;
@@ -37,6 +40,7 @@ use crate::clock_skew::Skews;
 use crate::frames::{self, Sender};
 use crate::scheduler::SchedulerHandle;
 use crate::{GracefulStop, ProcessPlan, Recorder, RunError, RunPlan, Tampered, Target};
+pub(crate) use excuses::{DataChange, Hazard};
 use members::Member;
 pub(crate) use members::MemberStatus;
 
@@ -102,12 +106,12 @@ struct Node {
     reported_at: Option<std::time::Instant>,
     /// How far the setup commands of this incarnation have come.
     setup: SetupState,
-    /// The disk's count of failed calls when this incarnation started.
+    /// The disk's count of failed calls when this incarnation started or last recovered.
     failed_before: u64,
     /// The lasting change that a fault has made to the node's data.
-    data_fault: Option<&'static str>,
-    /// The number of active faults that may kill the node.
-    lethal_faults: usize,
+    data_change: Option<DataChange>,
+    /// The active faults that may end the node's process.
+    hazards: Vec<Hazard>,
     /// The number of exits attributed to such faults.
     deaths: u64,
     /// The active resource limits, applied to every incarnation.

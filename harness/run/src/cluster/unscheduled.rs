@@ -7,7 +7,8 @@ use std::time::Duration;
 use duress_deploy_api::ProcessState;
 use duress_scheduler::{FenceDecision, OutageCause};
 
-use super::{Cluster, Node, lock};
+use super::excuses::{Excuse, ExitKind};
+use super::{Cluster, DataChange, lock};
 use crate::RunError;
 
 impl Cluster {
@@ -28,9 +29,10 @@ impl Cluster {
     }
 
     /// Handles an incarnation becoming ready. This ends the node's unscheduled outage, regardless of what restarted it.
-    pub(super) fn handle_ready(&self, node: usize, incarnation: u64) {
+    pub(super) fn handle_ready(self: &Arc<Self>, node: usize, incarnation: u64) {
         let state = lock(&self.nodes[node]);
         if state.incarnation == incarnation && state.process.is_some() {
+            tokio::spawn(self.clone().expire_excuses(node, incarnation));
             // A halted node becomes ready even on a broken disk, until it uses the disk.
             self.scheduler.notify(|scheduler, _| match scheduler.is_halted(node) {
                 true => Vec::new(),
@@ -85,49 +87,32 @@ impl Cluster {
             }
             None => None,
         };
-        let broken = self.broken_disk(node, &state);
+        let excuse = self.excuse(node, &state, status.map_or(ExitKind::Orderly, ExitKind::of));
         state.exits += 1;
-        if (state.lethal_faults > 0 && broken.is_none()) || !self.is_member(node) {
-            state.deaths += 1;
-            drop(state);
-            self.scheduler.down(node);
-            return;
-        }
-        let name = &self.node_names[node];
         self.scheduler.down(node);
-        if state.data_fault.is_some() && self.scheduler.lock().is_halted(node) {
-            return;
-        }
         let outcome = status.map_or_else(|| "closed its control channel".into(), |status| format!("exited: {status}"));
-        let log = self.log(node);
-        let departure = match &broken {
-            Some(broken) => OutageCause::Halt(format!("{name} {outcome}, because {broken}; see {}", log.display())),
-            None if self.target.may_end() => OutageCause::Halt(format!("{name} {outcome}; see {}", log.display())),
-            None => OutageCause::Exit(format!("{name} unexpectedly {outcome}; see {}", log.display())),
+        let (name, log) = (&self.node_names[node], self.log(node));
+        let departure = match excuse {
+            Some(Excuse::Hazard) => {
+                state.deaths += 1;
+                return;
+            }
+            // Failed restarts on changed data are one outage.
+            Some(Excuse::Disk(_)) if state.data_change.is_some() && self.scheduler.lock().is_halted(node) => return,
+            Some(Excuse::Disk(why)) => {
+                OutageCause::Halt(format!("{name} {outcome}, because {why}; see {}", log.display()))
+            }
+            Some(Excuse::Declared) => OutageCause::Halt(format!("{name} {outcome}; see {}", log.display())),
+            None => return self.record_crash(node, &outcome),
         };
-        // Record the exit before other threads can see that the node is down.
+        // The node's lock is still held, so other threads cannot see that it is down before the exit is recorded.
         self.scheduler.notify(|scheduler, now| scheduler.outage_started(node, departure, now));
-        drop(state);
     }
 
-    /// Sets or clears the change to a node's data that justifies its exits. Returns the previous one.
-    pub(crate) fn set_data_fault(&self, node: usize, reason: Option<&'static str>) -> Option<&'static str> {
-        std::mem::replace(&mut lock(&self.nodes[node]).data_fault, reason)
-    }
-
-    /// Describes a disk problem that justifies the node's exit: damage, or calls of this incarnation that failed.
-    pub(super) fn broken_disk(&self, node: usize, state: &Node) -> Option<String> {
-        if let Some(reason) = state.data_fault {
-            return Some(reason.into());
-        }
-        let disk = self.disk(node)?;
-        let failed = disk.counters().failed().saturating_sub(state.failed_before);
-        match (failed, disk.is_damaged()) {
-            (0, false) => None,
-            (0, true) => Some("its disk is corrupted".into()),
-            (1, _) => Some("its disk failed a call".into()),
-            (failed, _) => Some(format!("its disk failed {failed} calls")),
-        }
+    /// Records an exit that nothing explains.
+    pub(super) fn record_crash(&self, node: usize, outcome: &str) {
+        let description = format!("{} unexpectedly {outcome}; see {}", self.node_names[node], self.log(node).display());
+        self.scheduler.notify(|scheduler, now| scheduler.outage_started(node, OutageCause::Exit(description), now));
     }
 
     /// Whether a node is down because its disk failed.
@@ -154,10 +139,10 @@ impl Cluster {
             Some(if self.target.may_end() {
                 "it exited unexpectedly"
             } else {
-                state.data_fault.unwrap_or("its disk is faulty")
+                state.data_change.and_then(DataChange::reason).unwrap_or("its disk is faulty")
             })
         } else {
-            (state.lethal_faults > 0).then_some("it exceeded a resource limit")
+            (!state.hazards.is_empty()).then_some("it exceeded a resource limit")
         }
     }
 }

@@ -12,6 +12,7 @@ use duress_fault::{Damage, DataFault, HostFault};
 
 use super::{FaultFindings, FaultState, InjectedFault, Nemesis, blocking};
 use crate::RunError;
+use crate::cluster::DataChange;
 
 /// Why a wipe or a restore of a directory without files is not verified.
 const UNUSED: &str = "the data directory ({data}, or a Compose volume) has no files";
@@ -97,7 +98,7 @@ impl Nemesis {
     pub(super) async fn wipe_data(&self, host: &Host) -> Outcome<String> {
         Ok(match self.change_data(host, DataOperation::Wipe).await? {
             Ok(_) => {
-                self.cluster.set_data_fault(self.node(host)?, None);
+                self.cluster.set_data_change(self.node(host)?, None);
                 Ok(format!("the data directory of {host} is empty"))
             }
             Err(problem) => Err(format!("cannot wipe the data of {host}: {problem}")),
@@ -105,7 +106,7 @@ impl Nemesis {
     }
 
     async fn wipe(&self, host: &Host, findings: &mut FaultFindings) -> Outcome<String> {
-        let earlier = self.cluster.set_data_fault(self.node(host)?, Some("its data was wiped"));
+        let earlier = self.cluster.set_data_change(self.node(host)?, Some(DataChange::Wiped));
         Ok(self.change_data(host, DataOperation::Wipe).await?.and_then(|DataReport { before, .. }| {
             findings.add_metric("bytes_wiped", host, before.bytes as f64);
             match before.files {
@@ -118,10 +119,10 @@ impl Nemesis {
     async fn damage(&self, host: &Host, operation: DataOperation, state: &FaultState) -> Outcome<String> {
         // The node may exit as soon as it resumes, so the reason is recorded first.
         let node = self.node(host)?;
-        let earlier = self.cluster.set_data_fault(node, Some("its data was damaged"));
+        let earlier = self.cluster.set_data_change(node, Some(DataChange::Damaged));
         let report = self.change_while_paused(host, operation, state).await?;
         if report.is_err() {
-            self.cluster.set_data_fault(node, earlier);
+            self.cluster.set_data_change(node, earlier);
         }
         Ok(report.and_then(|report| report.damage.ok_or_else(|| "no file was damaged".into())))
     }

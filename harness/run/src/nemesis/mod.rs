@@ -324,6 +324,14 @@ impl Nemesis {
         state.applying = number;
         let resolved = &active.resolved;
         let real = !self.sabotage.iter().any(|kind| kind == resolved.kind);
+        if let Effect::Hosts(HostFault::Disk(_) | HostFault::Memory { .. } | HostFault::Descriptors { .. })
+        | Effect::Admin(AdminFault::Data(_)) = resolved.effect
+        {
+            // These faults may explain a crash message, but not one that is already in the log.
+            for host in &resolved.hosts {
+                self.cluster.record_log_position(self.node(host)?, Some(number));
+            }
+        }
         let unstalled = self.lift_stalls(resolved, state).await?;
         match resolved.effect {
             Effect::Links(fault) => self.inject_link_fault(resolved, fault, state, real).await?,

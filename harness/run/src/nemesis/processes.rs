@@ -14,6 +14,7 @@ use super::crash_loop::CrashLoop;
 use super::throttle;
 use super::{Nemesis, blocking, release};
 use crate::RunError;
+use crate::cluster::Hazard;
 
 /// An exit within this time after a limit was lifted is still attributed to the limit.
 const EXIT_GRACE: Duration = Duration::from_millis(100);
@@ -266,7 +267,7 @@ impl Nemesis {
         let limit = self.cluster.with_process(host, |process| process?.limit_with_spare(resource, spare).ok());
         let limited = ActiveLimit { spare, limit: limit.unwrap_or(u64::MAX), deaths: self.cluster.deaths(node) };
         state.limited.entry((host.clone(), resource)).or_default().push(limited);
-        self.cluster.set_may_die(node, true);
+        self.cluster.set_hazard(node, Hazard::Limit, true);
         match state.limit(host, resource) {
             Some(limit) if real => self.cluster.set_limit(node, resource, Some(limit)),
             _ => Ok(()),
@@ -295,7 +296,7 @@ impl Nemesis {
         // A node whose allocation just failed may still be about to exit.
         tokio::time::sleep(self.cluster.scaled(EXIT_GRACE)).await;
         for (host, node, limited) in lifted {
-            self.cluster.set_may_die(node, false);
+            self.cluster.set_hazard(node, Hazard::Limit, false);
             let died = self.cluster.deaths(node) - limited.deaths;
             state.ended.insert(host.clone(), HealedFault { kills: died, limit: limited.limit });
             // Restart a node that the limit killed, unless another fault keeps it down.

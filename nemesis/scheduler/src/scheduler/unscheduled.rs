@@ -98,7 +98,7 @@ impl FaultScheduler {
     /// Reports an unscheduled outage. The node stays down until it is repaired.
     pub fn outage_started(&mut self, node: usize, cause: OutageCause, now: u64) -> Vec<FaultCommand> {
         // Many systems exit when they learn of their removal.
-        if !self.is_member(node) {
+        if !self.is_member(node) && !matches!(cause, OutageCause::Exit(_)) {
             return Vec::new();
         }
         // A heal restarted the node on a disk that is still broken, so the same outage continues.
@@ -134,7 +134,9 @@ impl FaultScheduler {
             what: observation,
             measured,
         }));
-        if self.active_faults.is_empty() {
+        if !self.is_member(node) {
+            commands.extend(self.end_absent_outages());
+        } else if self.active_faults.is_empty() {
             let at = now.saturating_add(u64::try_from(REPAIR_DELAY.as_nanos()).unwrap_or(u64::MAX));
             commands.push(FaultCommand::Wait { at, timer: FaultTimer::Repair });
         }

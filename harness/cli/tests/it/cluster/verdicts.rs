@@ -140,8 +140,67 @@ fn a_client_that_gives_wrong_results_fails_its_self_test() {
     let blind_cas = "target.client.redis.cas=SET {key} {to}";
     let run = on_redis("run", &[blind_cas]);
     run.assert_error(255, &["a cas that expected another value was reported as successful", "-> ok 73"]);
+    run.assert_error(255, &["The server has a bug", "The client sends a wrong request"]);
     let run = on_redis("run", &[blind_cas, "target.client.self_test=false"]);
     assert_ne!(run.code, Some(255), "{}", run.output);
     let run = on_redis("run", &["target.client.redis.read=STRLEN {key}"]);
     run.assert_error(255, &["a read after an acknowledged write returned 2, not 71"]);
+}
+
+/// A command that runs Redis in a shell, which stores its own process ID and handles SIGTERM with `on_term`.
+fn wrapped_redis(on_term: &str) -> String {
+    let redis = "redis-server --bind {address} --protected-mode no --appendonly yes";
+    format!(r#"target.command=[sh, -c, 'echo $$ >../pid; trap "{on_term}" TERM; {redis} & wait']"#)
+}
+
+#[requires("userns", "redis-server")]
+#[test]
+fn a_stop_signal_explains_no_crash() {
+    for (fault, on_term, verdict) in [
+        ("upgrade: v2", "kill -SEGV $$", Verdict::Invalid),
+        ("lasts: 100ms, shutdown: n1", "kill -ABRT $$", Verdict::Invalid),
+        ("upgrade: v2", "exit 3", Verdict::Valid),
+    ] {
+        let faults = format!("faults=[{{at: 100ms, {fault}}}]");
+        on_redis("run", &[&wrapped_redis(on_term), "target.variants={v2: {}}", &faults])
+            .assert_verdict("node-ends", verdict);
+    }
+}
+
+#[requires("userns", "redis-server")]
+#[test]
+fn a_wipe_explains_only_an_early_and_deliberate_exit() {
+    for (at, signal, verdict) in
+        [(1, "ABRT", Verdict::Valid), (1, "SEGV", Verdict::Invalid), (5, "ABRT", Verdict::Invalid)]
+    {
+        let crash =
+            format!("{{at: {at}s, run: {{on: n1, command: [sh, -c, 'kill -{signal} $(cat {{data}}/../pid)']}}}}");
+        let faults = format!("faults=[{{at: 100ms, lasts: 100ms, wipe: n1}}, {crash}]");
+        let time = format!("time={at}300ms");
+        on_redis("run", &[&wrapped_redis("exit"), &faults, &time]).assert_verdict("node-ends", verdict);
+    }
+}
+
+#[requires("userns", "redis-server")]
+#[test]
+fn only_a_single_node_shares_its_tmp_with_the_clients() {
+    let socket = format!("/tmp/duress-test-{}.sock", std::process::id());
+    let server = format!("target.command=[redis-server, --bind, '{{address}}', --unixsocket, {socket}, --save, '']");
+    let reply = r#"echo {{\"type\": \"$type\"}}"#;
+    let script = format!("while read line; do [ -S {socket} ] && type=ok || type=fail; {reply}; done");
+    let client = format!("target.client={{command: [sh, -c, '{script}'], self_test: false}}");
+    let common = [&server, &client, "workload.mix={write: 1}", "target.ready.within=3s"];
+    let several = on_redis("run", &[&common[..], &["target.nodes=2"]].concat());
+    let single = on_redis("run", &common);
+    let _ = std::fs::remove_file(&socket);
+    several.assert_error(254, &[&socket, "private /tmp"]);
+    single.assert_verdict("stats", Verdict::Valid);
+}
+
+#[requires("userns", "redis-server")]
+#[test]
+fn unused_client_settings_are_warnings_unless_they_may_change_the_test() {
+    let run = on_redis("run", &["target.client.environment.LOG=debug", "target.client.redis.flush=FLUSHALL"]);
+    run.assert_error(0, &["warning: target.client.environment", "warning: target.client.redis.flush"]);
+    on_redis("run", &["target.client.redis.comit=EXEC"]).assert_error(255, &["no workload has this operation"]);
 }

@@ -11,6 +11,7 @@ use smol_str::SmolStr;
 use tokio::time::{Instant, sleep};
 
 use super::{Deadline, Outcome, POLL_INTERVAL, RETRY_DELAY, record};
+use crate::cluster::Hazard;
 use crate::nemesis::{InjectedFault, Nemesis};
 
 /// How long the last lines of a crashed node may take to reach its log from a remote host.
@@ -52,8 +53,9 @@ impl Nemesis {
             self.wait_while_restarting(node).await;
             if plan.crashes {
                 cluster.set_maintenance(node, true);
+                cluster.set_hazard(node, Hazard::CrashAction, true);
             }
-            let (exits, log_length, began) = (cluster.exits(node), self.log_length(node), Instant::now());
+            let (exits, log_length, began) = (cluster.exits(node), cluster.log_length(node), Instant::now());
             let result = cluster.run_step(&cluster.step_request(run.clone(), node, plan.timeout)).await;
             findings.add_metric("run_ms", &cluster.node_names[node], began.elapsed().as_millis() as f64);
             executions.push(Execution { node, result, exits, log_length });
@@ -88,10 +90,6 @@ impl Nemesis {
         {
             sleep(POLL_INTERVAL).await;
         }
-    }
-
-    fn log_length(&self, node: usize) -> u64 {
-        std::fs::metadata(self.cluster.log(node)).map_or(0, |log| log.len())
     }
 
     fn has_crashed(&self, execution: &Execution) -> bool {
@@ -160,11 +158,12 @@ impl Nemesis {
         sleep(cluster.scaled(LOG_GRACE)).await;
         for execution @ &Execution { node, log_length, .. } in executions {
             if self.has_crashed(execution) {
-                let (host, log) = (cluster.node_names[node].clone(), log_length..self.log_length(node));
+                let (host, log) = (cluster.node_names[node].clone(), log_length..cluster.log_length(node));
                 cluster
                     .recorder
                     .record(EventKind::Fact(ProvokedCrash { node: host, action: name.clone(), log }.to_fact()));
             }
+            cluster.set_hazard(node, Hazard::CrashAction, false);
             cluster.set_maintenance(node, false);
             // All nodes start before any is waited for, because readiness may need a quorum.
             findings.problems.extend(cluster.start_node(node).err().map(|error| error.to_string()));

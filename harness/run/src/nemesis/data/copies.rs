@@ -13,6 +13,7 @@ use duress_fault::{AdminFault, DataFault, Fault, Selector, TimedFault};
 use tokio::time::{Instant, sleep};
 
 use super::{Outcome, UNUSED};
+use crate::cluster::DataChange;
 use crate::nemesis::{FaultFindings, FaultState, Nemesis};
 
 /// The minimum time between two rounds of copies for a triggered fault.
@@ -124,7 +125,7 @@ impl Nemesis {
         };
         findings.add_metric("age_ms", host, age.as_millis() as f64);
         findings.add_metric("copy_pause_ms", host, pause.as_millis() as f64);
-        let earlier = self.cluster.set_data_fault(self.node(host)?, Some("its data was replaced by an older copy"));
+        let earlier = self.cluster.set_data_change(self.node(host)?, Some(DataChange::Restored));
         Ok(self.change_data(host, DataOperation::Restore(id)).await?.and_then(
             |DataReport { before, after, .. }| match before.files + after.files {
                 0 if earlier.is_none() => Err(UNUSED.into()),
