@@ -61,7 +61,7 @@ pub fn execute(
     if status.code() == Some(exit::USAGE.into()) {
         stops.finished();
         let log = directory.log();
-        return Err(Failure::Usage(format!("the scenario is misconfigured; see {}", log.display())));
+        return Err(Failure::Usage(format!("the run stopped before its workload; see {}", log.display())));
     }
     // Check a failed run too, to help with diagnosis.
     let mut checked = check::check_and_store(engine, directory, scenario);
