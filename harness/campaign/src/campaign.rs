@@ -123,7 +123,7 @@ impl Campaign {
     pub fn record(&self) -> Result<Option<Record>, Failure> {
         let path = self.0.join(RECORD);
         let invalid = |problem: String| Failure::Usage(format!("{}: {problem}", path.display()));
-        if !path.exists() {
+        if !exists(&path)? {
             return Ok(None);
         } else if !path.is_file() {
             return Err(invalid("not a regular file".into()));
@@ -134,7 +134,7 @@ impl Campaign {
 
     /// The result files so far.
     pub fn result_files(&self) -> Result<Vec<PathBuf>, Failure> {
-        if self.shards().exists() { duress_shard::result_files(&self.shards()) } else { Ok(Vec::new()) }
+        if exists(&self.shards())? { duress_shard::result_files(&self.shards()) } else { Ok(Vec::new()) }
     }
 
     /// Records a job and submits it. Returns the engine's reply.
@@ -157,7 +157,7 @@ impl Campaign {
         let mut status = Status::default();
         for shard in (1..=record.shards).filter_map(|index| Shard::new(index, record.shards)) {
             let path = self.shards().join(format!("{}.json", shard.name()));
-            let state = path.exists().then(|| duress_shard::read(&path)).transpose()?;
+            let state = exists(&path)?.then(|| duress_shard::read(&path)).transpose()?;
             let (results, failed) = state.as_ref().map_or((0, 0), |state| state.result.progress());
             status.results += results;
             status.failed += failed;
@@ -173,6 +173,11 @@ impl Campaign {
         status.waiting -= status.running;
         Ok(status)
     }
+}
+
+/// Whether a path exists. An error, as from a file server, must not make a campaign look empty.
+fn exists(path: &Path) -> Result<bool, Failure> {
+    path.try_exists().map_err(|e| Failure::infrastructure(&format!("cannot read {}", path.display()), e))
 }
 
 impl Record {

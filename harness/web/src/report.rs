@@ -13,7 +13,7 @@ use duress_report::text::shell_path;
 use serde::Deserialize;
 
 use crate::details::{SUMMARY, Summary, suite_entries};
-use crate::store::RunStore;
+use crate::store::{ResultsHeader, RunStore, regular};
 
 /// The file name of a report.
 pub(crate) const FILE: &str = "report.html";
@@ -113,8 +113,12 @@ fn merged(name: &str, file: &Path) -> Result<String, String> {
 fn suite(name: &str, journal: &Path) -> Result<String, String> {
     let listed = suite_entries(&read(journal)?);
     let expected = listed.iter().filter(|entry| entry.verdict == Verdict::Valid).count();
-    let finished = journal.with_file_name("suite.json").is_file();
-    let verdicts = listed.iter().map(|entry| entry.verdict).chain((!finished).then_some(Verdict::Unknown));
+    // The stored verdict also covers the entries whose lines are damaged.
+    let stored = regular(journal.with_file_name("suite.json"))
+        .and_then(|file| ResultsHeader::read(&file))
+        .map(|header| header.verdict);
+    let finished = stored.is_some();
+    let verdicts = listed.iter().map(|entry| entry.verdict).chain([stored.unwrap_or(Verdict::Unknown)]);
     let outcome = Some(combine(verdicts.map(|verdict| Tally::of(verdict, None))).verdict);
     let verdict = format!(
         "{expected} of {} scenarios passed{}",

@@ -88,8 +88,8 @@ pub(crate) struct StoredRun {
 
 /// The part of a run's results that the list shows.
 #[derive(Deserialize)]
-struct ResultsHeader {
-    verdict: Verdict,
+pub(crate) struct ResultsHeader {
+    pub(crate) verdict: Verdict,
     #[serde(default)]
     class: Option<Class>,
 }
@@ -105,7 +105,7 @@ impl ResultsHeader {
     }
 
     /// Reads a results file. A run's file may be large but starts with these fields, so a prefix is tried first.
-    fn read(path: &Path) -> Option<ResultsHeader> {
+    pub(crate) fn read(path: &Path) -> Option<ResultsHeader> {
         const HEAD: u64 = 256;
         let mut file = std::fs::File::open(path).ok()?;
         let mut text = String::new();

@@ -54,8 +54,10 @@ pub(super) struct Named {
 /// The inputs of the resolved scenario `yaml`, whose file is in `directory`.
 pub(super) fn named_by(yaml: &str, directory: Option<PathBuf>, environment: &Environment) -> Named {
     let mut strings = Strings::default();
-    if let Ok(scenario) = duress_yaml::from_str::<Value>(yaml) {
-        strings.collect(&scenario, "", false);
+    if let Ok(Value::Mapping(sections)) = duress_yaml::from_str(yaml) {
+        for (key, value) in &sections {
+            strings.collect(value, key.as_str().unwrap_or_default(), key == "target", false);
+        }
     }
     // The longest goes first, because one directory may contain another.
     let mut folders: Vec<String> = strings.folders.iter().chain(&directory).map(|f| f.display().to_string()).collect();
@@ -101,19 +103,25 @@ struct Strings {
 }
 
 impl Strings {
-    /// `key` is the closest key above `value`, and `is_item` says whether `value` is an element of a list.
-    fn collect(&mut self, value: &Value, key: &str, is_item: bool) {
+    /// `key` is the closest key above `value`, and `is_argument` says whether `value` is part of a command line.
+    fn collect(&mut self, value: &Value, key: &str, in_target: bool, is_argument: bool) {
         match (value, key) {
             (Value::String(text), "here") => self.folders.push(text.into()),
             (Value::String(text), "kind") => self.is_compose |= text == "compose",
             (Value::String(_), "name" | "promises" | "assumes") | (_, "kinds" | "log_patterns") => {}
             (Value::String(text), _) => {
                 self.all.extend([text, "\n"]);
-                self.arguments.extend(is_item.then_some([text, "\n"]).into_iter().flatten());
+                self.arguments.extend(is_argument.then_some([text, "\n"]).into_iter().flatten());
             }
-            (Value::Sequence(items), _) => items.iter().for_each(|item| self.collect(item, key, true)),
+            (Value::Sequence(items), _) => {
+                // A target has many kinds of command. Other sections have lists of their own vocabulary.
+                let is_command = in_target || ["command", "generator"].contains(&key);
+                items.iter().for_each(|item| self.collect(item, key, in_target, is_command));
+            }
             (Value::Mapping(entries), _) => {
-                entries.iter().for_each(|(key, value)| self.collect(value, key.as_str().unwrap_or_default(), false));
+                for (key, value) in entries {
+                    self.collect(value, key.as_str().unwrap_or_default(), in_target, false);
+                }
             }
             _ => {}
         }
@@ -191,13 +199,16 @@ impl Search {
     /// The files and folders that a word of the scenario may mean.
     fn resolve(&self, word: &str, is_argument: bool) -> Vec<PathBuf> {
         if let Some(rest) = word.strip_prefix(HERE) {
-            let found = self.roots.iter().filter_map(|root| existing(&root.join(rest.trim_start_matches('/'))));
+            let found = self.roots.iter().flat_map(|root| expand(root, rest)).filter_map(|path| existing(&path));
             // A folder that contains the scenario also contains everything else.
             return found.filter(|path| !self.roots.iter().any(|root| root.starts_with(path))).collect();
         }
         // Clients inherit the working directory. A plain word would match there by accident.
         let bases = self.bases.iter().chain(word.contains(['/', '.']).then_some(&self.working_directory));
         let found = bases.flat_map(|base| [base.join(word), module(base, word, "py".as_ref())]);
+        // `/*` starts a comment or is a route.
+        let is_pattern = word.starts_with('/') && !word.starts_with("/*");
+        let found = found.chain(is_pattern.then(|| expand("/".as_ref(), word)).into_iter().flatten());
         let found = found.filter_map(|path| existing(&path)).filter(|path| path.is_file());
         found.chain(is_argument.then(|| self.program(word)).flatten()).collect()
     }
@@ -260,6 +271,19 @@ impl Search {
         }
         found
     }
+}
+
+/// The paths below `base` that match `pattern`, in which each component may have one `*`, as in `lib/*.jar`.
+fn expand(base: &Path, pattern: &str) -> Vec<PathBuf> {
+    pattern.split('/').filter(|component| !component.is_empty()).fold(vec![base.to_owned()], |paths, component| {
+        let Some((start, end)) = component.split_once('*') else {
+            return paths.iter().map(|path| path.join(component)).collect();
+        };
+        let entries = paths.iter().flat_map(std::fs::read_dir).flatten().flatten().take(MAX_FILES);
+        let matches = |name: &str| name.strip_prefix(start).is_some_and(|rest| rest.ends_with(end));
+        let found = entries.filter(|entry| entry.file_name().to_str().is_some_and(matches)).map(|entry| entry.path());
+        found.collect::<BTreeSet<_>>().into_iter().collect()
+    })
 }
 
 /// The file of a module such as `package.wire`.

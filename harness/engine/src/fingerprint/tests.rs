@@ -9,12 +9,13 @@ target:
   here: ROOT/tests
   command: ["{here}/start.sh", "{here}/my server.conf", "--classpath={here}/../lib", "--log={here}/server.log"]
   setup: [{run: [sh, -c, "admin init $MODE $HOME >> {here}/attempts"]}]
-  client: {command: [python3, "{here}/client.py"], redis: {read: "tool {key}"}, tls: {ca: ROOT/tests/ca.pem}}
+  client: {command: [python3, "{here}/client.py", "{here}/jars/*.jar", "ROOT/tests/v*/db"], redis: {read: "tool {key}"}, tls: {ca: ROOT/tests/ca.pem}}
+faults: {grudges: [tool]}
 checkers: [{command: [./check], here: ROOT/tests}]
 "#;
 
 /// Each file with its contents, and the input that covers it.
-const FILES: [(&str, &str, Option<&str>); 18] = [
+const FILES: [(&str, &str, Option<&str>); 21] = [
     ("tests/start.sh", "# unrelated\nhelper\nexec \"$(dirname \"$0\")/server\"", Some("{here}/start.sh")),
     ("tests/server", "", Some("{here}/start.sh")),
     ("bin/helper", "", Some("{here}/start.sh")),
@@ -26,6 +27,9 @@ const FILES: [(&str, &str, Option<&str>); 18] = [
     ("tests/check", "", Some("./check")),
     ("lib/deep/a.jar", "", Some("{here}/../lib")),
     ("bin/admin", "", Some("admin")),
+    ("tests/jars/a.jar", "", Some("{here}/jars/*.jar")),
+    ("tests/v15/db", "", Some("{here}/v*/db")),
+    ("tests/jars/notes", "", None),
     ("bin/tool", "", None),
     ("tests/unrelated", "", None),
     ("tests/attempts", "", None),

@@ -81,7 +81,11 @@ fn released_routes_serve_released_runs() {
 #[test]
 fn a_stored_suite_has_a_report() {
     let sample = Sample::of("bdcf270");
-    Server::start(&sample, "suite-state").shows("/runs/suite-suite/20261227T093043Z/report.html", "287 runs clean");
+    let (server, run) = (Server::start(&sample, "suite-state"), "suite-suite/20261227T093043Z");
+    server.shows(&format!("/runs/{run}/report.html"), "287 runs clean");
+    // The journal has only passing entries, as if the line of a failed one were damaged.
+    std::fs::write(sample.path(&format!("suite-state/{run}/suite.json")), r#"{"verdict": "invalid"}"#).unwrap();
+    server.shows(&format!("/runs/{run}/report.html"), "<title>invalid");
 }
 
 #[test]
