@@ -49,7 +49,7 @@ impl Checker for FaultsVerified {
 
 /// [`FaultsVerified`] for a known plan, which also notices the faults of which the history has no trace.
 pub struct PlannedFaults {
-    /// The number of faults of each kind that must be injected.
+    /// The number of faults of each kind that must be injected, if the schedule has that kind.
     pub minimum: BTreeMap<&'static str, usize>,
     /// The kind of each fault in the schedule of a seed.
     pub schedule: Box<dyn Fn(Seed) -> Vec<&'static str> + Send + Sync>,
@@ -92,6 +92,8 @@ fn examine(run: &Run<'_>, minimum: &BTreeMap<&str, usize>, schedule: &[&str]) ->
     if problems.len() > MAX_LISTED {
         report.explanation.push(format!("… and {} more.", problems.len() - MAX_LISTED));
     }
+    let undrawn = minimum.keys().filter(|kind| !schedule.contains(kind));
+    report.explanation.extend(undrawn.map(|kind| format!("The plan drew no {} fault for this seed.", standard(kind))));
     explain_losses(run, &mut report);
     let lasting = run.faults.iter().filter(|fault| LASTING.contains(&fault.kind.as_str()));
     report.tables.extend(crate::action_table::table(lasting));
@@ -126,8 +128,10 @@ fn injections(run: &Run<'_>, minimum: &BTreeMap<&str, usize>, schedule: &[&str])
     planned.iter().for_each(|kind| *totals.entry(kind).or_default() += 1);
     let evidence = |(kind, total): (&str, usize)| {
         let injected = scheduled().filter(|fault| fault.kind == kind && is_injected(fault)).count();
-        let shortfall = minimum.get(kind).is_some_and(|minimum| injected < *minimum).then(|| match total {
-            0 => format!("The run is too short for the plan to draw a {} fault.", standard(kind)),
+        // A seed may draw no fault of some kind, but a plan that draws none at all tests nothing.
+        let is_owed = total > 0 || planned.is_empty();
+        let shortfall = minimum.get(kind).is_some_and(|minimum| is_owed && injected < *minimum).then(|| match total {
+            0 => "The run is too short for the plan to draw a fault.".into(),
             _ => {
                 format!("The run injected {injected} of {}.", text::count(total, &format!("{} fault", standard(kind))))
             }

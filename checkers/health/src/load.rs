@@ -16,6 +16,11 @@ const SPREAD: u64 = 3;
 /// This many consecutive served requests of one process, with similar latencies, show a slow service.
 const STREAK: usize = 3;
 
+/// Whether a working service answered the request with a refusal.
+pub(crate) fn is_declined(operation: &Operation) -> bool {
+    operation.outcome == Outcome::Fail && operation.error_name().is_some_and(|name| DECLINED.contains(&name))
+}
+
 /// A client request of the main phase. Times are in nanoseconds.
 pub(crate) struct Request<'r> {
     pub(crate) invoked: u64,
@@ -58,8 +63,7 @@ impl<'r> Load<'r> {
         let is_load =
             |o: &&Operation| (start..end).contains(&o.invoked_at()) && !o.op.is_probe() && o.op.name() != "access";
         let request = |o: &'r Operation| {
-            let declined = o.outcome == Outcome::Fail && o.error_name().is_some_and(|name| DECLINED.contains(&name));
-            let answered = o.outcome == Outcome::Ok || declined;
+            let answered = o.outcome == Outcome::Ok || is_declined(o);
             let completed = o.completed_at().filter(|at| *at <= end);
             Request {
                 invoked: o.invoked_at().0,

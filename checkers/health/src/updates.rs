@@ -6,8 +6,10 @@ use duress_checker_api::{Checker, Obligation, Report, Run, Settings, stored_keys
 use duress_core::history::{Function, Op, Operation, Outcome};
 use duress_core::plugin::WorkloadScope;
 
-/// The number of attempts after which an operation that a correct target may decline must have succeeded.
-const MIN_CONDITIONAL_ATTEMPTS: usize = 50;
+use crate::load::is_declined;
+
+/// The number of attempts after which an operation must have succeeded, even if the target merely declines it.
+const MAX_DECLINED_ATTEMPTS: usize = 50;
 
 /// The `updates` checker for one workload.
 #[derive(Clone, Debug)]
@@ -60,35 +62,35 @@ impl Checker for Updates {
 
     fn examine(&self, run: &Run<'_>, _: &Settings) -> Examination {
         let any_update = self.any_update().map(|obligation| {
-            let shortfall = failures(self.attempts(run, &self.updates), 0)
+            let shortfall = failures(self.attempts(run, &self.updates))
                 .map(|detail| format!("No update of the {} workload succeeded: {detail}.", self.scope.workload));
             Evidence::new(obligation, shortfall)
         });
         let each = self.required.iter().map(|function| {
-            let min_attempts = if is_conditional(function) { MIN_CONDITIONAL_ATTEMPTS } else { 1 };
-            let shortfall = failures(self.attempts(run, std::slice::from_ref(function)), min_attempts)
-                .map(|detail| format!("No `{function}` succeeded: {detail}."));
+            let attempts = self.attempts(run, std::slice::from_ref(function));
+            let shortfall = failures(attempts.clone()).filter(|_| is_conclusive(attempts));
+            let shortfall = shortfall.map(|detail| format!("No `{function}` succeeded: {detail}."));
             Evidence::new(self.each(function), shortfall)
         });
         any_update.into_iter().chain(each).fold(Examination::silent(self.name()), Examination::with)
     }
 }
 
-/// Whether a correct target declines the operation in some states, so that a few failures prove nothing.
-fn is_conditional(function: &str) -> bool {
-    matches!(function, "cas" | "acquire" | "renew" | "release" | "dequeue" | "transfer")
+/// Whether failed attempts show that an operation cannot succeed. A correct target declines a few compare-and-sets.
+fn is_conclusive<'r>(mut attempts: impl Iterator<Item = &'r Operation> + Clone) -> bool {
+    let count = attempts.clone().count();
+    count >= MAX_DECLINED_ATTEMPTS || count > 0 && !attempts.any(is_declined)
 }
 
-/// Describes the attempts if there are at least `min` and none succeeded.
-fn failures<'r>(attempts: impl Iterator<Item = &'r Operation> + Clone, min: usize) -> Option<String> {
+/// Describes the attempts if none succeeded.
+fn failures<'r>(attempts: impl Iterator<Item = &'r Operation> + Clone) -> Option<String> {
     if attempts.clone().any(|operation| operation.outcome == Outcome::Ok) {
         return None;
     }
     let error = attempts.clone().find_map(Operation::error_name);
     let error = error.map_or(String::new(), |error| format!(", the first with the error {error:?}"));
-    match attempts.count() {
-        count if count < min => None,
-        0 => Some("none was invoked".into()),
-        count => Some(format!("{}{error}", text::count(count, "attempt"))),
-    }
+    Some(match attempts.count() {
+        0 => "none was invoked".into(),
+        count => format!("{}{error}", text::count(count, "attempt")),
+    })
 }

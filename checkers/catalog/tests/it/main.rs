@@ -3,6 +3,7 @@
 mod arbitrary;
 pub mod corpus;
 mod coverage;
+mod decision;
 mod every_checker;
 mod indeterminate;
 mod inputs;

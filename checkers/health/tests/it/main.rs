@@ -2,4 +2,5 @@
 
 mod cases;
 mod measurements;
+mod obligations;
 mod outages;

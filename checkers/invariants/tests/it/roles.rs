@@ -3,7 +3,8 @@
 use duress_checker_api::Verdict::{self, Invalid, Unknown, Valid};
 use duress_checker_api::{Checker, Report, Run, Settings};
 use duress_checker_fixtures::parse;
-use duress_invariants::split_brain::SplitBrain;
+use duress_core::history::{Completion, EventKind, Function, Invocation};
+use duress_invariants::split_brain::{CustomSplitBrain, SplitBrain};
 
 const TWO_LEADERS: &str = "
     say n1 leads - : 0
@@ -77,4 +78,27 @@ fn no_claim_is_made_about_writes_that_were_not_read_back() {
         check(&[writes, "2 c1/n1 read b : 110 120 ok 1"]).summary,
         "No two nodes acted as leader at once. Final reads show no loss among 1 acknowledged write."
     );
+}
+
+#[test]
+fn a_custom_operation_conflicts_unless_it_is_known_to_read() {
+    for (name, declared, verdict) in [
+        ("bump", None, Unknown),
+        ("bump", Some(true), Invalid),
+        ("bump", Some(false), Valid),
+        ("increment", None, Invalid),
+        ("get", None, Valid),
+    ] {
+        let mut events = parse(&[TWO_LEADERS, ALTERNATING].join("\n"));
+        for event in &mut events {
+            if let EventKind::Invoke(Invocation { op, .. }) | EventKind::Complete(Completion { op, .. }) =
+                &mut event.kind
+            {
+                op.f = Function::named(name);
+            }
+        }
+        let checker = CustomSplitBrain { updates: [(name, declared)].into() };
+        let report = checker.judge(&Run::new(&events, false).unwrap(), &Settings::default());
+        assert_eq!(report.verdict, verdict, "{name} {declared:?}");
+    }
 }

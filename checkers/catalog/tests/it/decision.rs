@@ -1,0 +1,89 @@
+//! The comparison of obligations with evidence, and the signatures of violations.
+
+use duress_checker_api::evidence::{Evidence, Examination};
+use duress_checker_api::{
+    Checker, Decision, Examiner, FilteredChecker, Limit, Obligation, Report, Results, Run, Settings, Verdict, decide,
+};
+use duress_checker_fixtures::parse;
+use duress_health::crashes::UnexpectedExits;
+use duress_health::log_patterns::{Log, Search};
+use duress_health::stats::Stats;
+
+fn unmet(decision: &Decision) -> Vec<Obligation> {
+    decision.unmet.iter().map(|unmet| unmet.obligation.clone()).collect()
+}
+
+fn examine(checker: impl Checker + 'static, history: &str) -> Decision {
+    Examiner::new(vec![Box::new(checker)]).decide(&Run::new(&parse(history), false).unwrap(), &Settings::default())
+}
+
+#[test]
+fn an_obligation_needs_evidence_without_a_shortfall() {
+    let steps = |shortfall: Option<&str>| {
+        let evidence = Evidence::new(Obligation::Steps, shortfall.map(String::from));
+        Examination::new(Report::valid("steps", "")).with(evidence)
+    };
+    for (examinations, is_met) in [
+        (vec![steps(None)], true),
+        (vec![steps(Some("Too late."))], false),
+        (vec![steps(None), steps(Some("Too late.")), steps(Some("Too late."))], false),
+        (vec![Examination::new(Report::valid("other", ""))], false),
+    ] {
+        let decision = decide(&[Obligation::Steps], examinations);
+        let expected = if is_met { (Verdict::Valid, vec![]) } else { (Verdict::Unknown, vec![Obligation::Steps]) };
+        assert_eq!((decision.results.verdict, unmet(&decision)), expected);
+    }
+}
+
+#[test]
+fn every_unknown_report_names_an_obligation() {
+    let checker = || String::from("c");
+    for (report, obligation) in [
+        (Report::no_observations("c"), Obligation::Input { checker: checker() }),
+        (Report::budget_exhausted("c", [Limit::Memory], "half"), Obligation::Budget { checker: checker() }),
+        (Report::unsupported("c", "line 1", "odd"), Obligation::Verdict { checker: checker() }),
+    ] {
+        assert_eq!(unmet(&decide(&[], vec![Examination::from_report("c", report)])), [obligation]);
+    }
+}
+
+#[test]
+fn a_filter_keeps_the_obligations_of_its_checker() {
+    let filtered = FilteredChecker { judge: Box::new(&Stats { min_ok: 1 }), functions: vec!["write"] };
+    let decision = examine(filtered, "1 c1/n1 read x : 1 2 ok 1");
+    assert_eq!(unmet(&decision), [Obligation::Limit { name: "min_ok".into() }]);
+}
+
+#[test]
+fn a_stored_decision_also_reads_as_results() {
+    let decision = examine(Stats { min_ok: 2 }, "1 c1/n1 read x : 1 2 ok 1");
+    let text = serde_json::to_string(&decision).unwrap();
+    assert_eq!(serde_json::from_str::<Decision>(&text).unwrap().unmet, decision.unmet);
+    let results: Results = serde_json::from_str(&text).unwrap();
+    assert_eq!(Decision::from(results).results.verdict, Verdict::Unknown);
+}
+
+/// Journals and repro files store these strings.
+#[test]
+fn signatures_ignore_nodes_times_and_counts() {
+    let signatures = |decision: Decision| decision.violations[0].signatures().map(String::from).collect::<Vec<_>>();
+    for (exit, expected) in [
+        ("n1 unexpectedly exited: signal: 11 (SIGSEGV); see n1/log", "signal 11 SIGSEGV"),
+        ("n3 unexpectedly exited: exit status: 2; see n3/log", "exit status 2"),
+        ("n2 unexpectedly closed its control channel; see n2/log", "exit unexpectedly closed its control channel"),
+    ] {
+        let history = format!("phase main : 0\nfault 1 exit {exit} : 10 20\nfault 2 exit n9 : 30 40");
+        assert_eq!(signatures(examine(UnexpectedExits, &history)), [expected]);
+    }
+
+    let mut search = Search::new(&["lost".into()], &[], &[], std::time::Duration::MAX).unwrap();
+    let log = b"ready\n12:01 index 0x1f lost\nterm lost\n";
+    search.search(Log { node: "n2", name: "n2", size: log.len() as u64, contents: Ok(&log[..]) });
+    assert_eq!(signatures(decide(&[], vec![search.examination()])), ["index lost"]);
+
+    let mut report = Report::invalid("counting", "");
+    for (metric, count) in [("unexpected", 0.0), ("anomalies_g_single", 1.0), ("lost", 2.0), ("registers", 3.0)] {
+        report.set_metric(metric, count);
+    }
+    assert_eq!(signatures(decide(&[], vec![Examination::new(report)])), ["lost", "g-single", ""]);
+}
