@@ -98,7 +98,8 @@ fn fault_free_latency(run: &Run<'_>, requests: &[Request<'_>]) -> u64 {
         request.served && started.last().is_none_or(|(_, end)| *end < request.invoked)
     };
     let mut latencies: Vec<u64> = requests.iter().filter(is_fault_free).map(Request::latency).collect();
-    let rank = (latencies.len() * 9).div_ceil(10).checked_sub(1);
+    // Rounding down keeps one blocked request among a few from setting its own limit.
+    let rank = latencies.len().checked_sub(1).map(|last| last * 9 / 10);
     rank.map_or(0, |rank| *latencies.select_nth_unstable(rank).1)
 }
 
