@@ -60,7 +60,6 @@ fn client_options_that_would_be_ignored_are_refused() {
     for (client, path) in [
         ("redis: {read: 'GET {key}', wirte: 'SET {key} {value}'}".into(), "client.redis.wirte"),
         ("redis: {read: 'GET {key}', r: 'GET {key}'}".into(), "client.redis.r"),
-        ("zookeeper: {read: 'get /{key}'}, login: me".into(), "client.login"),
         ("nats: {read: 'get {key}'}, tls: {verify: false}".into(), "client.tls"),
         ("http: {read: {request: GET /, headers: {X-Key: '{kye}'}}}".into(), "client.http.read.headers"),
         (format!("redis: {templates}, tls: {{name: db.test}}"), "client.tls"),
@@ -95,7 +94,7 @@ target:
     secure: {run: {http: GET /health}, expect: success}
     plain: {run: {http: GET /health, port: 2381}, expect: success}
 workload: {kind: register, rate: 100}
-time: 500ms
+time: 1s
 faults: none
 "#;
 

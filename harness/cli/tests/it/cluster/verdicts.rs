@@ -186,7 +186,7 @@ fn a_wipe_explains_only_an_early_and_deliberate_exit() {
 fn only_a_single_node_shares_its_tmp_with_the_clients() {
     let socket = format!("/tmp/duress-test-{}.sock", std::process::id());
     let server = format!("target.command=[redis-server, --bind, '{{address}}', --unixsocket, {socket}, --save, '']");
-    let reply = r#"echo {{\"type\": \"$type\"}}"#;
+    let reply = r#"echo { \"type\": \"$type\" }"#;
     let script = format!("while read line; do [ -S {socket} ] && type=ok || type=fail; {reply}; done");
     let client = format!("target.client={{command: [sh, -c, '{script}'], self_test: false}}");
     let common = [&server, &client, "workload.mix={write: 1}", "target.ready.within=3s"];

@@ -174,6 +174,9 @@ impl ServerCertVerifier for Verifier {
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.algorithms.supported_schemes()
+        let mut schemes = self.algorithms.supported_schemes();
+        // ring cannot verify P-521, which the keys of etcd's `--auto-tls` use. Without verification that is no obstacle.
+        schemes.extend(self.trusted.is_empty().then_some(SignatureScheme::ECDSA_NISTP521_SHA512));
+        schemes
     }
 }
