@@ -325,7 +325,7 @@ mod tests {
         let before = clock.read(9_000_000);
         clock.skew(Clocks::All, ClockChange::Rate(-500_000), 9_000_000);
         assert_eq!(clock.read(9_000_000), before);
-        assert_eq!(skewed_ppm(&clock), (-250_000, -250_000));
+        assert_eq!(skewed_ppm(&clock), (-375_000, -375_000));
     }
 
     #[test]

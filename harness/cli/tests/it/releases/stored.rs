@@ -102,8 +102,9 @@ fn a_conformance_script_plays() {
 fn a_stored_scenario_is_not_validated_again() {
     let sample = Sample::of("bdcf270");
     let run = "runs/quorum-r1w1-real";
-    // Refused today: a client option without effect, and certificates that are on another machine.
-    for client in ["{command: [kv], login: unused}", "{redis: {read: 'GET {key}'}, tls: {ca: /missing/ca.pem}}"] {
+    // Refused in a new run: TLS that the client would ignore, and certificates that are on another machine.
+    for client in ["{command: [kv], tls: {verify: false}}", "{redis: {read: 'GET {key}'}, tls: {ca: /missing/ca.pem}}"]
+    {
         let scenario = format!("target: {{kind: exec, nodes: 3, port: 1, command: [kv], client: {client}}}\nseed: 1\n");
         std::fs::write(sample.path(&format!("{run}/scenario.yaml")), scenario).unwrap();
         let checked = sample.expect(1, &format!("check {run} --json --no-report")).json();

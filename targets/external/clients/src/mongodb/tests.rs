@@ -29,8 +29,9 @@ fn only_rejections_of_single_writes_are_definite() {
     block_on(async {
         let client = Client::<Mongodb>::with_config(&[&server], "register", config(&server, "", &templates));
         client.check("write k 1", "fail NotWritablePrimary").await;
-        assert!(mongodb_command(server.address, r#"{"replSetInitiate": {}}"#).await.is_err());
-        mongodb_command(server.address, r#"{"replSetInitiate": {}, "$db": "admin"}"#).await.unwrap();
+        let plain = crate::Server { address: server.address, node: 0, tls: None };
+        assert!(mongodb_command(&plain, r#"{"replSetInitiate": {}}"#).await.is_err());
+        mongodb_command(&plain, r#"{"replSetInitiate": {}, "$db": "admin"}"#).await.unwrap();
         eventually(async || client.attempt("write k 1", "ok").await).await;
         client.check_register().await;
         for (op, expected) in [
