@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use duress_checker_api::isolation::Order;
+use duress_core::ddmin;
 
 use crate::facts::HistoryFacts;
 use crate::history::{NONE, StepOp, TransactionHistory, TransactionHistoryBuilder};
@@ -80,26 +81,9 @@ pub(crate) fn smallest(
         matches!(decide(&facts, rule, order, bounds), OrderResult::Fails(_))
     };
     let all = || (0..history.len() as u32).collect::<Vec<u32>>();
-    let mut core = if among.is_empty() || bounds.passed() || !fails(&among) { all() } else { among };
-    let mut size = core.len().div_ceil(2).max(1);
-    loop {
-        let mut from = 0;
-        let before = core.len();
-        while from < core.len() && core.len() > 1 {
-            if bounds.passed() {
-                return core;
-            }
-            let to = (from + size).min(core.len());
-            let rest: Vec<u32> = core[..from].iter().chain(&core[to..]).copied().collect();
-            if !rest.is_empty() && fails(&rest) {
-                core = rest;
-            } else {
-                from = to;
-            }
-        }
-        if size == 1 && core.len() == before {
-            return core;
-        }
-        size = (size / 2).max(1);
-    }
+    let core = if among.is_empty() || bounds.passed() || !fails(&among) { all() } else { among };
+    ddmin::minimize(core, |cuts| {
+        let mut candidates = cuts.take_while(|_| !bounds.passed()).map(|cut| cut.rest());
+        candidates.position(|rest| !rest.is_empty() && fails(&rest))
+    })
 }

@@ -11,7 +11,6 @@
 //! Candidates run in parallel batches, and the first failing one in generation order wins. Given enough time, the
 //! result does not depend on the number of threads.
 
-mod ddmin;
 mod dimensions;
 mod operations;
 mod passes;
@@ -24,12 +23,12 @@ use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::{Duration, Instant};
 
+use duress_core::ddmin;
 use duress_core::history::{EventKind, Phase};
 use duress_scenario::Scenario;
 use duress_sim::{Network, Numbered, RandomizedMessages, SimRun};
 
 use crate::{Case, Property, RunnerFactory, Violation};
-use ddmin::minimize;
 use workers::WorkerPool;
 
 pub use dimensions::resolve_selectors;
@@ -298,6 +297,6 @@ impl Shrinker<'_> {
 
     /// Minimizes `all` by delta debugging. `with` builds the case for a subset.
     fn minimize<T: Clone>(&mut self, all: &[T], with: impl Fn(&[T]) -> Case) -> Vec<T> {
-        minimize(all, |parts| self.take_first(&mut parts.map(|part| with(&part))))
+        ddmin::minimize(all.to_vec(), |cuts| self.take_first(&mut cuts.map(|cut| with(&cut.rest()))))
     }
 }

@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use duress_checker_api::Deadline;
+use duress_core::ddmin;
 
 use super::subject::{Interval, ShrinkAttempt, ShrinkSubject, SubsetViolation};
 use crate::object::SYNTHETIC;
@@ -118,25 +119,15 @@ fn reduce(reduction: &Reduction<'_>, mut core: Core) -> Core {
     // Remove the oldest groups first: a failure usually depends on nearby calls.
     let mut groups: Vec<Vec<usize>> = groups.into_values().collect();
     groups.sort_by_key(|group| group.first().copied());
-    let mut chunk = groups.len();
-    while chunk > 0 {
-        let mut from = 0;
-        while from < groups.len() {
-            if limit.passed() {
-                core.minimal = false;
-                return core;
-            }
-            let to = (from + chunk).min(groups.len());
-            let removed: Vec<usize> = groups[from..to].iter().flatten().copied().collect();
-            match reduction.refute(without(&core.calls, removed)) {
-                Some(smaller) => {
-                    core = smaller;
-                    groups.drain(from..to);
-                }
-                None => from = to,
-            }
-        }
-        chunk /= 2;
+    ddmin::minimize(groups, |cuts| {
+        cuts.take_while(|_| !limit.passed()).position(|cut| {
+            let smaller = reduction.refute(without(&core.calls, cut.removed().concat()));
+            smaller.map(|smaller| core = smaller).is_some()
+        })
+    });
+    if limit.passed() {
+        core.minimal = false;
+        return core;
     }
     // Read-only calls in the remaining classes can be removed individually.
     for at in core.calls.clone().into_iter().filter(|at| entries[*at].passive).take(MAX_LISTED) {

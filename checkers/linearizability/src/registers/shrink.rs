@@ -8,9 +8,10 @@
 //!   any linearization;
 //! - weakening a CAS to a blind write of its new value.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use duress_checker_api::{Deadline, RegisterOp};
+use duress_core::ddmin;
 
 use super::history::{KeyEntry, KeyHistory, Symbol, observed_value, written_value};
 use crate::engine;
@@ -120,34 +121,31 @@ impl Shrinker<'_, '_> {
 
     /// Removes chunks of decreasing size, oldest first.
     fn remove_chunks(&mut self) {
-        let mut chunk = self.window.members.len().div_ceil(2);
-        while chunk > 0 {
-            let mut from = 0;
-            while from < self.window.members.len() {
-                if self.deadline.passed() {
-                    return;
-                }
-                let to = (from + chunk).min(self.window.members.len());
-                let rest = self.without(from..to);
-                if rest.is_empty() || !self.adopt(rest) {
-                    from = to;
-                }
-            }
-            chunk = if chunk == 1 { 0 } else { chunk.div_ceil(2) };
-        }
+        let deadline = self.deadline;
+        let entries = self.window.members.iter().map(|member| member.entry).collect();
+        ddmin::minimize(entries, |cuts| {
+            cuts.take_while(|_| !deadline.passed()).position(|cut| {
+                let chunk: BTreeSet<usize> = cut.removed().iter().copied().collect();
+                let members = &self.window.members;
+                let rest = self.without((0..members.len()).filter(|at| chunk.contains(&members[*at].entry)));
+                // The chunk may have left already, with the writes that it observed.
+                rest.len() == members.len() || (!rest.is_empty() && self.adopt(rest))
+            })
+        });
     }
 
-    /// The members without a chunk and, transitively, without the observers of removed writes.
-    fn without(&self, chunk: std::ops::Range<usize>) -> Vec<Member> {
+    /// The members without those at some positions and, transitively, without the observers of removed writes.
+    fn without(&self, positions: impl Iterator<Item = usize>) -> Vec<Member> {
         let entries: Vec<KeyEntry> = self.window.members.iter().map(|member| self.history.entry(member)).collect();
-        let mut removed: Vec<bool> = (0..entries.len()).map(|i| chunk.contains(&i)).collect();
+        let mut removed = vec![false; entries.len()];
         let mut observers: BTreeMap<Symbol, Vec<usize>> = BTreeMap::new();
         for (i, entry) in entries.iter().enumerate() {
             if let Some(value) = observed_value(entry) {
                 observers.entry(value).or_default().push(i);
             }
         }
-        let mut unset: Vec<Symbol> = chunk.filter_map(|i| written_value(&entries[i])).collect();
+        let mut unset: Vec<Symbol> =
+            positions.inspect(|i| removed[*i] = true).filter_map(|i| written_value(&entries[i])).collect();
         while let Some(value) = unset.pop() {
             for i in observers.remove(&value).unwrap_or_default() {
                 removed[i] = true;

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use duress_checker_api::{Budget, Run, Settings, Verdict};
+use duress_core::ddmin;
 use duress_core::history::{EventKind, FailureSemantics, Imported, Operation, Outcome, Value};
 
 use super::projection::{Projection, Removable};
@@ -69,21 +70,23 @@ impl<'a> Reduction<'a> {
             return Instant::now() < self.deadline;
         }
         self.truncate_suffix();
-        let count = self.kept.len();
-        let mut size = count.div_ceil(2).max(1);
+        let deadline = self.deadline;
+        // Go backwards: removing a read makes earlier writes removable.
+        let mut left: Vec<usize> = (0..self.kept.len()).rev().filter(|at| self.kept[*at]).collect();
         loop {
-            let mut smaller = false;
-            // Go backwards: removing a read makes earlier writes removable.
-            for from in (0..count).step_by(size).collect::<Vec<_>>().into_iter().rev() {
-                if Instant::now() >= self.deadline {
-                    return false;
-                }
-                smaller |= self.try_remove(from..(from + size).min(count));
+            let before = left.len();
+            ddmin::minimize(left, |cuts| {
+                cuts.take_while(|_| Instant::now() < deadline).position(|cut| {
+                    let chunk = cut.removed();
+                    // Only some operations of a chunk may be removable.
+                    self.try_remove(chunk[chunk.len() - 1]..chunk[0] + 1);
+                    chunk.iter().all(|at| !self.kept[*at])
+                })
+            });
+            left = (0..self.kept.len()).rev().filter(|at| self.kept[*at]).collect();
+            if left.len() == before {
+                return Instant::now() < deadline;
             }
-            if size == 1 && !smaller {
-                return true;
-            }
-            size = if smaller && size == 1 { 1 } else { (size / 2).max(1) };
         }
     }
 
@@ -116,13 +119,9 @@ impl<'a> Reduction<'a> {
     /// Removes reads and then elements, in chunks of decreasing size.
     fn project(&mut self) {
         let Some(projection) = &self.projection else { return };
-        for mut left in projection.removable(&self.kept) {
-            let mut size = left.len();
-            while size > 0 && Instant::now() < self.deadline {
-                let needed: Vec<_> = left.rchunks(size).filter(|chunk| !self.try_project(chunk)).collect();
-                left = needed.into_iter().rev().flatten().copied().collect();
-                size = if size == 1 { 0 } else { size.div_ceil(2) };
-            }
+        for mut parts in projection.removable(&self.kept) {
+            parts.reverse();
+            ddmin::minimize(parts, |mut cuts| cuts.position(|cut| self.try_project(cut.removed())));
         }
     }
 
